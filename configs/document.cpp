@@ -312,6 +312,14 @@ void section::text(std::string_view key, std::string& out, presence need,
   out = *read;
 }
 
+void section::flag(std::string_view key, bool& out) {
+  const auto* found = find(key);
+  if (found == nullptr) return;
+  const auto* read = std::get_if<bool>(&found->data);
+  if (read == nullptr) return fail(key, "is " + describe(*found) + ", expected true or false");
+  out = *read;
+}
+
 void section::name(std::string_view key, std::string& out, bool underscores) {
   std::string read;
   text(key, read, presence::required, limits::max_name_bytes);

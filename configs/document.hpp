@@ -97,6 +97,7 @@ public:
   void text(std::string_view key, std::string& out, presence need, std::size_t max_bytes = 256);
   /// A list of texts.
   void texts(std::string_view key, std::vector<std::string>& out, std::size_t most);
+  void flag(std::string_view key, bool& out);
   void name(std::string_view key, std::string& out, bool underscores = false);
   void address(std::string_view key, endpoint& out, presence need);
   /// Relative paths start from the folder of the config file.

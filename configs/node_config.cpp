@@ -78,6 +78,7 @@ void read_gateway(section from, gateway_config& out) {
   from.address("listen", out.listen, presence::optional);
   from.path("tls_certificate", out.tls_certificate, presence::optional);
   from.path("tls_key", out.tls_key, presence::optional);
+  from.flag("client_certificates", out.client_certificates);
   from.path("tokens_file", out.tokens_file, presence::required);
   from.number("max_connections", out.max_connections, 1, 65'536);
   from.number("max_request_bytes", out.max_request_bytes, 4096, 64 * mebibyte);
@@ -85,6 +86,8 @@ void read_gateway(section from, gateway_config& out) {
   if (out.tls_certificate.empty() != out.tls_key.empty())
     from.fail(out.tls_key.empty() ? "tls_key" : "tls_certificate",
               "is missing, expected both tls_certificate and tls_key or neither");
+  if (out.client_certificates && !out.uses_tls())
+    from.fail("client_certificates", "needs TLS, expected tls_certificate and tls_key");
   if (!out.uses_tls() && !out.listen.is_loopback())
     from.fail("listen", plain_outside(out.listen));
 }
@@ -173,9 +176,9 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   auto link =
       root.table("link", {"listen", "handshake_timeout_ms", "heartbeat_ms", "peer_timeout_ms",
                           "reconnect_min_ms", "reconnect_max_ms", "queue_bytes"});
-  auto gateway =
-      root.table("gateway", {"listen", "tls_certificate", "tls_key", "tokens_file",
-                             "max_connections", "max_request_bytes", "webhook_targets"});
+  auto gateway = root.table("gateway", {"listen", "tls_certificate", "tls_key",
+                                        "client_certificates", "tokens_file", "max_connections",
+                                        "max_request_bytes", "webhook_targets"});
   auto mempool = root.table(
       "mempool", {"batch_bytes", "batch_delay_ms", "queue_bytes", "queue_operations"});
   auto consensus = root.table("consensus", {"delta_ms"});
@@ -367,6 +370,7 @@ std::vector<config_value> values_of(const node_config& x) {
   add("gateway.listen", x.gateway.listen.to_text());
   add("gateway.tls_certificate", x.gateway.tls_certificate.string());
   add("gateway.tls_key", x.gateway.tls_key.string());
+  add("gateway.client_certificates", x.gateway.client_certificates ? "true" : "false");
   add("gateway.tokens_file", x.gateway.tokens_file.string());
   add("gateway.max_connections", number(x.gateway.max_connections));
   add("gateway.max_request_bytes", number(x.gateway.max_request_bytes));

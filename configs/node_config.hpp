@@ -35,6 +35,7 @@ struct webhook_targets {
 struct gateway_config {
   endpoint listen{"127.0.0.1", 8700};
   std::filesystem::path tls_certificate, tls_key; ///< both or none
+  bool client_certificates = false;
   std::filesystem::path tokens_file;
   std::size_t max_connections = 256;
   std::size_t max_request_bytes = 8 * 1024 * 1024;

@@ -18,6 +18,7 @@ constexpr std::size_t max_tokens = 10'000;
 constexpr std::size_t min_token_bytes = 32;
 constexpr std::size_t max_token_bytes = 512;
 constexpr std::string_view hashed = "blake2b:";
+constexpr std::string_view pinned = "certificate:";
 
 // BLAKE2b without personalisation, so that b2sum prints the same hash.
 std::array<std::uint8_t, 32> hash_token(std::string_view token) {
@@ -53,6 +54,16 @@ std::string_view next_word(std::string_view& rest) {
 
 // Errors never contain the token, because they are logged.
 result<std::array<std::uint8_t, 32>> hash_of_word(std::string_view word) {
+  if (word.starts_with(pinned)) {
+    std::string print; // OpenSSL prints AB:CD:…
+    for (const unsigned char c : word.substr(pinned.size()))
+      if (c != ':') print += static_cast<char>(std::tolower(c));
+    if (print.size() != 64 || !from_hex(print))
+      return make_error(
+          errc::bad_config,
+          "certificate: expected its SHA-256 fingerprint, 64 hexadecimal characters");
+    return hash_token(print);
+  }
   if (word.starts_with(hashed)) {
     const auto raw = from_hex(word.substr(hashed.size()));
     if (!raw || raw->size() != 32)
@@ -99,11 +110,10 @@ other_lines without_account(std::string_view file, std::string_view account) {
     const auto line = file.substr(0, file.find('\n'));
     file.remove_prefix(std::min(line.size() + 1, file.size()));
     auto words = line;
-    if (next_word(words) != account) {
+    if (next_word(words) != account || next_word(words).starts_with(pinned)) {
       (out.text += line) += '\n';
       continue;
     }
-    next_word(words); // the token
     out.former =
         std::max(out.former, std::optional(day_from_text(next_word(words)).value_or(never)));
   }
@@ -143,7 +153,8 @@ result<token_list::entry> token_list::parse_line(std::string_view line) {
   if (!day.empty() && !last_day)
     return make_error(errc::bad_config,
                       "last day: expected a date such as 2027-01-31 after the token");
-  return entry{std::string(account), hash, last_day};
+  return entry{std::string(account), hash, last_day,
+               token.starts_with(pinned) ? credential::certificate : credential::token};
 }
 
 result<token_list> token_list::parse(std::string_view text, const std::string& file) {
@@ -177,16 +188,16 @@ result<token_list> token_list::load(const std::filesystem::path& file) {
   return parse(text, file.string());
 }
 
-std::optional<std::string>
-token_list::account_of(std::string_view token,
-                       std::chrono::system_clock::time_point now) const {
+std::optional<std::string> token_list::account_of(std::string_view token,
+                                                  std::chrono::system_clock::time_point now,
+                                                  credential kind) const {
   if (!is_token(token)) return std::nullopt;
   const auto hash = hash_token(token);
   const entry* found = nullptr;
   for (const auto& each :
        entries_) // all of them, so that the time does not depend on the token
     if (sodium_memcmp(each.hash.data(), hash.data(), hash.size()) == 0) found = &each;
-  if (found == nullptr) return std::nullopt;
+  if (found == nullptr || found->kind != kind) return std::nullopt;
   if (found->last_day && now >= std::chrono::sys_days(*found->last_day) + std::chrono::days(1))
     return std::nullopt;
   return found->account;

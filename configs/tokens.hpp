@@ -14,6 +14,9 @@ using token_day = std::chrono::year_month_day;
 std::optional<token_day> day_from_text(std::string_view text);
 std::string text_of(const token_day& x);
 
+/// What a client shows: a token, or the SHA-256 of its TLS certificate in hexadecimal.
+enum class credential : std::uint8_t { token, certificate };
+
 class token_list {
 public:
   /// Errors: not_found, forbidden (the file can be read by others), bad_config, too_large.
@@ -23,7 +26,8 @@ public:
   /// The account as it is written in the file: "li-na", or "li-na@hq" for an account of another
   /// node. Nothing for an unknown token, and for one whose last day (UTC) is over.
   std::optional<std::string> account_of(std::string_view token,
-                                        std::chrono::system_clock::time_point now) const;
+                                        std::chrono::system_clock::time_point now,
+                                        credential kind = credential::token) const;
   std::size_t size() const { return entries_.size(); }
 
 private:
@@ -31,6 +35,7 @@ private:
     std::string account;
     std::array<std::uint8_t, 32> hash;
     std::optional<token_day> last_day;
+    credential kind;
   };
   static result<entry> parse_line(std::string_view line);
 

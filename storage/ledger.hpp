@@ -203,14 +203,18 @@ public:
   result<account_id> author_of(change_place place) const;
 
   result<stored_row> row(std::string_view table, bytes_view key) const;
+  /// The row as it was after the block at `height`.
+  result<stored_row> row_at(std::string_view table, bytes_view key, block_height height) const;
   /// Rows after `after_key` (empty: from the first one), in key order.
   result<std::vector<table_row>> rows(std::string_view table, bytes_view after_key,
                                       std::size_t limit) const;
   /// Rows as they were after the block at `height`, in key order. A row whose content of that
   /// time was erased is left out. Ends after the row that exceeds `max_bytes`, or after many
-  /// rows that did not exist or have changed since.
+  /// rows that did not exist or have changed since. Only up to `limit` rows, and only those
+  /// `within` an ascending range.
   result<row_page> rows_at(std::string_view table, block_height height, bytes_view after_key,
-                           std::size_t max_bytes) const;
+                           std::size_t max_bytes, const walk_range& within = {},
+                           std::size_t limit = SIZE_MAX) const;
   /// Visits all rows in key order, including deleted ones, until `visit` returns false. `visit`
   /// must be quick and must not read from a ledger.
   result<void>

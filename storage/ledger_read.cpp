@@ -418,6 +418,14 @@ result<stored_row> ledger::row(std::string_view table, bytes_view key) const {
   return env_->read([&](const read_transaction& t) { return one_row(t, table, key); });
 }
 
+result<stored_row> ledger::row_at(std::string_view table, bytes_view key,
+                                  block_height height) const {
+  return env_->read([&](const read_transaction& t) {
+    std::size_t steps = 0;
+    return row_after(t, one_row(t, table, key), height, steps);
+  });
+}
+
 result<std::vector<table_row>> ledger::rows(std::string_view table, bytes_view after_key,
                                             std::size_t limit) const {
   return env_->read([&](const read_transaction& t) {
@@ -442,20 +450,23 @@ result<std::vector<table_row>> ledger::rows(std::string_view table, bytes_view a
 }
 
 result<row_page> ledger::rows_at(std::string_view table, block_height height,
-                                 bytes_view after_key, std::size_t max_bytes) const {
+                                 bytes_view after_key, std::size_t max_bytes,
+                                 const walk_range& within, std::size_t limit) const {
   return env_->read([&](const read_transaction& t) {
     row_page page;
     std::size_t held = 0, steps = 0;
     bytes last;
-    walk_rows_of(t, table, {.from = after_key, .to = {}},
+    walk_rows_of(t, table,
+                 {.from = after_key.empty() ? within.from : after_key, .to = within.to},
                  [&](bytes_view key, const stored_row& now) {
                    if (!after_key.empty() && std::ranges::equal(key, after_key)) return true;
-                   if (held + steps * bytes_of_step > max_bytes) {
+                   const bool is_full = held + steps * bytes_of_step > max_bytes;
+                   auto then = is_full ? stored_row{} : row_after(t, now, height, steps);
+                   if (is_full || (then.row && page.rows.size() == limit)) {
                      page.next = last;
                      return false;
                    }
                    last.assign(key.begin(), key.end());
-                   auto then = row_after(t, now, height, steps);
                    if (!then.row) {
                      ++steps;
                      return true;

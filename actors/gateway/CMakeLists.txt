@@ -18,6 +18,7 @@ target_link_libraries(tallymesh_gateway_xml
 add_library(tallymesh_gateway STATIC
   http/connection.cpp
   http/connection_list.cpp
+  http/content.cpp
   http/http_front.cpp
   http/request_parser.cpp
   http/transport.cpp
@@ -36,6 +37,7 @@ add_library(tallymesh_gateway STATIC
   reads/discrepancies.cpp
   reads/histories.cpp
   reads/records.cpp
+  reads/selection.cpp
   reads/table_parts.cpp
   reads/visible_rows.cpp
   reads/whole_tables.cpp
@@ -53,6 +55,7 @@ add_library(tallymesh_gateway STATIC
   deliveries.cpp
   live_tokens.cpp
   metrics.cpp
+  ndjson_streams.cpp
   operations.cpp
   server.cpp
   service.cpp
@@ -66,7 +69,7 @@ target_link_libraries(tallymesh_gateway
   PUBLIC tallymesh_gateway_json tallymesh_gateway_xml tallymesh_text tallymesh_configs tallymesh_storage
     tallymesh_ledger_tables
   PRIVATE Boost::headers Boost::json cereal::cereal OpenSSL::SSL OpenSSL::Crypto PkgConfig::sodium spdlog::spdlog
-    Threads::Threads)
+    Threads::Threads ZLIB::ZLIB)
 if(TALLYMESH_SANITIZE MATCHES thread)
   # The thread sanitizer does not know Asio's memory fences; its locks order the same things.
   target_compile_definitions(tallymesh_gateway PRIVATE BOOST_ASIO_DISABLE_FENCED_BLOCK)

@@ -33,10 +33,10 @@ value_map describe(const actor_state& x) {
 using self_ptr = introspector::inspected_actor<actor_state>*;
 
 std::optional<account> authenticate(const node::context& context, live_tokens& tokens,
-                                    std::string_view token) {
+                                    std::string_view token, configs::credential kind) {
   if (const auto read = tokens.refresh(); !read)
     spdlog::error("gateway: {}; the tokens read before stay valid", read.error().context);
-  const auto name = tokens.account_of(token);
+  const auto name = tokens.account_of(token, kind);
   if (!name) return std::nullopt;
   const auto& here = context.config.node;
   auto who = account_named(context.in_force.look()->mesh(), here,
@@ -58,7 +58,7 @@ backend backend_of(self_ptr self) {
             context->self(),
             {},
             [context, tokens = self->state.tokens](std::string_view token) {
-              return authenticate(*context, *tokens, token);
+              return authenticate(*context, *tokens, token, configs::credential::token);
             },
             [own](std::vector<operation> operations,
                   std::function<void(std::vector<admission>)> answer) {
@@ -72,6 +72,9 @@ backend backend_of(self_ptr self) {
             [tokens = self->state.tokens](
                 std::string_view name, std::optional<configs::token_day> last_day,
                 configs::renewed_by who) { return tokens->renew(name, last_day, who); }};
+  x.owner_of_certificate = [context, tokens = self->state.tokens](std::string_view print) {
+    return authenticate(*context, *tokens, print, configs::credential::certificate);
+  };
   x.comparisons = [context] { return context->comparisons.all(); };
   x.xml = context->config.xml;
   for (const auto& each : mesh.nodes)
@@ -87,6 +90,7 @@ server_settings settings_of(const configs::node_config& config) {
   x.front.port = chosen.listen.port;
   x.front.tls_certificate = chosen.tls_certificate;
   x.front.tls_key = chosen.tls_key;
+  x.front.client_certificates = chosen.client_certificates;
   x.front.connections = chosen.max_connections;
   x.front.request_bytes = chosen.max_request_bytes;
   // As many as fit into the mempool's queue, and at least enough for any single request.

@@ -18,7 +18,7 @@ public:
   /// the error is returned once. Errors: those of token_list::load.
   result<void> refresh();
   /// As in token_list::account_of.
-  std::optional<std::string> account_of(std::string_view token) const;
+  std::optional<std::string> account_of(std::string_view token, configs::credential kind) const;
   /// As in configs::renew_token.
   result<std::string> renew(std::string_view account,
                             std::optional<configs::token_day> last_day,

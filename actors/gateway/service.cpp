@@ -1,6 +1,7 @@
 #include "actors/gateway/service.hpp"
 
 #include "actors/gateway/api/answers.hpp"
+#include "actors/gateway/http/content.hpp"
 #include "actors/gateway/reads/readings.hpp"
 
 namespace tallymesh::gateway {
@@ -60,7 +61,7 @@ screened service::screen(const request& head) {
   if (token.empty()) token = soap::token_of(head);
   const auto what = *found;
   const bool is_message = what.what == resource::soap;
-  if (is_message && !head.has_body && head.authorization.empty()
+  if (is_message && !head.has_body && head.authorization.empty() && !certified(head, found)
       && !failures_.is_exhausted(head.address, std::chrono::steady_clock::now()))
     return {{}, {}, soap::max_body_without_token, {}};
   auto verdict = admit(token, head, std::move(routed));
@@ -69,13 +70,23 @@ screened service::screen(const request& head) {
   return verdict;
 }
 
+std::optional<account> service::certified(const request& head, const call* what) const {
+  // Another site can make a browser send a form with its certificate. Browsers name that site.
+  if (head.certificate.empty() || !head.origin.empty() || !what || !node_.owner_of_certificate)
+    return std::nullopt;
+  if (what->what != resource::xml && what->what != resource::soap
+      && what->what != resource::wsdl)
+    return std::nullopt;
+  return node_.owner_of_certificate(head.certificate);
+}
+
 screened service::admit(const std::string& token, const request& head,
                         std::variant<call, misrouted> routed) {
   auto* found = std::get_if<call>(&routed);
   account who;
   if (!found || !is_open(found->what)) {
     // The token is checked first, so that others do not even learn which paths exist.
-    auto known = token.empty() ? std::nullopt : node_.authenticate(token);
+    auto known = token.empty() ? certified(head, found) : node_.authenticate(token);
     if (!known)
       return {unauthorised(failures_.allow(head.address, std::chrono::steady_clock::now())),
               {},
@@ -87,15 +98,19 @@ screened service::admit(const std::string& token, const request& head,
     who = std::move(*known);
   }
   auto name = is_open(found->what) ? std::string() : who.full_name();
+  const bool imports = found->what == resource::bulk_import;
   return {std::nullopt, std::move(name), 0,
-          [self = shared_from_this(), what = admitted{std::move(*found), std::move(who)}](
+          [self = shared_from_this(), what = admitted{std::move(*found), std::move(who),
+                                                      imports ? begin_import() : nullptr}](
               request from, answer_function answer) {
+            answer = negotiated(from, std::move(answer));
             if (what.what.what == resource::soap)
               answer = soap::with_faults(what.what, from, std::move(answer));
             if (what.what.what == resource::xml)
               answer = self->in_envelope(what, std::move(answer));
             self->handle(what, std::move(from), std::move(answer));
-          }};
+          },
+          imports};
 }
 
 answer_function service::counted(answer_function answer) {
@@ -135,6 +150,12 @@ void service::perform(const admitted& what, const request& from,
     return what.what.find("trial") ? answer(try_out(what, from)) : submit(what, from, answer);
   case resource::operation:
     return look_up(what, answer);
+  case resource::bulk_import:
+    return import_part(what, from, std::string(bearer_token(from.authorization)), answer);
+  case resource::rows:
+    if (!accepts(from.accept, ndjson_type) || accepts(from.accept, "application/json"))
+      return answer(read(what));
+    return answer(stream_rows(what, std::string(bearer_token(from.authorization))));
   case resource::xml:
     return take_message(what, from, answer);
   case resource::deliveries:
@@ -242,6 +263,7 @@ response service::read(const admitted& what) {
     return renew_token(from);
   case resource::operations:
   case resource::operation:
+  case resource::bulk_import:
   case resource::deliveries:
   case resource::acknowledgement:
   case resource::digests:

@@ -23,6 +23,7 @@
 namespace tallymesh::gateway {
 
 class json_out;
+struct import_progress;
 
 struct service_settings {
   std::size_t waiting_operations = 200'000; ///< of all requests
@@ -82,7 +83,10 @@ private:
   struct admitted {
     call what;
     account who;
+    std::shared_ptr<import_progress> importing{}; ///< shared by all parts of the body
   };
+  /// The account of a system that sends XML or SOAP with a TLS certificate.
+  std::optional<account> certified(const request& head, const call* what) const;
   screened admit(const std::string& token, const request& head,
                  std::variant<call, misrouted> routed);
   void handle(const admitted& what, request from, answer_function answer);
@@ -114,6 +118,13 @@ private:
   response answer_one(const waiting_request& who, ending how) const;
   response answer_many(const waiting_request& who, ending how) const;
   static void write_refused(json_out& out, const waiting_line& line);
+
+  // ndjson_streams.cpp
+  response stream_rows(const admitted& what, const std::string& token);
+  static std::shared_ptr<import_progress> begin_import();
+  void import_part(const admitted& what, const request& from, const std::string& token,
+                   const answer_function& answer);
+  void import_lines(const admitted& what, const answer_function& answer);
 
   // xml_messages.cpp
   std::variant<call, misrouted> route_to(const request& head) const;

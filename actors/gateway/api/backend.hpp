@@ -54,6 +54,9 @@ struct backend {
                                     configs::renewed_by who)>
       renew_token = nullptr;
 
+  /// The account of a client's TLS certificate, see request::certificate. Optional.
+  std::function<std::optional<account>(std::string_view)> owner_of_certificate = nullptr;
+
   /// The last result of each scheduled comparison. Optional.
   std::function<std::vector<node::comparison>()> comparisons = nullptr;
 

@@ -16,6 +16,7 @@ enum class resource : std::uint8_t {
   status,
   operations,
   operation,
+  bulk_import, ///< a stream of operations
   trace,
   tables,
   rows,

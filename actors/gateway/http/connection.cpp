@@ -44,7 +44,7 @@ std::string head_of(const response& x, framing how, bool close) {
   std::string out = "HTTP/1.1 ";
   out.append(std::to_string(x.status)).append(" ").append(reason(x.status));
   out.append("\r\nContent-Type: ").append(x.content_type);
-  if (how == framing::length)
+  if (how == framing::length && x.status != 304)
     out.append("\r\nContent-Length: ").append(std::to_string(x.body.size()));
   if (how == framing::chunks) out.append("\r\nTransfer-Encoding: chunked");
   out.append("\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff");
@@ -177,6 +177,7 @@ private:
     if (!parts_->buffered.take(body_place_, account_, body_bytes - body_place_.amount()))
       return refuse(busy("too much memory is used by request bodies; try again"));
     if (parser_->is_done()) return handle();
+    if (parser_->has_part()) return handle_part();
     read_more();
   }
 
@@ -185,12 +186,13 @@ private:
     auto& head = parser_->result();
     head.address = address_;
     head.is_secure = !parts_->settings.tls_certificate.empty();
+    head.certificate = bytes_->client_certificate();
     head_only_ = head.method == "HEAD";
     if (!screen()) return;
     if (parser_->is_done()) return handle();
     // The body of an unknown client must arrive within the time of the header.
     if (handle_) must_end_within(parts_->settings.body_timeout);
-    if (!parser_->expects_continue()) return parse();
+    if (parser_->failed() || !parser_->expects_continue()) return parse();
     static constexpr std::string_view go_on = "HTTP/1.1 100 Continue\r\n\r\n";
     bytes_->write_all({net::const_buffer(go_on.data(), go_on.size()), {}},
                       then(&connection::on_continued));
@@ -201,7 +203,10 @@ private:
     if (verdict.refused) return refuse(std::move(*verdict.refused)), false;
     account_ = std::move(verdict.account);
     handle_ = std::move(verdict.handle);
-    if (!handle_) parser_->limit_body(verdict.unknown_body_bytes);
+    if (verdict.takes_parts)
+      parser_->read_in_parts();
+    else
+      parser_->limit_body(handle_ ? SIZE_MAX : verdict.unknown_body_bytes);
     // Requests without a token, such as /livez, are not limited.
     if (account_.empty()) return true;
     if (!parts_->in_flight.take(in_flight_place_, account_, 1))
@@ -227,11 +232,31 @@ private:
     if (!handle_ && !screen()) return; // now with the token in the body
     phase_ = phase::handled;
     deadline_.cancel(); // the client now waits for us
-    std::exchange(handle_, nullptr)(
-        std::move(parser_->result()), [self = shared_from_this()](response made) {
-          net::post(self->deadline_.get_executor(),
-                    [self, made = std::move(made)]() mutable { self->write(std::move(made)); });
-        });
+    std::exchange(handle_, nullptr)(std::move(parser_->result()),
+                                    answer_to(&connection::write));
+  }
+  answer_function answer_to(void (connection::*next)(response)) {
+    return [self = shared_from_this(), next](response made) {
+      net::post(self->deadline_.get_executor(), [self, next, made = std::move(made)]() mutable {
+        (self.get()->*next)(std::move(made));
+      });
+    };
+  }
+
+  /// Nothing is read meanwhile, so TCP slows the client down.
+  void handle_part() {
+    deadline_.cancel();
+    auto body = std::exchange(parser_->result().body, {});
+    auto part = parser_->result();
+    part.has_body = part.is_partial = true;
+    part.body = std::move(body);
+    handle_(std::move(part), answer_to(&connection::on_part_handled));
+  }
+  void on_part_handled(response made) {
+    if (made.status != 100) return refuse(std::move(made));
+    body_place_ = {};
+    must_end_within(parts_->settings.body_timeout);
+    parse();
   }
 
   void write(response made) {

@@ -16,11 +16,13 @@ struct request {
   std::string target;        ///< path and query, percent-encoded
   std::string authorization; ///< value of the header
   std::string content_type;
-  std::string last_event_id;
-  std::string address; ///< of the client, without the port
-  std::string host;    ///< as the client names this node
+  std::string last_event_id, accept, accept_encoding, if_none_match, origin;
+  std::string certificate; ///< SHA-256 of the client's TLS certificate, in hexadecimal
+  std::string address;     ///< of the client, without the port
+  std::string host;        ///< as the client names this node
   bool is_secure = false;
-  bool has_body = false; ///< false while only the head is there
+  bool has_body = false;   ///< false while only the head is there
+  bool is_partial = false; ///< more of the body follows, see `screened`
   std::string body;
 };
 
@@ -33,7 +35,8 @@ struct response {
   unsigned status = 200;
   std::string content_type = "application/json";
   std::string body;
-  next_part more; ///< what follows `body`; optional
+  std::string etag; ///< optional; by default it is computed from `body`
+  next_part more;   ///< what follows `body`; optional
   std::vector<std::pair<std::string, std::string>> headers;
   bool close = false; ///< close the connection after this response
 };
@@ -49,6 +52,9 @@ struct screened {
   /// request is screened again.
   std::size_t unknown_body_bytes = 0;
   std::function<void(request, answer_function)> handle; ///< must not block
+  /// The body can have any length. `handle` gets it in parts, and answers with status 100 to
+  /// get the next one.
+  bool takes_parts = false;
 };
 
 std::string_view reason(unsigned status);

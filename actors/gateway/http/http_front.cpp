@@ -127,7 +127,8 @@ std::uint16_t http_front::bound_port() const { return state_->port; }
 result<void> http_front::reload_certificates() {
   if (state_->parts->settings.tls_certificate.empty()) return {};
   TALLYMESH_TRY(auto made, load_tls(state_->parts->settings.tls_certificate,
-                                    state_->parts->settings.tls_key));
+                                    state_->parts->settings.tls_key,
+                                    state_->parts->settings.client_certificates));
   const std::lock_guard lock(state_->tls_mutex);
   state_->tls = std::move(made);
   return {};

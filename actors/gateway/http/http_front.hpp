@@ -17,6 +17,7 @@ struct front_settings {
   std::uint16_t port = 0; ///< 0: any free port
   /// PEM files of the certificate chain and its key. Both empty: HTTP without TLS.
   std::filesystem::path tls_certificate, tls_key;
+  bool client_certificates = false; ///< clients are asked for one
   unsigned threads = 1;
 
   /// At this number, a new connection replaces an idle one.

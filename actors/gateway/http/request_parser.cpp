@@ -11,7 +11,17 @@ request_parser::request_parser(limits x)
     : limits_(x), line_bytes_(x.head_bytes), body_bytes_(x.body_bytes) {
   // Checked in `take`, because Beast's check depends on how the bytes are split.
   header_limit(UINT32_MAX);
-  body_limit(x.body_bytes);
+  body_limit(UINT64_MAX); // depends on the path
+}
+
+void request_parser::limit_body(std::size_t body_bytes) {
+  body_bytes_ = std::min(body_bytes_, body_bytes);
+  if (content_length().value_or(0) > body_bytes_) refuse_size();
+}
+
+void request_parser::refuse_size() {
+  failure_ = {413, "the body has more than " + std::to_string(body_bytes_)
+                       + " bytes; split it into several requests"};
 }
 
 std::size_t request_parser::take(std::string_view input) {
@@ -20,16 +30,16 @@ std::size_t request_parser::take(std::string_view input) {
   const auto given = input.size();
   const bool had_head = has_head();
   const auto free = had_head ? plain_chunk_line : 0;
-  while (!failure_ && !is_done() && has_head() == had_head
+  while (!failure_ && !is_done() && !has_part() && has_head() == had_head
          && input.size() >= (had_head && chunked() ? shortest_last_chunk : 1)) {
     // RFC 9112 section 2.2: empty lines before a request are ignored.
     const auto skipped =
         got_some() ? 0 : std::min(input.find_first_not_of("\r\n"), input.size());
-    const auto body_bytes = request_.body.size();
+    const auto received_before = received_bytes_;
     error_code why;
     const auto taken = skipped + put(boost::asio::buffer(input.substr(skipped)), why);
     input.remove_prefix(taken);
-    const auto lines = taken - (request_.body.size() - body_bytes);
+    const auto lines = taken - (received_bytes_ - received_before);
     const bool is_waiting = why == http::error::need_more;
     if (lines + (is_waiting ? input.size() : 0) > line_bytes_ + free) {
       failure_ = {431, "the header, or chunk extensions and trailers, have more than "
@@ -39,8 +49,7 @@ std::size_t request_parser::take(std::string_view input) {
     line_bytes_ -= lines - std::min(lines, free);
     if (is_waiting) break;
     if (why == http::error::body_limit)
-      failure_ = {413, "the body has more than " + std::to_string(body_bytes_)
-                           + " bytes; split it into several requests"};
+      refuse_size();
     else if (why && !failure_)
       failure_ = {400, "not a valid HTTP/1.1 request: " + why.message()};
   }
@@ -63,6 +72,13 @@ void request_parser::on_field_impl(field which, text name, text value, error_cod
   if (which == field::authorization) request_.authorization = value;
   if (which == field::content_type) request_.content_type = value;
   if (boost::beast::iequals(name, "Last-Event-ID")) request_.last_event_id = value;
+  if (which == field::accept) request_.accept = value;
+  if (which == field::accept_encoding) request_.accept_encoding = value;
+  if (which == field::if_none_match) request_.if_none_match = value;
+  if (which == field::origin) request_.origin = value;
+  // Other values are ignored, because old clients name their character set here.
+  if (which == field::content_encoding && !unzip_ && boost::beast::iequals(value, "gzip"))
+    unzip_.emplace();
   if (which == field::host) request_.host = value;
   if (which == field::expect)
     expects_continue_ = is_http_1_1_ && boost::beast::iequals(value, "100-continue");
@@ -88,15 +104,27 @@ void request_parser::on_header_impl(error_code& why) {
 }
 
 std::size_t request_parser::on_body_impl(text part, error_code& why) {
-  if (part.size() > body_bytes_ - request_.body.size()) {
+  if (unzip_) part = part.substr(0, 256); // it can grow a thousandfold
+  received_bytes_ += part.size();
+  if (!unzip_)
+    request_.body.append(part.data(), part.size());
+  else if (!unzip_->add(part, request_.body))
+    failure_ = {400, "the body is not valid gzip"};
+  if (std::max(received_bytes_, request_.body.size()) > body_bytes_) {
+    request_.body.clear();
     why = http::error::body_limit;
-    return 0;
   }
-  request_.body.append(part.data(), part.size());
   return part.size();
 }
 
-void request_parser::on_chunk_header_impl(std::uint64_t, text extensions, error_code& why) {
+void request_parser::on_finish_impl(error_code&) {
+  if (unzip_ && received_bytes_ > 0 && !unzip_->is_complete() && !failure_)
+    failure_ = {400, "the gzip data of the body is incomplete"};
+}
+
+void request_parser::on_chunk_header_impl(std::uint64_t size, text extensions,
+                                          error_code& why) {
+  if (size > body_bytes_ - received_bytes_) why = http::error::body_limit;
   // Some proxies treat a bare LF as the end of the line, even within quotes.
   if (extensions.find('\n') != text::npos) why = http::error::bad_chunk_extension;
 }

@@ -2,7 +2,7 @@
 // differently (request smuggling, RFC 9112 section 11.2). Pure; owned by one connection.
 #pragma once
 
-#include "actors/gateway/http/http.hpp"
+#include "actors/gateway/http/content.hpp"
 
 #include <algorithm>
 #include <boost/beast/http/basic_parser.hpp>
@@ -26,8 +26,15 @@ public:
   /// call. Stops after the head, so that the caller can refuse the request.
   std::size_t take(std::string_view input);
 
-  /// Lowers the limit of the body. Call it once `has_head()`.
-  void limit_body(std::size_t body_bytes) { body_bytes_ = std::min(body_bytes_, body_bytes); }
+  /// Can lower the limit of the body. Call it once `has_head()`; fails if the head announces
+  /// more.
+  void limit_body(std::size_t body_bytes);
+  /// Allows a body of any length. `take` then also stops at `has_part()`.
+  void read_in_parts() { body_bytes_ = SIZE_MAX; }
+  /// True if the caller must remove the body from `result()` before it continues.
+  bool has_part() const {
+    return body_bytes_ == SIZE_MAX && request_.body.size() >= part_bytes;
+  }
 
   bool has_head() const { return is_header_done(); }
   using basic_parser::is_done;
@@ -41,6 +48,7 @@ public:
   bool takes_chunks() const { return is_http_1_1_; }
 
 private:
+  static constexpr std::size_t part_bytes = 256 * 1024;
   using error_code = boost::beast::error_code;
   using text = boost::beast::string_view;
   using field = boost::beast::http::field;
@@ -56,11 +64,14 @@ private:
   }
   void on_response_impl(int, text, int, error_code&) override {}
   void on_body_init_impl(const boost::optional<std::uint64_t>&, error_code&) override {}
-  void on_finish_impl(error_code&) override {}
+  void on_finish_impl(error_code&) override;
+  void refuse_size();
 
   const limits limits_;
-  std::size_t line_bytes_; ///< left for the head, chunk extensions and trailers
-  std::size_t body_bytes_; ///< the limit of the body
+  std::size_t line_bytes_;         ///< left for the head, chunk extensions and trailers
+  std::size_t body_bytes_;         ///< the limit of the body, both compressed and not
+  std::size_t received_bytes_ = 0; ///< of the body
+  std::optional<gunzip> unzip_;
   std::optional<failure> failure_;
   std::vector<field> seen_; ///< headers that may occur only once
   request request_;

@@ -1,5 +1,7 @@
 #include "actors/gateway/http/transport.hpp"
 
+#include "messages/bytes.hpp"
+
 #include <boost/asio/post.hpp>
 #include <boost/asio/ssl.hpp>
 #include <boost/asio/write.hpp>
@@ -56,6 +58,12 @@ public:
         [this, done = std::move(done)](error_code) { end_tcp(stream_.next_layer(), done); });
   }
   tcp::socket& socket() override { return stream_.next_layer(); }
+  std::string client_certificate() override {
+    const auto* shown = SSL_get0_peer_certificate(stream_.native_handle());
+    std::array<std::uint8_t, 32> print;
+    if (!shown || X509_digest(shown, EVP_sha256(), print.data(), nullptr) != 1) return {};
+    return to_hex(print);
+  }
 
 private:
   std::shared_ptr<ssl::context> context_; // before the stream that uses it
@@ -74,10 +82,19 @@ std::unique_ptr<transport> tls_transport(tcp::socket socket,
 }
 
 result<std::shared_ptr<ssl::context>> load_tls(const std::filesystem::path& certificate,
-                                               const std::filesystem::path& key) {
+                                               const std::filesystem::path& key,
+                                               bool asks_for_certificate) {
   auto made = std::make_shared<ssl::context>(ssl::context::tls_server);
   if (SSL_CTX_set_min_proto_version(made->native_handle(), TLS1_2_VERSION) != 1)
     return make_error(errc::bad_config, "this OpenSSL does not support TLS 1.2");
+  if (asks_for_certificate) {
+    // Any issuer will do, because the tokens file names the certificate itself.
+    SSL_CTX_set_verify(made->native_handle(), SSL_VERIFY_PEER,
+                       [](int, X509_STORE_CTX*) { return 1; });
+    const auto name = as_bytes("gateway"); // without one, sessions cannot be resumed
+    SSL_CTX_set_session_id_context(made->native_handle(), name.data(),
+                                   static_cast<unsigned>(name.size()));
+  }
   error_code failure;
   made->use_certificate_chain_file(certificate.string(), failure);
   if (failure)

@@ -28,6 +28,8 @@ public:
   /// Sends the end of the stream: TLS's close_notify, then TCP's FIN.
   virtual void end_writing(done_function done) = 0;
   virtual boost::asio::ip::tcp::socket& socket() = 0;
+  /// SHA-256, in hexadecimal, of a certificate whose private key the client has; or empty.
+  virtual std::string client_certificate() { return {}; }
 };
 
 std::unique_ptr<transport> plain_transport(boost::asio::ip::tcp::socket socket);
@@ -36,6 +38,7 @@ std::unique_ptr<transport> tls_transport(boost::asio::ip::tcp::socket socket,
 
 /// TLS 1.2 or later, with a PEM certificate chain and its key. Errors: bad_config.
 result<std::shared_ptr<boost::asio::ssl::context>>
-load_tls(const std::filesystem::path& certificate, const std::filesystem::path& key);
+load_tls(const std::filesystem::path& certificate, const std::filesystem::path& key,
+         bool asks_for_certificate);
 
 } // namespace tallymesh::gateway

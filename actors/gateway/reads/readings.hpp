@@ -65,6 +65,12 @@ private:
 response read_tables(const reading_call& from);
 response read_rows(const reading_call& from);
 response read_row(const reading_call& from);
+/// A part of a list as NDJSON, and the request for the next part.
+struct row_lines {
+  response part;
+  std::optional<call> rest{};
+};
+row_lines read_row_lines(const reading_call& from);
 
 // whole_tables.cpp
 response read_snapshot(const reading_call& from);

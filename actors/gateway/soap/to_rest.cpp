@@ -168,7 +168,7 @@ private:
       if (out.what.query.size() >= max_selecting_fields || out.what.find(each.name))
         return refuse_as(errc::malformed, "too many elements, or '" + each.name.substr(0, 64)
                                               + "' is given twice");
-      out.what.query.emplace_back(each.name,
+      out.what.query.emplace_back(each.name == "at" ? "at.eq" : each.name,
                                   plain_text(table.find_field(each.name), held.text));
     }
     out.answer = page_answer(form_, table);

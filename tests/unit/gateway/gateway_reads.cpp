@@ -196,6 +196,41 @@ BOOST_AUTO_TEST_CASE(rows_can_be_selected_by_the_first_fields_of_the_key) {
   BOOST_TEST(whole.at("rows").as_array().size() == 1u);
 }
 
+BOOST_AUTO_TEST_CASE(the_field_after_the_equal_ones_can_have_a_range) {
+  using keys = std::vector<std::string>;
+  test_gateway at;
+  fill_cities(at, 12);
+  const std::string cities = "/v1/tables/divisions.cities/rows?limit=1&";
+  BOOST_TEST(walk(at, cities + "code.gte=1003&code.lt=1005") == (keys{"1003", "1004"}));
+  BOOST_TEST(walk(at, cities + "code.gt=1003&code.lte=1005") == (keys{"1004", "1005"}));
+  BOOST_TEST(walk(at, cities + "code.gte=101") == (keys{"1010", "1011"}));
+  BOOST_TEST(walk(at, cities + "code.gt=1005&code.lt=1003").empty());
+  BOOST_TEST(walk(at, cities + "provinceCode=11&name.gt=city+0&name.lte=city+6")
+             == (keys{"1003", "1006"}));
+  BOOST_TEST(walk(at, cities + "provinceCode.eq=11&name.gte=city+6") == (keys{"1006", "1009"}));
+  BOOST_TEST(at.get(cities + "name.gt=a").get().status == 422u);
+  BOOST_TEST(at.get(cities + "provinceCode.gt=1&name.gt=a").get().status == 422u);
+  BOOST_TEST(at.get(cities + "code.gt=" + std::string(600, 'x')).get().status == 422u);
+  BOOST_TEST(at.get(cities + "code.like=1").get().status == 400u);
+  BOOST_TEST(
+      at.get("/v1/tables/divisions.staff/rows?team=a&pay.gt=5", reader_token).get().status
+      == 403u);
+}
+
+BOOST_AUTO_TEST_CASE(rows_can_be_read_as_they_were_after_a_block) {
+  test_gateway at;
+  at.fill(store_city("4301", "old", "43"));
+  at.fill(store_city("4301", "new", "43") + "\n" + store_city("4302", "later", "43"));
+  const std::string cities = "/v1/tables/divisions.cities/rows";
+  BOOST_TEST(text_of(at.get(cities + "/4301?at=1").json().at("row"), "name") == "old");
+  BOOST_TEST(text_of(at.get(cities + "/4301?at=2").json().at("row"), "name") == "new");
+  BOOST_TEST(at.get(cities + "/4302?at=1").get().status == 404u);
+  BOOST_TEST(walk(at, cities + "?at=1").size() == 1u);
+  BOOST_TEST(at.get(cities + "?at=1").json().at("height") == 1);
+  BOOST_TEST(at.get(cities + "?at=3").get().status == 400u);
+  BOOST_TEST(at.get(cities + "?at=1&provinceCode=43").get().status == 422u);
+}
+
 BOOST_AUTO_TEST_CASE(a_query_without_an_index_is_refused_and_names_the_indexes) {
   test_gateway at;
   const auto refused = at.get("/v1/tables/divisions.cities/rows?name=a");

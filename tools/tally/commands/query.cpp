@@ -115,12 +115,15 @@ exit_code run_get(const query_options& options, const invocation& args) {
 result<std::string> conditions_of(const query_options& options) {
   std::string out;
   for (const auto& each : options.conditions) {
-    const auto equals = each.find('=');
-    if (equals == each.npos || equals == 0)
-      return make_error(errc::bad_config,
-                        "--where is " + each + ", expected FIELD=VALUE of an indexed field");
-    out +=
-        "&" + url_encoded(each.substr(0, equals)) + "=" + url_encoded(each.substr(equals + 1));
+    const auto at = each.find_first_of("=<>");
+    if (at == each.npos || at == 0)
+      return make_error(errc::bad_config, "--where is " + each
+                                              + ", expected FIELD=VALUE of an indexed field, "
+                                                "or a range such as 'FIELD>=VALUE'");
+    const bool or_equal = each[at] != '=' && each[at + 1] == '=';
+    out += "&" + url_encoded(each.substr(0, at));
+    out += each[at] == '=' ? ".eq" : each[at] == '<' ? ".lt" : ".gt";
+    out += (or_equal ? "e=" : "=") + url_encoded(each.substr(at + (or_equal ? 2 : 1)));
   }
   return out;
 }

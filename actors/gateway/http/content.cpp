@@ -1,0 +1,120 @@
+#include "actors/gateway/http/content.hpp"
+
+#include "messages/digest.hpp"
+
+#include <array>
+#include <cctype>
+#define ZLIB_CONST
+#include <zlib.h>
+
+namespace tallymesh::gateway {
+
+namespace {
+
+constexpr int gzip_window = 16 + MAX_WBITS;
+/// Shorter bodies fit into one packet anyway.
+constexpr std::size_t least_compressed_bytes = 1024;
+
+std::shared_ptr<z_stream> new_stream(int (*end)(z_stream*)) {
+  return {new z_stream{}, [end](z_stream* x) {
+            end(x);
+            delete x;
+          }};
+}
+
+/// Calls `step`, inflate or deflate, until it has no more output. Returns its last result.
+int pump(z_stream& stream, int (*step)(z_stream*, int), int flush, std::string_view in,
+         std::string& out) {
+  std::array<std::uint8_t, 16 * 1024> buffer;
+  stream.next_in = as_bytes(in).data();
+  stream.avail_in = static_cast<uInt>(in.size());
+  int status = Z_OK;
+  do {
+    stream.next_out = buffer.data();
+    stream.avail_out = buffer.size();
+    status = step(&stream, flush);
+    out += as_text(bytes_view(buffer).first(buffer.size() - stream.avail_out));
+  } while (status == Z_OK && stream.avail_out == 0);
+  return status;
+}
+
+void compress_body(response& x) {
+  const auto stream = new_stream(deflateEnd);
+  TALLYMESH_INVARIANT(
+      deflateInit2(stream.get(), Z_BEST_SPEED, Z_DEFLATED, gzip_window, 8, Z_DEFAULT_STRATEGY)
+      == Z_OK);
+  const auto packed = [stream](std::string_view part, bool is_last) {
+    std::string out;
+    pump(*stream, deflate, is_last ? Z_FINISH : Z_SYNC_FLUSH, part, out);
+    return out;
+  };
+  x.headers.emplace_back("Content-Encoding", "gzip");
+  x.body = packed(x.body, !x.more);
+  if (!x.more) return;
+  x.more = [packed, more = std::move(x.more), has_ended = std::make_shared<bool>()](auto take) {
+    if (*has_ended) return take(std::nullopt);
+    more([packed, has_ended, take](std::optional<std::string> part) {
+      *has_ended = !part;
+      take(packed(part.value_or(""), !part));
+    });
+  };
+}
+
+void validate(response& x, const std::string& known) {
+  if (x.etag.empty()) x.etag = etag_of(x.body);
+  x.headers.emplace_back("ETag", x.etag);
+  if (known != "*" && known.find(x.etag.substr(2)) == known.npos) return; // without W/
+  x.status = 304;
+  x.body.clear();
+}
+
+} // namespace
+
+bool accepts(std::string_view header, std::string_view wanted) {
+  while (!header.empty()) {
+    const auto end = std::min(header.find(','), header.size());
+    std::string item;
+    for (const unsigned char c : header.substr(0, end))
+      if (!std::isspace(c)) item += static_cast<char>(std::tolower(c));
+    header.remove_prefix(std::min(end + 1, header.size()));
+    if (item.substr(0, item.find(';')) != wanted) continue;
+    const auto weight = item.find(";q=");
+    return weight == item.npos || item.find_first_not_of("0.", weight + 3) != item.npos;
+  }
+  return false;
+}
+
+std::string etag_of(std::string_view content) {
+  return "W/\"" + hash(digest_kind::request, as_bytes(content)).hex().substr(0, 32) + '"';
+}
+
+answer_function negotiated(const request& from, answer_function answer) {
+  const bool reads = from.method == "GET" || from.method == "HEAD";
+  const bool takes_gzip = accepts(from.accept_encoding, "gzip");
+  if (!reads && !takes_gzip) return answer;
+  return [=, known = from.if_none_match, answer = std::move(answer)](response made) {
+    if (reads && made.status == 200 && !made.more) validate(made, known);
+    // A compressor for each idle stream of events would need too much memory.
+    if (takes_gzip && made.content_type != "text/event-stream"
+        && (made.more || made.body.size() >= least_compressed_bytes))
+      compress_body(made);
+    answer(std::move(made));
+  };
+}
+
+gunzip::gunzip() : stream_(new_stream(inflateEnd)) {
+  TALLYMESH_INVARIANT(inflateInit2(stream_.get(), gzip_window) == Z_OK);
+}
+
+bool gunzip::add(std::string_view piece, std::string& out) {
+  while (!piece.empty()) {
+    if (is_complete_) inflateReset(stream_.get()); // files can be concatenated
+    const auto status = pump(*stream_, inflate, Z_NO_FLUSH, piece, out);
+    is_complete_ = status == Z_STREAM_END;
+    if (!is_complete_) return status == Z_OK || status == Z_BUF_ERROR;
+    piece.remove_prefix(piece.size() - stream_->avail_in);
+  }
+  return true;
+}
+
+} // namespace tallymesh::gateway
