@@ -1,6 +1,10 @@
 # main() of every Boost.Test executable; it starts libsodium first.
 add_library(tallymesh_test_main STATIC test_main.cpp)
-tallymesh_target(tallymesh_test_main)
+tallymesh_test_code(tallymesh_test_main)
+# All tests share these, which saves more than a second for each file.
+target_precompile_headers(tallymesh_test_main PRIVATE <algorithm> <boost/system/result.hpp>
+  <boost/test/unit_test.hpp> <chrono> <deque> <filesystem> <fstream> <functional> <future> <map> <random> <set>
+  <span> <unordered_map> <variant>)
 target_link_libraries(tallymesh_test_main PUBLIC Boost::unit_test_framework tallymesh_messages)
 target_compile_definitions(tallymesh_test_main PUBLIC BOOST_TEST_DYN_LINK
   BOOST_TEST_NO_MAIN BOOST_TEST_ALTERNATIVE_INIT_API)

@@ -15,7 +15,9 @@ tallymesh_target(tallymesh_gateway_xml)
 target_link_libraries(tallymesh_gateway_xml
   PUBLIC tallymesh_gateway_json tallymesh_configs tallymesh_text PRIVATE Boost::json)
 
-add_library(tallymesh_gateway STATIC
+# HTTP, also for clients. Asio takes long to compile, so all of it is one translation unit.
+add_library(tallymesh_http STATIC
+  http/client_connection.cpp
   http/connection.cpp
   http/connection_list.cpp
   http/content.cpp
@@ -23,6 +25,13 @@ add_library(tallymesh_gateway STATIC
   http/request_parser.cpp
   http/transport.cpp
   http/worker_pool.cpp
+)
+tallymesh_target(tallymesh_http)
+set_target_properties(tallymesh_http PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
+target_link_libraries(tallymesh_http
+  PUBLIC tallymesh_gateway_json PRIVATE OpenSSL::SSL OpenSSL::Crypto spdlog::spdlog Threads::Threads ZLIB::ZLIB)
+
+add_library(tallymesh_gateway STATIC
   api/answers.cpp
   api/cursor.cpp
   api/description.cpp
@@ -66,11 +75,10 @@ add_library(tallymesh_gateway STATIC
 )
 tallymesh_target(tallymesh_gateway)
 target_link_libraries(tallymesh_gateway
-  PUBLIC tallymesh_gateway_json tallymesh_gateway_xml tallymesh_text tallymesh_configs tallymesh_storage
+  PUBLIC tallymesh_http tallymesh_gateway_xml tallymesh_text tallymesh_configs tallymesh_storage
     tallymesh_ledger_tables
-  PRIVATE Boost::headers Boost::json cereal::cereal OpenSSL::SSL OpenSSL::Crypto PkgConfig::sodium spdlog::spdlog
-    Threads::Threads ZLIB::ZLIB)
+  PRIVATE Boost::headers Boost::json cereal::cereal PkgConfig::sodium spdlog::spdlog Threads::Threads)
 if(TALLYMESH_SANITIZE MATCHES thread)
   # The thread sanitizer does not know Asio's memory fences; its locks order the same things.
-  target_compile_definitions(tallymesh_gateway PRIVATE BOOST_ASIO_DISABLE_FENCED_BLOCK)
+  target_compile_definitions(tallymesh_http PUBLIC BOOST_ASIO_DISABLE_FENCED_BLOCK)
 endif()

@@ -18,6 +18,12 @@ function(tallymesh_target name)
   endif()
 endfunction()
 
+# For code that takes little time to run: less optimisation saves a quarter of the time to compile it.
+function(tallymesh_cold_target name)
+  tallymesh_target(${name})
+  target_compile_options(${name} PRIVATE $<$<NOT:$<CONFIG:Debug>>:-O1>)
+endfunction()
+
 # A program that asks for memory as a node does: with jemalloc, which costs a node a tenth less processor
 # time than the C library's malloc (actors/runtime/README.md). Sanitizers bring their own.
 function(tallymesh_allocator name)
@@ -32,6 +38,9 @@ function(tallymesh_test_code name)
   tallymesh_target(${name})
   target_compile_options(${name} PRIVATE -O0)
   set_target_properties(${name} PROPERTIES UNITY_BUILD OFF)
+  if(NOT name STREQUAL tallymesh_test_main)
+    target_precompile_headers(${name} REUSE_FROM tallymesh_test_main)
+  endif()
 endfunction()
 
 # A test executable of Boost.Test cases, registered with CTest under its own name and LABEL. The

@@ -36,7 +36,7 @@ add_library(tallymesh_tally STATIC
 tallymesh_target(tallymesh_tally)
 target_link_libraries(tallymesh_tally
   PUBLIC tallymesh_configs tallymesh_gateway_json tallymesh_text Boost::json
-  PRIVATE CLI11::CLI11 PkgConfig::expat PkgConfig::libzip soci::soci PkgConfig::sodium PkgConfig::utf8proc PkgConfig::xlsxwriter OpenSSL::SSL OpenSSL::Crypto Threads::Threads)
+  PRIVATE CLI11::CLI11 PkgConfig::expat PkgConfig::libzip soci::soci PkgConfig::sodium PkgConfig::utf8proc PkgConfig::xlsxwriter tallymesh_http Threads::Threads)
 
 # The shell: an operator's end of the links, and all commands of it.
 add_library(tallymesh_shell STATIC
@@ -52,7 +52,7 @@ add_library(tallymesh_shell STATIC
   shell/tables.cpp
   shell/why.cpp
 )
-tallymesh_target(tallymesh_shell)
+tallymesh_cold_target(tallymesh_shell)
 target_link_libraries(tallymesh_shell
   PUBLIC tallymesh_tally tallymesh_peer_link
   PRIVATE PkgConfig::libedit spdlog::spdlog)
@@ -87,6 +87,6 @@ add_executable(tally
   commands/xml.cpp
   commands/webhook.cpp
 )
-tallymesh_target(tally)
+tallymesh_cold_target(tally)
 target_compile_definitions(tally PRIVATE TALLYMESH_VERSION="${PROJECT_VERSION}")
 target_link_libraries(tally PRIVATE tallymesh_tally tallymesh_shell tallymesh_contracts tallymesh_gateway_xml)

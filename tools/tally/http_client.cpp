@@ -1,19 +1,14 @@
 #include "tools/tally/http_client.hpp"
 
-#include <boost/asio/connect.hpp>
+#include "actors/gateway/http/client_connection.hpp"
+
 #include <boost/asio/io_context.hpp>
-#include <boost/asio/ssl.hpp>
-#include <boost/beast/core.hpp>
-#include <boost/beast/http.hpp>
-#include <boost/beast/ssl.hpp>
 #include <charconv>
 
 namespace tallymesh::tally {
 
 namespace asio = boost::asio;
-namespace beast = boost::beast;
-namespace http = beast::http;
-using tcp = asio::ip::tcp;
+using boost::system::error_code;
 
 constexpr std::size_t max_answer_bytes = 64 * 1024 * 1024;
 
@@ -69,127 +64,69 @@ std::string url_encoded(std::string_view text) {
 }
 
 struct http_client::state {
-  using plain_stream = beast::tcp_stream;
-  using tls_stream = beast::ssl_stream<beast::tcp_stream>;
-
-  explicit state(http_target x) : target(std::move(x)) {
-    buffer.reserve(64 * 1024); // how much is read at once
-  }
+  explicit state(http_target x) : target(std::move(x)) {}
 
   http_target target;
-  asio::io_context io;
-  std::optional<asio::ssl::context> tls_context;
-  std::optional<plain_stream> plain;
-  std::optional<tls_stream> secure;
-  beast::flat_buffer buffer;
+  asio::io_context io{1};
+  std::optional<tallymesh::gateway::client_connection> connection;
 
-  bool connected() const { return plain || secure; }
-  void drop() {
-    plain.reset();
-    secure.reset();
-    buffer.clear();
-  }
-  /// Runs one asynchronous operation until it completes or its timeout expires.
+  /// Runs one step of the connection until it ends.
   template <class Start>
-  beast::error_code wait(Start&& start) {
-    beast::error_code outcome;
-    start([&outcome](beast::error_code code, auto&&...) { outcome = code; });
+  error_code wait(Start&& start) {
+    error_code outcome;
+    start([&outcome](error_code code) { outcome = code; });
     io.restart();
     io.run();
     return outcome;
   }
-  error failed(const beast::error_code& code, std::string_view doing) const {
-    const auto what = code == beast::error::timeout ? "no answer in time" : code.message();
-    return make_error(errc::unavailable,
-                      target.url() + ": cannot " + std::string(doing) + ": " + what);
-  }
-  beast::tcp_stream& lowest() { return plain ? *plain : beast::get_lowest_layer(*secure); }
-
-  result<void> prepare_tls() {
-    if (tls_context) return {};
-    tls_context.emplace(asio::ssl::context::tls_client);
-    beast::error_code code;
-    if (target.ca_file.empty())
-      tls_context->set_default_verify_paths(code);
-    else
-      tls_context->load_verify_file(target.ca_file, code);
-    if (!code) tls_context->set_verify_mode(asio::ssl::verify_peer, code);
-    if (!code) return {};
-    tls_context.reset();
-    return make_error(errc::bad_config,
-                      target.ca_file + ": invalid CA certificate: " + code.message());
+  error failed(const error_code& code) const {
+    const auto what = connection->describe(code);
+    const bool is_untrusted = what.starts_with("cannot establish TLS");
+    return make_error(
+        errc::unavailable,
+        target.url() + ": " + what
+            + (is_untrusted ? " (use --ca to name the certificate to trust)" : ""));
   }
 
   result<void> connect(std::chrono::milliseconds timeout) {
-    beast::error_code code;
-    tcp::resolver resolver(io);
-    const auto found = resolver.resolve(target.host, std::to_string(target.port), code);
-    if (code) return failed(code, "find the host");
-    if (target.tls) {
-      TALLYMESH_CHECK(prepare_tls());
-      secure.emplace(io, *tls_context);
-    } else {
-      plain.emplace(io);
+    error_code code;
+    const auto found = tallymesh::gateway::addresses_of(target.host, target.port, code);
+    if (code)
+      return make_error(errc::unavailable,
+                        target.url() + ": cannot find the host: " + code.message());
+    if (!connection && target.tls) {
+      TALLYMESH_TRY(auto tls, tallymesh::gateway::client_tls(target.ca_file));
+      connection.emplace(io, std::move(tls), target.host);
     }
-    lowest().expires_after(timeout);
-    code = wait([&](auto done) { lowest().async_connect(found, std::move(done)); });
-    if (!code) lowest().socket().set_option(tcp::no_delay(true), code);
-    if (code) {
-      drop();
-      return failed(code, "connect");
-    }
-    return target.tls ? shake_hands() : result<void>{};
+    if (!connection) connection.emplace(io, nullptr, target.host);
+    code = wait([&](auto done) { connection->connect(found, timeout, done); });
+    if (code) return failed(code);
+    return {};
   }
 
-  result<void> shake_hands() {
-    SSL_set_tlsext_host_name(secure->native_handle(), target.host.c_str());
-    secure->set_verify_callback(asio::ssl::host_name_verification(target.host));
-    const auto code = wait([&](auto done) {
-      secure->async_handshake(asio::ssl::stream_base::client, std::move(done));
-    });
-    if (!code) return {};
-    drop();
-    return failed(code, "establish TLS (use --ca to name the certificate to trust)");
-  }
-
-  template <class Stream>
-  beast::error_code exchange(Stream& stream, const http::request<http::string_body>& out,
-                             http::response_parser<http::string_body>& in) {
-    auto code = wait([&](auto done) { http::async_write(stream, out, std::move(done)); });
-    if (code) return code;
-    return wait([&](auto done) { http::async_read(stream, buffer, in, std::move(done)); });
-  }
-
-  http::request<http::string_body> made_from(const http_request& what) const {
-    http::request<http::string_body> out;
-    out.version(11);
-    out.method(what.method == http_method::get    ? http::verb::get
-               : what.method == http_method::post ? http::verb::post
-                                                  : http::verb::delete_);
-    out.target(what.path);
-    out.set(http::field::host, target.url().substr(target.tls ? 8 : 7));
-    out.set(http::field::user_agent, "tally");
-    out.set(http::field::accept,
-            "application/json, application/x-ndjson, application/problem+json");
-    if (!target.token.empty()) out.set(http::field::authorization, "Bearer " + target.token);
+  tallymesh::gateway::client_request made_from(const http_request& what) const {
+    tallymesh::gateway::client_request out{
+        what.method == http_method::get ? "GET" : "DELETE",
+        what.path,
+        {{"Host", target.url().substr(target.tls ? 8 : 7)}, {"User-Agent", "tally"}},
+        {}};
+    if (!target.token.empty())
+      out.headers.emplace_back("Authorization", "Bearer " + target.token);
     if (what.method == http_method::post) {
-      out.set(http::field::content_type, what.content_type);
-      out.body() = what.body;
+      out.method = "POST";
+      out.headers.emplace_back("Content-Type", what.content_type);
+      out.body = what.body;
     }
-    out.prepare_payload();
     return out;
   }
 
-  static http_response taken_from(http::response<http::string_body>&& in) {
-    http_response out;
-    out.status = in.result_int();
-    out.content_type = in[http::field::content_type];
-    const auto wait = in[http::field::retry_after];
+  http_response take_response() {
+    auto& in = connection->response();
+    http_response out{in.status, std::move(in.content_type), std::move(in.body), {}};
+    const auto& wait = in.retry_after;
     if (unsigned seconds = 0;
-        !wait.empty()
-        && std::from_chars(wait.data(), wait.data() + wait.size(), seconds).ec == std::errc{})
+        std::from_chars(wait.data(), wait.data() + wait.size(), seconds).ec == std::errc{})
       out.retry_after = std::chrono::seconds(std::min(seconds, 60u));
-    out.body = std::move(in.body());
     return out;
   }
 };
@@ -206,26 +143,20 @@ result<http_response> http_client::send(const http_request& what) {
   auto& my = *state_;
   const auto request = my.made_from(what);
   for (;;) {
-    const bool kept = my.connected();
+    const bool kept = my.connection && my.connection->is_open();
     if (!kept)
       if (auto connected = my.connect(std::min(what.timeout, std::chrono::milliseconds(5000)));
           !connected)
         return connected.error();
-    http::response_parser<http::string_body> parser;
-    parser.body_limit(max_answer_bytes);
-    my.lowest().expires_after(what.timeout);
-    const auto code = my.plain ? my.exchange(*my.plain, request, parser)
-                               : my.exchange(*my.secure, request, parser);
-    if (!code) {
-      if (!parser.get().keep_alive()) my.drop();
-      return state::taken_from(parser.release());
-    }
-    my.drop();
-    if (code == http::error::body_limit)
+    const auto code = my.wait([&](auto done) {
+      my.connection->exchange(request, max_answer_bytes, what.timeout, done);
+    });
+    if (!code) return my.take_response();
+    if (code == asio::error::message_size)
       return make_error(errc::too_large,
                         my.target.url() + ": the answer is larger than 64 MiB");
     // The gateway may have closed an idle connection: try again with a new one.
-    if (!kept || code == beast::error::timeout) return my.failed(code, "talk");
+    if (!kept || code == asio::error::timed_out) return my.failed(code);
   }
 }
 

@@ -1,5 +1,5 @@
-// A blocking HTTP/1.1 client with one persistent connection, over TCP or TLS. Only
-// http_client.cpp includes Beast and OpenSSL. Each object belongs to one thread at a time.
+// A blocking HTTP/1.1 client with one persistent connection, over TCP or TLS.
+// Each object belongs to one thread at a time.
 #pragma once
 
 #include "messages/result.hpp"

@@ -40,10 +40,17 @@ private:
 
 class through_tls final : public transport {
 public:
-  through_tls(tcp::socket socket, std::shared_ptr<ssl::context> with)
-      : context_(std::move(with)), stream_(std::move(socket), *context_) {}
+  through_tls(tcp::socket socket, std::shared_ptr<ssl::context> with, const std::string& server)
+      : context_(std::move(with)), stream_(std::move(socket), *context_),
+        is_client_(!server.empty()) {
+    if (!is_client_) return;
+    error_code is_name;
+    net::ip::make_address(server, is_name);
+    if (is_name) SSL_set_tlsext_host_name(stream_.native_handle(), server.c_str());
+    stream_.set_verify_callback(ssl::host_name_verification(server));
+  }
   void handshake(done_function done) override {
-    stream_.async_handshake(ssl::stream_base::server,
+    stream_.async_handshake(is_client_ ? ssl::stream_base::client : ssl::stream_base::server,
                             [done = std::move(done)](error_code failure) { done(failure, 0); });
   }
   void read_some(net::mutable_buffer into, done_function done) override {
@@ -68,6 +75,7 @@ public:
 private:
   std::shared_ptr<ssl::context> context_; // before the stream that uses it
   ssl::stream<tcp::socket> stream_;
+  const bool is_client_;
 };
 
 } // namespace
@@ -76,9 +84,22 @@ std::unique_ptr<transport> plain_transport(tcp::socket socket) {
   return std::make_unique<plain>(std::move(socket));
 }
 
-std::unique_ptr<transport> tls_transport(tcp::socket socket,
-                                         std::shared_ptr<ssl::context> with) {
-  return std::make_unique<through_tls>(std::move(socket), std::move(with));
+std::unique_ptr<transport> tls_transport(tcp::socket socket, std::shared_ptr<ssl::context> with,
+                                         const std::string& server) {
+  return std::make_unique<through_tls>(std::move(socket), std::move(with), server);
+}
+
+result<std::shared_ptr<ssl::context>> client_tls(const std::string& authorities) {
+  auto made = std::make_shared<ssl::context>(ssl::context::tls_client);
+  SSL_CTX_set_min_proto_version(made->native_handle(), TLS1_2_VERSION);
+  made->set_verify_mode(ssl::verify_peer);
+  error_code failure;
+  if (authorities.empty()) // if there are none, each connection fails and says why
+    made->set_default_verify_paths(failure);
+  else if (made->load_verify_file(authorities, failure); failure)
+    return make_error(errc::bad_config,
+                      authorities + ": invalid CA certificate: " + failure.message());
+  return made;
 }
 
 result<std::shared_ptr<ssl::context>> load_tls(const std::filesystem::path& certificate,

@@ -1,4 +1,4 @@
-// A connection with or without TLS, behind one interface. Owned by one `connection`; used on
+// A connection with or without TLS, behind one interface. Owned by one connection; used on
 // its strand only.
 #pragma once
 
@@ -33,8 +33,15 @@ public:
 };
 
 std::unique_ptr<transport> plain_transport(boost::asio::ip::tcp::socket socket);
+/// `server`: the host name that a client expects in the certificate; empty for the server's
+/// side.
 std::unique_ptr<transport> tls_transport(boost::asio::ip::tcp::socket socket,
-                                         std::shared_ptr<boost::asio::ssl::context> with);
+                                         std::shared_ptr<boost::asio::ssl::context> with,
+                                         const std::string& server = {});
+
+/// TLS 1.2 or later for a client that trusts the authorities in this PEM file, or else those of
+/// the system. Errors: bad_config.
+result<std::shared_ptr<boost::asio::ssl::context>> client_tls(const std::string& authorities);
 
 /// TLS 1.2 or later, with a PEM certificate chain and its key. Errors: bad_config.
 result<std::shared_ptr<boost::asio::ssl::context>>
