@@ -1,7 +1,7 @@
 # The simulator and the fault runner at the command line. An operator needs neither.
 add_executable(tally_lab main.cpp faults.cpp simulate.cpp)
 set_target_properties(tally_lab PROPERTIES OUTPUT_NAME tally-lab)
-tallymesh_target(tally_lab)
+tallymesh_cold_target(tally_lab)
 target_compile_definitions(tally_lab PRIVATE TALLYMESH_VERSION="${PROJECT_VERSION}")
 target_link_libraries(tally_lab PRIVATE tallymesh_tally tallymesh_faults_real tallymesh_simulation)
 # What `tally faults run --real` puts before the nodes' disks and clocks.
