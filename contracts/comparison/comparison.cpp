@@ -55,11 +55,8 @@ std::optional<fingerprint> row_hasher::operator()(bytes_view row) {
   return hash(buffer_, secret_.data());
 }
 
-total row_hasher::total_of(const fingerprint& row) const {
-  std::array<std::uint8_t, 16> raw;
-  write_little_endian(raw.data(), row.high);
-  write_little_endian(raw.data() + 8, row.low);
-  return {1, row, hash(raw, secret_.data() + 16)};
+total row_hasher::total_of_last(const fingerprint& row) const {
+  return {1, row, hash(buffer_, secret_.data() + 16)};
 }
 
 responder::responder(const question& asked)
@@ -68,8 +65,12 @@ responder::responder(const question& asked)
 std::optional<fingerprint> responder::add(bytes_view key, bytes_view row) {
   const auto print = hash_(row);
   if (!print) return print;
-  out_.all.add(hash_.total_of(*print));
+  out_.all.add(hash_.total_of_last(*print));
   sketch_.add(*print);
+  if (asked_.wants_fingerprints) {
+    out_.fingerprints.push_back(*print);
+    held_ += sizeof *print;
+  }
   if (!std::ranges::binary_search(asked_.wanted, print->high)) return print;
   out_.rows.push_back({{key.begin(), key.end()}, {row.begin(), row.end()}});
   held_ += key.size() + row.size();

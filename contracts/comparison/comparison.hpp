@@ -44,11 +44,12 @@ struct question {
   std::uint32_t first = 0, count = 0; ///< the coded symbols that are needed
   /// Return the rows whose fingerprints begin with these. Sorted.
   std::vector<std::uint64_t> wanted;
-  std::string after; ///< `next` of the previous answer
+  std::string after;               ///< `next` of the previous answer
+  bool wants_fingerprints = false; ///< of all rows
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(what, height, first, count, wanted, after);
+    a(what, height, first, count, wanted, after, wants_fingerprints);
   }
 };
 constexpr std::size_t most_symbols = 50'000;
@@ -62,10 +63,11 @@ struct answer {
   /// If this is not empty, the answer is about a part of the table, and the next part is
   /// missing.
   std::string next;
+  std::vector<fingerprint> fingerprints{}; ///< if they are wanted
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(height, all, symbols, rows, next);
+    a(height, all, symbols, rows, next, fingerprints);
   }
 };
 
@@ -76,8 +78,8 @@ public:
   /// Nothing if the row does not have the values of `where`. `row`: as contracts::merge makes
   /// it.
   std::optional<fingerprint> operator()(bytes_view row);
-  /// The total of one row.
-  total total_of(const fingerprint& row) const;
+  /// The total of the row that was hashed last, which has this fingerprint.
+  total total_of_last(const fingerprint& row) const;
 
 private:
   std::array<std::uint8_t, 32> secret_;
@@ -93,7 +95,7 @@ public:
   /// Returns the fingerprint, if the row is compared.
   std::optional<fingerprint> add(bytes_view key, bytes_view row);
   const total& all() const { return out_.all; }
-  /// Bytes of the rows that were wanted.
+  /// Bytes of the rows and fingerprints that were wanted.
   std::size_t held() const { return held_; }
   answer finish(block_height height, std::string next);
 

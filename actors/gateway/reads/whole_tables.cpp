@@ -155,7 +155,8 @@ response compare_rows(const reading_call& from, bytes_view question, hashed_tabl
     after = std::move(*read);
   }
   const auto name = hash(digest_kind::request, {encode(asked->what), binding});
-  if (const auto known = after.empty() ? hashed.find(name) : nullptr)
+  if (const auto known =
+          after.empty() && !asked->wants_fingerprints ? hashed.find(name) : nullptr)
     return answer_from(from, table, *asked, height, *known, binding);
   visible_rows visible(from, table);
   comparison::responder out(*asked);

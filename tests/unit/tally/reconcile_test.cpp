@@ -158,7 +158,7 @@ BOOST_AUTO_TEST_CASE(exactly_the_differing_rows_are_found) {
     const auto found = match(own, remote);
     BOOST_TEST((found.only_own == lines));
     BOOST_TEST((found.only_chain == keys));
-    BOOST_TEST((remote.read == 0) == (differing <= 1000), differing);
+    BOOST_TEST((remote.read == 0) == (differing <= rows / 2), differing);
     if (differing <= 1000)
       BOOST_TEST(remote.answered_bytes < 2000u + differing * 150u,
                  differing << " differences: " << remote.answered_bytes << " bytes");
@@ -166,7 +166,7 @@ BOOST_AUTO_TEST_CASE(exactly_the_differing_rows_are_found) {
 }
 
 /// A node can lie about its table, but not keep the client busy for ever.
-BOOST_AUTO_TEST_CASE(nonsense_from_a_node_ends_in_reading_its_table) {
+BOOST_AUTO_TEST_CASE(nonsense_from_a_node_ends_in_reading_its_fingerprints) {
   const auto one = row("1", {{"a", "x"}});
   node chain({one});
   auto remote = chain.remote();
@@ -185,7 +185,7 @@ BOOST_AUTO_TEST_CASE(nonsense_from_a_node_ends_in_reading_its_table) {
   mine.finish();
   const auto made = find_difference(mine, remote, question, *ask_about_all(remote, question));
   BOOST_REQUIRE(made);
-  BOOST_TEST(chain.read == 1u);
+  BOOST_TEST(chain.read == 0u);
   BOOST_TEST(made->only_own.empty());
 }
 

@@ -26,6 +26,7 @@ contracts::checked<void> own_rows::add(std::size_t line, const value_map& row) {
   if (const auto print = hash_(encode(held))) {
     x.row = *print;
     rows_.push_back(x);
+    all_.add(hash_.total_of_last(*print));
   }
   return {};
 }
@@ -40,8 +41,6 @@ void own_rows::finish() {
   });
   rows_.erase(end, rows_.end());
   std::sort(repeated_.begin(), repeated_.end());
-  for (const auto& each : rows_)
-    all_.add(hash_.total_of(each.row));
 }
 
 std::vector<comparison::coded_symbol> own_rows::symbols(std::uint32_t first,

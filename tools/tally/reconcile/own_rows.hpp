@@ -23,6 +23,7 @@ public:
   /// Lines whose key an earlier line has; sorted.
   const std::vector<std::size_t>& repeated() const { return repeated_; }
 
+  /// Includes the repeated rows.
   comparison::total all() const { return all_; }
   std::vector<comparison::coded_symbol> symbols(std::uint32_t first, std::uint32_t count) const;
   std::vector<comparison::fingerprint> fingerprints() const; ///< sorted

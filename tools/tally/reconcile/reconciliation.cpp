@@ -181,7 +181,11 @@ private:
     TALLYMESH_CHECK(read_own(own));
     own.finish();
     TALLYMESH_TRY(auto answer, first.get());
+    const bool same_sums = answer.all == own.all();
     TALLYMESH_TRY(const auto found, find_difference(own, remote, question, std::move(answer)));
+    if (!same_sums && found.only_own.empty() && found.only_chain.empty()
+        && own.repeated().empty())
+      return make_error(errc::conflict, "the sums differ, but no row does; compare again");
     out_.height = found.height, out_.chain = found.rows;
     out_.yours = own.size() + own.repeated().size();
     out_.equal = own.size() - found.only_own.size();

@@ -1,13 +1,15 @@
 #include "tools/tally/reconcile/table_difference.hpp"
 
 #include <algorithm>
+#include <future>
+#include <span>
 
 namespace tallymesh::tally {
 
 namespace {
 
 constexpr std::uint32_t first_symbols = 72;
-/// If more rows differ, reading the whole table is faster.
+/// If more rows differ, the node sends all fingerprints instead of symbols.
 constexpr std::size_t most_differences = 20'000;
 
 using prints = std::vector<comparison::fingerprint>;
@@ -36,19 +38,42 @@ result<void> read_differing(own_rows& own, const remote_table& of, comparison::q
                             const std::vector<comparison::set_difference::member>& differing,
                             table_difference& out) {
   prints alone;
+  std::vector<std::uint64_t> wanted;
   what.first = what.count = 0;
   for (const auto& [print, is_theirs] : differing)
     if (is_theirs)
-      what.wanted.push_back(print.high);
+      wanted.push_back(print.high);
     else
       alone.push_back(print);
   std::sort(alone.begin(), alone.end());
   out.only_own = own.lines_of(alone);
-  if (what.wanted.empty()) return {};
-  std::sort(what.wanted.begin(), what.wanted.end());
-  TALLYMESH_TRY(auto answer, ask_about_all(of, std::move(what)));
-  out.only_chain = std::move(answer.rows);
+  std::sort(wanted.begin(), wanted.end());
+  for (std::span rest(wanted); !rest.empty(); rest = rest.subspan(what.wanted.size())) {
+    const auto part = rest.first(std::min(rest.size(), comparison::most_wanted));
+    what.wanted.assign(part.begin(), part.end());
+    TALLYMESH_TRY(auto answer, ask_about_all(of, what));
+    std::ranges::move(answer.rows, std::back_inserter(out.only_chain));
+  }
   return {};
+}
+
+/// Compares with the fingerprint of each row of the table.
+result<void> read_fingerprints(own_rows& own, const remote_table& of,
+                               const comparison::question& what, table_difference& out) {
+  auto all = what;
+  all.first = all.count = 0;
+  all.wants_fingerprints = true;
+  TALLYMESH_TRY(auto answer, ask_about_all(of, std::move(all)));
+  auto& theirs = answer.fingerprints;
+  std::ranges::sort(theirs);
+  const auto mine = own.fingerprints();
+  std::vector<comparison::set_difference::member> differing;
+  for (const auto& each : theirs)
+    if (!std::ranges::binary_search(mine, each)) differing.push_back({each, true});
+  if (differing.size() > theirs.size() / 2) return read_all(own, of, out);
+  for (const auto& each : mine)
+    if (!std::ranges::binary_search(theirs, each)) differing.push_back({each, false});
+  return read_differing(own, of, what, differing, out);
 }
 
 } // namespace
@@ -73,6 +98,7 @@ result<comparison::answer> ask_about_all(const remote_table& of, comparison::que
     for (std::size_t i = 0; i < part.symbols.size(); ++i)
       all.symbols[i].add(part.symbols[i]);
     std::move(part.rows.begin(), part.rows.end(), std::back_inserter(all.rows));
+    std::ranges::copy(part.fingerprints, std::back_inserter(all.fingerprints));
     what.after = std::move(part.next);
   } while (!what.after.empty());
   return all;
@@ -82,24 +108,27 @@ result<table_difference> find_difference(own_rows& own, const remote_table& of,
                                          comparison::question what, comparison::answer first) {
   table_difference out{first.height, first.all.rows, {}, {}};
   if (first.all == own.all()) return out;
-  const auto more = static_cast<std::int64_t>(first.all.rows - own.all().rows);
+  what.height = first.height;
+  const auto more = static_cast<std::int64_t>(first.all.rows - own.size());
   if (static_cast<std::size_t>(std::abs(more)) > most_differences) {
-    TALLYMESH_CHECK(read_all(own, of, out));
+    TALLYMESH_CHECK(read_fingerprints(own, of, what, out));
     return out;
   }
-  what.height = first.height;
   comparison::set_difference difference;
+  auto mine = own.symbols(what.first, what.count);
   for (auto got = std::move(first);;) {
-    difference.add(own.symbols(what.first, what.count), got.symbols);
+    difference.add(mine, got.symbols);
     if (difference.is_complete()) break;
     what.first = static_cast<std::uint32_t>(difference.symbols());
-    const auto total = std::max<std::size_t>(1.5 * difference.estimate(), what.first * 5 / 4);
-    if (total > 1.5 * most_differences) {
-      TALLYMESH_CHECK(read_all(own, of, out));
+    const auto total = std::max<std::size_t>(1.7 * difference.estimate(), what.first * 5 / 4);
+    if (total > 1.7 * most_differences) {
+      TALLYMESH_CHECK(read_fingerprints(own, of, what, out));
       return out;
     }
     what.count = static_cast<std::uint32_t>(total) - what.first;
-    TALLYMESH_TRY(got, ask_about_all(of, what));
+    auto asked = std::async(std::launch::async, [&] { return ask_about_all(of, what); });
+    mine = own.symbols(what.first, what.count);
+    TALLYMESH_TRY(got, asked.get());
   }
   TALLYMESH_CHECK(read_differing(own, of, std::move(what), difference.found(), out));
   return out;
