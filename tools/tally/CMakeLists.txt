@@ -16,6 +16,7 @@ add_library(tallymesh_tally STATIC
   processes.cpp
   proposals.cpp
   reconcile/causes.cpp
+  reconcile/cell_encoder.cpp
   reconcile/corrections.cpp
   reconcile/lost_zeros.cpp
   reconcile/own_rows.cpp

@@ -157,15 +157,18 @@ result<std::optional<input_row>> row_reader::next() {
     if (row.problem.empty()) row.object = without_remarks(found.object);
     return std::optional(std::move(row));
   }
-  TALLYMESH_TRY(const bool any, std::visit(
-                                    [&](auto& x) -> result<bool> {
-                                      if constexpr (requires { x.next(cells_); })
-                                        return x.next(cells_);
-                                      return false;
-                                    },
-                                    rows_));
+  TALLYMESH_TRY(const bool any, next_cells());
   if (!any) return std::optional<input_row>();
   return read(cells_);
+}
+
+result<bool> row_reader::next_cells() {
+  return std::visit(
+      [&](auto& x) -> result<bool> {
+        if constexpr (requires { x.next(cells_); }) return x.next(cells_);
+        return false;
+      },
+      rows_);
 }
 
 std::vector<bound_rule> row_reader::rules() const {

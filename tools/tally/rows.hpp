@@ -65,6 +65,8 @@ public:
   bool has_blank_cells() const { return has_columns() && !map_; }
 
   // For sources with columns:
+  /// Like `next`, but only reads the cells. False at the end of the file.
+  result<bool> next_cells();
   /// The cells of the last row, until the next is read.
   const text::text_row& cells() const { return cells_; }
   /// Reads a row with other cells.

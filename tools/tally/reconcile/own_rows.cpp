@@ -14,21 +14,31 @@ own_rows::own_rows(const contracts::table& of, const comparison::terms& what)
   random_bytes(secret_);
 }
 
+static bytes encode_present(value_map row) {
+  std::erase_if(row, [](const auto& each) { return each.second.is_null(); });
+  return encode(row);
+}
+
+std::optional<comparison::fingerprint> own_rows::hash(const value_map& row) {
+  return hash_(encode_present(row));
+}
+
 contracts::checked<void> own_rows::add(std::size_t line, const value_map& row) {
   TALLYMESH_TRY(const auto key, contracts::key_of(of_, row));
-  value_map held; // a missing value is not encoded
-  for (const auto& each : row)
-    if (!each.second.is_null()) held.push_back(each);
+  add(line, key, encode_present(row));
+  return {};
+}
+
+void own_rows::add(std::size_t line, bytes_view key, bytes_view row) {
   own_row x{0, {}, static_cast<std::uint32_t>(line)};
   std::array<std::uint8_t, 8> hashed;
   crypto_shorthash(hashed.data(), key.data(), key.size(), secret_.data());
   std::copy_n(hashed.data(), sizeof x.key, reinterpret_cast<std::uint8_t*>(&x.key));
-  if (const auto print = hash_(encode(held))) {
+  if (const auto print = hash_(row)) {
     x.row = *print;
     rows_.push_back(x);
     all_.add(hash_.total_of_last(*print));
   }
-  return {};
 }
 
 void own_rows::finish() {

@@ -16,6 +16,8 @@ public:
   /// `row` has typed values. Those of other fields than `what.fields` are ignored. Refusals:
   /// those of contracts::key_of.
   contracts::checked<void> add(std::size_t line, const value_map& row);
+  /// The same for an encoded key and row.
+  void add(std::size_t line, bytes_view key, bytes_view row);
   /// Call it after the last row. Of rows with the same key, the first stays.
   void finish();
 
@@ -30,6 +32,7 @@ public:
   /// The lines of rows with these fingerprints, which are sorted.
   std::vector<std::size_t> lines_of(const std::vector<comparison::fingerprint>& some) const;
 
+  std::optional<comparison::fingerprint> hash(const value_map& row);
   /// Of a row of the table, in the same encoding.
   std::optional<comparison::fingerprint> hash(bytes_view row) { return hash_(row); }
 

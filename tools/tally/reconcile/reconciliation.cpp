@@ -7,6 +7,7 @@
 #include "messages/keys.hpp"
 #include "tools/tally/operations.hpp"
 #include "tools/tally/output.hpp"
+#include "tools/tally/reconcile/cell_encoder.hpp"
 #include "tools/tally/reconcile/table_difference.hpp"
 #include "tools/tally/reconcile/table_snapshot.hpp"
 
@@ -33,9 +34,14 @@ public:
     TALLYMESH_CHECK(read_conditions());
     comparison::terms terms;
     random_bytes(terms.secret);
-    TALLYMESH_TRY(terms.fields, fields_of_file());
+    if (what_.from.file == "-" && !what_.from.encoding.empty())
+      return make_error(
+          errc::bad_config,
+          "with --encoding, standard input cannot be read twice; save it to a file");
+    TALLYMESH_TRY(auto reader, row_reader::open(what_.from));
+    TALLYMESH_TRY(terms.fields, fields_of_file(reader));
     terms.where = where_;
-    TALLYMESH_CHECK(compare_rows(std::move(terms)));
+    TALLYMESH_CHECK(compare_rows(reader, std::move(terms)));
     TALLYMESH_CHECK(explain());
     return std::move(out_);
   }
@@ -96,10 +102,11 @@ private:
   }
 
   /// The fields that the file has. Others cannot be compared.
-  result<std::vector<std::string>> fields_of_file() {
-    TALLYMESH_TRY(auto reader, row_reader::open(what_.from));
+  result<std::vector<std::string>> fields_of_file(row_reader& reader) {
     std::set<std::string> names;
-    for (;;) {
+    for (const auto& each : reader.rules())
+      names.insert(each.rule.field);
+    while (!reader.has_columns()) {
       TALLYMESH_TRY(const auto row, reader.next());
       if (!row) break;
       if (!row->problem.empty()) continue;
@@ -107,7 +114,9 @@ private:
       if (!parsed) continue;
       for (const auto& member : parsed->as_object())
         names.emplace(member.key());
-      if (reader.has_columns()) break; // all rows have the fields of the first
+    }
+    if (!reader.has_columns()) {
+      TALLYMESH_TRY(reader, row_reader::open(what_.from));
     }
     for (const auto& name : names)
       TALLYMESH_CHECK(field_named(name));
@@ -140,16 +149,28 @@ private:
     return {};
   }
 
+  /// The next row in a line that is needed. Others are not converted.
+  template <class Needed>
+  static result<std::optional<input_row>> next_needed(row_reader& reader, Needed& is_needed) {
+    while (!reader.has_columns()) {
+      TALLYMESH_TRY(auto row, reader.next());
+      if (!row || is_needed(row->line)) return row;
+    }
+    for (;;) {
+      TALLYMESH_TRY(const bool any, reader.next_cells());
+      if (!any) return std::optional<input_row>();
+      if (is_needed(reader.cells().line)) return std::optional(reader.read(reader.cells()));
+    }
+  }
+
   /// Calls `visit` with each readable row in a line that is needed, and `refuse` with the
   /// problem of others.
   template <class Needed, class Visit, class Refuse>
-  result<void> each_own(Needed is_needed, Visit visit, Refuse refuse) {
-    TALLYMESH_TRY(auto reader, row_reader::open(what_.from));
+  result<void> each_own(row_reader& reader, Needed is_needed, Visit visit, Refuse refuse) {
     const bool blank_is_missing = reader.has_blank_cells();
     for (;;) {
-      TALLYMESH_TRY(auto row, reader.next());
+      TALLYMESH_TRY(auto row, next_needed(reader, is_needed));
       if (!row) return {};
-      if (!is_needed(row->line)) continue;
       value_map fields;
       if (row->problem.empty())
         if (const auto refused =
@@ -171,14 +192,14 @@ private:
   }
 
   /// Both sides read their rows at the same time.
-  result<void> compare_rows(comparison::terms terms) {
+  result<void> compare_rows(row_reader& reader, comparison::terms terms) {
     const auto question = first_question(std::move(terms), what_.height);
     http_client node(client_.target());
     const auto remote = table_of(node);
     auto first =
         std::async(std::launch::async, [&] { return ask_about_all(remote, question); });
     own_rows own(*table_, question.what);
-    TALLYMESH_CHECK(read_own(own));
+    TALLYMESH_CHECK(read_own(reader, own));
     own.finish();
     TALLYMESH_TRY(auto answer, first.get());
     const bool same_sums = answer.all == own.all();
@@ -189,7 +210,7 @@ private:
     out_.height = found.height, out_.chain = found.rows;
     out_.yours = own.size() + own.repeated().size();
     out_.equal = own.size() - found.only_own.size();
-    TALLYMESH_CHECK(compare_fields(found, own.repeated()));
+    TALLYMESH_CHECK(compare_fields(found, own));
     if (out_.height == 0) return {};
     TALLYMESH_TRY(const auto block,
                   get_json(client_, "/v1/blocks/" + std::to_string(out_.height)));
@@ -223,19 +244,27 @@ private:
     return {ask, read};
   }
 
-  result<void> read_own(own_rows& into) {
+  result<void> read_own(row_reader& reader, own_rows& into) {
     progress bar("reading " + what_.from.name(), 0);
     std::uint64_t count = 0;
-    return each_own([](std::size_t) { return true; },
-                    [&](std::size_t line, const value_map& row) {
-                      if (const auto added = into.add(line, row); !added)
-                        add_unreadable(line, std::string(describe(added.error().why)) + " ("
-                                                 + added.error().detail + ")");
-                      bar.update(++count);
-                    },
-                    [&](std::size_t line, std::string problem) {
-                      add_unreadable(line, std::move(problem));
-                    });
+    cell_encoder encoder(*table_, reader);
+    // Adds the usual rows directly.
+    const auto needs_json = [&](std::size_t line) {
+      if (++count % 1024 == 0) bar.update(count);
+      const auto made = reader.has_columns() ? encoder(reader.cells()) : std::nullopt;
+      if (made) into.add(line, made->key, made->row);
+      return !made;
+    };
+    return each_own(
+        reader, needs_json,
+        [&](std::size_t line, const value_map& row) {
+          if (const auto added = into.add(line, row); !added)
+            add_unreadable(line, std::string(describe(added.error().why)) + " ("
+                                     + added.error().detail + ")");
+        },
+        [&](std::size_t line, std::string problem) {
+          add_unreadable(line, std::move(problem));
+        });
   }
 
   bool is_tolerated(const std::string& field, const value& a, const value& b) const {
@@ -269,8 +298,9 @@ private:
   }
 
   /// Reads the file once more, for the values of the rows that differ.
-  result<void> compare_fields(const table_difference& found,
-                              const std::vector<std::size_t>& repeated) {
+  result<void> compare_fields(const table_difference& found, own_rows& own) {
+    const auto& repeated = own.repeated();
+    std::vector<comparison::fingerprint> seen;
     std::map<bytes_view, bytes_view, contracts::bytes_less> chain;
     for (const auto& each : found.only_chain)
       chain.emplace(each.key, each.row);
@@ -282,7 +312,11 @@ private:
       x.line = line;
       x.key = key_of(row);
       x.what = is_in(repeated, line) ? kind::repeated : kind::only_yours;
-      const auto at = chain.find(*contracts::key_of(*table_, row));
+      const auto key = contracts::key_of(*table_, row);
+      const auto print = own.hash(row);
+      if (!key || !print) return;
+      if (x.what == kind::only_yours) seen.push_back(*print);
+      const auto at = chain.find(*key);
       if (x.what == kind::only_yours && at != chain.end()) {
         x.what = kind::different;
         x.fields = differing(row, contracts::stored_row(at->second));
@@ -295,12 +329,21 @@ private:
       own_rows_.emplace(line, row);
       out_.differences.push_back(std::move(x));
     };
-    if (!found.only_own.empty() || !repeated.empty())
+    if (!found.only_own.empty() || !repeated.empty()) {
+      TALLYMESH_TRY(auto reader, row_reader::open(what_.from));
       TALLYMESH_CHECK(each_own(
+          reader,
           [&](std::size_t line) {
             return is_in(found.only_own, line) || is_in(repeated, line);
           },
           compare, [](std::size_t, const std::string&) {}));
+    }
+    std::ranges::sort(seen);
+    if (own.lines_of(seen) != found.only_own || out_.count(kind::repeated) != repeated.size())
+      return make_error(errc::conflict,
+                        what_.from.name()
+                            + ": the rows or their order changed during the comparison; use "
+                              "ORDER BY in a query, or compare an export");
     std::stable_sort(out_.differences.begin(), out_.differences.end(),
                      [](const auto& a, const auto& b) { return a.line < b.line; });
     for (const auto& [key, row] : chain) {
