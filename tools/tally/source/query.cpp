@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <soci/mysql/soci-mysql.h>
 #include <soci/soci.h>
 
 namespace tallymesh::tally {
@@ -14,6 +15,8 @@ namespace {
 bool is_postgresql(const database_query& what) {
   return what.connection.starts_with("postgresql:");
 }
+
+bool is_mysql(const database_query& what) { return what.connection.starts_with("mysql:"); }
 
 bool has_password(std::string text) {
   for (char& c : text)
@@ -40,8 +43,15 @@ result<std::string> full_connection(const database_query& what) {
         "read it; use TALLY_DB_PASSWORD or --db-password-file");
   auto out = what.connection;
   if (is_postgresql(what)) out += " client_encoding=UTF8";
+  if (is_mysql(what) && out.find("charset=") == out.npos) out += " charset=utf8mb4";
   TALLYMESH_TRY(const auto password, password_of(what));
   if (password.empty()) return out;
+  if (out.starts_with("odbc:")) {
+    out += out.ends_with(';') ? "PWD={" : ";PWD={";
+    for (const char c : password)
+      out.append(c == '}' ? 2 : 1, c);
+    return out + "}";
+  }
   out += " password='";
   for (const char c : password) {
     if (c == '\'' || c == '\\') out += '\\';
@@ -66,7 +76,77 @@ struct query_reader::state {
   std::size_t row = 0;
   bool in_batches = false; ///< each execution returns more rows
   std::size_t batch = 0;   ///< rows of the last execution
+  MYSQL* mysql = nullptr;  ///< of the session
+  std::unique_ptr<MYSQL_RES, void (*)(MYSQL_RES*)> stream{nullptr, mysql_free_result};
+
+  // Like SOCI, these functions throw. `start` returns the names of the columns.
+  std::vector<std::string> start(const database_query& what);
+  bool fetch(std::vector<std::string_view>& cells);
+  // SOCI would load the whole result of MySQL, so these use its client library.
+  std::vector<std::string> start_mysql(const std::string& sql);
+  bool fetch_mysql(std::vector<std::string_view>& cells);
 };
+
+std::vector<std::string> query_reader::state::start(const database_query& what) {
+  auto sql = what.sql;
+  if (is_postgresql(what)) {
+    // Without a cursor, the client library would load the whole result. SOCI's option
+    // `singlerow` does not work (SOCI issue 1214).
+    session << "begin read only";
+    session << "declare tally no scroll cursor for " + sql;
+    sql = "fetch forward 1000 from tally";
+    in_batches = true;
+  }
+  statement = std::make_unique<soci::statement>(session);
+  statement->alloc();
+  statement->prepare(sql, soci::details::st_one_time_query);
+  auto& backend = *statement->get_backend();
+  std::vector<std::string> names(static_cast<std::size_t>(backend.prepare_for_describe()));
+  values.resize(names.size());
+  present.resize(names.size());
+  for (std::size_t i = 0; i < names.size(); ++i) {
+    soci::data_type type{};
+    backend.describe_column(static_cast<int>(i + 1), type, names[i]);
+    statement->exchange(soci::into(values[i], present[i]));
+  }
+  statement->define_and_bind();
+  statement->execute(false);
+  return names;
+}
+
+bool query_reader::state::fetch(std::vector<std::string_view>& cells) {
+  while (!statement->fetch()) {
+    if (!in_batches || std::exchange(batch, 0) == 0) return false;
+    statement->execute(false);
+  }
+  ++batch;
+  for (std::size_t i = 0; i < values.size(); ++i)
+    cells.push_back(present[i] == soci::i_null ? std::string_view() : values[i]);
+  return true;
+}
+
+std::vector<std::string> query_reader::state::start_mysql(const std::string& sql) {
+  session << "set net_write_timeout = 3600"; // the server waits while rows are stored
+  session << "start transaction read only";
+  mysql = static_cast<soci::mysql_session_backend*>(session.get_backend())->conn_;
+  if (mysql_real_query(mysql, sql.data(), sql.size()) != 0)
+    throw soci::soci_error(mysql_error(mysql));
+  stream.reset(mysql_use_result(mysql));
+  std::vector<std::string> names;
+  while (const auto* column = stream ? mysql_fetch_field(stream.get()) : nullptr)
+    names.emplace_back(column->name);
+  return names;
+}
+
+bool query_reader::state::fetch_mysql(std::vector<std::string_view>& cells) {
+  const auto* found = mysql_fetch_row(stream.get());
+  if (mysql_errno(mysql) != 0) throw soci::soci_error(mysql_error(mysql));
+  if (found == nullptr) return false;
+  const auto* sizes = mysql_fetch_lengths(stream.get());
+  for (unsigned i = 0; i < mysql_num_fields(stream.get()); ++i)
+    cells.emplace_back(found[i], sizes[i]);
+  return true;
+}
 
 query_reader::query_reader(std::unique_ptr<state> made) : state_(std::move(made)) {}
 query_reader::query_reader(query_reader&&) noexcept = default;
@@ -77,33 +157,11 @@ result<query_reader> query_reader::open(const database_query& what) {
   TALLYMESH_TRY(const auto connection, full_connection(what));
   auto made = std::make_unique<state>();
   text::text_row names;
-  std::deque<std::string> held;
+  std::vector<std::string> held;
   try {
     made->session.open(connection);
-    auto sql = what.sql;
-    if (is_postgresql(what)) {
-      // Without a cursor, the client library would load the whole result. SOCI's option
-      // `singlerow` does not work (SOCI issue 1214).
-      made->session << "begin read only";
-      made->session << "declare tally no scroll cursor for " + sql;
-      sql = "fetch forward 1000 from tally";
-      made->in_batches = true;
-    }
-    made->statement = std::make_unique<soci::statement>(made->session);
-    auto& query = *made->statement;
-    query.alloc();
-    query.prepare(sql, soci::details::st_one_time_query);
-    const auto count = static_cast<std::size_t>(query.get_backend()->prepare_for_describe());
-    made->values.resize(count);
-    made->present.resize(count);
-    for (std::size_t i = 0; i < count; ++i) {
-      soci::data_type type{};
-      query.get_backend()->describe_column(static_cast<int>(i + 1), type, held.emplace_back());
-      names.cells.push_back(held.back());
-      query.exchange(soci::into(made->values[i], made->present[i]));
-    }
-    query.define_and_bind();
-    query.execute(false);
+    held = is_mysql(what) ? made->start_mysql(what.sql) : made->start(what);
+    names.cells.assign(held.begin(), held.end());
   } catch (const std::exception& why) {
     return failed(why);
   }
@@ -118,20 +176,14 @@ result<query_reader> query_reader::open(const database_query& what) {
 
 result<bool> query_reader::next(text::text_row& out) {
   auto& x = *state_;
+  out.cells.clear();
   try {
-    while (!x.statement->fetch()) {
-      if (!x.in_batches || std::exchange(x.batch, 0) == 0) return false;
-      x.statement->execute(false);
-    }
+    if (!(x.stream ? x.fetch_mysql(out.cells) : x.fetch(out.cells))) return false;
   } catch (const std::exception& why) {
     return failed(why);
   }
-  ++x.batch;
   out.line = ++x.row;
   out.problem.clear();
-  out.cells.clear();
-  for (std::size_t i = 0; i < x.values.size(); ++i)
-    out.cells.push_back(x.present[i] == soci::i_null ? std::string_view() : x.values[i]);
   if (!std::all_of(out.cells.begin(), out.cells.end(), is_utf8)) out.problem = "invalid UTF-8";
   return true;
 }
