@@ -1,10 +1,12 @@
-// `tally export`: writes a whole table to a file that `tally store` takes back.
+// `tally export`: writes whole tables to files that `tally store` takes back.
 #include "messages/encoding.hpp"
 #include "tools/tally/operations.hpp"
 #include "tools/tally/output.hpp"
 #include "tools/tally/reconcile/table_snapshot.hpp"
 #include "tools/tally/rows.hpp"
 
+#include <filesystem>
+#include <fstream>
 #include <iostream>
 
 namespace tallymesh::tally {
@@ -13,7 +15,8 @@ namespace {
 
 struct export_options {
   place where;
-  std::string table, format = "ndjson";
+  std::vector<std::string> tables;
+  std::string directory, format = "ndjson";
   std::uint64_t height = 0;
 };
 
@@ -53,13 +56,11 @@ std::string csv_line(const value_map& row, const std::vector<std::string>& colum
   return out + "\r";
 }
 
-exit_code run_export(const export_options& options, const invocation&) {
-  const auto name = table_name::from_text(options.table);
+/// Sets `options.height`, so that further tables are read at the same height.
+exit_code export_table(export_options& options, const std::string& full_name) {
+  const auto name = table_name::from_text(full_name);
   if (!name) return report(name.error());
   const bool csv = options.format == "csv";
-  if (!csv && options.format != "ndjson")
-    return report(make_error(errc::bad_config,
-                             "--format is " + options.format + ", expected csv or ndjson"));
   const auto at = find_gateway(options.where);
   if (!at) return report(at.error());
   http_client client(at->target);
@@ -67,31 +68,52 @@ exit_code run_export(const export_options& options, const invocation&) {
   if (!contract) return report_absence(contract.error());
   const auto* table = contract->find_table(name->table);
   if (table == nullptr)
-    return report_absence(make_error(errc::not_found, "there is no table " + options.table));
+    return report_absence(make_error(errc::not_found, "there is no table " + full_name));
   const auto columns = columns_of(*table);
+  const auto path = options.directory + "/" + full_name + "." + options.format;
+  std::ofstream file;
+  if (!options.directory.empty()) {
+    std::error_code ignored; // opening the file fails then
+    std::filesystem::create_directories(options.directory, ignored);
+    file.open(path, std::ios::binary);
+    if (!file) return report(make_error(errc::storage, "cannot write " + path));
+  }
+  std::ostream& out = file.is_open() ? file : std::cout;
   if (csv) {
-    std::cout << "\xEF\xBB\xBF"; // spreadsheets then read Chinese text
+    out << "\xEF\xBB\xBF"; // spreadsheets then read Chinese text
     for (const auto& each : columns)
-      std::cout << (&each == columns.data() ? "" : ",") << each;
-    std::cout << "\r\n";
+      out << (&each == columns.data() ? "" : ",") << each;
+    out << "\r\n";
   }
   std::uint64_t count = 0;
   const auto height = read_snapshot(
-      client, options.table,
+      client, full_name,
       options.height > 0 ? std::optional<block_height>(options.height) : std::nullopt,
       [&](const table_page& page) -> result<void> {
         for (const auto& each : page.rows) {
           TALLYMESH_TRY(const auto row, decode<value_map>(each.row));
-          std::cout << (csv ? csv_line(row, columns) : json_line(row, columns)) << '\n';
+          out << (csv ? csv_line(row, columns) : json_line(row, columns)) << '\n';
           ++count;
         }
-        if (!std::cout) return make_error(errc::storage, "the output cannot be written");
+        if (!out.flush()) return make_error(errc::storage, "the output cannot be written");
         return {};
       });
   if (!height) return report(height.error());
-  std::cerr << grouped(count) << " rows of " << options.table << " at height " << *height
+  std::cerr << grouped(count) << " rows of " << full_name << " at height " << *height
             << ". Before you store a changed copy, check it: tally store FILE --table "
-            << options.table << " --dry-run --exported-at " << *height << '\n';
+            << full_name << " --dry-run --exported-at " << *height << '\n';
+  options.height = *height;
+  return exit_code::ok;
+}
+
+exit_code run_export(export_options options, const invocation&) {
+  if (options.format != "csv" && options.format != "ndjson")
+    return report(make_error(errc::bad_config,
+                             "--format is " + options.format + ", expected csv or ndjson"));
+  if (options.tables.size() > 1 && options.directory.empty())
+    return report(make_error(errc::bad_config, "several tables need --to DIRECTORY"));
+  for (const auto& each : options.tables)
+    if (const auto code = export_table(options, each); code != exit_code::ok) return code;
   return exit_code::ok;
 }
 
@@ -101,11 +123,14 @@ void add_export(command& program) {
   const auto options = std::make_shared<export_options>();
   auto& made = program.add(
       "export",
-      "Write all rows of a table, as they were after one block.\n`tally store` takes the file "
+      "Write all rows of tables, as they were after one block.\n`tally store` takes the files "
       "back.",
       {"tally export divisions.areas > areas.ndjson",
-       "tally export divisions.areas --format csv --at 4711 > areas.csv"});
-  made.argument("TABLE", options->table, "contract.table");
+       "tally export divisions.areas --format csv --at 4711 > areas.csv",
+       "tally export divisions.areas divisions.cities --to tables"});
+  made.arguments("TABLE", options->tables, "contract.table");
+  made.option("--to", options->directory,
+              "Directory for one file per table; default: standard output");
   made.option("--format", options->format,
               "ndjson, or csv for spreadsheets (where an empty text cannot be told from none)");
   made.option("--at", options->height, "Height of the block; default: the newest", 1,
