@@ -25,6 +25,7 @@ set_target_properties(lmdb::lmdb PROPERTIES IMPORTED_LOCATION "${LMDB_LIBRARY}"
   INTERFACE_INCLUDE_DIRECTORIES "${LMDB_INCLUDE_DIR}")
 
 pkg_check_modules(mariadb REQUIRED IMPORTED_TARGET libmariadb)
+pkg_check_modules(odbc REQUIRED IMPORTED_TARGET odbc)
 find_path(SOCI_INCLUDE_DIR soci/soci.h REQUIRED)
 find_library(SOCI_LIBRARY soci_core REQUIRED)
 add_library(soci::soci UNKNOWN IMPORTED)

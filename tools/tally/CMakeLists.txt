@@ -37,7 +37,7 @@ add_library(tallymesh_tally STATIC
 tallymesh_target(tallymesh_tally)
 target_link_libraries(tallymesh_tally
   PUBLIC tallymesh_configs tallymesh_gateway_json tallymesh_text Boost::json
-  PRIVATE CLI11::CLI11 PkgConfig::expat PkgConfig::libzip PkgConfig::mariadb soci::soci PkgConfig::sodium PkgConfig::utf8proc PkgConfig::xlsxwriter tallymesh_http Threads::Threads)
+  PRIVATE CLI11::CLI11 PkgConfig::expat PkgConfig::libzip PkgConfig::mariadb PkgConfig::odbc soci::soci PkgConfig::sodium PkgConfig::utf8proc PkgConfig::xlsxwriter tallymesh_http Threads::Threads)
 
 # The shell: an operator's end of the links, and all commands of it.
 add_library(tallymesh_shell STATIC

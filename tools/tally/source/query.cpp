@@ -4,8 +4,10 @@
 #include "messages/bytes.hpp"
 
 #include <algorithm>
+#include <array>
 #include <cstdlib>
 #include <soci/mysql/soci-mysql.h>
+#include <soci/odbc/soci-odbc.h>
 #include <soci/soci.h>
 
 namespace tallymesh::tally {
@@ -78,6 +80,7 @@ struct query_reader::state {
   std::size_t batch = 0;   ///< rows of the last execution
   MYSQL* mysql = nullptr;  ///< of the session
   std::unique_ptr<MYSQL_RES, void (*)(MYSQL_RES*)> stream{nullptr, mysql_free_result};
+  SQLHSTMT odbc = nullptr; ///< of the statement
 
   // Like SOCI, these functions throw. `start` returns the names of the columns.
   std::vector<std::string> start(const database_query& what);
@@ -85,6 +88,8 @@ struct query_reader::state {
   // SOCI would load the whole result of MySQL, so these use its client library.
   std::vector<std::string> start_mysql(const std::string& sql);
   bool fetch_mysql(std::vector<std::string_view>& cells);
+  // SOCI cuts texts of ODBC silently: it takes a column's size in characters for bytes.
+  bool fetch_odbc(std::vector<std::string_view>& cells);
 };
 
 std::vector<std::string> query_reader::state::start(const database_query& what) {
@@ -101,13 +106,15 @@ std::vector<std::string> query_reader::state::start(const database_query& what) 
   statement->alloc();
   statement->prepare(sql, soci::details::st_one_time_query);
   auto& backend = *statement->get_backend();
+  if (what.connection.starts_with("odbc:"))
+    odbc = static_cast<soci::odbc_statement_backend&>(backend).hstmt_;
   std::vector<std::string> names(static_cast<std::size_t>(backend.prepare_for_describe()));
   values.resize(names.size());
   present.resize(names.size());
   for (std::size_t i = 0; i < names.size(); ++i) {
     soci::data_type type{};
     backend.describe_column(static_cast<int>(i + 1), type, names[i]);
-    statement->exchange(soci::into(values[i], present[i]));
+    if (odbc == nullptr) statement->exchange(soci::into(values[i], present[i]));
   }
   statement->define_and_bind();
   statement->execute(false);
@@ -115,6 +122,8 @@ std::vector<std::string> query_reader::state::start(const database_query& what) 
 }
 
 bool query_reader::state::fetch(std::vector<std::string_view>& cells) {
+  if (stream) return fetch_mysql(cells);
+  if (odbc != nullptr) return fetch_odbc(cells);
   while (!statement->fetch()) {
     if (!in_batches || std::exchange(batch, 0) == 0) return false;
     statement->execute(false);
@@ -148,6 +157,29 @@ bool query_reader::state::fetch_mysql(std::vector<std::string_view>& cells) {
   return true;
 }
 
+bool query_reader::state::fetch_odbc(std::vector<std::string_view>& cells) {
+  const auto has_data = [&](SQLRETURN code) {
+    if (code != SQL_NO_DATA && !SQL_SUCCEEDED(code))
+      throw soci::odbc_soci_error(SQL_HANDLE_STMT, odbc, "reading a row");
+    return code != SQL_NO_DATA;
+  };
+  if (!has_data(SQLFetch(odbc))) return false;
+  std::array<char, 4096> part;
+  SQLUSMALLINT column = 0;
+  for (auto& text : values) {
+    text.clear();
+    ++column;
+    for (SQLRETURN code = SQL_SUCCESS_WITH_INFO; code == SQL_SUCCESS_WITH_INFO;) {
+      SQLLEN left = 0;
+      code = SQLGetData(odbc, column, SQL_C_CHAR, part.data(), part.size(), &left);
+      if (!has_data(code) || left == SQL_NULL_DATA || left == 0) break;
+      text += part.data();
+    }
+    cells.push_back(text);
+  }
+  return true;
+}
+
 query_reader::query_reader(std::unique_ptr<state> made) : state_(std::move(made)) {}
 query_reader::query_reader(query_reader&&) noexcept = default;
 query_reader& query_reader::operator=(query_reader&&) noexcept = default;
@@ -178,7 +210,7 @@ result<bool> query_reader::next(text::text_row& out) {
   auto& x = *state_;
   out.cells.clear();
   try {
-    if (!(x.stream ? x.fetch_mysql(out.cells) : x.fetch(out.cells))) return false;
+    if (!x.fetch(out.cells)) return false;
   } catch (const std::exception& why) {
     return failed(why);
   }
