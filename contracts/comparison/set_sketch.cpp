@@ -53,10 +53,38 @@ void coded_symbol::add(const coded_symbol& x) {
 }
 
 void set_sketch::add(const fingerprint& member) {
-  const coded_symbol alone{member, checksum(member), 1};
+  constexpr std::size_t most_pending = 256;
+  if (symbols_.empty()) return;
+  pending_.push_back(member);
+  if (pending_.size() == most_pending) add_pending();
+}
+
+const std::vector<coded_symbol>& set_sketch::symbols() {
+  add_pending();
+  return symbols_;
+}
+
+/// Takes one step for each member in turn. These steps do not depend on each other, so the
+/// processor overlaps them.
+void set_sketch::add_pending() {
+  std::vector<std::pair<places, coded_symbol>> left;
+  left.reserve(pending_.size());
+  for (const auto& each : pending_)
+    left.push_back({places(each), {each, checksum(each), 1}});
+  pending_.clear();
   const auto end = first_ + symbols_.size();
-  for (places at(member); at.now() < end; at.next())
-    if (at.now() >= first_) symbols_[at.now() - first_].add(alone);
+  while (!left.empty()) {
+    for (const auto& [at, alone] : left)
+      if (at.now() >= first_) symbols_[at.now() - first_].add(alone);
+    for (auto& each : left)
+      each.first.next();
+    auto kept = left.begin();
+    for (const auto& each : left) { // erase_if without a branch
+      *kept = each;
+      kept += each.first.now() < end;
+    }
+    left.erase(kept, left.end());
+  }
 }
 
 void set_difference::add(const std::vector<coded_symbol>& ours,

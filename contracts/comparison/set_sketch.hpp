@@ -39,10 +39,13 @@ class set_sketch {
 public:
   set_sketch(std::uint32_t first, std::uint32_t count) : first_(first), symbols_(count) {}
   void add(const fingerprint& member);
-  const std::vector<coded_symbol>& symbols() const { return symbols_; }
+  const std::vector<coded_symbol>& symbols();
 
 private:
+  void add_pending();
+
   std::uint32_t first_;
+  std::vector<fingerprint> pending_;
   std::vector<coded_symbol> symbols_;
 };
 

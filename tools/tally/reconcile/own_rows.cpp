@@ -4,6 +4,7 @@
 #include "messages/keys.hpp"
 
 #include <algorithm>
+#include <bitset>
 #include <sodium.h>
 #include <tuple>
 
@@ -72,9 +73,14 @@ std::vector<comparison::fingerprint> own_rows::fingerprints() const {
 
 std::vector<std::size_t>
 own_rows::lines_of(const std::vector<comparison::fingerprint>& some) const {
+  std::bitset<65536> maybe; // saves most searches
+  for (const auto& each : some)
+    maybe.set(each.low % maybe.size());
   std::vector<std::size_t> lines;
   for (const auto& each : rows_)
-    if (std::binary_search(some.begin(), some.end(), each.row)) lines.push_back(each.line);
+    if (maybe[each.row.low % maybe.size()]
+        && std::binary_search(some.begin(), some.end(), each.row))
+      lines.push_back(each.line);
   std::sort(lines.begin(), lines.end());
   return lines;
 }
