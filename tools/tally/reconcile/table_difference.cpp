@@ -8,7 +8,7 @@ namespace tallymesh::tally {
 
 namespace {
 
-constexpr std::uint32_t first_symbols = 72;
+constexpr std::uint32_t first_symbols = 56;
 /// If more rows differ, the node sends all fingerprints instead of symbols.
 constexpr std::size_t most_differences = 20'000;
 

@@ -23,7 +23,7 @@ struct table_difference {
   std::vector<std::size_t> only_own; ///< lines without an equal in the table; sorted
 };
 
-/// What to ask first: it suffices if up to some 25 rows differ, and takes 1.6 KB.
+/// What to ask first: it suffices if up to some 18 rows differ, and takes 1.3 KB.
 comparison::question first_question(comparison::terms what, std::optional<block_height> at);
 
 /// The answer to a question. A node can answer about a long table in parts. Errors: those of
