@@ -98,7 +98,8 @@ identical() {
   fi
 }
 
-# start_load FIRST: stores streets through all nodes, in the background, until stop_load.
+# start_load FIRST [CONDITION]: stores streets through all nodes, in the background, until stop_load.
+# Pauses while the command `CONDITION NEXT_ROW` fails.
 start_load() {
   mkfifo "$scratch/rows"
   "$tally" store - --encoding UTF-8 --table divisions.streets --all-nodes --request-rows 50 \
@@ -112,6 +113,7 @@ start_load() {
     printf '%s\n' "$street_header" >&3
     next=$1
     while [ ! -e "$scratch/stop" ]; do
+      "${2:-true}" "$next" || { sleep 0.05 && continue; }
       street_rows "$next" $((next + 99)) | tail -n +2 >&3
       next=$((next + 100))
     done
