@@ -1,4 +1,4 @@
-// The SOAP client of Node.js stores a row, reads it back and gets a fault: ../end_to_end/soap.
+// The SOAP client of Node.js stores a row, reads it back and gets a fault: tests/end_to_end/soap.
 import soap from 'soap';
 
 const [, , wsdl, token] = process.argv;

@@ -1,0 +1,23 @@
+// A client that Axis 1.4 generates stores a row, reads it back and gets a fault: tests/end_to_end/soap.
+import generated.*;
+import java.math.BigDecimal;
+import java.util.Calendar;
+
+public class ParcelsClient {
+  public static void main(String[] args) throws Exception {
+    var node = (Parcels_bindingStub) new ParcelsLocator().getparcels_port();
+    node.setUsername("admin");
+    node.setPassword(args[0]);
+
+    node.store_parcels(new Row_parcels("java", Long.MAX_VALUE, "长沙 & <sons>",
+        new BigDecimal("1234567890123.456"), null, Row_parcelsState.fromString("new")));
+    var row = node.get_parcels("java");
+    System.out.println(row.getOwner() + " " + row.getPrice() + " " + row.getNumber() + " " + row.getState());
+    node.send("java", Calendar.getInstance());
+    try {
+      node.send("java", Calendar.getInstance());
+    } catch (Refusal why) {
+      System.out.println(why.getCode() + " " + why.getReason().replaceAll(".*: ", ""));
+    }
+  }
+}
