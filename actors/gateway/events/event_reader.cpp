@@ -36,6 +36,18 @@ bool event_filter::wants(std::string_view kind) const {
   return this->kinds.empty() || std::ranges::find(this->kinds, kind) != this->kinds.end();
 }
 
+bool event_filter::wants_table(std::string_view name) const {
+  return (table.empty() || name == table)
+         && (contract.empty() || name.substr(0, name.find('.')) == contract);
+}
+
+bool event_filter::may_match(const std::set<std::string>& changed_tables) const {
+  if (table.empty() && contract.empty() && (wants("receipt") || wants("block"))) return true;
+  return std::ranges::any_of(changed_tables, [&](const auto& name) {
+    return (wants("change") && wants_table(name)) || (wants("delivery") && name == deliveries);
+  });
+}
+
 std::variant<event_filter, response> event_filter_in(const reading_call& from) {
   event_filter out;
   if (const auto* text = from.what.find("kinds"))
@@ -77,10 +89,7 @@ std::variant<event_filter, response> event_filter_in(const reading_call& from) {
 }
 
 bool event_reader::is_about(std::string_view table, const bytes& key) const {
-  if (!filter_.table.empty()) {
-    if (table != filter_.table || (filter_.record && key != *filter_.record)) return false;
-  }
-  return filter_.contract.empty() || table.substr(0, table.find('.')) == filter_.contract;
+  return filter_.wants_table(table) && (!filter_.record || key == *filter_.record);
 }
 
 bool event_reader::read(const execution& block, event_place& at, event_list& out,

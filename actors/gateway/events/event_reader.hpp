@@ -5,6 +5,7 @@
 #include "actors/gateway/reads/readings.hpp"
 
 #include <map>
+#include <set>
 
 namespace tallymesh::gateway {
 
@@ -46,6 +47,9 @@ struct event_filter {
   std::vector<std::string> kinds{}; ///< change, delivery, receipt, block; empty: all
 
   bool wants(std::string_view kind) const;
+  bool wants_table(std::string_view name) const;
+  /// False if blocks that changed only these tables have no events for this filter.
+  bool may_match(const std::set<std::string>& changed_tables) const;
   template <class Archive>
   void serialize(Archive& a) {
     a(contract, table, record, kinds);

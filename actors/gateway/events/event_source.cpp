@@ -70,4 +70,16 @@ result<std::vector<chain_event>> event_source::read(const std::string& account,
   return std::move(out.events);
 }
 
+result<changed_tables> event_source::changed_after(block_height height) const {
+  TALLYMESH_TRY(const auto head, node_.ledger.head());
+  if (height + most_kept < head.height) height = head.height;
+  changed_tables out{height + 1, head.height, {}};
+  while (height < head.height) {
+    TALLYMESH_TRY(const auto next, block(++height));
+    for (const auto& each : next->changes)
+      out.names.insert(each.table);
+  }
+  return out;
+}
+
 } // namespace tallymesh::gateway

@@ -11,6 +11,12 @@
 
 namespace tallymesh::gateway {
 
+/// The tables that the blocks `first` to `last` changed.
+struct changed_tables {
+  block_height first = 0, last = 0;
+  std::set<std::string> names;
+};
+
 class event_source {
 public:
   /// `node` must outlive this object.
@@ -29,6 +35,9 @@ public:
   /// the account can no longer use this gateway; those of the ledger.
   result<std::vector<chain_event>> read(const std::string& account, const event_filter& filter,
                                         event_place& at, std::size_t most_bytes) const;
+  /// Covers all blocks behind `height`, or none if there are many. `last` is the newest block.
+  /// Errors: those of the ledger.
+  result<changed_tables> changed_after(block_height height) const;
 
 private:
   struct kept_block {

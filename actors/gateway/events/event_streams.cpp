@@ -92,6 +92,30 @@ void event_streams::wait(const subscriber_ptr& who) {
   if (source_.newest() >= next) serve_waiting();
 }
 
+/// Removes the waiting subscribers for which new blocks may have events. The others skip these
+/// blocks without reading them; their tokens are checked after each heartbeat.
+std::list<event_streams::subscriber_ptr> event_streams::take_affected() {
+  std::unique_lock lock(mutex_);
+  is_serving_ = false; // before the ledger is read, so that a later block starts a new task
+  const auto served = served_;
+  lock.unlock();
+  const auto changed = source_.changed_after(served);
+  lock.lock();
+  if (!changed) return std::exchange(waiting_, {});
+  served_ = changed->last;
+  std::list<subscriber_ptr> affected;
+  for (auto at = waiting_.begin(); at != waiting_.end();) {
+    const auto here = at++;
+    auto& who = **here;
+    if (who.at.height > changed->last) continue;
+    if (who.at.height < changed->first || who.filter.may_match(changed->names))
+      affected.splice(affected.end(), waiting_, here);
+    else
+      who.at = {changed->last + 1, 0};
+  }
+  return affected;
+}
+
 /// One task serves all who wait, for all blocks that are stored until it begins. If there is no
 /// room for the task, it is tried again later.
 void event_streams::serve_waiting() {
@@ -101,13 +125,7 @@ void event_streams::serve_waiting() {
     is_serving_ = true;
   }
   const bool taken = hooks_.run("(events)", [self = shared_from_this()] {
-    std::list<subscriber_ptr> all;
-    {
-      const std::lock_guard lock(self->mutex_);
-      self->is_serving_ = false;
-      all.swap(self->waiting_);
-    }
-    for (const auto& who : all)
+    for (const auto& who : self->take_affected())
       self->advance(who);
   });
   if (taken) return;

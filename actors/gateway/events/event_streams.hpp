@@ -55,6 +55,7 @@ private:
   void advance(const subscriber_ptr& who);
   result<std::string> read(subscriber& who);
   void wait(const subscriber_ptr& who);
+  std::list<subscriber_ptr> take_affected();
   void serve_waiting();
 
   const backend& node_;
@@ -63,6 +64,7 @@ private:
   const event_hooks hooks_;
   std::mutex mutex_; // guards all below
   std::list<subscriber_ptr> waiting_;
+  block_height served_ = 0; ///< the last block that `take_affected` saw
   bool is_serving_ = false, is_stopped_ = false;
 };
 

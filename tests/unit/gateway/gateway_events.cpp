@@ -133,6 +133,16 @@ BOOST_AUTO_TEST_CASE(an_idle_stream_gets_a_heartbeat_with_its_place) {
   BOOST_TEST(idle.events().empty());
 }
 
+BOOST_AUTO_TEST_CASE(a_filter_skips_only_blocks_without_its_events) {
+  const event_filter cities{.table = "divisions.cities"};
+  BOOST_TEST(!cities.may_match({"divisions.notes"}));
+  BOOST_TEST(cities.may_match({"divisions.cities"}));
+  BOOST_TEST(cities.may_match({"distribution.deliveries"}));
+  BOOST_TEST(!event_filter{.contract = "orders"}.may_match({"divisions.cities"}));
+  BOOST_TEST(!event_filter{.kinds = {"delivery"}}.may_match({"divisions.cities"}));
+  BOOST_TEST(event_filter{.kinds = {"receipt"}}.may_match({}));
+}
+
 BOOST_AUTO_TEST_CASE(wrong_places_and_filters_are_refused) {
   test_gateway at;
   for (const auto* query : {"?after=57", "?after=57-", "?after=-1-1", "?after=1-1x",
