@@ -10,6 +10,8 @@ using contracts::field_kind;
 
 namespace {
 
+constexpr std::int64_t longest_example = 128;
+
 json::object reference_to(const std::string& schema) {
   return {{"$ref", "#/components/schemas/" + schema}};
 }
@@ -26,6 +28,9 @@ json::object schema_of(const contracts::field& x) {
   case field_kind::text:
     out["minLength"] = x.min;
     out["maxLength"] = x.max;
+    if (x.min <= longest_example)
+      out["example"] =
+          std::string(static_cast<std::size_t>(std::clamp<std::int64_t>(3, x.min, x.max)), 'a');
     break;
   case field_kind::int64:
     out["pattern"] = "^-?[0-9]{1,19}$";
@@ -40,15 +45,20 @@ json::object schema_of(const contracts::field& x) {
   case field_kind::bytes:
     out["pattern"] = "^([0-9a-f]{2})*$";
     out["maxLength"] = 2 * x.max;
+    if (x.min <= longest_example)
+      out["example"] = std::string(
+          static_cast<std::size_t>(2 * std::clamp<std::int64_t>(2, x.min, x.max)), 'f');
     break;
   case field_kind::one_of:
     out["enum"] = json::array(x.choices.begin(), x.choices.end());
     break;
   case field_kind::date:
     out["format"] = "date";
+    out["example"] = "2026-11-05";
     break;
   case field_kind::datetime:
     out["format"] = "date-time";
+    out["example"] = "2026-11-05T08:30:00.000Z";
     break;
   case field_kind::boolean:
     break;
@@ -70,10 +80,19 @@ json::object schema_of(const std::vector<contracts::field>& fields) {
   return out;
 }
 
+/// Hidden fields are optional, because generated clients reject rows without a required field.
+json::object row_schema(const contracts::table& x) {
+  auto fields = x.fields;
+  for (const auto& each : x.hidden)
+    fields[each.first].optional = true;
+  return schema_of(fields);
+}
+
 /// The schema `operation` with fixed contract and action, and typed arguments.
 json::object operation_schema(const json::object& general, const std::string& contract,
                               std::string_view action, json::object arguments) {
   auto out = general;
+  out.erase("example"); // it is of another contract
   auto& properties = out["properties"].as_object();
   properties["contract"] = only(contract);
   properties["action"] = only(action);
@@ -91,14 +110,15 @@ public:
   void write() {
     for (const auto& table : of_.tables) {
       const auto row = table.name + "_row";
-      schemas_[row] = schema_of(table.fields);
+      schemas_[row] = row_schema(table);
       if (!table.storers.empty()) add_store(table, row);
       if (!table.deleters.empty()) add_delete(table);
       add_path("/v1/tables/{table}/rows", "listRows", table, row);
       add_path("/v1/tables/{table}/rows/{key}", "getRow", table, row);
     }
     for (const auto& action : of_.actions)
-      add_operation(action.name, action.name, schema_of(action.params));
+      add_operation("call_" + action.name, action.name, schema_of(action.params));
+    if (operations_.empty()) return; // oneOf must not be empty
     auto& content = paths_["/v1/operations"]
                         .as_object()["post"]
                         .as_object()["requestBody"]

@@ -820,7 +820,7 @@ BOOST_AUTO_TEST_CASE(a_contract_is_described_with_its_types) {
   const auto& city = schemas.at("cities_row");
   BOOST_TEST(city.at("required") == json::parse(R"(["code","name","provinceCode"])"));
   BOOST_TEST(city.at("properties").at("founded").at("format") == "date");
-  BOOST_TEST(schemas.at("tell").at("properties").at("arguments").at("required")
+  BOOST_TEST(schemas.at("call_tell").at("properties").at("arguments").at("required")
              == json::parse(R"(["words"])"));
   const auto& rows = described.at("paths").at("/v1/tables/divisions.cities/rows").at("get");
   BOOST_TEST(rows.at("operationId") == "listRows_cities");
