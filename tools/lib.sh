@@ -19,11 +19,12 @@ as_root() {
   fi
 }
 
-# The packages in tools/packages that are not installed, one per line. Node.js and npm can also come
-# from elsewhere.
+# missing_packages [--with-tests]: those in tools/packages that are not installed, one per line. Node.js and npm can
+# also come from elsewhere.
 missing_packages() {
-  local name
-  sed -e 's/#.*//' -e 's/[[:space:]]//g' -e '/^$/d' "$project_dir/tools/packages" |
+  local name end='/^# only for tests/q'
+  if [ "${1:-}" = --with-tests ]; then end=; fi
+  sed "$end" "$project_dir/tools/packages" | sed -e 's/#.*//' -e 's/[[:space:]]//g' -e '/^$/d' |
     while read -r name; do
       if [ "$name" = npm ] && command -v npm > /dev/null; then continue; fi
       [ "$(dpkg-query -W -f '${db:Status-Status}' "$name" 2> /dev/null)" = installed ] ||
@@ -31,12 +32,12 @@ missing_packages() {
     done
 }
 
-# install_packages: installs missing packages; needs no network if there are none.
+# install_packages [--with-tests]: installs missing packages; needs no network if there are none.
 install_packages() {
   local missing
   command -v dpkg-query > /dev/null ||
     fail "this script needs Debian 12; on other systems install the packages in tools/packages and use cmake"
-  mapfile -t missing < <(missing_packages)
+  mapfile -t missing < <(missing_packages "$@")
   if [ "${#missing[@]}" -eq 0 ]; then return; fi
   say "installing ${missing[*]}"
   as_root apt-get update -qq
