@@ -286,10 +286,10 @@ BOOST_AUTO_TEST_CASE(an_upgrade_under_load_loses_nothing_and_each_version_execut
   const auto id = at.propose(second);
   for (const auto& each : at.verdicts(id)) {
     BOOST_TEST(each.at("good").as_bool(), json::serialize(each));
-    BOOST_TEST(each.at("tests").as_int64() == 1);
-    BOOST_TEST(each.at("rows").as_int64() > 0);
-    BOOST_TEST(each.at("replayed").as_int64() > 0);
-    BOOST_TEST(each.at("differing").as_int64() == each.at("replayed").as_int64());
+    BOOST_TEST(tally::number_at(each, "tests") == 1);
+    BOOST_TEST(tally::number_at(each, "rows") > 0);
+    BOOST_TEST(tally::number_at(each, "replayed") > 0);
+    BOOST_TEST(tally::number_at(each, "differing") == tally::number_at(each, "replayed"));
   }
   at.becomes(id, "voting");
   at.rounds_pass(2);
