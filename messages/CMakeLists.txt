@@ -17,7 +17,7 @@ add_library(tallymesh_messages STATIC
   wire.cpp
 )
 tallymesh_target(tallymesh_messages)
-target_link_libraries(tallymesh_messages PUBLIC Boost::headers PRIVATE PkgConfig::sodium cereal::cereal)
+target_link_libraries(tallymesh_messages PUBLIC Boost::headers PRIVATE OpenSSL::Crypto PkgConfig::sodium cereal::cereal)
 
 # Text from outside: other encodings, and XML.
 add_library(tallymesh_text STATIC text/converter.cpp text/csv.cpp text/encoding.cpp

@@ -37,17 +37,23 @@ public:
         x.erased ? encoded.size() - erased_arguments_bytes + arguments_bytes : encoded.size();
     if (full > limits::max_operation_bytes)
       throw malformed_bytes{make_error(errc::too_large, "an operation exceeds 256 KiB")};
+    arguments_.push_back(summary.arguments);
     full_bytes_ += full;
     erased_ += x.erased ? 1 : 0;
     digests_.insert(digests_.end(), summary.id.raw.begin(), summary.id.raw.end());
   }
 
-  std::uint32_t erased() const { return erased_; }
-  std::size_t full_bytes() const { return batch_header_bytes + 4 + full_bytes_; }
-  digest id(bytes_view header) const { return hash(digest_kind::batch, {header, digests_}); }
+  /// `x` must have its body.
+  void move_into(sealed_batch& x) {
+    x.id = hash(digest_kind::batch, {bytes_view(x.body).first(batch_header_bytes), digests_});
+    x.erased = erased_;
+    x.full_bytes = batch_header_bytes + 4 + full_bytes_;
+    x.arguments = std::move(arguments_);
+  }
 
 private:
   bytes digests_;
+  std::vector<erased_arguments> arguments_;
   std::size_t full_bytes_ = 0;
   std::uint32_t erased_ = 0;
 };
@@ -65,27 +71,24 @@ sealed_batch read_batch(bytes body) {
     from = to;
   });
   if (in.left() != 0) throw malformed_bytes{"trailing bytes"};
-  x.id = totals.id(bytes_view(body).first(batch_header_bytes));
-  x.erased = totals.erased();
-  x.full_bytes = totals.full_bytes();
   x.body = std::move(body);
+  totals.move_into(x);
   return x;
 }
 
 sealed_batch write_batch(batch content) {
   sealed_batch x;
-  encoding_writer out(x.body);
+  encoding_writer out;
   out(content.epoch, content.lane, content.seq, content.parent);
   out.length(content.operations.size());
   operation_totals totals(content.operations.size());
   for (const auto& each : content.operations) {
-    const auto from = x.body.size();
+    const auto from = out.size();
     out(each);
-    totals.add(each, bytes_view(x.body).subspan(from));
+    totals.add(each, out.written().subspan(from));
   }
-  x.id = totals.id(bytes_view(x.body).first(batch_header_bytes));
-  x.erased = totals.erased();
-  x.full_bytes = totals.full_bytes();
+  x.body = out.copy();
+  totals.move_into(x);
   x.content = std::move(content);
   return x;
 }

@@ -73,7 +73,13 @@ struct sealed_batch {
   signature signed_by;
   std::uint32_t erased = 0;   ///< number of operations whose arguments are erased
   std::size_t full_bytes = 0; ///< size of the body before any erasure; limits apply to it
+  std::vector<erased_arguments> arguments{}; ///< size and digest for each operation, if known
 
+  /// request_digest of the operation with this index.
+  digest request_of(std::size_t index) const {
+    const auto& what = content.operations[index];
+    return arguments.empty() ? request_digest(what) : request_digest(what, arguments[index]);
+  }
   lane_tip tip() const { return {content.lane, content.seq, id}; }
   signed_item as_item() const {
     return {item_kind::batch, content.lane, content.seq, id, signed_by};

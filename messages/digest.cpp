@@ -1,9 +1,14 @@
 #include "messages/digest.hpp"
 
 #include "messages/little_endian.hpp"
+#include "messages/result.hpp"
 
 #include <algorithm>
 #include <sodium.h>
+#include <utility>
+// The EVP interface allocates for each digest, which takes longer than hashing a row.
+#define OPENSSL_SUPPRESS_DEPRECATED
+#include <openssl/sha.h>
 
 namespace tallymesh {
 
@@ -26,7 +31,48 @@ static std::array<std::uint8_t, 16> personalisation(digest_kind kind) {
   return padded;
 }
 
+/// Digests that are computed for each operation use SHA-256, for which processors have
+/// instructions. Returns the letter that is hashed first; 0 for other kinds.
+static std::uint8_t sha_letter(digest_kind kind) {
+  static constexpr std::pair<digest_kind, std::uint8_t> letters[] = {
+      {digest_kind::arguments, 'a'}, {digest_kind::batch, 'b'},     {digest_kind::change, 'c'},
+      {digest_kind::event, 'e'},     {digest_kind::operation, 'o'}, {digest_kind::request, 'q'},
+      {digest_kind::row, 'r'},       {digest_kind::execution, 'x'}};
+  for (const auto& [each, letter] : letters)
+    if (each == kind) return letter;
+  return 0;
+}
+
+static digest sha256(std::uint8_t letter, std::initializer_list<bytes_view> parts,
+                     bool with_lengths) {
+  SHA256_CTX state;
+  SHA256_Init(&state);
+  std::array<std::uint8_t, 512> held; // one call for many short parts is faster
+  held[0] = letter;
+  held[1] = with_lengths;
+  std::size_t used = 2;
+  for (const auto part : parts) {
+    if (with_lengths) {
+      TALLYMESH_INVARIANT(part.size() <= UINT32_MAX);
+      write_little_endian(held.data() + used, static_cast<std::uint32_t>(part.size()));
+      used += 4;
+    }
+    if (used + part.size() + 4 <= held.size()) {
+      std::ranges::copy(part, held.data() + used);
+      used += part.size();
+    } else {
+      SHA256_Update(&state, held.data(), std::exchange(used, 0));
+      SHA256_Update(&state, part.data(), part.size());
+    }
+  }
+  SHA256_Update(&state, held.data(), used);
+  digest out;
+  SHA256_Final(out.raw.data(), &state);
+  return out;
+}
+
 digest hash(digest_kind kind, bytes_view raw) {
+  if (const auto letter = sha_letter(kind)) return sha256(letter, {raw}, false);
   digest out;
   const auto person = personalisation(kind);
   crypto_generichash_blake2b_salt_personal(out.raw.data(), out.raw.size(), raw.data(),
@@ -35,6 +81,7 @@ digest hash(digest_kind kind, bytes_view raw) {
 }
 
 digest hash(digest_kind kind, std::initializer_list<bytes_view> parts) {
+  if (const auto letter = sha_letter(kind)) return sha256(letter, parts, true);
   const auto person = personalisation(kind);
   crypto_generichash_blake2b_state state;
   crypto_generichash_blake2b_init_salt_personal(&state, nullptr, 0, 32, parts_salt.data(),

@@ -34,11 +34,20 @@ constexpr std::size_t most_encoded_bytes = SIZE_MAX;
 class encoding_writer
     : public cereal::OutputArchive<encoding_writer, cereal::AllowEmptyClassElision> {
 public:
-  explicit encoding_writer(bytes& out)
-      : cereal::OutputArchive<encoding_writer, cereal::AllowEmptyClassElision>(this),
-        out_(out) {}
+  encoding_writer()
+      : cereal::OutputArchive<encoding_writer, cereal::AllowEmptyClassElision>(this) {}
 
-  void raw(bytes_view part) { out_.insert(out_.end(), part.begin(), part.end()); }
+  /// Valid until the next write.
+  bytes_view written() const { return room_.first(size_); }
+  std::size_t size() const { return size_; }
+  bytes copy() const { return {room_.data(), room_.data() + size_}; }
+  void clear() { size_ = 0; }
+
+  void raw(bytes_view part) {
+    if (part.size() > room_.size() - size_) grow(part.size());
+    if (!part.empty()) std::memcpy(room_.data() + size_, part.data(), part.size());
+    size_ += part.size();
+  }
   template <std::unsigned_integral T>
   void integer(T x) {
     std::uint8_t part[sizeof(T)];
@@ -51,7 +60,19 @@ public:
   }
 
 private:
-  bytes& out_;
+  [[gnu::noinline]] void grow(std::size_t more) {
+    const auto wanted = 2 * size_ + more + short_.size();
+    auto larger = std::make_unique_for_overwrite<std::uint8_t[]>(wanted);
+    std::memcpy(larger.get(), room_.data(), size_);
+    long_ = std::move(larger);
+    room_ = {long_.get(), wanted};
+  }
+
+  // Not a vector, because appending a few bytes to one is not inlined.
+  std::array<std::uint8_t, 512> short_;
+  std::unique_ptr<std::uint8_t[]> long_;
+  std::span<std::uint8_t> room_ = short_;
+  std::size_t size_ = 0;
 };
 
 class encoding_reader
@@ -305,19 +326,17 @@ void load(encoding_reader& in, erasable<std::optional<shared_bytes>, Erased>& x)
 
 template <class T>
 bytes encode(const T& x) {
-  bytes out;
-  encoding_writer writer(out);
+  encoding_writer writer;
   writer(x);
-  return out;
+  return writer.copy();
 }
 
 /// The encodings one after the other.
 template <class... Ts>
 bytes encode_all(const Ts&... parts) {
-  bytes out;
-  encoding_writer writer(out);
+  encoding_writer writer;
   writer(parts...);
-  return out;
+  return writer.copy();
 }
 
 template <class T>

@@ -17,9 +17,16 @@ static erased_arguments size_and_digest(bytes_view encoded_arguments) {
           hash(digest_kind::arguments, encoded_arguments)};
 }
 
-/// Digests cover this instead of the arguments, so erasing them changes no digest.
-static bytes covered_arguments(const operation& x) {
-  return encode_all(x.erased ? *x.erased : size_and_digest(encode(x.arguments)));
+static erased_arguments arguments_of(const operation& x) {
+  return x.erased ? *x.erased : size_and_digest(encode(x.arguments));
+}
+
+/// Digests cover this encoding instead of the arguments, so erasing them changes no digest.
+static std::array<std::uint8_t, 36> covered(const erased_arguments& x) {
+  std::array<std::uint8_t, 36> out;
+  write_little_endian(out.data(), x.size_bytes);
+  std::copy(x.content.raw.begin(), x.content.raw.end(), out.begin() + 4);
+  return out;
 }
 
 operation_summary summarize(const operation& what, bytes_view encoded) {
@@ -32,7 +39,7 @@ operation_summary summarize(const operation& what, bytes_view encoded) {
                     + what.author.size() + 8 + 1 + signature_bytes + 1 + home_bytes);
   const auto arguments =
       what.erased ? *what.erased : size_and_digest(encoded.subspan(head.size() + 1));
-  return {hash(digest_kind::operation, {head, encode_all(arguments)}), arguments};
+  return {hash(digest_kind::operation, {head, covered(arguments)}), arguments};
 }
 
 digest operation_digest(const operation& what) { return summarize(what, encode(what)).id; }
@@ -41,12 +48,16 @@ digest author_signing_digest(const digest& chain, node_index home, const operati
   return hash(digest_kind::author, {chain.raw,
                                     encode_all(what.id, what.contract, what.action, what.author,
                                                what.valid_until_ms, home),
-                                    covered_arguments(what)});
+                                    covered(arguments_of(what))});
 }
 
 digest request_digest(const operation& what) {
+  return request_digest(what, arguments_of(what));
+}
+
+digest request_digest(const operation& what, const erased_arguments& arguments) {
   return hash(digest_kind::request,
-              {as_bytes(what.contract), as_bytes(what.action), covered_arguments(what)});
+              {as_bytes(what.contract), as_bytes(what.action), covered(arguments)});
 }
 
 TALLYMESH_ENCODING(operation);

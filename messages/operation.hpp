@@ -8,6 +8,9 @@
 #include "messages/signed_item.hpp"
 #include "messages/value.hpp"
 
+#include <bit>
+#include <endian.h>
+
 namespace tallymesh {
 
 /// Chosen by the client: an operation that is sent twice under one id is executed once. Any 16
@@ -21,7 +24,15 @@ struct operation_id {
   void serialize(Archive& a) {
     a(raw);
   }
-  auto operator<=>(const operation_id&) const = default;
+  bool operator==(const operation_id&) const = default;
+  /// Bytewise. Ids are compared very often, and two numbers are faster than memcmp.
+  std::strong_ordering operator<=>(const operation_id& other) const {
+    return halves() <=> other.halves();
+  }
+  std::pair<std::uint64_t, std::uint64_t> halves() const {
+    const auto words = std::bit_cast<std::array<std::uint64_t, 2>>(raw);
+    return {be64toh(words[0]), be64toh(words[1])};
+  }
 };
 
 /// What remains of an operation's arguments after they are erased.
@@ -78,5 +89,7 @@ operation_summary summarize(const operation& what, bytes_view encoded);
 /// Covers contract, action and arguments: the same for each attempt to send the operation,
 /// while `valid_until_ms` and the signature change.
 digest request_digest(const operation& what);
+/// The same, if size and digest of the arguments are known.
+digest request_digest(const operation& what, const erased_arguments& arguments);
 
 } // namespace tallymesh

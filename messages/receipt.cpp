@@ -56,19 +56,18 @@ std::string_view describe(outcome x) { return text_of(x).description; }
 digest row_digest(bytes_view row) { return hash(digest_kind::row, row); }
 
 /// 0 if there is no row; otherwise 1 and its digest.
-static bytes form_of(const std::optional<shared_bytes>& row,
-                     const std::optional<digest>& erased) {
-  if (!row && !erased) return {0};
-  bytes form{1};
-  const auto sum = erased ? *erased : row_digest(*row);
-  form.insert(form.end(), sum.raw.begin(), sum.raw.end());
-  return form;
+static void write_form(encoding_writer& out, const std::optional<shared_bytes>& row,
+                       const std::optional<digest>& erased) {
+  out(row || erased);
+  if (row || erased) out(erased ? *erased : row_digest(*row));
 }
 
 digest change_digest(const change& x) {
-  return hash(digest_kind::change,
-              {encode_all(x.table, x.key, x.position, x.previous, x.created),
-               form_of(x.before, x.before_erased), form_of(x.after, x.after_erased)});
+  encoding_writer out;
+  out(x.table, x.key, x.position, x.previous, x.created);
+  write_form(out, x.before, x.before_erased);
+  write_form(out, x.after, x.after_erased);
+  return hash(digest_kind::change, out.written());
 }
 
 bool erase_rows(change& x) {
@@ -110,17 +109,13 @@ static void write_covered(encoding_writer& out, const receipt& x) {
 }
 
 digest execution_digest(const execution& x) {
-  bytes receipts, changes;
-  encoding_writer out(receipts);
+  encoding_writer receipts, changes;
   for (const auto& each : x.receipts)
-    write_covered(out, each);
-  changes.reserve(x.changes.size() * sizeof(digest));
-  for (const auto& each : x.changes) {
-    const auto sum = change_digest(each);
-    changes.insert(changes.end(), sum.raw.begin(), sum.raw.end());
-  }
-  return hash(digest_kind::execution,
-              {encode_all(x.height, x.block, x.time_ms, x.previous), receipts, changes});
+    write_covered(receipts, each);
+  for (const auto& each : x.changes)
+    changes(change_digest(each));
+  return hash(digest_kind::execution, {encode_all(x.height, x.block, x.time_ms, x.previous),
+                                       receipts.written(), changes.written()});
 }
 
 digest genesis_execution(const digest& chain) {

@@ -14,12 +14,10 @@ std::string_view to_string(item_kind x) {
 bytes signing_bytes(const signing_domain& domain, item_kind kind, node_index signer,
                     std::uint64_t position, const digest& what) {
   static constexpr std::string_view tag = "tallymesh";
-  bytes out;
-  out.reserve(tag.size() + 32 + 4 + 1 + 2 + 8 + 32);
-  out.assign(tag.begin(), tag.end());
-  encoding_writer writer(out);
+  encoding_writer writer;
+  writer.raw(as_bytes(tag));
   writer(domain.chain, domain.epoch, static_cast<std::uint8_t>(kind), signer, position, what);
-  return out;
+  return writer.copy();
 }
 
 signed_item credentials::make(item_kind kind, std::uint64_t position,

@@ -1,5 +1,7 @@
 add_library(tallymesh_storage STATIC
   record.cpp
+  compact_row.cpp
+  compressed.cpp
   environment.cpp
   vote_log.cpp
   batch_store.cpp
@@ -10,4 +12,4 @@ add_library(tallymesh_storage STATIC
 tallymesh_target(tallymesh_storage)
 target_link_libraries(tallymesh_storage
   PUBLIC tallymesh_messages
-  PRIVATE lmdb::lmdb cereal::cereal Threads::Threads)
+  PRIVATE lmdb::lmdb PkgConfig::xxhash PkgConfig::zstd cereal::cereal Threads::Threads)

@@ -43,14 +43,13 @@ struct stored_batch {
   digest parent;
   std::uint32_t operations = 0;
   signature signed_by;
-  digest body_sum; ///< unlike the digest of the batch, it changes when arguments are erased
-  bytes_view body;
+  bytes body;
 };
-constexpr std::size_t content_bytes = 32 + 4 + 64 + 32;
-
-digest sum_of(bytes_view body) {
-  return hash(digest_kind::record, {as_bytes("batch_store/body"), body});
-}
+constexpr std::size_t content_bytes = 32 + 4 + 64;
+constexpr std::size_t batch_piece_bytes = 128 * 1024;
+/// Of bodies. Decoded, they need about four times as much memory.
+constexpr std::size_t most_recent_bytes = 8 * 1024 * 1024;
+constexpr std::size_t most_recent_batches = 1024;
 
 bytes to_value(bytes_view key, const sealed_batch& x) {
   bytes content;
@@ -58,9 +57,8 @@ bytes to_value(bytes_view key, const sealed_batch& x) {
   put_bytes(content, x.content.parent.raw);
   put_integer(content, static_cast<std::uint32_t>(x.content.operations.size()));
   put_bytes(content, x.signed_by.raw);
-  put_bytes(content, sum_of(x.body).raw);
   auto value = seal_record(batch_kind, key, content);
-  put_bytes(value, x.body);
+  put_bytes(value, compress_record(batch_kind, key, x.body, batch_piece_bytes));
   return value;
 }
 
@@ -71,33 +69,32 @@ stored_batch to_stored(bytes_view key, bytes_view value) {
   in.array(x.parent.raw);
   x.operations = in.integer<std::uint32_t>();
   in.array(x.signed_by.raw);
-  in.array(x.body_sum.raw);
-  x.body = value.subspan(checksum_bytes + content_bytes);
+  const compressed_view body(batch_kind, to_bytes(key),
+                             value.subspan(checksum_bytes + content_bytes));
+  x.body = body.read(0, body.size());
   return x;
 }
 
 batch_ptr open_stored(bytes_view key, bytes_view value) {
-  const auto x = to_stored(key, value);
-  auto opened = open_batch(bytes(x.body.begin(), x.body.end()), x.signed_by);
+  auto x = to_stored(key, value);
+  auto opened = open_batch(std::move(x.body), x.signed_by);
   if (!opened) fail_damaged(batch_kind, key, opened.error().context);
   if ((*opened)->tip() != tip_of(key))
     fail_damaged(batch_kind, key, "its body is not the one named");
   return std::move(*opened);
 }
 
-/// For sending to a peer: the body is checked by its digest and not decoded.
+/// For sending to a peer: the body is checked by its checksums and not decoded.
 batch_ptr undecoded(bytes_view key, bytes_view value) {
-  const auto x = to_stored(key, value);
+  auto x = to_stored(key, value);
   const auto tip = tip_of(key);
   sealed_batch out;
   out.content.lane = tip.lane;
   out.content.seq = tip.seq;
   out.content.parent = x.parent;
-  out.body.assign(x.body.begin(), x.body.end());
+  out.body = std::move(x.body);
   out.id = tip.batch;
   out.signed_by = x.signed_by;
-  if (sum_of(out.body) != x.body_sum)
-    fail_damaged(batch_kind, key, "its body is not the one stored");
   return std::make_shared<const sealed_batch>(std::move(out));
 }
 
@@ -124,13 +121,33 @@ result<std::unique_ptr<batch_store>> batch_store::open(const std::filesystem::pa
 
 result<void> batch_store::put(std::span<const batch_ptr> added) {
   if (added.empty()) return {};
-  return env_->write([&](write_transaction& t) {
+  std::vector<batch_ptr> fresh;
+  TALLYMESH_CHECK(env_->write([&](write_transaction& t) {
+    fresh.clear();
     for (const auto& each : added) {
       const auto key = key_of(each->tip());
-      // Checking first is cheaper than encoding the batch.
-      if (!t.get(batches, key)) t.put(batches, key, to_value(key, *each));
+      if (t.get(batches, key)) continue;
+      t.put(batches, key, to_value(key, *each));
+      fresh.push_back(each);
     }
-  });
+  }));
+  const std::lock_guard lock(recent_mutex_);
+  for (auto& each : fresh)
+    recent_bytes_ += recent_.emplace_back(std::move(each))->body.size();
+  for (; recent_bytes_ > most_recent_bytes || recent_.size() > most_recent_batches;
+       recent_.pop_front())
+    recent_bytes_ -= recent_.front()->body.size();
+  return {};
+}
+
+batch_ptr batch_store::take_recent(const lane_tip& tip) const {
+  const std::lock_guard lock(recent_mutex_);
+  const auto at = std::ranges::find(recent_, tip, &sealed_batch::tip);
+  if (at == recent_.end()) return nullptr;
+  auto found = std::move(*at);
+  recent_.erase(at);
+  recent_bytes_ -= found->body.size();
+  return found;
 }
 
 result<bool> batch_store::contains(const lane_tip& tip) const {
@@ -157,13 +174,12 @@ batch_store::descend(const lane_tip& from, std::uint64_t after_seq, std::size_t 
       const auto key = key_of(tip);
       const auto value = t.get(batches, key);
       if (!value && found.empty()) fail_missing(tip);
-      if (!value
-          || (!found.empty()
-              && (taken + value->size() > max_bytes || found.size() >= max_count)))
-        break;
-      found.push_back(wanted == contents::decoded ? open_stored(key, *value)
-                                                  : undecoded(key, *value));
-      taken += value->size();
+      if (!value || (!found.empty() && found.size() >= max_count)) break;
+      auto next = wanted == contents::sealed ? undecoded(key, *value) : take_recent(tip);
+      if (!next) next = open_stored(key, *value);
+      taken += content_bytes + next->body.size();
+      if (!found.empty() && taken > max_bytes) break;
+      found.push_back(std::move(next));
       tip = {tip.lane, tip.seq - 1, found.back()->content.parent};
     }
     return found;
@@ -212,7 +228,7 @@ std::vector<doomed_batch> find_doomed(const transaction& t, bytes& from,
     auto places = places_in(whole->content, which);
     if (places.empty()) continue;
     found.push_back({bytes(at.key().begin(), at.key().end()), std::move(places)});
-    taken += at.value().size();
+    taken += whole->body.size();
   }
   from.clear();
   return found;
@@ -235,6 +251,7 @@ batch_store::erase(std::span<const lane_tip> cut,
         const auto value = t.get(batches, each.key);
         if (!value) fail_missing(tip_of(each.key));
         const auto whole = open_stored(each.key, *value);
+        take_recent(whole->tip());
         t.put(batches, each.key, to_value(each.key, *erase_arguments(*whole, each.places)));
       }
       t.note_erased();

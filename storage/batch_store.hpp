@@ -4,8 +4,10 @@
 
 #include "messages/batch.hpp"
 
+#include <deque>
 #include <filesystem>
 #include <functional>
+#include <mutex>
 #include <span>
 
 namespace tallymesh::storage {
@@ -50,7 +52,14 @@ public:
 
 private:
   explicit batch_store(std::unique_ptr<environment> env);
+  batch_ptr take_recent(const lane_tip& tip) const;
+
   std::unique_ptr<environment> env_;
+  /// New batches until `descend` has returned them, so that the executor need not decode them
+  /// again.
+  mutable std::deque<batch_ptr> recent_;
+  mutable std::size_t recent_bytes_ = 0;
+  mutable std::mutex recent_mutex_;
 };
 
 } // namespace tallymesh::storage

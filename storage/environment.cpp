@@ -186,14 +186,6 @@ void write_transaction::put(database in, bytes_view key, bytes_view value) {
   check_write(env_, mdb_put(raw_, env_.databases_[in], &name, &what, 0));
 }
 
-bool write_transaction::insert(database in, bytes_view key, bytes_view value) {
-  auto name = to_lmdb(key), what = to_lmdb(value);
-  const int code = mdb_put(raw_, env_.databases_[in], &name, &what, MDB_NOOVERWRITE);
-  if (code == MDB_KEYEXIST) return false;
-  check_write(env_, code);
-  return true;
-}
-
 void write_transaction::erase(database in, bytes_view key) {
   auto name = to_lmdb(key);
   const int code = mdb_del(raw_, env_.databases_[in], &name, nullptr);
@@ -250,6 +242,14 @@ void cursor::write(bytes_view key, bytes_view value, unsigned flags) {
 void cursor::put(bytes_view key, bytes_view value) { write(key, value, 0); }
 void cursor::append(bytes_view key, bytes_view value) { write(key, value, MDB_APPEND); }
 
+bool cursor::insert(bytes_view key, bytes_view value) {
+  auto name = to_lmdb(key), what = to_lmdb(value);
+  const int code = mdb_cursor_put(raw_, &name, &what, MDB_NOOVERWRITE);
+  if (code == MDB_KEYEXIST) return false;
+  check_write(env_, code);
+  return true;
+}
+
 void cursor::erase() {
   check_write(env_, mdb_cursor_del(raw_, 0));
   at_ = false;
@@ -282,21 +282,30 @@ void environment::give_up(error why) {
   throw failure{*failed_};
 }
 
+/// The checksum is that of the first format, so that every version can read the record.
+constexpr std::size_t mark_checksum_bytes = 16;
+static bytes seal_mark(bytes_view content) {
+  const auto sum =
+      hash(digest_kind::record,
+           {as_bytes(mark_kind.store), as_bytes(mark_kind.name), as_bytes(mark_key), content});
+  bytes value(sum.raw.begin(), sum.raw.begin() + mark_checksum_bytes);
+  put_bytes(value, content);
+  return value;
+}
+
 bytes store_mark(std::string_view store, std::uint32_t format, const digest& chain) {
   bytes content;
   put_integer(content, format);
   put_bytes(content, chain.raw);
   put_bytes(content, as_bytes(store));
-  return seal_record(mark_kind, as_bytes(mark_key), content);
+  return seal_mark(content);
 }
 
 void environment::check_mark(bytes_view value) const {
-  field_reader in{};
-  try {
-    in.rest = open_record(mark_kind, as_bytes(mark_key), value);
-  } catch (const failure&) {
+  field_reader in{value};
+  in.take(mark_checksum_bytes);
+  if (!starts_with(value, seal_mark(in.rest)))
     fail(errc::damaged, where() + ": the record that names its format and chain is damaged");
-  }
   const auto written = in.integer<std::uint32_t>();
   digest chain;
   in.array(chain.raw);

@@ -70,8 +70,6 @@ class write_transaction : public transaction {
 public:
   explicit write_transaction(environment& of);
   void put(database in, bytes_view key, bytes_view value);
-  /// False if the key exists; then nothing changes.
-  bool insert(database in, bytes_view key, bytes_view value);
   void erase(database in, bytes_view key); ///< does nothing if the key does not exist
   /// This transaction removes data that must not stay in the file, so a rebuild is due.
   void note_erased();
@@ -87,6 +85,7 @@ public:
   cursor& operator=(const cursor&) = delete;
 
   bool seek(bytes_view key); ///< to the first key not below
+  bool find(bytes_view key) { return seek(key) && as_text(key_) == as_text(key); }
   bool next();
   bool previous();
   bool last();
@@ -97,6 +96,8 @@ public:
 
   /// Faster than transaction::put for keys in ascending order.
   void put(bytes_view key, bytes_view value);
+  /// False if the key exists; then nothing changes.
+  bool insert(bytes_view key, bytes_view value);
   /// The key must be higher than all others.
   void append(bytes_view key, bytes_view value);
   void erase(); ///< the current entry; next() then moves to the one after it
@@ -124,7 +125,7 @@ public:
     std::string if_missing; ///< advice for the operator, if the store must not be created
     bool sync_every_commit = true; ///< false: a power loss can undo the last commits
   };
-  static constexpr std::uint32_t format = 8;
+  static constexpr std::uint32_t format = 9;
   static constexpr std::size_t first_map_bytes = std::size_t{64} << 20;
 
   /// Does not change a store that is damaged or that has another format, kind or chain. Errors:

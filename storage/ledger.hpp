@@ -138,13 +138,14 @@ struct table_sum_at {
   bool done = false;
 };
 
-/// One snapshot of the ledger, for several reads. Errors as in `ledger`.
+/// One snapshot of the ledger, for several reads by one thread. Errors as in `ledger`.
 class ledger_view {
 public:
   result<ledger_head> head() const;
   result<stored_block> block(block_height height) const;
   result<tallymesh::execution> execution_of(block_height height) const;
   result<stored_row> row(std::string_view table, bytes_view key) const;
+  result<bool> executed(const account_id& author, const operation_id& id) const;
   result<std::uint64_t> records(std::string_view table) const; ///< rows that exist
   result<void>
   walk_rows(std::string_view table, const walk_range& wanted,
@@ -155,10 +156,11 @@ public:
 
 private:
   friend class ledger;
-  ledger_view(const read_transaction& at, const ledger_head& genesis)
-      : at_(at), genesis_(genesis) {}
+  ledger_view(const read_transaction& at, const ledger_head& genesis);
   const read_transaction& at_;
   const ledger_head& genesis_;
+  struct memory;
+  std::shared_ptr<memory> memory_;
 };
 
 class ledger {
@@ -170,7 +172,7 @@ public:
   ~ledger();
 
   /// Stores consecutive blocks in one transaction. Errors: conflict (a block that does not
-  /// follow the last one, a wrong digest, an operation that was executed before), storage.
+  /// follow the last one, an operation that was executed before), storage.
   result<void> append(std::span<const ledger_commit> commits);
 
   /// The last block. For a new mesh this is genesis, with an empty cut.

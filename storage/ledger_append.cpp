@@ -1,3 +1,4 @@
+#include "storage/compact_row.hpp"
 #include "storage/ledger_records.hpp"
 
 #include <algorithm>
@@ -36,6 +37,7 @@ struct row_write {
   bytes key;
   const change* what;
   change_place place;
+  table_record* of;
 };
 struct index_write {
   bytes key;
@@ -48,11 +50,11 @@ public:
   appender(write_transaction& t, const ledger_head& genesis)
       : t_(t), head_(read_head(t, genesis)) {}
 
-  void append(const ledger_commit& x, const packed_execution& packed);
+  void append(const ledger_commit& x, bytes_view packed);
   void finish();
 
 private:
-  void check(const ledger_commit& x, const packed_execution& packed) const;
+  void check(const ledger_commit& x) const;
   void put_block(const ledger_commit& x);
   void collect(const ledger_commit& x);
   table_record& table(const std::string& name);
@@ -69,7 +71,7 @@ private:
   std::vector<operation_write> operations_;
   std::vector<row_write> rows_;
   std::vector<index_write> indexes_;
-  std::set<bytes> changed_; ///< changed_key
+  std::set<std::pair<std::uint16_t, block_height>> changed_; ///< tables and blocks
 };
 
 [[noreturn]] void refuse(const ledger_commit& x, const std::string& why) {
@@ -77,7 +79,7 @@ private:
                            + " " + why + "; nothing was stored");
 }
 
-void appender::check(const ledger_commit& x, const packed_execution& packed) const {
+void appender::check(const ledger_commit& x) const {
   const auto& b = x.block->content;
   if (b.height != head_.height + 1)
     refuse(x, "does not follow the head at " + std::to_string(head_.height));
@@ -87,7 +89,6 @@ void appender::check(const ledger_commit& x, const packed_execution& packed) con
   if (x.result->height != b.height || x.result->block != x.block->id)
     refuse(x, "has the result of another block");
   if (x.result->previous != head_.execution) refuse(x, "was executed on other tables");
-  if (packed.execution != x.execution) refuse(x, "has a wrong execution digest");
   if (x.finalization
       && (x.finalization->kind != item_kind::finalize || x.finalization->view != b.view
           || x.finalization->block != x.block->id))
@@ -134,9 +135,9 @@ void appender::collect(const ledger_commit& x) {
     const bool was = each.before || each.before_erased, is = each.after || each.after_erased;
     if (is && !was) ++of.records;
     if (was && !is) --of.records;
-    changed_.insert(changed_key(of.number, height));
+    changed_.insert({of.number, height});
     rows_.push_back(
-        {row_key(of.number, each.key), &each, {height, static_cast<std::uint32_t>(i)}});
+        {row_key(of.number, each.key), &each, {height, static_cast<std::uint32_t>(i)}, &of});
   }
   for (const auto& each : x.indexes) {
     if (each.row_key.size() > limits::max_row_key_bytes)
@@ -147,10 +148,10 @@ void appender::collect(const ledger_commit& x) {
   }
 }
 
-void appender::append(const ledger_commit& x, const packed_execution& packed) {
-  check(x, packed);
+void appender::append(const ledger_commit& x, bytes_view packed) {
+  check(x);
   put_block(x);
-  cursor(t_, executions).append(height_key(x.block->content.height), packed.value);
+  cursor(t_, executions).append(height_key(x.block->content.height), packed);
   collect(x);
   head_ = head_of(*x.block, x.full_cut, x.execution);
 }
@@ -158,15 +159,29 @@ void appender::append(const ledger_commit& x, const packed_execution& packed) {
 void appender::put_operations() {
   std::sort(operations_.begin(), operations_.end(),
             [](const auto& a, const auto& b) { return a.key < b.key; });
+  cursor at(t_, operations);
   bytes value;
   for (const auto& each : operations_) {
     value.clear();
-    put_integer(value, each.height);
-    put_integer(value, each.index);
-    if (!t_.insert(operations, each.key, value))
+    put_varint(value, each.height);
+    put_varint(value, each.index);
+    if (!at.insert(each.key, value))
       fail(errc::conflict, "ledger: the operation " + hex_name(each.key)
                                + " was executed before; nothing was stored");
   }
+}
+
+void write_row(bytes& out, const row_write& x) {
+  out.clear();
+  for (const auto& place : {x.place, x.what->created}) {
+    put_varint(out, place.height);
+    put_varint(out, place.index);
+  }
+  const auto& row = x.what->after;
+  out.push_back(static_cast<std::uint8_t>(row ? row_form::compact : row_form::none));
+  if (!row || compact_row(*row, x.of->names, out)) return;
+  out.back() = static_cast<std::uint8_t>(row_form::encoded);
+  put_bytes(out, *row);
 }
 
 void appender::put_rows() {
@@ -175,8 +190,8 @@ void appender::put_rows() {
   cursor at(t_, rows);
   bytes value;
   for (const auto& each : rows_) {
-    write_row(value, each.key, each.what->after, each.place, each.what->created);
-    at.put(each.key, value);
+    write_row(value, each);
+    at.put(each.key, seal_record(row_kind, each.key, value));
     if (each.what->after_erased)
       t_.put(hidden, each.key, {});
     else if (some_hidden)
@@ -210,8 +225,8 @@ void appender::put_tables() {
 }
 
 void appender::put_changed() {
-  for (const auto& key : changed_)
-    t_.put(changed, key, {});
+  for (const auto& [number, height] : changed_)
+    t_.put(changed, changed_key(number, height), {});
 }
 
 void appender::finish() {
@@ -232,6 +247,7 @@ bytes to_value(bytes_view name, const table_record& x) {
   bytes content;
   put_integer(content, x.number);
   put_integer(content, x.records);
+  put_bytes(content, x.names);
   return seal_record(table_kind, name, content);
 }
 
@@ -241,19 +257,6 @@ bytes row_key(std::uint16_t table, bytes_view key) {
   put_integer(whole, table);
   put_bytes(whole, key);
   return whole;
-}
-
-void write_row(bytes& value, bytes_view key, const std::optional<shared_bytes>& row,
-               change_place last, change_place created) {
-  bytes content;
-  content.reserve(2 * (8 + 4) + 1 + (row ? row->size() : 0));
-  for (const auto& place : {last, created}) {
-    put_integer(content, place.height);
-    put_integer(content, place.index);
-  }
-  content.push_back(row ? 1 : 0);
-  if (row) put_bytes(content, *row);
-  value = seal_record(row_kind, key, content);
 }
 
 bytes index_start(std::uint16_t table, std::uint8_t index, bytes_view index_key) {
@@ -282,7 +285,7 @@ ledger_head head_of(const sealed_block& x, std::vector<lane_tip> full_cut,
 
 result<void> ledger::append(std::span<const ledger_commit> commits) {
   if (commits.empty()) return {};
-  std::vector<packed_execution> packed;
+  std::vector<bytes> packed;
   packed.reserve(commits.size());
   for (const auto& each : commits) {
     TALLYMESH_INVARIANT(each.block && each.result);

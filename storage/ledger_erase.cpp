@@ -27,11 +27,10 @@ public:
   void finish() {
     if (!std::exchange(changed_, false)) return;
     const auto key = height_key(what_.height);
-    const auto packed = pack(what_);
     const auto block = t_.get(blocks, key);
-    if (!block || to_block(key, *block).execution != packed.execution)
+    if (!block || to_block(key, *block).execution != execution_digest(what_))
       fail_damaged(execution_kind, key, "it does not match its digest");
-    t_.put(executions, key, packed.value);
+    t_.put(executions, key, pack(what_));
   }
 
 private:
@@ -109,7 +108,7 @@ result<erased_page> ledger::erase_history(std::string_view table, bytes_view key
       const auto value = of ? t.get(ledger_records::rows, whole) : std::nullopt;
       if (!value)
         fail(errc::not_found, "ledger: " + std::string(table) + " never had such a row");
-      start = to_row(whole, *value).last;
+      start = to_row(*of, whole, *value).last;
     }
     page = erase_changes(t, table, key, through, start, limit);
   });

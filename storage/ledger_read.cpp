@@ -1,6 +1,8 @@
+#include "storage/compact_row.hpp"
 #include "storage/ledger_records.hpp"
 
 #include <algorithm>
+#include <map>
 
 namespace tallymesh::storage {
 
@@ -13,6 +15,7 @@ table_record to_table(bytes_view name, bytes_view value) {
   table_record x;
   x.number = in.integer<std::uint16_t>();
   x.records = in.integer<std::uint64_t>();
+  x.names = to_bytes(in.rest);
   if (!in.ok) fail_damaged(table_kind, name, "too short");
   return x;
 }
@@ -24,16 +27,18 @@ std::optional<table_record> find_table(const transaction& t, std::string_view na
   return to_table(as_bytes(name), *value);
 }
 
-stored_row to_row(bytes_view key, bytes_view value) {
+stored_row to_row(const table_record& of, bytes_view key, bytes_view value) {
   field_reader in{open_record(row_kind, key, value)};
   stored_row x;
   for (auto* place : {&x.last, &x.created}) {
-    place->height = in.integer<std::uint64_t>();
-    place->index = in.integer<std::uint32_t>();
+    place->height = in.varint();
+    place->index = static_cast<std::uint32_t>(in.varint());
   }
-  const auto live = in.integer<std::uint8_t>();
-  if (!in.ok || live > 1) fail_damaged(row_kind, key, "its form is not one of a row");
-  if (live) x.row.emplace(in.rest);
+  const row_form form{in.integer<std::uint8_t>()};
+  if (form == row_form::encoded) x.row.emplace(in.rest);
+  if (form == row_form::compact) x.row = expand_row(in.rest, of.names);
+  if (!in.ok || (form != row_form::none && !x.row))
+    fail_damaged(row_kind, key, "its form is not one of a row");
   return x;
 }
 
@@ -114,11 +119,11 @@ std::size_t bytes_of(const change& x) {
 }
 
 /// The row of an index entry.
-stored_row indexed_row(const transaction& t, std::uint16_t table, bytes_view key) {
-  const auto whole = row_key(table, key);
+stored_row indexed_row(const transaction& t, const table_record& table, bytes_view key) {
+  const auto whole = row_key(table.number, key);
   const auto value = t.get(rows, whole);
   if (!value) fail_damaged(row_kind, whole, "an index refers to it, but it does not exist");
-  auto row = to_row(whole, *value);
+  auto row = to_row(table, whole, *value);
   if (!row.row) fail_damaged(row_kind, whole, "an index refers to it, but it was deleted");
   return row;
 }
@@ -167,8 +172,8 @@ void walk(const transaction& t, database in, const bytes& from, const bytes& to,
 /// The receipt to which a record in `operations` refers.
 receipt receipt_named(const transaction& t, bytes_view key, bytes_view value) {
   field_reader in{value};
-  const auto height = in.integer<std::uint64_t>();
-  const auto index = in.integer<std::uint32_t>();
+  const auto height = in.varint();
+  const auto index = static_cast<std::uint32_t>(in.varint());
   if (!in.ok) fail_damaged(operation_kind, key, "too short");
   const auto all = view_execution(t, height);
   if (index >= all.count(part_kind::receipt))
@@ -232,7 +237,7 @@ table_sum sum_up(const transaction& t, std::string_view name, const table_record
   const auto start = row_key(table.number, {});
   cursor at(t, rows);
   for (bool more = at.seek(start); more && starts_with(at.key(), start); more = at.next()) {
-    const auto row = to_row(at.key(), at.value());
+    const auto row = to_row(table, at.key(), at.value());
     if (!row.row) continue;
     sum.content =
         hash(digest_kind::table, {sum.content.raw, at.key().subspan(start.size()), *row.row});
@@ -264,7 +269,7 @@ stored_row one_row(const transaction& t, std::string_view table, bytes_view key)
   if (!of || key.size() > limits::max_row_key_bytes) return {};
   const auto whole = row_key(of->number, key);
   const auto value = t.get(ledger_records::rows, whole);
-  return value ? to_row(whole, *value) : stored_row{};
+  return value ? to_row(*of, whole, *value) : stored_row{};
 }
 
 void walk_rows_of(const transaction& t, std::string_view table, const walk_range& wanted,
@@ -275,7 +280,7 @@ void walk_rows_of(const transaction& t, std::string_view table, const walk_range
   const auto end = wanted.to.empty() ? above(start) : row_key(of->number, wanted.to);
   walk(t, ledger_records::rows, row_key(of->number, wanted.from), end, wanted.descending,
        [&](const cursor& at) {
-         return visit(at.key().subspan(start.size()), to_row(at.key(), at.value()));
+         return visit(at.key().subspan(start.size()), to_row(*of, at.key(), at.value()));
        });
 }
 
@@ -439,7 +444,7 @@ result<std::vector<table_row>> ledger::rows(std::string_view table, bytes_view a
         && starts_with(at.key(), after))
       more = at.next();
     for (; more && found.size() < limit && starts_with(at.key(), start); more = at.next()) {
-      auto row = to_row(at.key(), at.value());
+      auto row = to_row(*of, at.key(), at.value());
       if (!row.row) continue;
       const auto key = at.key().subspan(start.size());
       found.push_back(
@@ -520,7 +525,7 @@ result<index_page> ledger::index_scan(std::string_view table, std::uint8_t index
         page.next = page.entries.back().place;
         break;
       }
-      auto row = indexed_row(t, of->number, entry.row_key);
+      auto row = indexed_row(t, *of, entry.row_key);
       entry.row = std::move(*row.row);
       entry.last = row.last;
       entry.created = row.created;
@@ -544,7 +549,7 @@ result<history_page> ledger::history(std::string_view table, bytes_view key, cha
       const auto whole = row_key(of->number, key);
       const auto value = t.get(ledger_records::rows, whole);
       if (!value) never();
-      from = to_row(whole, *value).last;
+      from = to_row(*of, whole, *value).last;
     }
     history_page page;
     std::size_t held = 0;
@@ -653,6 +658,15 @@ result<ledger_sums> ledger::digests() const {
 
 // --- one state
 
+/// A cursor finds a key near its last one without a search from the root.
+struct ledger_view::memory {
+  cursor rows, operations;
+  std::map<std::string, std::optional<table_record>, std::less<>> tables{};
+};
+
+ledger_view::ledger_view(const read_transaction& at, const ledger_head& genesis)
+    : at_(at), genesis_(genesis), memory_(new memory{{at, rows}, {at, operations}}) {}
+
 result<ledger_head> ledger_view::head() const {
   return environment::guarded([&] { return read_head(at_, genesis_); });
 }
@@ -666,7 +680,20 @@ result<execution> ledger_view::execution_of(block_height height) const {
 }
 
 result<stored_row> ledger_view::row(std::string_view table, bytes_view key) const {
-  return environment::guarded([&] { return one_row(at_, table, key); });
+  return environment::guarded([&]() -> stored_row {
+    auto known = memory_->tables.find(table);
+    if (known == memory_->tables.end())
+      known = memory_->tables.emplace(table, find_table(at_, table)).first;
+    const auto& of = known->second;
+    if (!of || key.size() > limits::max_row_key_bytes) return {};
+    auto& at = memory_->rows;
+    return at.find(row_key(of->number, key)) ? to_row(*of, at.key(), at.value()) : stored_row{};
+  });
+}
+
+result<bool> ledger_view::executed(const account_id& author, const operation_id& id) const {
+  return environment::guarded(
+      [&] { return memory_->operations.find(operation_key(id, author)); });
 }
 
 result<std::uint64_t> ledger_view::records(std::string_view table) const {

@@ -17,7 +17,9 @@ inline constexpr record_kind finalization_kind{"ledger", "finalization", height_
 inline constexpr record_kind execution_kind{"ledger", "execution", height_name};
 /// The id comes first, so that the operations of all accounts with one id are neighbours.
 inline bytes operation_key(const operation_id& id, const account_id& author) {
-  bytes key(id.raw.begin(), id.raw.end());
+  bytes key;
+  key.reserve(id.raw.size() + 2 + author.name.size());
+  put_bytes(key, id.raw);
   put_integer(key, author.home);
   put_bytes(key, as_bytes(author.name));
   return key;
@@ -31,15 +33,15 @@ inline constexpr record_kind table_kind{"ledger", "table", table_name_of};
 struct table_record {
   std::uint16_t number = 0;
   std::uint64_t records = 0; ///< live rows
+  bytes names{};             ///< of fields, see compact_row
 };
 bytes to_value(bytes_view name, const table_record& x);
 table_record to_table(bytes_view name, bytes_view value);
 std::optional<table_record> find_table(const transaction& t, std::string_view name);
 
 bytes row_key(std::uint16_t table, bytes_view key);
-void write_row(bytes& value, bytes_view key, const std::optional<shared_bytes>& row,
-               change_place last, change_place created);
-stored_row to_row(bytes_view key, bytes_view value);
+enum class row_form : std::uint8_t { none, encoded, compact };
+stored_row to_row(const table_record& of, bytes_view key, bytes_view value);
 
 /// LMDB allows keys of 511 bytes: 3 for table and index, 255 for the row key, and the rest for
 /// the index key. If it is longer, it continues in the value and is not sorted any further.

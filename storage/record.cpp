@@ -4,6 +4,7 @@
 #include "storage/ledger_records.hpp"
 
 #include <algorithm>
+#include <xxhash.h>
 
 namespace tallymesh::storage {
 
@@ -11,26 +12,17 @@ using ledger_records::execution_kind;
 
 namespace {
 
-constexpr std::size_t part_entry_bytes = 4 + 4 + 4 + 8;
-constexpr std::size_t packed_header_bytes = 4 + 4 + 8;
+constexpr std::size_t part_entry_bytes = 4 + 4;
+constexpr std::size_t packed_header_bytes = checksum_bytes + 4 + 4 + 8;
+/// Larger pieces compress better, but reading one change takes longer.
+constexpr std::size_t execution_piece_bytes = 32 * 1024;
 
-/// Also covers place and time, so that misplaced parts are detected.
-std::uint64_t part_check(block_height height, std::int64_t time_ms, part_kind kind,
-                         std::uint32_t index, std::uint32_t position, bytes_view part) {
-  bytes place;
-  place.reserve(32);
-  put_integer(place, height);
-  put_integer(place, static_cast<std::uint64_t>(time_ms));
-  put_integer(place, static_cast<std::uint8_t>(kind));
-  put_integer(place, index);
-  put_integer(place, position);
-  const auto sum = hash(digest_kind::record, {as_bytes("ledger/part"), place, part});
-  field_reader first{bytes_view(sum.raw)};
-  return first.integer<std::uint64_t>();
-}
-
-digest checksum(const record_kind& kind, bytes_view key, bytes_view content) {
-  return hash(digest_kind::record, {as_bytes(kind.store), as_bytes(kind.name), key, content});
+/// Finds damage, not tampering: whoever can write the file could compute any checksum.
+std::uint64_t checksum(const record_kind& kind, bytes_view key, bytes_view content) {
+  std::uint64_t sum = 0;
+  for (const auto part : {as_bytes(kind.store), as_bytes(kind.name), key, content})
+    sum = XXH3_64bits_withSeed(part.data(), part.size(), sum);
+  return sum;
 }
 
 } // namespace
@@ -62,7 +54,7 @@ bytes seal_record(const record_kind& kind, bytes_view key, bytes_view content) {
   const auto sum = checksum(kind, key, content);
   bytes value;
   value.reserve(checksum_bytes + content.size());
-  put_bytes(value, bytes_view(sum.raw).first(checksum_bytes));
+  put_integer(value, sum);
   put_bytes(value, content);
   return value;
 }
@@ -71,7 +63,7 @@ bytes_view open_record(const record_kind& kind, bytes_view key, bytes_view value
   if (value.size() < checksum_bytes) fail_damaged(kind, key, "too short");
   const auto content = value.subspan(checksum_bytes);
   const auto sum = checksum(kind, key, content);
-  if (!starts_with(sum.raw, value.first(checksum_bytes)))
+  if (field_reader{value}.integer<std::uint64_t>() != sum)
     fail_damaged(kind, key, "its checksum does not match");
   return content;
 }
@@ -92,72 +84,68 @@ block_ptr open_block_record(const record_kind& kind, bytes_view key, block_recor
   return std::move(*opened);
 }
 
-packed_execution pack(const execution& x) {
-  bytes encoded, table;
-  encoding_writer out(encoded);
-  table.reserve(packed_header_bytes
-                + part_entry_bytes * (x.receipts.size() + x.changes.size()));
-  const auto add = [&](part_kind kind, std::size_t at, const auto& item) {
-    const auto offset = encoded.size();
-    out(item);
-    const auto size = encoded.size() - offset;
-    TALLYMESH_INVARIANT(encoded.size() <= UINT32_MAX);
-    const auto index = static_cast<std::uint32_t>(at);
-    put_integer(table, static_cast<std::uint32_t>(offset));
-    put_integer(table, static_cast<std::uint32_t>(size));
-    put_integer(table, item.position);
-    put_integer(table, part_check(x.height, x.time_ms, kind, index, item.position,
-                                  bytes_view(encoded).subspan(offset, size)));
-  };
-  put_integer(table, static_cast<std::uint32_t>(x.receipts.size()));
-  put_integer(table, static_cast<std::uint32_t>(x.changes.size()));
-  put_integer(table, static_cast<std::uint64_t>(x.time_ms));
+bytes pack(const execution& x) {
+  encoding_writer out, content;
   // Encodes the execution member by member, in the canonical way, to find where each part
-  // starts.
+  // starts. One more entry says where the last one ends.
+  const auto add = [&](const auto& parts) {
+    out.length(parts.size());
+    for (const auto& each : parts) {
+      content.length(out.size());
+      content(each.position);
+      out(each);
+    }
+    content.length(out.size());
+    content(std::uint32_t{0});
+  };
   out(x.height, x.block, x.time_ms);
-  out.length(x.receipts.size());
-  for (std::size_t i = 0; i < x.receipts.size(); ++i)
-    add(part_kind::receipt, i, x.receipts[i]);
-  out.length(x.changes.size());
-  for (std::size_t i = 0; i < x.changes.size(); ++i)
-    add(part_kind::change, i, x.changes[i]);
+  add(x.receipts);
+  add(x.changes);
   out(x.previous);
-  packed_execution packed{std::move(table), execution_digest(x)};
-  put_bytes(packed.value, encoded);
-  return packed;
+  content.raw(out.written());
+  bytes header;
+  put_integer(header, static_cast<std::uint32_t>(x.receipts.size()));
+  put_integer(header, static_cast<std::uint32_t>(x.changes.size()));
+  put_integer(header, static_cast<std::uint64_t>(x.time_ms));
+  const auto key = height_key(x.height);
+  auto value = seal_record(execution_kind, key, header);
+  put_bytes(value,
+            compress_record(execution_kind, key, content.written(), execution_piece_bytes));
+  return value;
 }
 
-execution_view::execution_view(block_height height, bytes_view value) : height_(height) {
-  field_reader in{value};
+execution_view::execution_view(block_height height, bytes_view value)
+    : height_(height), content_(execution_kind, height_key(height),
+                                value.subspan(std::min(packed_header_bytes, value.size()))) {
+  field_reader in{
+      open_record(execution_kind, height_key(height), value.first(packed_header_bytes))};
   for (auto& count : counts_)
     count = in.integer<std::uint32_t>();
   time_ms_ = static_cast<std::int64_t>(in.integer<std::uint64_t>());
-  table_ = in.take((std::size_t{counts_[0]} + counts_[1]) * part_entry_bytes);
-  if (!in.ok) fail_damaged(execution_kind, height_key(height), "too short");
-  encoded_ = in.rest;
+}
+
+std::size_t execution_view::directory_bytes() const {
+  return (std::size_t{counts_[0]} + counts_[1] + 2) * part_entry_bytes;
+}
+
+bytes execution_view::encoded() const {
+  return content_.read(directory_bytes(), content_.size() - directory_bytes());
 }
 
 execution_view::place execution_view::place_of(part_kind kind, std::uint32_t index) const {
   if (index >= count(kind))
     fail_damaged(execution_kind, height_key(height_), "a part is missing");
-  const auto entry = std::size_t{index} + (kind == part_kind::change ? counts_[0] : 0);
-  field_reader in{table_.subspan(entry * part_entry_bytes, part_entry_bytes)};
-  place x{};
-  x.offset = in.integer<std::uint32_t>();
-  x.size = in.integer<std::uint32_t>();
-  x.position = in.integer<std::uint32_t>();
-  x.check = in.integer<std::uint64_t>();
-  return x;
+  const auto entry = std::size_t{index} + (kind == part_kind::change ? counts_[0] + 1 : 0);
+  const auto raw = content_.read(entry * part_entry_bytes, part_entry_bytes + 4);
+  const auto word = [&](std::size_t i) {
+    return read_little_endian<std::uint32_t>(&raw[4 * i]);
+  };
+  return {.offset = word(0), .end = word(2), .position = word(1)};
 }
 
-bytes_view execution_view::part(part_kind kind, std::uint32_t index) const {
+bytes execution_view::part(part_kind kind, std::uint32_t index) const {
   const auto at = place_of(kind, index);
-  if (std::uint64_t{at.offset} + at.size > encoded_.size())
-    fail_damaged(execution_kind, height_key(height_), "a part lies beyond its end");
-  const auto raw = encoded_.subspan(at.offset, at.size);
-  if (part_check(height_, time_ms_, kind, index, at.position, raw) != at.check)
-    fail_damaged(execution_kind, height_key(height_), "the checksum of a part does not match");
-  return raw;
+  return content_.read(directory_bytes() + at.offset, at.end - at.offset);
 }
 
 receipt execution_view::receipt_at(std::uint32_t index) const {

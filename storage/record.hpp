@@ -23,6 +23,12 @@ void put_integer(bytes& out, T x) {
   for (std::size_t i = sizeof(T); i-- > 0;)
     out.push_back(static_cast<std::uint8_t>(x >> 8 * i));
 }
+/// Seven bits in each byte, the lowest first (LEB128).
+inline void put_varint(bytes& out, std::uint64_t x) {
+  for (; x >= 0x80; x >>= 7)
+    out.push_back(static_cast<std::uint8_t>(x | 0x80));
+  out.push_back(static_cast<std::uint8_t>(x));
+}
 inline void put_bytes(bytes& out, bytes_view part) {
   out.insert(out.end(), part.begin(), part.end());
 }
@@ -45,6 +51,16 @@ struct field_reader {
       x = static_cast<T>(x << 8 | byte);
     return x;
   }
+  std::uint64_t varint() {
+    std::uint64_t x = 0;
+    for (unsigned shift = 0; shift < 64; shift += 7) {
+      const auto byte = integer<std::uint8_t>();
+      x |= std::uint64_t{byte & 0x7Fu} << shift;
+      if (byte < 0x80) return x;
+    }
+    ok = false;
+    return 0;
+  }
   template <std::size_t N>
   void array(std::array<std::uint8_t, N>& x) {
     const auto part = take(N);
@@ -65,7 +81,7 @@ struct record_kind {
 std::string height_name(bytes_view key);
 std::string hex_name(bytes_view key);
 
-constexpr std::size_t checksum_bytes = 16;
+constexpr std::size_t checksum_bytes = 8;
 
 /// Checksum, then `content`.
 bytes seal_record(const record_kind& kind, bytes_view key, bytes_view content);
@@ -99,22 +115,39 @@ block_record record_of(const sealed_block& x);
 /// Fails with damaged.
 block_ptr open_block_record(const record_kind& kind, bytes_view key, block_record x);
 
+/// Compresses `content` in pieces of `piece_bytes`, each sealed, so that a part can be read
+/// without the rest.
+bytes compress_record(const record_kind& kind, bytes_view key, bytes_view content,
+                      std::size_t piece_bytes);
+
+/// Reads from the result of compress_record. Everything fails with damaged.
+class compressed_view {
+public:
+  compressed_view(const record_kind& kind, bytes key, bytes_view value);
+  std::size_t size() const { return size_; }
+  bytes read(std::size_t offset, std::size_t size) const;
+
+private:
+  void add_piece(bytes& out, std::size_t index, std::size_t from, std::size_t size) const;
+
+  const record_kind& kind_;
+  bytes key_;
+  std::size_t size_ = 0, piece_bytes_ = 0;
+  bytes_view ends_, pieces_;
+};
+
 /// An execution as it is stored: a directory of all receipts and changes, so that one can be
 /// read without the others, and the canonical encoding (README.md).
-struct packed_execution {
-  bytes value;
-  digest execution; ///< of the encoding
-};
-packed_execution pack(const execution& x);
+bytes pack(const execution& x);
 
 enum class part_kind : std::uint8_t { receipt = 0, change = 1 };
 
-/// Reads parts of a packed execution without copying it.
+/// Reads parts of a packed execution.
 class execution_view {
 public:
   /// Fails with damaged.
   execution_view(block_height height, bytes_view value);
-  bytes_view encoded() const { return encoded_; }
+  bytes encoded() const;
   std::int64_t time_ms() const { return time_ms_; }
   std::uint32_t count(part_kind kind) const { return counts_[static_cast<int>(kind)]; }
   /// The position of the operation to which a part belongs.
@@ -128,16 +161,16 @@ public:
 
 private:
   struct place {
-    std::uint32_t offset, size, position;
-    std::uint64_t check;
+    std::uint32_t offset, end, position;
   };
   place place_of(part_kind kind, std::uint32_t index) const;
-  bytes_view part(part_kind kind, std::uint32_t index) const;
+  std::size_t directory_bytes() const;
+  bytes part(part_kind kind, std::uint32_t index) const;
 
   block_height height_;
   std::int64_t time_ms_ = 0;
   std::uint32_t counts_[2] = {};
-  bytes_view table_, encoded_;
+  compressed_view content_;
 };
 
 } // namespace tallymesh::storage

@@ -99,7 +99,7 @@ stored_record to_stored(const certificate& x) {
 }
 
 void store(write_transaction& t, const stored_record& x) {
-  if (t.insert(records, x.key, x.value) || x.only_one.empty()) return;
+  if (cursor(t, records).insert(x.key, x.value) || x.only_one.empty()) return;
   const auto held = t.get(records, x.key);
   if (held && std::equal(held->begin(), held->end(), x.value.begin(), x.value.end())) return;
   fail(errc::conflict, "vote_log: a second, different " + std::string(x.only_one) + " of "

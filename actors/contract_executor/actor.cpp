@@ -135,13 +135,18 @@ void execute(self_ptr self, const std::vector<batch_ptr>& batches) {
   auto& state = self->state;
   auto final_block = std::move(state.waiting.front());
   state.waiting.pop_front();
-  const ledger_tables below(*state.context->ledger, ledger_failed);
-  const tables on{state.ahead, below,
-                  [&](const account_id& author, const operation_id& id) {
-                    return was_executed(state, author, id);
-                  },
-                  state.runs, state.rules};
-  auto made = state.context->executor.execute(*final_block.block, batches, state.execution, on);
+  executed_block made;
+  const auto read = state.context->ledger->look([&](const storage::ledger_view& stored) {
+    const view_tables below(stored, ledger_failed);
+    const tables on{state.ahead, below,
+                    [&](const account_id& author, const operation_id& id) {
+                      return state.ahead_ids.contains(author, id)
+                             || node::value_or_end(stored.executed(author, id), "ledger");
+                    },
+                    state.runs, state.rules};
+    made = state.context->executor.execute(*final_block.block, batches, state.execution, on);
+  });
+  if (!read) ledger_failed(read.error());
   if (made.rules != state.rules) {
     state.rules = std::move(made.rules);
     state.context->in_force.change(final_block.block->content.height, state.rules);

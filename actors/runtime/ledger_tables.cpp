@@ -1,5 +1,6 @@
 #include "actors/runtime/ledger_tables.hpp"
 
+#include <algorithm>
 #include <cstdlib>
 
 namespace tallymesh::contract_executor {
@@ -43,16 +44,21 @@ void recent_ids::add(const execution& x) {
   auto& [height, ids] = blocks_.emplace_back();
   height = x.height;
   ids.reserve(x.receipts.size());
-  for (const auto& each : x.receipts) {
-    ids_.emplace(each.author, each.id);
-    ids.emplace_back(each.author, each.id);
-  }
+  for (const auto& each : x.receipts)
+    ids.emplace_back(each.id, each.author);
+  std::sort(ids.begin(), ids.end());
 }
 
 void recent_ids::stored(block_height through) {
-  for (; !blocks_.empty() && blocks_.front().first <= through; blocks_.pop_front())
-    for (const auto& id : blocks_.front().second)
-      ids_.erase(id);
+  while (!blocks_.empty() && blocks_.front().first <= through)
+    blocks_.pop_front();
+}
+
+bool recent_ids::contains(const account_id& author, const operation_id& id) const {
+  const own_id wanted{id, author};
+  return std::ranges::any_of(blocks_, [&](const auto& each) {
+    return std::binary_search(each.second.begin(), each.second.end(), wanted);
+  });
 }
 
 } // namespace tallymesh::contract_executor

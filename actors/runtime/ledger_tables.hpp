@@ -37,14 +37,12 @@ class recent_ids {
 public:
   void add(const execution& x);
   void stored(block_height through);
-  bool contains(const account_id& author, const operation_id& id) const {
-    return ids_.contains({author, id});
-  }
+  bool contains(const account_id& author, const operation_id& id) const;
 
 private:
-  using own_id = std::pair<account_id, operation_id>;
+  using own_id = std::pair<operation_id, account_id>;
+  /// Sorted, not hashed, because clients could choose colliding ids.
   std::deque<std::pair<block_height, std::vector<own_id>>> blocks_;
-  std::set<own_id> ids_; // not hashed, because clients could choose colliding ids
 };
 
 } // namespace tallymesh::contract_executor

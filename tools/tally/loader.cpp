@@ -1,5 +1,6 @@
 #include "tools/tally/loader.hpp"
 
+#include "actors/gateway/json/json_in.hpp"
 #include "tools/tally/request_signer.hpp"
 
 #include <algorithm>
@@ -22,14 +23,10 @@ bool comes_later(std::string_view code) {
 } // namespace
 
 operation_id new_operation_id() {
-  operation_id id;
-  random_bytes(id.raw);
-  auto ms = static_cast<std::uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(
-                                           std::chrono::system_clock::now().time_since_epoch())
-                                           .count());
-  for (int i = 5; i >= 0; --i, ms >>= 8)
-    id.raw[static_cast<std::size_t>(i)] = static_cast<std::uint8_t>(ms);
-  return id;
+  return tallymesh::gateway::make_operation_id(
+      std::chrono::duration_cast<std::chrono::milliseconds>(
+          std::chrono::system_clock::now().time_since_epoch())
+          .count());
 }
 
 std::string store_operation(const operation_id& id, std::string_view contract,

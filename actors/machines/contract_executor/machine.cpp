@@ -38,21 +38,25 @@ public:
     made_.receipts.reserve(operations);
   }
 
-  void run(const batch& from) {
-    for (const auto& what : from.operations) {
+  void run(const sealed_batch& sealed) {
+    const auto& from = sealed.content;
+    for (std::size_t i = 0; i < from.operations.size(); ++i) {
+      const auto& what = from.operations[i];
       const auto position = position_++;
       auto author = author_of(what, from.lane);
-      if (seen_.contains({author, what.id}) || on_.executed(author, what.id)) continue;
+      std::pair key(what.id, author);
+      const auto next = seen_.lower_bound(key);
+      if ((next != seen_.end() && *next == key) || on_.executed(author, what.id)) continue;
       // A receipt would let any node use up the ids of another node's accounts.
       if (author.home != from.lane && !may_forward(from.lane, author.home, what)) continue;
-      seen_.emplace(author, what.id);
+      seen_.insert(next, std::move(key));
       receipt answer{.id = what.id,
                      .height = made_.height,
                      .position = position,
                      .lane = from.lane,
                      .seq = from.seq,
                      .author = std::move(author),
-                     .request = request_digest(what)};
+                     .request = sealed.request_of(i)};
       perform(what, answer);
       made_.receipts.push_back(std::move(answer));
     }
@@ -158,7 +162,7 @@ private:
   contracts::contract_set_ptr in_force_;
   execution made_;
   std::uint32_t position_ = 0;
-  std::set<std::pair<account_id, operation_id>> seen_;
+  std::set<std::pair<operation_id, account_id>> seen_;
 };
 
 executed_block machine::execute(const sealed_block& block,
@@ -166,7 +170,7 @@ executed_block machine::execute(const sealed_block& block,
                                 const tables& on) const {
   block_run run(*this, block, previous, on, in_order);
   for (const auto& each : in_order)
-    run.run(each->content);
+    run.run(*each);
   return run.finish();
 }
 

@@ -270,6 +270,7 @@ BOOST_AUTO_TEST_CASE(erased_arguments_disappear_from_the_batch_and_from_the_file
   require_ok(got);
   BOOST_TEST(((*got)->id == lane[1]->id));
   BOOST_TEST((*got)->erased == 1u);
+  BOOST_TEST(store.descend(lane[1]->tip(), 1, SIZE_MAX, 1)->front()->erased == 1u);
   BOOST_TEST(((*store.get(lane[0]->tip()))->body == lane[0]->body));
   BOOST_TEST(store.holds_erased());
   require_ok(store.rebuild());

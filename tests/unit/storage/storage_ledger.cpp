@@ -1,4 +1,5 @@
 #include "storage/ledger.hpp"
+#include "storage/record.hpp"
 
 #include "storage_fixture.hpp"
 
@@ -90,9 +91,6 @@ BOOST_AUTO_TEST_CASE(only_what_follows_the_head_is_appended) {
   BOOST_TEST(refused(one));
   BOOST_TEST(refused(other_two));
   auto broken = two;
-  broken.execution = digest_of("another result");
-  BOOST_TEST(refused(broken));
-  broken = two;
   broken.finalization = other_one.finalization;
   BOOST_TEST(refused(broken));
   broken = two;
@@ -136,6 +134,66 @@ BOOST_AUTO_TEST_CASE(an_operation_is_executed_once_and_its_id_is_known_from_then
   BOOST_TEST(store->receipts(ids[1], 9)->empty());
   BOOST_TEST((*store->author_of({1, 1}) == alice));
   BOOST_TEST((*store->author_of({2, 0}) == bob));
+}
+
+BOOST_AUTO_TEST_CASE(an_execution_that_does_not_match_its_digest_is_never_returned) {
+  const temporary_directory home;
+  const auto store = open_ledger(home / "ledger");
+  auto one = ledger_script().next({{"a.t", "k", "v"}});
+  one.execution = digest_of("another result");
+  require_ok(store->append({&one, 1}));
+  BOOST_TEST(is_error(store->execution_of(1), errc::damaged));
+}
+
+BOOST_AUTO_TEST_CASE(rows_of_every_shape_come_back_from_a_large_block_in_any_order) {
+  const temporary_directory home;
+  const auto store = open_ledger(home / "ledger");
+  const value_list values{{},
+                          true,
+                          std::int64_t{-7},
+                          decimal{1250, 2},
+                          "",
+                          std::string(300, 'x'),
+                          bytes{0, 255},
+                          value_list{true}};
+  std::vector<ledger_script::step> steps;
+  for (std::size_t i = 0; i < 3000; ++i) { // more names than a table keeps
+    const value_map row{{"a", values[i % 8]}, {"field" + std::to_string(i), values[i / 8 % 8]}};
+    steps.push_back({"a.t", std::to_string(i), std::string(as_text(encode(row)))});
+  }
+  const auto one = ledger_script().next(steps);
+  require_ok(store->append({&one, 1}));
+  require_ok(store->execution_of(1));
+  for (const auto& each : steps)
+    BOOST_REQUIRE(store->history("a.t", raw(each.key), {}, 1)->entries.at(0).change.after
+                  == raw(*each.after));
+  require_ok(store->look([&](const ledger_view& view) {
+    for (std::size_t i = 0; i < 10'000; ++i) {
+      const auto n = i * 7919 % 10'000; // also keys between and behind the stored ones
+      const auto found = view.row("a.t", raw(std::to_string(n)))->row;
+      BOOST_REQUIRE(n < steps.size() ? found == raw(*steps[n].after) : !found);
+      BOOST_REQUIRE(*view.executed({"alice", 0}, operation_number(n + 1))
+                    == (n < steps.size()));
+    }
+  }));
+}
+
+BOOST_AUTO_TEST_CASE(every_changed_byte_of_a_compressed_record_is_noticed) {
+  constexpr record_kind kind{"test", "record", hex_name};
+  bytes content;
+  for (std::uint32_t i = 0; i < 2100; ++i)
+    put_integer(content, i % 20);
+  auto stored = compress_record(kind, raw("k"), content, 4096);
+  const auto read = [&] {
+    return compressed_view(kind, raw("k"), stored).read(0, content.size());
+  };
+  BOOST_TEST(stored.size() < content.size() / 4);
+  BOOST_TEST(read() == content);
+  for (auto& byte : stored) {
+    byte ^= 1;
+    BOOST_CHECK_THROW(read(), failure);
+    byte ^= 1;
+  }
 }
 
 BOOST_AUTO_TEST_CASE(rows_can_be_read_as_they_were_after_any_block) {

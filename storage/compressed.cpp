@@ -1,0 +1,111 @@
+// Records that are compressed by Zstandard: see README.md, "Compression".
+#include "storage/record.hpp"
+
+#include <algorithm>
+#include <list>
+#include <zstd.h>
+
+namespace tallymesh::storage {
+
+namespace {
+
+constexpr std::size_t sizes_bytes = checksum_bytes + 4 + 4;
+/// Compressing less would delay single operations and save little.
+constexpr std::size_t least_compressed_bytes = 2048;
+constexpr int compression_level = 1;
+
+/// With it, a piece at another place has a wrong checksum.
+bytes piece_key(bytes_view key, std::size_t index) {
+  bytes out(key.begin(), key.end());
+  put_integer(out, static_cast<std::uint32_t>(index));
+  return out;
+}
+
+/// Returns `plain` itself if it does not become shorter.
+bytes_view compress_piece(bytes_view plain, bytes& room) {
+  if (plain.size() < least_compressed_bytes) return plain;
+  thread_local const std::shared_ptr<ZSTD_CCtx> context(ZSTD_createCCtx(), ZSTD_freeCCtx);
+  room.resize(plain.size() - 1);
+  const auto size = ZSTD_compressCCtx(context.get(), room.data(), room.size(), plain.data(),
+                                      plain.size(), compression_level);
+  return ZSTD_isError(size) ? plain : bytes_view(room).first(size);
+}
+
+/// Empty if `stored` is invalid. Each thread keeps its last pieces, because reads of histories
+/// take many small parts from the same ones.
+bytes_view expand_piece(bytes_view stored, std::size_t size) {
+  constexpr std::size_t most_kept = 8;
+  thread_local const std::shared_ptr<ZSTD_DCtx> context(ZSTD_createDCtx(), ZSTD_freeDCtx);
+  thread_local std::list<std::pair<bytes, bytes>> kept;
+  const auto at = std::ranges::find_if(
+      kept, [&](const auto& x) { return as_text(x.first) == as_text(stored); });
+  if (at != kept.end()) {
+    kept.splice(kept.begin(), kept, at);
+    return at->second;
+  }
+  bytes plain(size);
+  if (ZSTD_decompressDCtx(context.get(), plain.data(), size, stored.data(), stored.size())
+      != size)
+    return {};
+  if (kept.size() == most_kept) kept.pop_back();
+  return kept.emplace_front(to_bytes(stored), std::move(plain)).second;
+}
+
+} // namespace
+
+bytes compress_record(const record_kind& kind, bytes_view key, bytes_view content,
+                      std::size_t piece_bytes) {
+  TALLYMESH_INVARIANT(content.size() <= INT32_MAX);
+  bytes sizes, pieces, room;
+  put_integer(sizes, static_cast<std::uint32_t>(content.size()));
+  put_integer(sizes, static_cast<std::uint32_t>(piece_bytes));
+  auto value = seal_record(kind, key, sizes);
+  for (std::size_t index = 0; !content.empty(); ++index) {
+    const auto plain = content.first(std::min(piece_bytes, content.size()));
+    content = content.subspan(plain.size());
+    put_bytes(pieces, seal_record(kind, piece_key(key, index), compress_piece(plain, room)));
+    put_integer(value, static_cast<std::uint32_t>(pieces.size()));
+  }
+  put_bytes(value, pieces);
+  return value;
+}
+
+compressed_view::compressed_view(const record_kind& kind, bytes key, bytes_view value)
+    : kind_(kind), key_(std::move(key)) {
+  field_reader in{value};
+  field_reader sizes{open_record(kind_, key_, in.take(sizes_bytes))};
+  size_ = sizes.integer<std::uint32_t>();
+  piece_bytes_ = sizes.integer<std::uint32_t>();
+  if (piece_bytes_ > 0) ends_ = in.take((size_ + piece_bytes_ - 1) / piece_bytes_ * 4);
+  if (!in.ok || piece_bytes_ == 0) fail_damaged(kind_, key_, "too short");
+  pieces_ = in.rest;
+}
+
+bytes compressed_view::read(std::size_t offset, std::size_t size) const {
+  if (offset > size_ || size > size_ - offset)
+    fail_damaged(kind_, key_, "a part lies beyond its end");
+  bytes out;
+  out.reserve(size);
+  while (out.size() < size) {
+    const auto at = offset + out.size(), from = at % piece_bytes_;
+    add_piece(out, at / piece_bytes_, from, std::min(size - out.size(), piece_bytes_ - from));
+  }
+  return out;
+}
+
+void compressed_view::add_piece(bytes& out, std::size_t index, std::size_t from,
+                                std::size_t size) const {
+  const auto end_of = [&](std::size_t i) {
+    return field_reader{ends_.subspan(4 * i)}.integer<std::uint32_t>();
+  };
+  const std::size_t begin = index == 0 ? 0 : end_of(index - 1), end = end_of(index);
+  if (begin > end || end > pieces_.size())
+    fail_damaged(kind_, key_, "a piece lies beyond its end");
+  const auto plain_bytes = std::min(piece_bytes_, size_ - index * piece_bytes_);
+  auto piece = open_record(kind_, piece_key(key_, index), pieces_.subspan(begin, end - begin));
+  if (piece.size() != plain_bytes) piece = expand_piece(piece, plain_bytes);
+  if (piece.size() != plain_bytes) fail_damaged(kind_, key_, "a piece cannot be decompressed");
+  put_bytes(out, piece.subspan(from, size));
+}
+
+} // namespace tallymesh::storage
