@@ -32,6 +32,8 @@ void flush(self_ptr self) {
   const auto& wired = *state.wired;
   // Before the others are notified, because they will look up the contracts.
   state.context->in_force.stored(commits.back().result->height);
+  // Before the receipts, so that the next operation of a client finds the lane idle.
+  self->send(wired.core.mempool, mempool::cut_finalized{commits.back().full_cut});
   for (const auto& each : commits) {
     const auto height = each.result->height;
     state.context->board.executed(height, each.result->time_ms, each.result->receipts.size());
@@ -43,7 +45,6 @@ void flush(self_ptr self) {
   }
   self->send(wired.core.contract_executor, node::stored_atom::value,
              commits.back().result->height);
-  self->send(wired.core.mempool, mempool::cut_finalized{commits.back().full_cut});
 }
 
 caf::behavior behaviour(self_ptr self, node::context_ptr context) {

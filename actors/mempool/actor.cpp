@@ -129,7 +129,8 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
                   std::vector<admission>(x->operations.size(), admission::overloaded));
             state.clients.emplace(++state.last_ticket,
                                   actor_state::client{x->answer, x->operations.size()});
-            node::apply(self, operations_submitted{state.last_ticket, x->operations});
+            node::apply(self,
+                        operations_submitted{state.last_ticket, std::move(x->operations)});
           },
           [=](cut_wanted& x) { node::apply(self, std::move(x)); },
           [=](batches_wanted& x) { node::apply(self, std::move(x)); },

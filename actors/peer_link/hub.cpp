@@ -23,7 +23,8 @@ using dial_atom = caf::atom_constant<caf::atom("dial")>;
 using read_on_atom = caf::atom_constant<caf::atom("readon")>;
 
 constexpr std::size_t unauthenticated_read_bytes = 4 * 1024;
-constexpr std::size_t link_read_bytes = 64 * 1024;
+/// CAF fills the buffer with zeros before each read, even of a vote.
+constexpr std::size_t link_read_bytes = 20 * 1024;
 constexpr std::size_t small_output_bytes = 1024; ///< fits into the kernel's socket buffer
 constexpr std::size_t record_bytes = 16 * 1024;  ///< longest TLS record
 constexpr std::uint8_t tls_handshake_record = 22;

@@ -11,6 +11,8 @@
 
 #include <caf/all.hpp>
 
+#include <sys/prctl.h>
+
 namespace tallymesh::node {
 
 /// The actors that restart together.
@@ -42,7 +44,7 @@ struct submission {
   std::vector<operation> operations;
   std::function<void(const std::vector<mempool::admission>&)> answer;
 };
-using submission_ptr = std::shared_ptr<const submission>;
+using submission_ptr = std::shared_ptr<submission>; ///< the mempool takes the operations out
 using commit_ptr = std::shared_ptr<const storage::ledger_commit>;
 using execution_ptr = std::shared_ptr<const tallymesh::execution>;
 using config_ptr = std::shared_ptr<const configs::node_config>;
@@ -51,6 +53,8 @@ using config_ptr = std::shared_ptr<const configs::node_config>;
 /// exception ends the actor with a reason that the supervisor can log.
 template <class Self>
 void prepare(Self* self) {
+  // `top -H` and `tally bench` show processor time by the names of threads.
+  if (self->getf(caf::abstract_actor::is_detached_flag)) ::prctl(PR_SET_NAME, self->name());
   self->set_default_handler(caf::drop);
   self->set_exception_handler([](std::exception_ptr& raised) -> caf::error {
     try {

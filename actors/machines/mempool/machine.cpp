@@ -203,6 +203,7 @@ void machine::create_due_batches() {
   while (may_create_batch()
          && (submitted_.queued().bytes >= settings_.batch_bytes
              || submitted_.queued().operations >= limits::max_batch_operations
+             || (settings_.seal_when_idle && lanes_[settings_.keys.self].chain.empty())
              || submitted_.next_since_ms() + settings_.batch_delay_ms <= now_ms_))
     create_batch();
 }

@@ -19,10 +19,11 @@ void submissions::submit(const operations_submitted& x, const amount& in_lane,
 admission submissions::admit(const operation& x, unanswered& request, const amount& in_lane,
                              std::int64_t now_ms) {
   if (x.erased) return admission::erased;
-  const auto size = encode(x).size();
+  const auto encoded = encode(x);
+  const auto size = encoded.size();
   if (size > most_bytes_) return admission::too_large;
   std::pair id{x.id, author_of(x, self_)};
-  const auto content = request_digest(x);
+  const auto content = request_digest(x, summarize(x, encoded).arguments);
   if (const auto at = pending_.find(id); at != pending_.end()) {
     auto& before = at->second;
     if (before.content != content) return admission::conflict;

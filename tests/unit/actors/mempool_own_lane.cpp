@@ -24,6 +24,16 @@ BOOST_AUTO_TEST_CASE(operations_wait_for_the_batch_delay_and_leave_in_one_batch)
   BOOST_TEST(have[0].tips[0] == batches[0].batch->tip());
 }
 
+BOOST_AUTO_TEST_CASE(an_operation_waits_only_while_an_own_batch_is_not_final) {
+  subject node(4, 0, [](settings& x) { x.seal_when_idle = settings{}.seal_when_idle; });
+  const auto first = broadcasts<batch_message>(node.submit({operation_of(1)}));
+  BOOST_TEST_REQUIRE(first.size() == 1u);
+  BOOST_TEST(broadcasts<batch_message>(node.submit({operation_of(2)})).empty());
+  auto cut = empty_cut(4);
+  cut[0] = first[0].batch->tip();
+  BOOST_TEST(broadcasts<batch_message>(node.handle(cut_finalized{cut})).size() == 1u);
+}
+
 /// A client that received "accepted" must find its operation again after a crash.
 BOOST_AUTO_TEST_CASE(s15_an_operation_is_accepted_only_when_its_batch_is_stored) {
   subject node(4, 0, [](settings& x) { x.lane_window = 1; });
