@@ -68,7 +68,9 @@ bool count_results(import_progress& into, const std::vector<std::size_t>& number
     const auto text = results.substr(0, results.find('\n'));
     results.remove_prefix(text.size() + 1);
     boost::json::monotonic_resource memory;
-    auto parsed = boost::json::parse(text, &memory);
+    boost::system::error_code failure;
+    auto parsed = boost::json::parse(text, failure, &memory);
+    if (failure) return false;
     auto& line = parsed.as_object();
     const auto code = line[line.contains("code") ? "code" : "result"];
     if (code.is_null() || code == "overloaded" || code == "unavailable") return false;

@@ -353,7 +353,9 @@ void service::write_refused(json_out& out, const waiting_line& line) {
   else
     out.null();
   out.field("status", "refused").field("code", line.refused.code);
-  out.field("detail", line.refused.detail).field("line", line.line_number).end_object();
+  out.field("detail", valid_utf8(line.refused.detail))
+      .field("line", line.line_number)
+      .end_object();
 }
 
 response service::answer_many(const waiting_request& who, ending how) const {
