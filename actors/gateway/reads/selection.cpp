@@ -114,6 +114,11 @@ std::variant<selection, refusal> select(const reading_call& from,
     if (name == "limit" || name == "after" || name == "at") continue;
     if (auto refused = add_condition(wanted, from, table, name, text)) return *refused;
   }
+  // Skipped rows decide whether a page has a `next`, so bounds could be used to search for
+  // their values.
+  if (wanted.ranged && !contracts::may_read(table, from.reader()))
+    return refuse_as(outcome::forbidden,
+                     "a range needs the right to read all rows of " + table.full_name);
   if (can_answer(table.key, wanted)) return select_by(table, wanted, std::nullopt);
   if (from.what.find("at"))
     return refusal{422, "unsupported",
