@@ -14,6 +14,9 @@ namespace net = boost::asio;
 namespace http = boost::beast::http;
 using boost::system::error_code;
 
+/// Beast limits header and body, but not chunk extensions and trailers.
+constexpr std::size_t most_unparsed_bytes = 64 * 1024;
+
 struct client_connection::state : std::enable_shared_from_this<state> {
   state(net::io_context& io, std::shared_ptr<net::ssl::context> with, std::string name)
       : deadline(io), tls(std::move(with)), host(std::move(name)) {}
@@ -48,6 +51,8 @@ struct client_connection::state : std::enable_shared_from_this<state> {
       if (failure == net::error::eof && parser->got_some()) parser->put_eof(failure);
       while (!failure && !parser->is_done() && buffer.size() > 0)
         buffer.consume(parser->put(buffer.data(), failure));
+      if (failure == http::error::need_more && buffer.size() > most_unparsed_bytes)
+        failure = http::error::header_limit;
       if (failure == http::error::need_more || (!failure && !parser->is_done()))
         return read(done);
       if (parser->is_header_done()) take_response();
