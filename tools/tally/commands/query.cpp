@@ -342,11 +342,13 @@ void add_query(command& program) {
       program, "list", "List the rows of a table in key order, or those with given values.",
       {"tally list divisions.provinces",
        "tally list divisions.cities --where provinceCode=37 --limit 20",
+       "tally list divisions.cities --where 'code>=3700' --where 'code<3800'",
        "tally list divisions.cities --limit 1000 -o csv > cities.csv"},
       list_options, run_list);
   list.argument("TABLE", list_options->table, "contract.table");
   list.option("--where", list_options->conditions,
-              "FIELD=VALUE, for the first fields of the key or of an index; can be repeated");
+              "FIELD=VALUE, for the first fields of the key or of an index; can be repeated. "
+              "The next field can have a range, with <, <=, > or >=");
   list.option("--limit", list_options->limit, "Maximum number of rows", 1, 1'000'000);
   list.option("--after", list_options->after, "Continue after a previous answer");
 
