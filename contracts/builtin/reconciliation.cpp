@@ -32,19 +32,64 @@ checked<void> open(transaction& tx, const value_map& given) {
   put(row, "opened_by", full_name(facts.who));
   put(row, "opened_ms", facts.time_ms);
   put(row, "state", "open");
+  put(row, "agreed", "nobody");
   return store(tx, std::move(row));
 }
 
-/// The discrepancy, if the author's node is the one in `side` and it is not closed.
-checked<value_map> held_by(transaction& tx, const value_map& given, std::string_view side) {
+/// The discrepancy, if the author's node is one of its two nodes and it has not ended.
+checked<value_map> held_by(transaction& tx, const value_map& given) {
   TALLYMESH_TRY(const auto held, tx.get(discrepancies_table, {text_in(given, "id")}));
   const auto node = tx.facts().who.node;
   // To others, it does not exist.
   if (!held || (text_in(*held, "from") != node && text_in(*held, "to") != node))
     return refuse(outcome::not_found, "discrepancies");
-  if (text_in(*held, side) != node) return refuse(outcome::forbidden, "discrepancies");
-  if (text_in(*held, "state") == "closed") return refuse(outcome::wrong_state, "discrepancies");
-  return value_map{{"id", text_in(given, "id")}};
+  const auto& state = text_in(*held, "state");
+  if (state == "closed" || state == "withdrawn")
+    return refuse(outcome::wrong_state, "discrepancies");
+  return *held;
+}
+
+/// Older lines remain in the history of the row.
+checked<void> add_corrections(value_map& row, bytes_view ids, const actor& who) {
+  constexpr std::size_t id_bytes = 16, most_bytes = 20'000;
+  if (ids.size() % id_bytes != 0) return refuse(outcome::out_of_range, "operations");
+  auto lines = text_in(row, "corrections");
+  for (; !ids.empty(); ids = ids.subspan(id_bytes))
+    lines += to_hex(ids.first(id_bytes)) + " " + full_name(who) + "\n";
+  if (lines.size() > most_bytes)
+    lines.erase(0, lines.find('\n', lines.size() - most_bytes) + 1);
+  put(row, "corrections", std::move(lines));
+  return {};
+}
+
+/// After each answer or correction of the asked node, the opener must agree again.
+checked<void> advance(value_map& row, std::string_view action, const value_map& given,
+                      const actor& who) {
+  const bool is_asked = text_in(row, "to") == who.node;
+  if (is_asked ? action == "withdraw" : action == "take" || action == "answer")
+    return refuse(outcome::forbidden, "discrepancies");
+  if ((action == "link" || action == "close") && text_in(row, "state") == "open")
+    return refused("not_answered");
+  if (action == "take") {
+    put(row, "owner", full_name(who));
+  } else if (action == "answer") {
+    put(row, "answer", text_in(given, "answer"));
+    put(row, "state", "answered");
+    put(row, "agreed", text_in(given, "answer") == "ours_is_wrong" ? "nobody" : "to");
+  } else if (action == "link") {
+    TALLYMESH_CHECK(add_corrections(row, *find(given, "operations")->as<bytes>(), who));
+    put(row, "state", "corrected");
+    if (is_asked) put(row, "agreed", "to");
+  } else if (action == "close") {
+    const bool both = text_in(row, "agreed") == (is_asked ? "from" : "to");
+    put(row, "agreed", both ? "both" : is_asked ? "to" : "from");
+    if (both) put(row, "state", "closed");
+  } else if (action == "withdraw") {
+    put(row, "state", "withdrawn");
+  } else {
+    return refuse(outcome::unknown_action, action);
+  }
+  return {};
 }
 
 // --- certificates
@@ -100,18 +145,9 @@ checked<void> perform(transaction& tx, std::string_view action, const value_map&
   if (action == "open") return open(tx, given);
   if (action == "certify") return certify(tx, given);
   if (action == "attest") return attest(tx, given);
-  TALLYMESH_TRY(auto row, held_by(tx, given, action == "close" ? "from" : "to"));
+  TALLYMESH_TRY(auto row, held_by(tx, given));
   if (const auto* note = find(given, "note")) put(row, "note", *note);
-  if (action == "take") {
-    put(row, "owner", full_name(tx.facts().who));
-  } else if (action == "answer") {
-    put(row, "answer", text_in(given, "answer"));
-    put(row, "state", "answered");
-  } else if (action == "close") {
-    put(row, "state", "closed");
-  } else {
-    return refuse(outcome::unknown_action, action);
-  }
+  TALLYMESH_CHECK(advance(row, action, given, tx.facts().who));
   return store(tx, std::move(row));
 }
 

@@ -22,13 +22,14 @@ bool sees_everything(const table& of, const actor& who);
 constexpr std::size_t most_open = 1000;
 
 /// Its actions refuse with forbidden (it is for the other node to do this), not_found,
-/// wrong_state (it is closed), and refused_by_contract with one of these codes:
+/// wrong_state (it has ended), and refused_by_contract with one of these codes:
 ///
 /// | code         | cause                                      |
 /// |--------------|--------------------------------------------|
 /// | unknown_node | there is no such node, or it is one's own  |
 /// | too_many     | the node has most_open open discrepancies  |
 /// | id_taken     | another account has used this operation id |
+/// | not_answered | `link` and `close` need an answer          |
 /// | busy         | a quorum has not signed this account's last certificate yet |
 builtin contract();
 

@@ -1,5 +1,5 @@
 -- Differences between an organisation's own data and the chain, worked off between two nodes: one
--- opens a discrepancy, the other answers, and the first closes it when a new comparison finds nothing.
+-- opens a discrepancy, the other answers, and corrections are linked to it. It is closed when both agree.
 -- Rows here are written by the actions below and by nothing else.
 --
 -- Certificates of consistency: an account orders one, and each node signs the digest of the table that it has
@@ -26,7 +26,10 @@ return {
                  keys = optional(text{max=20000}), -- of the first rows, a line each
                  from = node, opened_by = party, opened_ms = int64, due_ms = optional(int64),
                  to = node, owner = optional(party), answer = optional(answer),
-                 state = one_of{"open", "answered", "closed"}, note = optional(note),
+                 state = one_of{"open", "answered", "corrected", "closed", "withdrawn"},
+                 agreed = one_of{"nobody", "from", "to", "both"}, -- to close it
+                 corrections = optional(text{max=20000}), -- the newest, a line each: "OPERATION account@node"
+                 note = optional(note),
                  changed_ms = int64, changed_by = party },
       index  = { {"from", "state"}, {"to", "state"} },
       read   = { "author" },
@@ -60,7 +63,11 @@ return {
       params = { table = text{max=130, min=3}, height = optional(int64{min=1}), salt = hash } },
     attest = { may = anyone, doc = "Sign a certificate; by nodes only.",
       params = { id = id, records = count, content = hash, signature = signature } },
-    close = { may = anyone, doc = "Close a discrepancy, for the node that opened it.",
+    link = { may = anyone, doc = "Name own operations that have corrected the rows.",
+      params = { id = id, operations = bytes{max=1600, min=16} } }, -- their ids, 16 bytes each
+    withdraw = { may = anyone, doc = "Withdraw a discrepancy, for the node that opened it.",
+      params = { id = id, note = optional(note) } },
+    close = { may = anyone, doc = "Agree to close an answered discrepancy.",
       params = { id = id, note = optional(note) } },
   },
 }

@@ -10,6 +10,7 @@ namespace tallymesh::tally {
 namespace {
 
 constexpr std::size_t max_request_bytes = 2 * 1024 * 1024;
+constexpr std::size_t most_first_stored = 100;
 constexpr auto wait_for_receipts = std::chrono::milliseconds(20'000);
 constexpr auto first_pause = std::chrono::milliseconds(50);
 constexpr auto longest_pause = std::chrono::milliseconds(2'000);
@@ -266,9 +267,13 @@ void loader::account(lane& mine, chunk& rows, std::string_view answer) {
         auto why = text_at(*parsed, "description", result);
         if (const auto detail = text_at(*parsed, "detail"); !detail.empty())
           why += " (" + detail + ")";
+        if (result == "settled")
+          why += "; find it with `tally settle statement`, then run `tally settle dispute`";
         refuse({rows[at].line, std::move(why)});
       } else {
         ++(result == "no_change" ? summary_.unchanged : summary_.stored);
+        if (result != "no_change" && summary_.first_stored.size() < most_first_stored)
+          summary_.first_stored.push_back(rows[at].id);
       }
       summary_.last_height = std::max(
           summary_.last_height,

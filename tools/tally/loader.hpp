@@ -41,6 +41,7 @@ struct load_summary {
   std::vector<refused_row> first_refused; ///< by line; all, or those with the lowest numbers
   std::uint64_t last_height = 0;          ///< highest height of all receipts
   std::uint64_t resent = 0;               ///< repeated requests
+  std::vector<operation_id> first_stored; ///< at most 100
   std::chrono::milliseconds took{0};
 
   std::uint64_t all() const {

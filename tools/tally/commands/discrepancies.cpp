@@ -2,6 +2,8 @@
 #include "tools/tally/operations.hpp"
 #include "tools/tally/output.hpp"
 
+#include <algorithm>
+#include <charconv>
 #include <iostream>
 
 namespace tallymesh::tally {
@@ -9,10 +11,12 @@ namespace tallymesh::tally {
 namespace {
 
 constexpr auto all_discrepancies = "reconciliation.discrepancies";
+const std::vector<std::string> states{"open", "answered", "corrected", "closed", "withdrawn"};
 
 struct discrepancy_options {
   place where;
-  std::string id, answer, note;
+  std::string id, answer, note, state, party, older_than;
+  std::vector<std::string> operations;
   bool all = false;
 };
 
@@ -22,16 +26,47 @@ std::int64_t clock_ms() {
       .count();
 }
 
+bool has_ended(const json::value& x) {
+  return text_at(x, "state") == "closed" || text_at(x, "state") == "withdrawn";
+}
+
+/// The node that must act next.
+std::string waits_for(const json::value& x) {
+  return has_ended(x) ? "" : text_at(x, text_at(x, "agreed") == "to" ? "from" : "to");
+}
+
+result<std::int64_t> opened_before_ms(const std::string& age) {
+  if (age.empty()) return INT64_MAX;
+  std::uint32_t count = 0;
+  const auto [unit, failure] = std::from_chars(age.data(), age.data() + age.size(), count);
+  for (const auto& [name, minutes] : {std::pair{"m", 1}, {"h", 60}, {"d", 24 * 60}})
+    if (failure == std::errc{} && std::string_view(unit) == name)
+      return clock_ms() - std::int64_t{count} * minutes * 60'000;
+  return make_error(errc::bad_config, "--older-than is " + age.substr(0, 80)
+                                          + ", expected a time such as 30m, 12h or 7d");
+}
+
+bool is_selected(const discrepancy_options& options, const json::value& x) {
+  const auto& party = options.party;
+  if (!party.empty() && text_at(x, "from") != party && text_at(x, "to") != party) return false;
+  if (!options.state.empty()) return text_at(x, "state") == options.state;
+  return options.all || !has_ended(x);
+}
+
 /// "in 3 h 5 min", or "late by 2 min 1 s".
 cell due_text(const json::value& x) {
   const auto due = number_at(x, "due_ms");
-  if (due == 0 || text_at(x, "state") == "closed") return cell::missing();
+  if (due == 0 || has_ended(x)) return cell::missing();
   const auto left = std::chrono::milliseconds(due - clock_ms());
   if (left.count() >= 0) return "in " + duration_text(left);
   return {"late by " + duration_text(-left), colour::red};
 }
 
 exit_code run_list(const discrepancy_options& options, const invocation& args) {
+  if (!options.state.empty() && std::ranges::count(states, options.state) == 0)
+    return report(make_error(errc::bad_config, "--state must be one of " + joined(states)));
+  const auto before_ms = opened_before_ms(options.older_than);
+  if (!before_ms) return report(before_ms.error());
   const auto at = find_gateway(options.where);
   if (!at) return report(at.error());
   http_client client(at->target);
@@ -40,26 +75,45 @@ exit_code run_list(const discrepancy_options& options, const invocation& args) {
   json::array chosen;
   std::vector<std::vector<cell>> lines;
   for (const auto& each : *all) {
-    if (!options.all && text_at(each, "state") == "closed") continue;
+    if (!is_selected(options, each) || number_at(each, "opened_ms") > *before_ms) continue;
     chosen.push_back(each);
     lines.push_back(
         {text_at(each, "id"), text_at(each, "subject"),
          grouped(static_cast<std::uint64_t>(number_at(each, "rows"))), text_at(each, "cause"),
          text_at(each, "from") + " asks " + text_at(each, "to"),
-         text_at(each, "answer", text_at(each, "state")),
+         text_at(each, text_at(each, "state") == "answered" ? "answer" : "state"),
+         waits_for(each),
          duration_text(std::chrono::milliseconds(clock_ms() - number_at(each, "opened_ms"))),
          due_text(each)});
   }
   if (args.json())
     print_json(chosen);
   else if (lines.empty() && args.output == output_format::table)
-    std::cout << "no open discrepancies\n";
+    std::cout << ((options.state + options.party + options.older_than).empty()
+                      ? "no open discrepancies\n"
+                      : "no such discrepancies\n");
   else
-    print_table(
-        std::cout,
-        {{"id"}, {"table"}, {"rows", true}, {"cause"}, {"who"}, {"state"}, {"age"}, {"due"}},
-        lines, args.output);
+    print_table(std::cout,
+                {{"id"},
+                 {"table"},
+                 {"rows", true},
+                 {"cause"},
+                 {"who"},
+                 {"state"},
+                 {"waits for"},
+                 {"age"},
+                 {"due"}},
+                lines, args.output);
   return exit_code::ok;
+}
+
+void print_lines(std::string_view title, std::string_view rest) {
+  if (!rest.empty()) std::cout << '\n' << title << '\n';
+  while (!rest.empty()) {
+    const auto line = rest.substr(0, rest.find('\n'));
+    rest.remove_prefix(std::min(line.size() + 1, rest.size()));
+    std::cout << "  " << printable(line) << '\n';
+  }
 }
 
 exit_code show_discrepancy(const discrepancy_options& options, const invocation& args) {
@@ -78,19 +132,14 @@ exit_code show_discrepancy(const discrepancy_options& options, const invocation&
   for (const auto& member : (*found)->as_object()) {
     const std::string name(member.key());
     const bool is_time = name.ends_with("_ms");
-    if (name != "keys")
+    if (name != "keys" && name != "corrections")
       lines.push_back(
           {is_time ? name.substr(0, name.size() - 3) : name,
            is_time ? time_text(number_at(**found, name)) : printable(shown(member.value()))});
   }
   print_table(std::cout, {{""}, {""}}, lines);
-  std::cout << "\nrows\n";
-  const auto keys = text_at(**found, "keys");
-  for (std::string_view rest = keys; !rest.empty();) {
-    const auto line = rest.substr(0, rest.find('\n'));
-    rest.remove_prefix(std::min(line.size() + 1, rest.size()));
-    std::cout << "  " << printable(line) << '\n';
-  }
+  print_lines("rows", text_at(**found, "keys"));
+  print_lines("correcting operations", text_at(**found, "corrections"));
   return exit_code::ok;
 }
 
@@ -99,7 +148,24 @@ exit_code run_act(const discrepancy_options& options, const invocation& args,
   json::object given{{"id", options.id}};
   if (!options.answer.empty()) given["answer"] = options.answer;
   if (!options.note.empty()) given["note"] = options.note;
+  std::string operations;
+  for (const auto& each : options.operations)
+    operations += each;
+  if (!operations.empty()) given["operations"] = operations;
   return act(options.where, "reconciliation", action, std::move(given), args);
+}
+
+exit_code run_close(const discrepancy_options& options, const invocation& args) {
+  const auto code = run_act(options, args, "close");
+  const auto at = find_gateway(options.where);
+  if (!at || code == exit_code::failed) return code;
+  http_client client(at->target);
+  const auto found = find_row(client, all_discrepancies, {options.id});
+  if (found && *found && !has_ended(**found))
+    std::cerr << "not closed yet: " << printable(waits_for(**found))
+              << (text_at(**found, "state") == "open" ? " must answer first\n"
+                                                      : " must close it, too\n");
+  return code;
 }
 
 } // namespace
@@ -109,8 +175,14 @@ void add_discrepancies(command& program) {
   auto& list = program.add("discrepancies",
                            "List the differences that your node and others work off.\n`tally "
                            "reconcile --open NODE` opens them.",
-                           {"tally discrepancies", "tally discrepancies --all -o json"});
-  list.flag("--all", listed->all, "Also closed ones");
+                           {"tally discrepancies",
+                            "tally discrepancies --state open --party coop --older-than 7d",
+                            "tally discrepancies --all -o json"});
+  list.flag("--all", listed->all, "Also closed and withdrawn ones");
+  list.option("--state", listed->state, "Only those in this state: " + joined(states));
+  list.option("--party", listed->party, "Only those that this node has opened or was asked");
+  list.option("--older-than", listed->older_than,
+              "Only those of at least this age: 30m, 12h, 7d");
   listed->where.declare(list, true);
   list.on_listing([listed](const invocation& args) { return run_list(*listed, args); });
 
@@ -124,7 +196,10 @@ void add_discrepancies(command& program) {
     made.argument("ID", options->id, "Id of the discrepancy");
     if (std::string_view(name) == "answer")
       made.argument("ANSWER", options->answer, "ours_is_wrong, yours_is_wrong or explained");
-    if (std::string_view(name) == "answer" || std::string_view(name) == "close")
+    if (std::string_view(name) == "link")
+      made.arguments("OPERATION", options->operations, "Ids of up to 100 of your operations");
+    if (std::string_view(name) == "answer" || std::string_view(name) == "withdraw"
+        || std::string_view(name) == "close")
       made.option("--note", options->note, "A sentence for the other side");
     options->where.declare(made, true);
     made.on_run([options, run](const invocation& args) { return run(*options, args); });
@@ -140,8 +215,14 @@ void add_discrepancies(command& program) {
       "tally discrepancy take ID --node coop", acting("take"));
   sub("answer", "Say who is wrong, for the node that was asked.",
       "tally discrepancy answer ID ours_is_wrong --node coop", acting("answer"));
-  sub("close", "Close it, for the node that opened it.", "tally discrepancy close ID",
-      acting("close"));
+  sub("link",
+      "Name the operations that have corrected the rows.\n`tally store --corrects ID` does "
+      "this for you.",
+      "tally discrepancy link ID OPERATION", acting("link"));
+  sub("withdraw", "End it without agreement, for the node that opened it.",
+      "tally discrepancy withdraw ID", acting("withdraw"));
+  sub("close", "Agree to close it. It is closed when both nodes agree.",
+      "tally discrepancy close ID", run_close);
 }
 
 } // namespace tallymesh::tally

@@ -14,7 +14,7 @@ namespace {
 struct store_options {
   place where;
   row_source from;
-  std::string table, call, part, refused;
+  std::string table, call, part, refused, corrects;
   bool all_nodes = false, is_trial = false;
   std::uint64_t window = load_settings{}.window;
   std::uint64_t request_rows = load_settings{}.request_rows;
@@ -138,6 +138,43 @@ result<std::vector<gateway>> chosen_gateways(const store_options& options) {
   return std::vector<gateway>{std::move(one)};
 }
 
+/// Fails before any row is stored if the correction could not be linked.
+result<void> check_discrepancy(const store_options& options, const gateway& at) {
+  if (options.all_nodes)
+    return make_error(errc::bad_config, "use either --all-nodes or --corrects");
+  http_client client(at.target);
+  TALLYMESH_TRY(const auto found,
+                find_row(client, "reconciliation.discrepancies", {options.corrects}));
+  if (!found) return make_error(errc::not_found, "there is no such discrepancy");
+  const auto state = text_at(*found, "state"), subject = text_at(*found, "subject");
+  if (state == "open")
+    return make_error(errc::conflict,
+                      text_at(*found, "to")
+                          + " must answer first, with `tally discrepancy answer`");
+  if (state != "answered" && state != "corrected")
+    return make_error(errc::conflict, "the discrepancy is " + state);
+  if (options.call.empty() && options.table != subject)
+    return make_error(errc::bad_config, "the discrepancy is about " + subject);
+  return {};
+}
+
+result<void> link_correction(const std::string& id, const gateway& at,
+                             const load_summary& done) {
+  if (done.first_stored.empty()) return {};
+  std::string operations;
+  for (const auto& each : done.first_stored)
+    operations += each.hex();
+  http_client client(at.target);
+  const auto receipt =
+      perform(client, "reconciliation", "link", {{"id", id}, {"operations", operations}});
+  if (receipt && is_done(*receipt)) return {};
+  return make_error(errc::conflict,
+                    grouped(done.stored) + " stored, but not linked: "
+                        + (receipt ? reason_of(*receipt) : receipt.error().context)
+                        + "; run: tally discrepancy link " + id + " "
+                        + done.first_stored[0].hex());
+}
+
 result<store_result> store(const store_options& options) {
   if (options.table.empty() == options.call.empty())
     return make_error(errc::bad_config, "use either --table or --call");
@@ -151,6 +188,9 @@ result<store_result> store(const store_options& options) {
   auto table = table_name::from_text(options.call.empty() ? options.table : options.call);
   if (!table) return table.error();
   TALLYMESH_TRY(auto gateways, chosen_gateways(options));
+  if (!options.corrects.empty()) {
+    TALLYMESH_CHECK(check_discrepancy(options, gateways.front()));
+  }
 
   // Read the file once to find errors before storing anything, and to know the total for the
   // progress bar.
@@ -201,6 +241,9 @@ result<store_result> store(const store_options& options) {
     draw();
   }
   TALLYMESH_TRY(auto done, sending.finish(draw));
+  if (!options.corrects.empty()) {
+    TALLYMESH_CHECK(link_correction(options.corrects, gateways.front(), done));
+  }
   if (!options.refused.empty()) {
     TALLYMESH_CHECK(write_refused(from, done.first_refused, options.refused));
   }
@@ -290,6 +333,8 @@ void add_store(command& program) {
   store.option(
       "--refused", options->refused,
       "Write the refused rows with line and reason to this file, to correct and store it");
+  store.option("--corrects", options->corrects,
+               "Id of the discrepancy that these rows correct");
   store.flag("--all-nodes", options->all_nodes, "Distribute the rows over all nodes");
   store.option("--part", options->part,
                "Only part I of N equal parts of the file, written I/N");
