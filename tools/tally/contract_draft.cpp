@@ -16,6 +16,12 @@ namespace {
 constexpr std::size_t most_choices = 8;
 constexpr std::size_t key_columns = 6; ///< where a key of two fields is searched
 
+bool is_of_kind(contracts::field_kind kind, std::string_view text) {
+  contracts::field as;
+  as.kind = kind;
+  return contracts::value_from_text(as, text).has_value();
+}
+
 /// What all values of a column have in common.
 struct column_profile {
   std::string name, field;
@@ -25,7 +31,7 @@ struct column_profile {
   bool integers = true, numbers = true, flags = true, leading_zeros = false;
   std::set<std::string, std::less<>> choices; ///< the first few different values
   std::unordered_set<std::size_t> seen;       ///< hashes, as long as no value is repeated
-  bool unique = true;
+  bool unique = true, dates = true, times = true;
 
   void add(std::string_view x) {
     if (x.empty()) return;
@@ -37,6 +43,8 @@ struct column_profile {
     shortest = std::min(shortest, characters);
     longest = std::max(longest, characters);
     flags = flags && (x == "true" || x == "false");
+    dates = dates && is_of_kind(contracts::field_kind::date, x);
+    times = times && is_of_kind(contracts::field_kind::datetime, x);
     add_number(x);
     if (choices.size() <= most_choices && !choices.contains(x)) choices.emplace(x);
     if (unique && !seen.insert(std::hash<std::string_view>()(x)).second) {
@@ -106,6 +114,8 @@ std::string type_of(const column_profile& x, std::vector<std::string>& unsure) {
   const bool is_code = x.integers && x.longest > 1 && x.shortest == x.longest && x.values > 1;
   if (x.flags)
     type = "bool";
+  else if (x.dates || x.times)
+    type = x.dates ? "date" : "datetime";
   else if (x.numbers && !x.leading_zeros && !is_code)
     type = x.integers
                ? "int64"
