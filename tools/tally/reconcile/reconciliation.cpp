@@ -14,7 +14,9 @@
 #include <algorithm>
 #include <cstdlib>
 #include <future>
+#include <iostream>
 #include <map>
+#include <random>
 
 namespace tallymesh::tally {
 
@@ -23,6 +25,10 @@ namespace {
 using kind = row_difference::kind;
 
 constexpr std::size_t most_histories = 2000;
+/// The sample is every tenth of the first rows. Shorter sources need no early warning.
+constexpr std::uint64_t sampled_rows = 10'000, sample_step = 10;
+/// The sample is conclusive when this many more rows differ than are equal.
+constexpr std::size_t conclusive_lead = 30;
 
 /// One run: reads the file, then the table, then the rows of the file that differ once more.
 class run {
@@ -78,12 +84,14 @@ private:
     }
     for (const auto& [name, text] : what_.tolerance) {
       TALLYMESH_TRY(const auto field, field_named(name));
-      TALLYMESH_TRY(const auto most, contracts::value_from_text(*field, text));
+      auto distance = *field; // the limits of the values do not apply to it
+      distance.min = 0, distance.max = INT64_MAX;
+      TALLYMESH_TRY(const auto most, contracts::value_from_text(distance, text));
       const auto units = units_of(most);
       if (!units)
         return make_error(errc::bad_config, "--tolerance is for numbers, and " + name + " is "
                                                 + field->type_text());
-      tolerance_.emplace(name, std::abs(*units));
+      tolerance_.emplace(name, *units);
     }
     return {};
   }
@@ -244,13 +252,67 @@ private:
     return {ask, read};
   }
 
+  std::string path_of(const std::string& key) const {
+    std::string path = "/v1/tables/" + url_encoded(what_.table) + "/rows/";
+    const auto parts = key_parts(key);
+    for (std::size_t i = 0; i < parts.size(); ++i)
+      path += (i == 0 ? "" : ",") + url_encoded(parts[i]);
+    return path;
+  }
+
+  /// Why a row differs from the chain's. Empty if it is equal or the node does not answer.
+  std::vector<std::string> causes_of(const value_map& row) const {
+    const auto at = what_.height ? "?at=" + std::to_string(*what_.height) : "";
+    const auto answer = get_json(client_, path_of(key_of(row)) + at);
+    if (!answer && answer.error().code == errc::not_found)
+      return {"the key is not on the chain"};
+    std::vector<std::string> causes;
+    if (const auto chain = answer ? state_in(*answer, "row") : std::nullopt)
+      for (const auto& each : differing(row, *chain))
+        causes.push_back(each.field + ": " + std::string(to_string(each.why)));
+    return causes;
+  }
+
+  /// Stops as soon as half of the rows so far are equal, so it usually fetches only one.
+  void warn_if_most_differ(std::vector<value_map> sample) const {
+    std::shuffle(sample.begin(), sample.end(), std::minstd_rand()); // the same in each run
+    std::map<std::string, std::size_t> counts;
+    std::size_t equal = 0, different = 0;
+    for (const auto& row : sample) {
+      const auto causes = causes_of(row);
+      ++(causes.empty() ? equal : different);
+      for (const auto& each : causes)
+        ++counts[each];
+      if (equal >= different || different == equal + conclusive_lead) break;
+    }
+    if (different < equal + conclusive_lead) return;
+    auto text = "warning: " + grouped(different) + " of " + grouped(different + equal)
+                + " sampled rows differ; check the mapping\n";
+    for (const auto& [cause, count] : counts)
+      text += "  " + cause + " (" + grouped(count) + ")\n";
+    std::cerr << text;
+  }
+
+  /// The thread uses `client_`, so that reading does not wait for the node.
+  std::future<void> check_sample(std::vector<value_map> sample) const {
+    if (const auto& unreadable = out_.differences; unreadable.size() > sampled_rows / 2)
+      std::cerr << "warning: most of the first rows cannot be read; check the mapping\n  line "
+                << unreadable[0].line << ": " << printable(unreadable[0].problem) << '\n';
+    return std::async(std::launch::async, &run::warn_if_most_differ, this, std::move(sample));
+  }
+
   result<void> read_own(row_reader& reader, own_rows& into) {
     progress bar("reading " + what_.from.name(), 0);
     std::uint64_t count = 0;
     cell_encoder encoder(*table_, reader);
+    std::vector<value_map> sample;
+    std::future<void> checking; // its destructor waits
+    const auto is_sampled = [&] { return count <= sampled_rows && count % sample_step == 0; };
     // Adds the usual rows directly.
     const auto needs_json = [&](std::size_t line) {
+      if (count == sampled_rows) checking = check_sample(std::exchange(sample, {}));
       if (++count % 1024 == 0) bar.update(count);
+      if (is_sampled()) return true;
       const auto made = reader.has_columns() ? encoder(reader.cells()) : std::nullopt;
       if (made) into.add(line, made->key, made->row);
       return !made;
@@ -258,6 +320,7 @@ private:
     return each_own(
         reader, needs_json,
         [&](std::size_t line, const value_map& row) {
+          if (is_sampled()) sample.push_back(row);
           if (const auto added = into.add(line, row); !added)
             add_unreadable(line, std::string(describe(added.error().why)) + " ("
                                      + added.error().detail + ")");
@@ -384,11 +447,7 @@ private:
   }
 
   result<void> explain(row_difference& x) {
-    std::string path = "/v1/tables/" + url_encoded(what_.table) + "/rows/";
-    const auto parts = key_parts(x.key);
-    for (std::size_t i = 0; i < parts.size(); ++i)
-      path += (i == 0 ? "" : ",") + url_encoded(parts[i]);
-    const auto answer = get_json(client_, path + "/history?limit=100");
+    const auto answer = get_json(client_, path_of(x.key) + "/history?limit=100");
     if (!answer && answer.error().code == errc::not_found)
       return {}; // it was never on the chain
     if (!answer) return answer.error();
