@@ -70,6 +70,8 @@ mesh_test(mixed 300 6000) # operations; 200000 by hand
 mesh_test(erasure 240)
 mesh_test(put_back 240)
 mesh_test(wrong_clock 120)
+mesh_test(bench 120)
+add_dependencies(tests_end_to_end tally_lab)
 
 # What others generate from the OpenAPI document: ../clients, with tools from the npm registry.
 set(clients ${CMAKE_CURRENT_SOURCE_DIR}/../clients)

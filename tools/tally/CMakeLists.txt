@@ -62,7 +62,6 @@ target_link_libraries(tallymesh_shell
 add_executable(tally
   main.cpp
   commands/account.cpp
-  commands/bench.cpp
   commands/call.cpp
   commands/changes.cpp
   commands/certificate.cpp

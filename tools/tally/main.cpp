@@ -36,6 +36,10 @@ void add_lab(command& program, char** argv) {
                                           + "; this command is for developers; build it with: "
                                             "cmake --build build/release --target tally_lab"));
   };
+  program.add("bench", "Measure a new mesh, and other databases beside it.", {})
+      .on_anything(start);
+  program.add("scaling", "Simulate throughput and latency by number of nodes.", {})
+      .on_anything(start);
   program.add("simulate", "Run the protocol in a simulated network.", {}).on_anything(start);
   program.add("faults", "Check, explain and run fault scripts.", {}).on_anything(start);
 }
@@ -69,7 +73,6 @@ int main(int argc, char** argv) {
     tally::add_deliveries(program);
     tally::add_take(program);
     tally::add_webhook(program);
-    tally::add_bench(program);
     tally::add_contract(program);
     tally::add_account(program);
     tally::add_lab(program, argv);

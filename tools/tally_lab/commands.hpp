@@ -5,6 +5,8 @@
 
 namespace tallymesh::tally {
 
+void add_bench(command& program);
+void add_scaling(command& program);
 void add_simulate(command& program);
 void add_faults(command& program); ///< faults check, list, explain, run
 

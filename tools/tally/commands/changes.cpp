@@ -1,4 +1,5 @@
 // `tally changes`: who changed what in a table.
+#include "tools/tally/loader.hpp"
 #include "tools/tally/operations.hpp"
 #include "tools/tally/output.hpp"
 #include "tools/tally/rows.hpp"

@@ -1,0 +1,241 @@
+// `tally bench`: repeats the measurements for all systems in turn, and reports their medians.
+#include "tools/tally/mesh.hpp"
+#include "tools/tally_lab/bench/workloads.hpp"
+#include "tools/tally_lab/chart.hpp"
+#include "tools/tally_lab/commands.hpp"
+
+#include <algorithm>
+#include <iostream>
+#include <set>
+#include <sstream>
+#include <sys/resource.h>
+
+namespace tallymesh::tally::bench {
+
+namespace {
+
+struct options : settings {
+  std::vector<std::string> workloads;
+  std::string against, rates = "max", svg;
+  std::uint64_t runs = 1;
+};
+
+struct system_result {
+  std::string system;
+  std::vector<figures> runs;
+  figures median;
+};
+
+/// One workload at one rate. The first system is Tallymesh.
+struct comparison {
+  std::string workload, rate;
+  std::vector<system_result> systems;
+};
+
+std::vector<std::string> split(const std::string& list) {
+  std::vector<std::string> out;
+  std::istringstream in(list);
+  for (std::string each; std::getline(in, each, ',');)
+    out.push_back(each);
+  return out;
+}
+
+figures median_of(const std::vector<figures>& runs) {
+  std::map<std::string, std::vector<double>> all;
+  for (const auto& run : runs)
+    for (const auto& [name, value] : run)
+      all[name].push_back(value);
+  figures out;
+  for (auto& [name, values] : all) {
+    std::ranges::sort(values);
+    out[name] = (values[values.size() / 2] + values[(values.size() - 1) / 2]) / 2;
+  }
+  return out;
+}
+
+/// `saturated`: operations a second of each system; set by the rate `max`.
+comparison compare(const options& chosen, const workload& what, const std::string& rate,
+                   std::map<std::string, double>& saturated) {
+  comparison out{what.name, rate};
+  for (const auto& system : split("tallymesh," + chosen.against))
+    if (supports(system, what)) out.systems.push_back({system});
+  for (std::uint64_t run = 1; run <= chosen.runs; ++run)
+    for (auto& each : out.systems) {
+      const auto per_s =
+          std::atof(rate.c_str()) * (rate.ends_with('%') ? saturated.at(each.system) / 100 : 1);
+      each.runs.push_back(measure(each.system, what, chosen, per_s));
+      std::cerr << what.name << ", rate " << rate << ", run " << run << " of " << chosen.runs
+                << ", " << each.system << ": " << rounded(each.runs.back()["operations_per_s"])
+                << " operations/s\n";
+    }
+  for (auto& each : out.systems) {
+    each.median = median_of(each.runs);
+    if (rate == "max") saturated[each.system] = each.median["operations_per_s"];
+    auto& own = out.systems[0].median;
+    if (&each.median == &own) continue;
+    each.median["throughput_ratio"] = own["operations_per_s"] / each.median["operations_per_s"];
+    if (own.contains("p50_ms"))
+      each.median["p50_ratio"] = own["p50_ms"] / each.median["p50_ms"];
+  }
+  return out;
+}
+
+void print(const comparison& x) {
+  constexpr std::pair<const char*, const char*> labels[] = {
+      {"operations_per_s", "operations/s"},
+      {"throughput_ratio", "  tallymesh / this"},
+      {"p50_ms", "p50, ms"},
+      {"p50_ratio", "  tallymesh / this"},
+      {"p90_ms", "p90, ms"},
+      {"p99_ms", "p99, ms"},
+      {"p99.9_ms", "p99.9, ms"},
+      {"longest_gap_ms", "longest gap, ms"},
+      {"peak_memory_mib", "peak memory of a process, MiB"},
+      {"wire_bytes", "wire bytes/operation"},
+      {"disk_bytes", "disk bytes/operation/node"},
+      {"syncs", "syncs/operation/node"},
+      {"client_cpu_us", "client CPU µs/operation"},
+      {"cpu_us", "CPU µs/operation/node"}};
+  std::vector<column> columns{{x.workload + ", rate " + x.rate}};
+  std::set<std::string> known;
+  for (const auto& each : x.systems) {
+    columns.push_back({each.system, true});
+    for (const auto& [name, value] : each.median)
+      known.insert(name);
+  }
+  std::vector<std::vector<cell>> lines;
+  const auto add_line = [&](const std::string& name, const std::string& label) {
+    lines.emplace_back(1, label);
+    for (const auto& each : x.systems)
+      lines.back().push_back(each.median.contains(name) ? rounded(each.median.at(name)) : "-");
+  };
+  for (const auto& [name, label] : labels)
+    if (known.contains(name)) add_line(name, label);
+  for (const auto& name : known)
+    if (name.starts_with("cpu_us.")) add_line(name, "  " + name.substr(name.find('.') + 1));
+  print_table(std::cout, columns, lines);
+  std::cout << std::endl;
+}
+
+json::object as_json(const figures& x) {
+  json::object out;
+  for (const auto& [name, value] : x)
+    if (const auto whole = static_cast<std::int64_t>(value); whole == value)
+      out[name] = whole;
+    else
+      out[name] = value;
+  return out;
+}
+
+void add_json(json::array& out, const comparison& x) {
+  for (const auto& each : x.systems) {
+    json::array runs;
+    for (const auto& run : each.runs)
+      runs.push_back(as_json(run));
+    out.push_back({{"workload", x.workload},
+                   {"rate", x.rate},
+                   {"system", each.system},
+                   {"median", as_json(each.median)},
+                   {"runs", runs}});
+  }
+}
+
+void add_points(chart& to, const comparison& x) {
+  if (!x.systems[0].median.contains("p50_ms")) return;
+  to.lines.resize(2 * x.systems.size());
+  for (std::size_t i = 0; i < to.lines.size(); ++i) {
+    const auto& of = x.systems[i / 2];
+    const std::string percentile = i % 2 == 0 ? "p50" : "p99";
+    auto points = std::move(to.lines[i].points);
+    points.emplace_back(of.median.at("operations_per_s"), of.median.at(percentile + "_ms"));
+    std::ranges::sort(points);
+    to.lines[i] = {of.system + ", " + percentile, i / 2, i % 2 == 1, std::move(points)};
+  }
+}
+
+const workload& workload_named(const std::string& name) {
+  const auto found = std::ranges::find(workloads, name, &workload::name);
+  if (found == workloads.end()) fail("unknown workload " + name + "; see tally bench --help");
+  return *found;
+}
+
+void check_options(const options& chosen) {
+  for (const auto& name : chosen.workloads)
+    if (workload_named(name).is_mesh_only && chosen.nodes < 4) fail(name + " needs four nodes");
+  for (const auto& system : split(chosen.against))
+    if (is_mesh(system) && !fs::exists(fs::path(system) / "tallyd"))
+      fail("--against " + system
+           + ": expected postgres, etcd, lmdb or a directory with tallyd");
+  for (const auto& rate : split(chosen.rates)) {
+    char* end = nullptr;
+    const bool is_positive = std::strtod(rate.c_str(), &end) > 0;
+    const std::string_view unit = end;
+    if (rate != "max"
+        && !(is_positive && (unit.empty() || (unit == "%" && chosen.rates.starts_with("max")))))
+      fail("--rate " + rate + ": expected a list such as 1000,2000 or max,50%");
+  }
+}
+
+exit_code run(options chosen, const invocation& args) {
+  if (chosen.workloads.empty()) chosen.workloads = {"bulk", "single", "one"};
+  if (chosen.programs.empty()) chosen.programs = own_directory();
+  check_options(chosen);
+  catch_interrupts();
+  if (rlimit files{}; ::getrlimit(RLIMIT_NOFILE, &files) == 0) {
+    files.rlim_cur = files.rlim_max;
+    ::setrlimit(RLIMIT_NOFILE, &files);
+  }
+  json::array results;
+  std::vector<chart> charts;
+  for (const auto& name : chosen.workloads) {
+    chart picture{name, "operations/s", "latency of a request, ms"};
+    std::map<std::string, double> saturated;
+    for (const auto& rate : split(chosen.rates)) {
+      const auto done = compare(chosen, workload_named(name), rate, saturated);
+      if (!args.json()) print(done);
+      add_json(results, done);
+      add_points(picture, done);
+    }
+    if (!picture.lines.empty()) charts.push_back(picture);
+  }
+  if (args.json()) print_json(results);
+  if (!chosen.svg.empty()) write_svg(chosen.svg, charts);
+  return exit_code::ok;
+}
+
+} // namespace
+
+} // namespace tallymesh::tally::bench
+
+void tallymesh::tally::add_bench(command& program) {
+  const auto x = std::make_shared<bench::options>();
+  auto& added =
+      program.add("bench",
+                  "Measure a new mesh, and other databases beside it.\nEach measurement starts "
+                  "its own nodes on this machine, with their data in TMPDIR.",
+                  {"tally bench --against postgres,etcd --runs 5",
+                   "tally bench single --rate max,25%,50%,75% --svg single.svg",
+                   "tally bench random --against lmdb"});
+  added.optional_arguments("WORKLOAD", x->workloads,
+                           "bulk, single, one (these three by default), random, reads, lua, "
+                           "signed, catch-up, leader-kill");
+  added.option("--against", x->against,
+               "List of postgres, etcd, lmdb, and directories of other builds");
+  added.option("--programs", x->programs,
+               "Directory of tally and tallyd (default: this build)");
+  added.option("--nodes", x->nodes, "Number of nodes", 1, 128);
+  added.option("--runs", x->runs, "Repetitions; the median is reported", 1, 100);
+  added.option("--seconds", x->seconds, "Duration of a measurement", 1, 3600);
+  added.option("--operations", x->operations, "Number of operations, instead of --seconds", 0,
+               100'000'000);
+  added.option("--rate", x->rates,
+               "List of max (closed loop), operations a second, or percentages of max");
+  added.option("--table-rows", x->table_rows, "Rows to store first; 0: by workload", 0,
+               100'000'000);
+  added.option("--clients", x->clients, "Requests in flight; 0: by workload and system", 0,
+               4096);
+  added.option("--request-rows", x->request_rows, "Rows in a bulk request; 0: by system", 0,
+               10'000);
+  added.option("--svg", x->svg, "Draw latency against throughput into this file");
+  added.on_run([x](const invocation& args) { return bench::run(*x, args); });
+}

@@ -1,0 +1,67 @@
+// What the benchmark needs from the operating system: child processes, loopback sockets, and
+// counters of resources. A failure makes the whole measurement invalid, so it is thrown as
+// std::runtime_error, and destructors clean up. Main thread.
+#pragma once
+
+#include <csignal>
+#include <cstdint>
+#include <filesystem>
+#include <functional>
+#include <map>
+#include <string>
+#include <vector>
+
+namespace tallymesh::tally::bench {
+
+namespace fs = std::filesystem;
+
+[[noreturn]] void fail(const std::string& why);
+double now_s();
+/// After SIGINT or SIGTERM, `check_interrupt` throws.
+void catch_interrupts();
+void check_interrupt();
+void wait_until(const std::string& what, const std::function<bool()>& done,
+                double limit_s = 60);
+/// Empty if the file cannot be read.
+std::string read_text(const fs::path& file);
+/// The number after the first `label` in `text`, or 0.
+double number_after(const std::string& text, const std::string& label);
+fs::path own_directory();
+
+std::uint16_t free_port();
+int connect_to(std::uint16_t port);
+void write_all(int socket, std::string_view data);
+/// Valid until the next call.
+std::string_view read_some(int socket);
+
+/// Counters are totals since the start.
+struct usage {
+  std::map<std::string, double> cpu_s; ///< by name of the thread
+  double client_cpu_s = 0, loopback_bytes = 0, disk_bytes = 0, syncs = 0;
+  double peak_memory_bytes = 0; ///< of the largest process
+};
+
+/// A temporary directory and the processes that work in it. All end with this object.
+class workspace {
+public:
+  /// `unprivileged`: if the caller is root, the processes run as `nobody`.
+  explicit workspace(int stop_signal = SIGKILL, bool unprivileged = false);
+  ~workspace();
+  workspace(const workspace&) = delete;
+
+  fs::path operator/(const std::string& name) const { return directory_ / name; }
+  pid_t fork(const std::function<void()>& body);
+  pid_t start(std::vector<std::string> arguments);
+  /// Waits until the program has succeeded.
+  void run(const std::vector<std::string>& arguments);
+  void stop(pid_t child);
+  usage used() const;
+
+private:
+  fs::path directory_;
+  int stop_signal_;
+  bool as_nobody_;
+  std::vector<pid_t> children_;
+};
+
+} // namespace tallymesh::tally::bench

@@ -1,0 +1,11 @@
+// Replaces postgres.cpp and etcd.cpp if their client libraries are not installed.
+#include "tools/tally_lab/bench/database.hpp"
+
+namespace tallymesh::tally::bench {
+
+constexpr auto advice = "install libpq-dev and libnghttp2-dev, run CMake and build again";
+
+std::unique_ptr<database> start_postgres(std::size_t) { fail(advice); }
+std::unique_ptr<database> start_etcd(std::size_t) { fail(advice); }
+
+} // namespace tallymesh::tally::bench

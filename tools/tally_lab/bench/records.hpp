@@ -1,0 +1,32 @@
+// The rows that all systems store: call records of about 130 bytes as JSON. A record depends
+// only on its number, so every system and every run gets the same ones. Any thread.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+namespace tallymesh::tally::bench {
+
+/// The records, or operations, with the numbers from `first` to `first + count - 1`.
+struct record_range {
+  std::uint64_t first = 0, count = 0;
+  std::uint64_t among = 0; ///< keys fall between those of so many first records; 0: they ascend
+
+  std::uint64_t end() const { return first + count; }
+};
+
+/// All fields end with a null character.
+struct record {
+  explicit record(std::uint64_t number, std::uint64_t among = 0);
+  void append_json(std::string& out) const;
+
+  char id[19]{}, province[3]{}, caller[12]{}, callee[12]{}, seconds[5]{}, place[19]{};
+};
+
+/// A pseudo-random permutation (SplitMix64).
+std::uint64_t scramble(std::uint64_t x);
+/// Appends 32 hexadecimal digits. Like `new_operation_id`, but without a system call.
+void append_operation_id(std::string& out, std::uint64_t number);
+
+} // namespace tallymesh::tally::bench

@@ -1,0 +1,256 @@
+// A mesh with default settings. Clients are spread over the gateways of all running nodes.
+#include "tools/tally/operations.hpp"
+#include "tools/tally/request_signer.hpp"
+#include "tools/tally_lab/bench/database.hpp"
+
+#include <cstring>
+#include <fstream>
+#include <unistd.h>
+
+namespace tallymesh::tally::bench {
+
+namespace {
+
+constexpr auto contract_source = R"(
+local everyone = { "level1" }
+local call = { id = text{max=18}, province = text{max=2}, caller = text{max=11},
+               callee = text{max=11}, seconds = int64{min=1}, place = text{max=64} }
+return {
+  contract = "bench", version = 1, signed = is_signed,
+  tables = {
+    calls = { key = { "id" }, fields = call, index = { {"province"} },
+              read = everyone, store = everyone },
+  },
+  actions = {
+    charge = { may = everyone, params = call, run = function(ctx, p)
+      ctx.require(not ctx.get("calls", p.id), "charged_before")
+      ctx.store("calls", p)
+      ctx.settle{ from = ctx.author.node, to = ctx.author.node == "n0" and "n1" or "n0",
+                  amount = p.seconds * decimal("0.01", 2), currency = "CNY", reference = p.id }
+    end },
+  },
+}
+)";
+
+template <class T>
+T value_of(result<T> x) {
+  if (!x) fail(x.error().context);
+  return *std::move(x);
+}
+
+void insert_after(const fs::path& file, const std::string& mark, const std::string& added) {
+  auto text = read_text(file);
+  const auto at = text.find(mark);
+  if (at == text.npos) fail(file.string() + " does not contain " + mark);
+  std::ofstream(file) << text.insert(at + mark.size(), added);
+}
+
+std::size_t occurrences(std::string_view text, std::string_view word) {
+  std::size_t count = 0;
+  while (const void* at = ::memmem(text.data(), text.size(), word.data(), word.size())) {
+    text.remove_prefix(static_cast<const char*>(at) - text.data() + word.size());
+    ++count;
+  }
+  return count;
+}
+
+class local_mesh : public mesh_database {
+public:
+  local_mesh(const fs::path& programs, std::size_t count, request_kind kind)
+      : programs_(programs) {
+    configure(count, kind);
+    restart_killed();
+    for (auto& each : nodes_)
+      wait_until("the links of " + each.name, [&] {
+        const auto status = get_json(each.http, "/v1/status");
+        return status && number_at(*status, "peers_up") == number_at(*status, "peers_total");
+      });
+    if (kind != request_kind::settle) return;
+    call_settlement("define_currency",
+                    {{"currency", "CNY"}, {"decimals", 2}, {"limit", 1'000'000'000}});
+    call_settlement("open_period", {{"period", "2026-11"}});
+  }
+
+  ~local_mesh() override { disconnect(); }
+
+  std::vector<int> connect(const traffic& shape) override {
+    disconnect();
+    kind_ = shape.kind;
+    std::vector<int> sockets;
+    for (std::size_t i = 0; sockets.size() < shape.clients; ++i) {
+      // A signature is valid for one account, and only the first node has it.
+      const auto& to = nodes_[kind_ == request_kind::signed_store ? 0 : i % nodes_.size()];
+      if (to.pid == 0) continue;
+      sockets.push_back(connect_to(to.http.target().port));
+      connections_.push_back(
+          {sockets.back(),
+           " HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer " + to.http.target().token});
+    }
+    return sockets;
+  }
+
+  void send(std::size_t client, record_range records) override {
+    auto& to = connections_[client];
+    to.expected = records.count;
+    body_.clear();
+    if (kind_ == request_kind::read) {
+      request_.assign("GET /v1/tables/bench.calls/rows/")
+          .append(record(records.first).id)
+          .append(to.headers);
+    } else {
+      for (auto i = records.first; i < records.end(); ++i) {
+        if (kind_ == request_kind::signed_store)
+          body_ += signed_.at(i - first_signed_);
+        else
+          append_operation(body_, i, records.among);
+        body_ += '\n';
+      }
+      request_.assign("POST /v1/operations?wait=finalized").append(to.headers);
+      request_.append("\r\nContent-Type: application/")
+          .append(records.count > 1 ? "x-ndjson" : "json");
+      request_.append("\r\nContent-Length: ").append(std::to_string(body_.size()));
+    }
+    write_all(to.socket, request_.append("\r\n\r\n").append(body_));
+  }
+
+  void receive(std::size_t client, std::vector<std::size_t>& finished) override {
+    auto& from = connections_[client];
+    auto& text = from.response += read_some(from.socket);
+    const auto head = text.find("\r\n\r\n");
+    if (head == text.npos || text.size() < head + 4 + number_after(text, "Content-Length:"))
+      return;
+    const auto ok =
+        occurrences(text, kind_ == request_kind::read ? R"("row":{)" : R"("ok":true)");
+    if (!text.starts_with("HTTP/1.1 200") || ok != from.expected)
+      fail(std::to_string(ok) + " of " + std::to_string(from.expected)
+           + " operations succeeded: " + text.substr(text.rfind('\n', text.size() - 2) + 1));
+    text.clear();
+    finished.push_back(client);
+  }
+
+  void wait_for_replicas() override {
+    const auto height_of = [](node& x) {
+      const auto status = get_json(x.http, "/v1/status");
+      return status ? number_at(*status, "executed_height") : -1;
+    };
+    std::int64_t highest = 0;
+    for (auto& each : nodes_)
+      if (each.pid != 0) highest = std::max(highest, height_of(each));
+    for (auto& each : nodes_)
+      if (each.pid != 0)
+        wait_until(
+            "the blocks of " + each.name, [&] { return height_of(each) >= highest; }, 900);
+  }
+
+  std::uint64_t count_rows() override {
+    std::int64_t least = INT64_MAX;
+    for (auto& each : nodes_) {
+      if (each.pid == 0) continue;
+      const auto tables = value_of(get_json(each.http, "/v1/tables"));
+      for (const auto& table : list_of(tables))
+        if (text_at(table, "table") == "bench.calls")
+          least = std::min(least, number_at(table, "records"));
+    }
+    return least;
+  }
+
+  std::size_t nodes() const override { return nodes_.size(); }
+  usage used() override { return space_.used(); }
+
+  void sign(record_range records) override {
+    request_signer signer(key_);
+    first_signed_ = records.first;
+    signed_.clear();
+    for (auto i = records.first; i < records.end(); ++i) {
+      check_interrupt();
+      std::string text;
+      append_operation(text, i, records.among);
+      signed_.push_back(signer.sign(nodes_[0].http, std::move(text)));
+    }
+  }
+
+  void kill_leader() override {
+    const auto leader = text_at(value_of(get_json(nodes_[0].http, "/v1/status")), "leader");
+    for (auto& each : nodes_)
+      if (each.name == leader) return space_.stop(std::exchange(each.pid, 0));
+    fail("the mesh has no leader");
+  }
+
+  void restart_killed() override {
+    for (auto& each : nodes_)
+      if (each.pid == 0)
+        each.pid = space_.start(
+            {programs_ / "tallyd", "--config", space_ / "mesh" / each.name / "node.toml"});
+  }
+
+private:
+  struct node {
+    std::string name;
+    http_client http;
+    pid_t pid = 0; ///< 0: not running
+  };
+  struct connection {
+    int socket;
+    std::string headers, response;
+    std::size_t expected = 0;
+  };
+
+  void configure(std::size_t count, request_kind kind) {
+    const bool is_signed = kind == request_kind::signed_store;
+    std::ofstream(space_ / "bench.lua")
+        << "local is_signed = " << std::boolalpha << is_signed << contract_source;
+    std::string names = "n0:level1";
+    for (std::size_t i = 1; i < count; ++i)
+      names += ",n" + std::to_string(i) + ":level1";
+    space_.run(
+        {programs_ / "tally", "init", "mesh", "--nodes", names, "--contract", "bench.lua"});
+    if (is_signed)
+      insert_after(space_ / "mesh/genesis.toml", "[[account]]\n",
+                   "key = \"" + to_hex(key_.public_part().raw) + "\"\n");
+    for (const auto& each : value_of(find_gateways({.mesh = space_ / "mesh"}))) {
+      insert_after(each.directory / "node.toml", "[gateway]\n", "max_connections = 16384\n");
+      nodes_.push_back({each.node, http_client(each.target)});
+    }
+  }
+
+  void call_settlement(std::string_view action, json::object arguments) {
+    const auto receipt =
+        value_of(perform(nodes_[0].http, "settlement", action, std::move(arguments)));
+    if (!is_done(receipt)) fail(reason_of(receipt));
+  }
+
+  void append_operation(std::string& out, std::uint64_t number, std::uint64_t among) const {
+    const bool settles = kind_ == request_kind::settle;
+    append_operation_id(out += R"({"id":")", number);
+    out += R"(","contract":"bench","action":)";
+    out +=
+        settles ? R"("charge","arguments":)" : R"("store","arguments":{"table":"calls","row":)";
+    record(number, among).append_json(out);
+    out += settles ? "}" : "}}";
+  }
+
+  void disconnect() {
+    for (const auto& each : connections_)
+      ::close(each.socket);
+    connections_.clear();
+  }
+
+  workspace space_;
+  fs::path programs_;
+  signing_key key_ = signing_key::generate();
+  std::vector<node> nodes_;
+  std::vector<connection> connections_;
+  request_kind kind_ = request_kind::store;
+  std::string request_, body_; ///< kept for their memory
+  std::vector<std::string> signed_;
+  std::uint64_t first_signed_ = 0;
+};
+
+} // namespace
+
+std::unique_ptr<mesh_database> start_mesh(const fs::path& programs, std::size_t nodes,
+                                          request_kind kind) {
+  return std::make_unique<local_mesh>(fs::absolute(programs), nodes, kind);
+}
+
+} // namespace tallymesh::tally::bench

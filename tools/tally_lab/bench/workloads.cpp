@@ -1,0 +1,167 @@
+#include "tools/tally_lab/bench/workloads.hpp"
+
+#include "tools/tally_lab/bench/generator.hpp"
+
+#include <algorithm>
+#include <fcntl.h>
+#include <unistd.h>
+
+namespace tallymesh::tally::bench {
+
+const std::vector<workload> workloads = {
+    {.name = "bulk", .kind = request_kind::store, .is_bulk = true},
+    {.name = "single", .kind = request_kind::store},
+    {.name = "one", .kind = request_kind::store, .clients = 1},
+    {.name = "random", .kind = request_kind::store, .is_bulk = true, .table_rows = 1'000'000},
+    {.name = "reads", .kind = request_kind::read, .clients = 64, .table_rows = 100'000},
+    {.name = "lua", .kind = request_kind::settle, .is_bulk = true, .is_mesh_only = true},
+    {.name = "signed",
+     .kind = request_kind::signed_store,
+     .is_bulk = true,
+     .is_mesh_only = true,
+     .operations = 30'000},
+    {.name = "catch-up",
+     .kind = request_kind::store,
+     .is_bulk = true,
+     .is_mesh_only = true,
+     .operations = 1'000'000},
+    {.name = "leader-kill", .kind = request_kind::store, .is_mesh_only = true, .clients = 16},
+};
+
+namespace {
+
+std::uint64_t or_else(std::uint64_t x, std::uint64_t otherwise) {
+  return x > 0 ? x : otherwise;
+}
+
+traffic default_traffic(const std::string& system, bool is_bulk) {
+  if (is_bulk)
+    return {.clients = 16,
+            .request_rows = system == "postgres" || system == "etcd" ? 100u : 1000u};
+  return {.clients = system == "postgres" ? 64u : system == "etcd" ? 500u : 256u};
+}
+
+std::unique_ptr<database> start(const std::string& system, request_kind kind,
+                                const settings& chosen) {
+  if (system == "postgres") return start_postgres(chosen.nodes);
+  // As many members as tolerate the same number of failures.
+  if (system == "etcd") return start_etcd((chosen.nodes - 1) / 3 * 2 + 1);
+  if (system == "lmdb") return start_lmdb(chosen.nodes);
+  return start_mesh(system == "tallymesh" ? chosen.programs : system, chosen.nodes, kind);
+}
+
+/// Keeps the writes of the preparation out of the measurement.
+void sync_disk() {
+  const int directory = ::open(fs::temp_directory_path().c_str(), O_RDONLY);
+  ::syncfs(directory);
+  ::close(directory);
+}
+
+void add_latencies(figures& out, load_result& done) {
+  auto& times = done.latencies_s;
+  if (times.empty()) return;
+  std::ranges::sort(times);
+  for (const auto& [name, per_mille] :
+       {std::pair{"p50_ms", 500}, {"p90_ms", 900}, {"p99_ms", 990}, {"p99.9_ms", 999}})
+    out[name] = 1000 * times[(times.size() * per_mille + 999) / 1000 - 1]; // nearest rank
+  out["longest_gap_ms"] = 1000 * done.longest_gap_s;
+}
+
+/// `nodes`: how many share the costs.
+figures observe(database& target, double nodes, const std::function<load_result()>& work) {
+  auto before = target.used();
+  const auto start_s = now_s();
+  auto done = work();
+  target.wait_for_replicas();
+  const auto seconds = now_s() - start_s;
+  const auto after = target.used();
+  const double count = done.operations;
+  figures out{{"operations", count},
+              {"seconds", seconds},
+              {"operations_per_s", count / seconds},
+              {"client_cpu_us", (after.client_cpu_s - before.client_cpu_s) * 1e6 / count},
+              {"wire_bytes", (after.loopback_bytes - before.loopback_bytes) / count},
+              {"disk_bytes", (after.disk_bytes - before.disk_bytes) / count / nodes},
+              {"peak_memory_mib", after.peak_memory_bytes / (1 << 20)}};
+  if (after.syncs > 0) out["syncs"] = (after.syncs - before.syncs) / count / nodes;
+  for (const auto& [thread, cpu_s] : after.cpu_s) {
+    const auto us = (cpu_s - before.cpu_s[thread]) * 1e6 / count / nodes;
+    out["cpu_us"] += us;
+    if (after.cpu_s.size() > 1) out["cpu_us." + thread] = us;
+  }
+  add_latencies(out, done);
+  return out;
+}
+
+figures catch_up(mesh_database& mesh, const traffic& shape, record_range records) {
+  mesh.kill_leader();
+  generator(mesh, shape).run("storing without one node", records);
+  mesh.wait_for_replicas();
+  return observe(mesh, 1, [&] {
+    mesh.restart_killed();
+    return load_result{records.count};
+  });
+}
+
+} // namespace
+
+bool is_mesh(const std::string& system) {
+  return system != "postgres" && system != "etcd" && system != "lmdb";
+}
+
+bool supports(const std::string& system, const workload& what) {
+  if (system == "lmdb" && what.kind == request_kind::read) return false;
+  return is_mesh(system) || !what.is_mesh_only;
+}
+
+figures measure(const std::string& system, const workload& what, const settings& chosen,
+                double rate) {
+  const bool reads = what.kind == request_kind::read;
+  auto filling = default_traffic(system, true), shape = default_traffic(system, what.is_bulk);
+  shape.kind = what.kind;
+  if (what.is_bulk) shape.request_rows = or_else(chosen.request_rows, shape.request_rows);
+  shape.clients =
+      what.clients == 1 ? 1 : or_else(chosen.clients, or_else(what.clients, shape.clients));
+  const auto table_rows = or_else(chosen.table_rows, what.table_rows);
+  const auto operations = or_else(chosen.operations, what.operations);
+  const double seconds = operations > 0 ? INFINITY : chosen.seconds;
+  const record_range warm_up{table_rows, shape.clients * shape.request_rows,
+                             reads || what.name == "random" ? table_rows : 0};
+  const record_range records{warm_up.end(), or_else(operations, 500'000'000), warm_up.among};
+
+  const auto target = start(system, what.kind, chosen);
+  auto* mesh = dynamic_cast<mesh_database*>(target.get());
+  if (what.kind == request_kind::signed_store) {
+    mesh->sign({0, records.end()});
+    filling.kind = what.kind;
+  }
+  if (table_rows > 0) generator(*target, filling).run("filling the table", {0, table_rows});
+  target->wait_for_replicas();
+  sync_disk();
+  auto load = std::make_unique<generator>(*target, shape);
+  load->run("warming up", warm_up);
+  target->wait_for_replicas();
+
+  auto nodes = target->nodes();
+  if (what.name == "leader-kill") {
+    mesh->kill_leader();
+    load = std::make_unique<generator>(*target, shape);
+    --nodes;
+  }
+  auto out = what.name == "catch-up" ? catch_up(*mesh, shape, records)
+                                     : observe(*target, reads ? 1 : nodes, [&] {
+                                         return load->run(what.name, records, seconds, rate);
+                                       });
+  const std::uint64_t expected = reads ? table_rows : records.first + out["operations"];
+  const auto rows = target->count_rows();
+  if (rows != expected)
+    fail(system + " has " + std::to_string(rows) + " rows instead of "
+         + std::to_string(expected));
+  out.insert({{"rows", rows},
+              {"nodes", target->nodes()},
+              {"clients", shape.clients},
+              {"request_rows", shape.request_rows}});
+  return out;
+}
+
+} // namespace tallymesh::tally::bench

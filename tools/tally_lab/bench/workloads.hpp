@@ -1,0 +1,34 @@
+// The workloads, and one measurement: start a system, fill it, load it, count its rows.
+// Main thread.
+#pragma once
+
+#include "tools/tally_lab/bench/database.hpp"
+
+namespace tallymesh::tally::bench {
+
+/// 0 selects the default of the workload.
+struct settings {
+  std::string programs;
+  std::uint64_t nodes = 4, seconds = 5;
+  std::uint64_t operations = 0, table_rows = 0, clients = 0, request_rows = 0;
+};
+
+struct workload {
+  std::string name;
+  request_kind kind;
+  bool is_bulk = false, is_mesh_only = false;
+  std::uint64_t clients = 0, table_rows = 0, operations = 0; ///< defaults
+};
+extern const std::vector<workload> workloads;
+
+/// By their names in the JSON output.
+using figures = std::map<std::string, double>;
+
+/// `system`: tallymesh, postgres, etcd, lmdb, or the directory of another build.
+bool is_mesh(const std::string& system);
+bool supports(const std::string& system, const workload& what);
+/// `rate`: operations a second; 0 for a closed loop.
+figures measure(const std::string& system, const workload& what, const settings& chosen,
+                double rate);
+
+} // namespace tallymesh::tally::bench
