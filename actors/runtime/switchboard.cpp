@@ -20,7 +20,34 @@ value_map describe(const switchboard_state& x) {
   put(out, "peers_up", std::move(up));
   return out;
 }
-using self_ptr = introspector::inspected_actor<switchboard_state>*;
+
+/// If it is idle, it handles a frame on the sender's thread: waking another thread would take
+/// much longer than passing the frame on. The frame still goes through the mailbox.
+class switchboard : public introspector::inspected_actor<switchboard_state> {
+public:
+  using inspected_actor::enqueue;
+  using inspected_actor::inspected_actor;
+
+  void enqueue(caf::mailbox_element_ptr what, caf::execution_unit* unit) override {
+    const bool is_frame =
+        what->content().match_elements<frame_atom, node_index, shared_frame>();
+    inspected_actor::enqueue(std::move(what), is_frame ? &at_once_ : unit);
+  }
+
+private:
+  struct calling_thread : caf::execution_unit {
+    explicit calling_thread(switchboard* of) : execution_unit(&of->home_system()), owner(of) {}
+    void exec_later(caf::resumable* job) override {
+      constexpr std::size_t most_messages = 8;
+      if (job == owner && job->resume(this, most_messages) != resume_later)
+        intrusive_ptr_release(job);
+      else
+        system().scheduler().enqueue(job);
+    }
+    caf::resumable* const owner;
+  } at_once_{this};
+};
+using self_ptr = switchboard*;
 
 /// Logs only when the clock becomes wrong or right.
 void compare_clocks(self_ptr self, node_index peer, std::int64_t ahead_ms) {

@@ -18,6 +18,7 @@ constexpr std::int64_t range_serving_ms = 50; // S17: serves each peer one range
 constexpr std::int64_t range_asking_ms = 60;
 constexpr std::size_t required_ahead = 8; // final blocks whose batches are fetched in parallel
 constexpr std::size_t remembered_executions = 1024;
+constexpr std::int64_t attestation_pause_ms = 50;     // S10.5
 constexpr std::size_t early_attestations = 16;        // per peer
 constexpr std::uint64_t tolerated_bad_signatures = 8; // S3.2: per link
 constexpr block_height near_gap = 8; // S17.1: further behind, it requests ranges at once
@@ -194,6 +195,7 @@ void machine::on(const evidence_found& x) { keep_for_the_chain(x.what); }
 
 void machine::on(const executed& x) {
   TALLYMESH_INVARIANT(x.height > executed_.block->content.height);
+  const auto before_ms = executed_.block->content.time_ms;
   while (executed_.block->content.height < x.height) {
     TALLYMESH_INVARIANT(delivered_ > 0 && !final_chain_.empty());
     const auto* held = find_block(final_chain_.front());
@@ -203,7 +205,7 @@ void machine::on(const executed& x) {
     --delivered_;
   }
   executed_.execution = x.execution;
-  attest(x.height, x.execution);
+  attest(x.height, x.execution, executed_.block->content.time_ms - before_ms);
   // S10.4: prune only now. finalized_view_ is at least `view`, so no vote follows for these
   // views.
   const auto view = executed_.block->content.view;
@@ -220,6 +222,7 @@ void machine::on(const executed& x) {
 void machine::on(const alarm_rang&) {
   alarm_ms_ = -1;
   retry_wanted_blocks();
+  send_due_attestation();
 }
 
 // --- messages
@@ -1049,6 +1052,7 @@ void machine::schedule() {
     consider(*range_due_ms_);
   else if (behind_since_ms_ && final_chain_.size() < 2 * settings_.undelivered_blocks)
     consider(*behind_since_ms_ + settings_.delta_ms);
+  if (attest_ms_) consider(*attest_ms_);
   next = std::max(next, now_.monotonic_ms + 1);
   if (next == alarm_ms_) return;
   alarm_ms_ = next;
@@ -1181,15 +1185,24 @@ void machine::catch_up() {
   emit(send{range_peer_, fetch_range{final_height() + 1}});
 }
 
-/// S10.5: signs the execution digest. While more blocks wait, every 16th height is enough,
-/// because a digest covers all heights below.
-void machine::attest(block_height height, const digest& execution) {
+void machine::send_due_attestation() {
+  if (!attest_ms_ || *attest_ms_ > now_.monotonic_ms) return;
+  attest_ms_.reset();
+  if (silent() || peers_.size() == 1) return;
+  emit(broadcast{attestation{settings_.keys.make(
+      item_kind::attestation, executed_.block->content.height, executed_.execution)}});
+}
+
+/// S10.5: signs the execution digest. While blocks follow each other quickly, every 16th height
+/// is enough, because a digest covers all heights below.
+void machine::attest(block_height height, const digest& execution, std::int64_t block_gap_ms) {
   executions_[height] = execution;
   if (executions_.size() > remembered_executions) executions_.erase(executions_.begin());
   peers_[self()].attested = height;
-  if (!silent() && peers_.size() > 1 && (final_chain_.empty() || height % 16 == 0))
-    emit(
-        broadcast{attestation{settings_.keys.make(item_kind::attestation, height, execution)}});
+  const bool at_once =
+      height % 16 == 0 || (final_chain_.empty() && block_gap_ms >= attestation_pause_ms);
+  attest_ms_ = now_.monotonic_ms + (at_once ? 0 : attestation_pause_ms);
+  send_due_attestation();
   for (node_index i = 0; i < peers_.size(); ++i) {
     auto& early = peers_[i].early;
     while (!early.empty() && early.begin()->first <= height) {

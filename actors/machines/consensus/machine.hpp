@@ -278,7 +278,8 @@ private:
   bool note_signature(node_index from, bool good);
   bool ignored(node_index from) const;
   bool is_by_its_leader(const sealed_block& block) const;
-  void attest(block_height height, const digest& execution);
+  void attest(block_height height, const digest& execution, std::int64_t block_gap_ms);
+  void send_due_attestation();
   void compare_attestation(node_index peer, block_height height, const digest& execution);
 
   view_record& view_at(view_number view) { return views_[view]; }
@@ -314,7 +315,8 @@ private:
   std::int64_t entered_ms_ = 0;               ///< when the frontier was reached
   std::optional<std::int64_t> work_since_ms_; ///< none: no work (S11)
   std::int64_t nullify_repeat_ms_ = 0;
-  std::uint64_t slow_views_ = 0;    ///< k of S12
+  std::optional<std::int64_t> attest_ms_; ///< when the executed height must be attested
+  std::uint64_t slow_views_ = 0;          ///< k of S12
   std::vector<lane_tip> available_; ///< S1.5: one tip for each lane, seq 0 if there is none
   bool cut_asked_ = false;          ///< cut_wanted was sent for this view and `available_`
 
