@@ -10,7 +10,7 @@ namespace tallymesh::tally {
 
 namespace {
 
-constexpr int chart_width = 900, chart_height = 360;
+constexpr int chart_width = 1000, chart_height = 480;
 
 struct axis {
   std::vector<double> ticks;
@@ -31,7 +31,7 @@ std::vector<double> round_ticks(const std::vector<double>& values) {
       const auto tick = digit * std::pow(10, power);
       if (tick <= least) ticks.clear();
       ticks.push_back(tick);
-      if (tick > most) return ticks;
+      if (tick > 1.3 * most) return ticks; // with room for notes
     }
   return ticks;
 }
@@ -50,7 +50,7 @@ void draw_line(std::ostream& out, const chart::line& line, const axis& x, const 
                                      "#cc79a7", "#e69f00", "#555"};
   const auto colour = colours[line.colour % std::size(colours)];
   out << "<path fill='none' stroke-width='2' stroke='" << colour
-      << (line.dashed ? "' stroke-dasharray='5 4" : "") << "' d='M" << x.to + 20 << ' '
+      << (line.dashed ? "' stroke-dasharray='5 4" : "") << "' d='M" << x.to + 40 << ' '
       << legend_y << "h24M";
   for (const auto& [a, b] : line.points)
     out << ' ' << x.at(a) << ' ' << y.at(b);
@@ -58,7 +58,10 @@ void draw_line(std::ostream& out, const chart::line& line, const axis& x, const 
   for (const auto& [a, b] : line.points)
     out << "<circle r='3.5' cx='" << x.at(a) << "' cy='" << y.at(b) << "' stroke='" << colour
         << "' fill='" << (line.dashed ? "white" : colour) << "'/>\n";
-  draw_text(out, x.to + 52, legend_y + 4, line.name);
+  for (std::size_t i = 0; i < line.notes.size(); ++i)
+    draw_text(out, x.at(line.points[i].first), y.at(line.points[i].second) - 8, line.notes[i],
+              i == 0 ? "" : "text-anchor='middle'");
+  draw_text(out, x.to + 72, legend_y + 4, line.name);
 }
 
 void draw_chart(std::ostream& out, const chart& what, double top) {

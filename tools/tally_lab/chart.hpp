@@ -12,6 +12,7 @@ struct chart {
     std::size_t colour = 0;
     bool dashed = false;
     std::vector<std::pair<double, double>> points; ///< positive
+    std::vector<std::string> notes;                ///< written above the points
   };
   std::string title, x_label, y_label;
   std::vector<line> lines;

@@ -1,0 +1,124 @@
+// `tally scaling`: throughput and latency by number of nodes, and what bounds them.
+#include "tools/tally/mesh.hpp"
+#include "tools/tally_lab/chart.hpp"
+#include "tools/tally_lab/commands.hpp"
+#include "tools/tally_lab/scaling/model.hpp"
+
+#include <algorithm>
+#include <cmath>
+#include <iostream>
+
+namespace tallymesh::tally::scaling {
+
+namespace {
+
+struct options : costs {
+  std::uint64_t max_nodes = 100, rounds = 2;
+  std::string svg;
+};
+
+using series = std::map<std::uint16_t, outcome>; ///< by number of nodes
+
+std::string bound_of(const outcome& x) {
+  const auto& [name, share] =
+      *std::ranges::max_element(x.busy, {}, [](const auto& each) { return each.second; });
+  if (share > 0.6) return name;
+  return x.unsealed > 0.5 ? "lane window" : "round trips";
+}
+
+void print(const load& offered, const series& results) {
+  std::vector<column> columns{{"nodes", true},  {"operations/s", true}, {"p50 ms", true},
+                              {"p99 ms", true}, {"messages/op", true},  {"real µs/event", true},
+                              {"bound by"}};
+  for (const auto& [name, share] : results.begin()->second.busy)
+    columns.push_back({name, true});
+  std::vector<std::vector<cell>> lines;
+  for (const auto& [nodes, x] : results) {
+    lines.push_back({grouped(nodes), rounded(x.operations_per_s), rounded(x.p50_ms),
+                     rounded(x.p99_ms), rounded(x.messages_per_operation),
+                     rounded(x.real_event_us), bound_of(x)});
+    for (const auto& [name, share] : x.busy)
+      lines.back().push_back(grouped(std::lround(100 * share)) + " %");
+  }
+  std::cout << offered.name << ": " << offered.clients << " in flight, "
+            << grouped(offered.request_rows) << " per request\n";
+  print_table(std::cout, columns, lines);
+  std::cout << std::endl;
+}
+
+json::value as_json(const load& offered, std::uint16_t nodes, const outcome& x) {
+  return {{"workload", offered.name},
+          {"nodes", nodes},
+          {"operations_per_s", x.operations_per_s},
+          {"p50_ms", x.p50_ms},
+          {"p99_ms", x.p99_ms},
+          {"messages_per_operation", x.messages_per_operation},
+          {"real_event_us", x.real_event_us},
+          {"bound_by", bound_of(x)},
+          {"busy", json::value_from(x.busy)}};
+}
+
+void add_line(chart& to, const load& offered, const series& results, double outcome::*figure) {
+  chart::line line{offered.name + (", " + grouped(offered.clients)) + " in flight",
+                   to.lines.size()};
+  for (const auto& [nodes, x] : results) {
+    line.points.emplace_back(nodes, x.*figure);
+    line.notes.push_back(figure == &outcome::p50_ms ? rounded(x.p50_ms) : bound_of(x));
+  }
+  to.lines.push_back(line);
+}
+
+exit_code run(const options& chosen, const invocation& args) {
+  std::vector<double> sizes{4, 7, 16, 31, 64, 100};
+  std::erase_if(sizes, [&](double x) { return x > chosen.max_nodes; });
+  chart throughput{
+      "Throughput and what bounds it (simulated)", "nodes", "operations/s", {}, sizes};
+  chart latency{"Latency (simulated)", "nodes", "median of requests, ms", {}, sizes};
+  json::array list;
+  for (const auto& offered :
+       {load{"bulk", 64, 2000, 64 * chosen.rounds}, load{"single", 128, 1, 128 * chosen.rounds},
+        load{"one", 1, 1, 8 * chosen.rounds}}) {
+    series results;
+    progress bar(offered.name, sizes.size());
+    for (const std::uint16_t nodes : sizes) {
+      results[nodes] = simulate(nodes, chosen, offered);
+      list.push_back(as_json(offered, nodes, results[nodes]));
+      bar.update(results.size());
+    }
+    bar.finish();
+    if (!args.json()) print(offered, results);
+    if (offered.clients > 1) add_line(throughput, offered, results, &outcome::operations_per_s);
+    add_line(latency, offered, results, &outcome::p50_ms);
+  }
+  if (args.json()) print_json(list);
+  if (!chosen.svg.empty()) write_svg(chosen.svg, {throughput, latency});
+  return exit_code::ok;
+}
+
+} // namespace
+
+} // namespace tallymesh::tally::scaling
+
+void tallymesh::tally::add_scaling(command& program) {
+  const auto x = std::make_shared<scaling::options>();
+  auto& added = program.add(
+      "scaling",
+      "Simulate throughput and latency by number of nodes.\nPlaces 4 to 100 nodes in the "
+      "provincial capitals of China. Percentages show how busy a resource is.",
+      {"tally scaling --svg scaling.svg", "tally scaling --max-nodes 31 --uplink-mbit 100"});
+  added.option("--max-nodes", x->max_nodes, "Leave out larger meshes", 4, 100);
+  added.option("--rounds", x->rounds, "Requests of each client", 1, 30);
+  added.option("--operation-us", x->operation_us, "CPU time of an operation at each node", 0,
+               500);
+  added.option("--sign-us", x->sign_us, "CPU time to sign", 0, 10'000);
+  added.option("--verify-us", x->verify_us, "CPU time to verify a signature", 0, 10'000);
+  added.option("--message-us", x->message_us, "CPU time to send or receive a message", 0, 1000);
+  added.option("--event-us", x->event_us, "CPU time of an event in consensus or mempool", 1,
+               1000);
+  added.option("--sync-us", x->sync_us, "Duration of a sync", 0, 100'000);
+  added.option("--uplink-mbit", x->uplink_mbit, "Outgoing Mbit/s of each node", 10, 1'000'000);
+  added.option("--km-ns", x->km_ns, "Delay for each kilometre of distance", 0, 100'000);
+  added.option("--hop-us", x->hop_us, "Delay within a city", 0, 100'000);
+  added.option("--svg", x->svg, "Draw the results into this file");
+  added.on_run([x](const invocation& args) { return scaling::run(*x, args); });
+}

@@ -1,0 +1,298 @@
+#include "tools/tally_lab/scaling/model.hpp"
+
+#include "messages/overload.hpp"
+#include "tests/simulation/disk.hpp"
+#include "tests/simulation/quick_credentials.hpp"
+#include "tools/tally_lab/scaling/capitals.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <cstring>
+
+namespace tallymesh::tally::scaling {
+
+namespace {
+
+constexpr double start_us = 200'000, limit_us = 300e6; // links are up at the start
+constexpr std::int64_t epoch_ms = 1'760'000'000'000;
+constexpr std::size_t row_bytes = 130, packet_header_bytes = 74; // IP, TCP and TLS
+
+/// A thread or a line: does one piece of work at a time, in order of arrival.
+struct resource {
+  double free_us = 0, busy_us = 0;
+
+  /// Returns when the work ends.
+  double use(double now_us, double cost_us) {
+    if (now_us >= start_us) busy_us += cost_us;
+    return free_us = std::max(free_us, now_us) + cost_us;
+  }
+};
+
+template <class Machine, class Event, class Persist>
+struct actor {
+  using event = decltype(Event::what);
+  using persist = Persist;
+  Machine machine;
+  resource thread;
+  double released_us = 0; ///< when its last effects are carried out
+  std::uint64_t alarm = 0;
+};
+
+struct node {
+  node_index index;
+  actor<consensus::machine, consensus::event, consensus::persist> agreement;
+  actor<mempool::machine, mempool::event, mempool::persist> lanes;
+  simulation::full_cut delivered;
+  resource links, uplink, executor;
+  std::vector<double> delay_us;           ///< to each node
+  std::vector<consensus::deliver> ledger; ///< from height 1
+};
+
+class model {
+public:
+  model(std::uint16_t count, const costs& prices, const load& offered)
+      : costs_(prices), load_(offered), batches_(domain_, count) {
+    const auto members = validator_set::make(domain_.chain, domain_.epoch, count);
+    for (node_index i = 0; i < count; ++i) {
+      const auto keys = charged(simulation::quick_credentials(i, count, domain_));
+      nodes_.push_back({i,
+                        {consensus::machine({members, keys}, batches_.recover_agreement())},
+                        {mempool::machine({members, keys}, batches_.recover_lanes())},
+                        simulation::empty_cut(count)});
+      for (node_index to = 0; to < count; ++to)
+        nodes_[i].delay_us.push_back(costs_.hop_us + distance_km(i, to) * costs_.km_ns / 1000);
+    }
+  }
+
+  outcome run() {
+    for (auto& each : nodes_) {
+      start(each, each.lanes);
+      start(each, each.agreement);
+    }
+    for (std::uint64_t i = 0; i < load_.clients; ++i)
+      submit_soon();
+    while (executed_ < load_.requests * load_.request_rows * nodes_.size()) {
+      if (tasks_.empty() || now_us_ > limit_us)
+        throw std::runtime_error("the simulated mesh did not finish within 300 s");
+      const auto next = tasks_.extract(tasks_.begin());
+      now_us_ = next.key();
+      next.mapped()();
+    }
+    return summary();
+  }
+
+private:
+  struct request {
+    double began_us;
+    std::uint64_t open_rows;
+  };
+
+  void at(double when_us, std::function<void()> what) {
+    tasks_.emplace(std::max(when_us, now_us_), std::move(what));
+  }
+
+  credentials charged(credentials keys) {
+    keys.sign = [this, sign = keys.sign](bytes_view message) {
+      signatures_us_ += costs_.sign_us;
+      return sign(message);
+    };
+    keys.verify = [this, verify = keys.verify](const auto&... xs) {
+      signatures_us_ += costs_.verify_us;
+      return verify(xs...);
+    };
+    return keys;
+  }
+
+  template <class Actor>
+  void start(node& self, Actor& who) {
+    handle(self, who, machines::started{});
+    for (const auto& peer : nodes_)
+      if (&peer != &self) handle(self, who, machines::peer_up{peer.index});
+  }
+
+  /// The machine runs at once, but with the time at which its thread would take the event.
+  template <class Actor>
+  void handle(node& self, Actor& who, typename Actor::event what) {
+    const auto ms = static_cast<std::int64_t>(std::max(now_us_, who.thread.free_us) / 1000);
+    const auto before = std::chrono::steady_clock::now();
+    auto effects = who.machine.handle({{ms, epoch_ms + ms}, std::move(what)});
+    in_machines_ += std::chrono::steady_clock::now() - before;
+    ++events_;
+    const auto done_us =
+        who.thread.use(now_us_, costs_.event_us + std::exchange(signatures_us_, 0));
+    if (effects.empty()) return;
+    const bool syncs = std::ranges::any_of(effects, [](const auto& x) {
+      return std::holds_alternative<typename Actor::persist>(x);
+    });
+    who.released_us = std::max(who.released_us, done_us + (syncs ? costs_.sync_us : 0));
+    at(who.released_us, [this, &self, &who, all = std::move(effects)] {
+      for (const auto& each : all)
+        std::visit(overload{[&](const machines::set_alarm& x) { set_alarm(self, who, x); },
+                            [&](const auto& x) { carry(self, x); }},
+                   each);
+    });
+  }
+
+  template <class Actor>
+  void set_alarm(node& self, Actor& who, const machines::set_alarm& x) {
+    at(x.at_monotonic_ms * 1000.0, [this, &self, &who, alarm = ++who.alarm] {
+      if (alarm == who.alarm) handle(self, who, machines::alarm_rang{});
+    });
+  }
+
+  // --- effects
+
+  /// Passes messages between the two machines. The remaining effects matter only after faults.
+  template <class Effect>
+  void carry(node& self, const Effect& x) {
+    if constexpr (std::is_convertible_v<Effect, decltype(consensus::event::what)>)
+      handle(self, self.agreement, x);
+    if constexpr (std::is_convertible_v<Effect, decltype(mempool::event::what)>)
+      handle(self, self.lanes, x);
+  }
+  void carry(node& self, const machines::send& x) { transmit(self, x.message, x.to); }
+  void carry(node& self, const machines::broadcast& x) {
+    transmit(self, x.message, self.index + 1, nodes_.size() - 1);
+  }
+  void carry(node&, const mempool::persist& x) { batches_.commit(x.batches); }
+  void carry(node&, const mempool::admitted& x) {
+    unsealed_us_ += now_us_ - requests_[x.ticket].began_us;
+  }
+  void carry(node& self, const mempool::serve_batches& x) {
+    transmit(self, batches_.read_batches(x.request, 8), x.to);
+  }
+
+  void carry(node& self, const consensus::serve_range& x) {
+    fetched_range answer;
+    for (auto i = x.from - 1; i < self.ledger.size(); ++i) {
+      answer.blocks.push_back(self.ledger[i].block);
+      if (!self.ledger[i].finalization) continue;
+      answer.finalization = *self.ledger[i].finalization;
+      return transmit(self, answer, x.to);
+    }
+  }
+
+  void carry(node& self, const consensus::deliver& x) {
+    std::uint64_t operations = 0;
+    std::vector<batch_ptr> own;
+    for (const auto& tip : x.block->content.cut)
+      for (const auto& each :
+           batches_.read_batches({tip, self.delivered[tip.lane].seq}, SIZE_MAX).batches) {
+        operations += each->content.operations.size();
+        if (tip.lane == self.index) own.push_back(each);
+      }
+    self.delivered = x.full_cut;
+    at(self.executor.use(now_us_, operations * costs_.operation_us + costs_.sync_us), [=, this,
+                                                                                       &self] {
+      executed_ += operations;
+      self.ledger.push_back(x);
+      handle(self, self.agreement, consensus::executed{x.block->content.height, x.block->id});
+      handle(self, self.lanes, mempool::cut_finalized{x.full_cut});
+      for (const auto& each : own)
+        confirm(each->content);
+    });
+  }
+
+  // --- the network
+
+  /// To `count` nodes, beginning with `first`.
+  void transmit(node& from, const wire_message& what, std::size_t first,
+                std::size_t count = 1) {
+    const auto message =
+        std::make_shared<const machines::received>(machines::received{from.index, what});
+    const auto line_us =
+        8.0 * (make_frame(what).size() + packet_header_bytes) / costs_.uplink_mbit;
+    if (now_us_ >= start_us) messages_ += count;
+    for (auto i = first; i < first + count; ++i) {
+      auto& to = nodes_[i % nodes_.size()];
+      const auto sent_us = from.uplink.use(from.links.use(now_us_, costs_.message_us), line_us);
+      at(sent_us + from.delay_us[to.index], [this, &to, message] {
+        at(to.links.use(now_us_, costs_.message_us), [this, &to, message] {
+          if (is_about_lanes(static_cast<std::uint8_t>(message->message.index())))
+            handle(to, to.lanes, *message);
+          else
+            handle(to, to.agreement, *message);
+        });
+      });
+    }
+  }
+
+  // --- clients
+
+  /// No faster than an executor can work; more would only wait in its queue.
+  void submit_soon() {
+    next_request_us_ = std::max(next_request_us_, now_us_);
+    at(next_request_us_, [this] { submit(); });
+    next_request_us_ += load_.request_rows * costs_.operation_us;
+  }
+
+  void submit() {
+    const std::uint64_t number = requests_.size();
+    if (number == load_.requests) return;
+    requests_.push_back({now_us_, load_.request_rows});
+    operation what{.contract = "bench", .action = "store", .author = "admin"};
+    put(what.arguments, "row", bytes(row_bytes));
+    mempool::operations_submitted all{number};
+    for (std::uint64_t row = 0; row < load_.request_rows; ++row) {
+      const std::uint64_t id[] = {number, row};
+      std::memcpy(what.id.raw.data(), id, sizeof id);
+      all.operations.push_back(what);
+    }
+    auto& to = nodes_[number % nodes_.size()];
+    handle(to, to.lanes, std::move(all));
+  }
+
+  void confirm(const batch& executed) {
+    for (const auto& each : executed.operations) {
+      std::uint64_t number = 0;
+      std::memcpy(&number, each.id.raw.data(), sizeof number);
+      if (--requests_[number].open_rows > 0) continue;
+      latencies_us_.push_back(now_us_ - requests_[number].began_us);
+      waited_us_ += latencies_us_.back();
+      submit_soon();
+    }
+  }
+
+  outcome summary() {
+    std::ranges::sort(latencies_us_);
+    const auto percentile_ms = [&](int percent) {
+      return latencies_us_[(latencies_us_.size() * percent + 99) / 100 - 1] / 1000;
+    };
+    const double took_us = now_us_ - start_us, operations = load_.requests * load_.request_rows;
+    outcome out{operations / took_us * 1e6, percentile_ms(50), percentile_ms(99),
+                messages_ / operations};
+    out.real_event_us = in_machines_.count() / events_;
+    out.unsealed = unsealed_us_ / waited_us_;
+    for (const auto& x : nodes_)
+      for (const auto& [name, used] : {std::pair{"executor", x.executor},
+                                       {"consensus", x.agreement.thread},
+                                       {"mempool", x.lanes.thread},
+                                       {"links", x.links},
+                                       {"uplink", x.uplink}}) {
+        const auto unfinished_us = std::clamp(used.free_us - now_us_, 0.0, used.busy_us);
+        out.busy[name] = std::max(out.busy[name], (used.busy_us - unfinished_us) / took_us);
+      }
+    return out;
+  }
+
+  const costs costs_;
+  const load load_;
+  const signing_domain domain_{};
+  simulation::model_disk batches_; ///< shared: the machines know which ones their node has
+  std::deque<node> nodes_;
+  std::multimap<double, std::function<void()>> tasks_;
+  std::vector<request> requests_;
+  std::vector<double> latencies_us_;
+  double now_us_ = 0, signatures_us_ = 0, unsealed_us_ = 0, waited_us_ = 0;
+  double next_request_us_ = start_us;
+  std::chrono::duration<double, std::micro> in_machines_{};
+  std::uint64_t events_ = 0, executed_ = 0, messages_ = 0; ///< by all nodes together
+};
+
+} // namespace
+
+outcome simulate(std::uint16_t nodes, const costs& prices, const load& offered) {
+  return model(nodes, prices, offered).run();
+}
+
+} // namespace tallymesh::tally::scaling
