@@ -179,7 +179,7 @@ int command::run(int argc, const char* const* argv) {
     for (const auto& each : at->state_->children)
       if (each->state_->app->parsed()) chosen = each.get();
     if (chosen == nullptr) {
-      // A group such as `bench` without a subcommand.
+      // A group such as `contract` without a subcommand.
       std::cerr << at->state_->app->help();
       return static_cast<int>(exit_code::usage);
     }
