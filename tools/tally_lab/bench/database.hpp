@@ -14,6 +14,7 @@ enum class request_kind { store, read, settle, signed_store };
 struct traffic {
   request_kind kind = request_kind::store;
   std::uint64_t clients = 1, request_rows = 1;
+  bool avoids_last_node = false; ///< because it will be killed
 };
 
 class database {
@@ -40,8 +41,8 @@ class mesh_database : public database {
 public:
   /// Signs in advance, because real clients have processors of their own.
   virtual void sign(record_range records) = 0;
-  /// Connect again afterwards.
-  virtual void kill_leader() = 0;
+  virtual bool last_node_leads() = 0;
+  virtual void kill_last_node() = 0;
   virtual void restart_killed() = 0;
 };
 

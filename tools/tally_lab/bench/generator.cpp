@@ -58,6 +58,7 @@ load_result generator::run(const std::string& title, record_range records, doubl
       out.operations += next.count;
     }
     target_.flush();
+    if (has_more()) while_loaded();
     finished.clear();
     receive(!idle.empty() && has_more() ? due_s() - now_s() : INFINITY, finished);
     const auto time_s = now_s();

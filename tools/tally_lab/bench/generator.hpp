@@ -26,6 +26,9 @@ public:
   load_result run(const std::string& title, record_range records, double seconds = INFINITY,
                   double rate = 0);
 
+  /// Called whenever requests were sent and more will follow.
+  std::function<void()> while_loaded = [] {};
+
 private:
   void receive(double limit_s, std::vector<std::size_t>& finished);
 

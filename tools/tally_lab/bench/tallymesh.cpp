@@ -80,7 +80,7 @@ public:
     for (std::size_t i = 0; sockets.size() < shape.clients; ++i) {
       // A signature is valid for one account, and only the first node has it.
       const auto& to = nodes_[kind_ == request_kind::signed_store ? 0 : i % nodes_.size()];
-      if (to.pid == 0) continue;
+      if (shape.avoids_last_node && &to == &nodes_.back()) continue;
       sockets.push_back(connect_to(to.http.target().port));
       connections_.push_back(
           {sockets.back(),
@@ -169,12 +169,12 @@ public:
     }
   }
 
-  void kill_leader() override {
-    const auto leader = text_at(value_of(get_json(nodes_[0].http, "/v1/status")), "leader");
-    for (auto& each : nodes_)
-      if (each.name == leader) return space_.stop(std::exchange(each.pid, 0));
-    fail("the mesh has no leader");
+  bool last_node_leads() override {
+    return text_at(value_of(get_json(nodes_[0].http, "/v1/status")), "leader")
+           == nodes_.back().name;
   }
+
+  void kill_last_node() override { space_.stop(std::exchange(nodes_.back().pid, 0)); }
 
   void restart_killed() override {
     for (auto& each : nodes_)

@@ -93,8 +93,23 @@ figures observe(database& target, double nodes, const std::function<load_result(
   return out;
 }
 
+figures kill_leader(mesh_database& mesh, generator& load,
+                    const std::function<load_result()>& work) {
+  bool killed = false;
+  load.while_loaded = [&] {
+    if (killed || !mesh.last_node_leads()) return;
+    mesh.kill_last_node();
+    killed = true;
+  };
+  auto out = observe(mesh, mesh.nodes() - 1, work);
+  if (!killed) fail("the run was too short for the last node to become the leader");
+  // The CPU time of the killed node is lost.
+  std::erase_if(out, [](const auto& each) { return each.first.starts_with("cpu_us"); });
+  return out;
+}
+
 figures catch_up(mesh_database& mesh, const traffic& shape, record_range records) {
-  mesh.kill_leader();
+  mesh.kill_last_node();
   generator(mesh, shape).run("storing without one node", records);
   mesh.wait_for_replicas();
   return observe(mesh, 1, [&] {
@@ -119,6 +134,7 @@ figures measure(const std::string& system, const workload& what, const settings&
   const bool reads = what.kind == request_kind::read;
   auto filling = default_traffic(system, true), shape = default_traffic(system, what.is_bulk);
   shape.kind = what.kind;
+  shape.avoids_last_node = what.name == "catch-up" || what.name == "leader-kill";
   if (what.is_bulk) shape.request_rows = or_else(chosen.request_rows, shape.request_rows);
   shape.clients =
       what.clients == 1 ? 1 : or_else(chosen.clients, or_else(what.clients, shape.clients));
@@ -138,20 +154,15 @@ figures measure(const std::string& system, const workload& what, const settings&
   if (table_rows > 0) generator(*target, filling).run("filling the table", {0, table_rows});
   target->wait_for_replicas();
   sync_disk();
-  auto load = std::make_unique<generator>(*target, shape);
-  load->run("warming up", warm_up);
+  generator load(*target, shape);
+  load.run("warming up", warm_up);
   target->wait_for_replicas();
 
-  auto nodes = target->nodes();
-  if (what.name == "leader-kill") {
-    mesh->kill_leader();
-    load = std::make_unique<generator>(*target, shape);
-    --nodes;
-  }
-  auto out = what.name == "catch-up" ? catch_up(*mesh, shape, records)
-                                     : observe(*target, reads ? 1 : nodes, [&] {
-                                         return load->run(what.name, records, seconds, rate);
-                                       });
+  const auto nodes = reads ? 1 : target->nodes();
+  const auto work = [&] { return load.run(what.name, records, seconds, rate); };
+  auto out = what.name == "leader-kill" ? kill_leader(*mesh, load, work)
+             : what.name == "catch-up"  ? catch_up(*mesh, shape, records)
+                                        : observe(*target, nodes, work);
   const std::uint64_t expected = reads ? table_rows : records.first + out["operations"];
   const auto rows = target->count_rows();
   if (rows != expected)
