@@ -9,11 +9,11 @@ namespace tallymesh {
 
 std::string to_hex(bytes_view raw) {
   static constexpr char digits[] = "0123456789abcdef";
-  std::string text;
-  text.reserve(raw.size() * 2);
+  std::string text(raw.size() * 2, 0);
+  auto* at = text.data();
   for (const auto byte : raw) {
-    text.push_back(digits[byte >> 4]);
-    text.push_back(digits[byte & 15]);
+    *at++ = digits[byte >> 4];
+    *at++ = digits[byte & 15];
   }
   return text;
 }

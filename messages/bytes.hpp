@@ -2,6 +2,8 @@
 #pragma once
 
 #include <cstdint>
+#include <cstring>
+#include <endian.h>
 #include <optional>
 #include <span>
 #include <string>
@@ -22,6 +24,20 @@ inline std::string_view as_text(bytes_view raw) {
 }
 
 inline bytes to_bytes(bytes_view raw) { return {raw.begin(), raw.end()}; }
+
+/// Compares byte by byte, and then by length. For short keys this is faster than memcmp.
+inline std::strong_ordering order_of(bytes_view a, bytes_view b) {
+  const auto both = std::min(a.size(), b.size());
+  std::size_t at = 0;
+  for (std::uint64_t x, y; at + 8 <= both; at += 8) {
+    std::memcpy(&x, a.data() + at, 8);
+    std::memcpy(&y, b.data() + at, 8);
+    if (x != y) return be64toh(x) <=> be64toh(y);
+  }
+  for (; at < both; ++at)
+    if (a[at] != b[at]) return a[at] <=> b[at];
+  return a.size() <=> b.size();
+}
 
 /// Lower case.
 std::string to_hex(bytes_view raw);

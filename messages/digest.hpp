@@ -1,5 +1,5 @@
-// BLAKE2b-256 digests. Each kind of data has its own personalisation, so that a block and a
-// batch with the same bytes have different digests. Value types; any thread.
+// Digests of 256 bits: BLAKE2b or SHA-256, see README.md. The kind of data is hashed too, so a
+// block and a batch with the same bytes have different digests. Value types; any thread.
 #pragma once
 
 #include "messages/bytes.hpp"

@@ -8,9 +8,6 @@
 #include "messages/signed_item.hpp"
 #include "messages/value.hpp"
 
-#include <bit>
-#include <endian.h>
-
 namespace tallymesh {
 
 /// Chosen by the client: an operation that is sent twice under one id is executed once. Any 16
@@ -25,14 +22,7 @@ struct operation_id {
     a(raw);
   }
   bool operator==(const operation_id&) const = default;
-  /// Bytewise. Ids are compared very often, and two numbers are faster than memcmp.
-  std::strong_ordering operator<=>(const operation_id& other) const {
-    return halves() <=> other.halves();
-  }
-  std::pair<std::uint64_t, std::uint64_t> halves() const {
-    const auto words = std::bit_cast<std::array<std::uint64_t, 2>>(raw);
-    return {be64toh(words[0]), be64toh(words[1])};
-  }
+  auto operator<=>(const operation_id& other) const { return order_of(raw, other.raw); }
 };
 
 /// What remains of an operation's arguments after they are erased.

@@ -12,7 +12,7 @@ namespace {
 constexpr std::size_t sizes_bytes = checksum_bytes + 4 + 4;
 /// Compressing less would delay single operations and save little.
 constexpr std::size_t least_compressed_bytes = 2048;
-constexpr int compression_level = 1;
+constexpr int compression_level = -1; // without entropy coding of literals
 
 /// With it, a piece at another place has a wrong checksum.
 bytes piece_key(bytes_view key, std::size_t index) {

@@ -15,7 +15,7 @@ namespace {
 template <class T>
 void keep_last_of_each_key(std::vector<T>& writes) {
   std::stable_sort(writes.begin(), writes.end(),
-                   [](const T& a, const T& b) { return a.key < b.key; });
+                   [](const T& a, const T& b) { return order_of(a.key, b.key) < 0; });
   const auto last = [&](std::size_t i) {
     return i + 1 == writes.size() || writes[i].key != writes[i + 1].key;
   };
@@ -158,7 +158,7 @@ void appender::append(const ledger_commit& x, bytes_view packed) {
 
 void appender::put_operations() {
   std::sort(operations_.begin(), operations_.end(),
-            [](const auto& a, const auto& b) { return a.key < b.key; });
+            [](const auto& a, const auto& b) { return order_of(a.key, b.key) < 0; });
   cursor at(t_, operations);
   bytes value;
   for (const auto& each : operations_) {
@@ -261,7 +261,7 @@ bytes row_key(std::uint16_t table, bytes_view key) {
 
 bytes index_start(std::uint16_t table, std::uint8_t index, bytes_view index_key) {
   bytes key;
-  key.reserve(index_prefix_bytes + index_key.size() + 64);
+  key.reserve(index_prefix_bytes + index_key.size() + 32);
   put_integer(key, table);
   put_integer(key, index);
   put_bytes(key, index_key.first(std::min(index_key.size(), max_stored_index_key_bytes)));

@@ -464,6 +464,16 @@ void hub::pump(connection& x) {
     if (stage_frames(x, plain) == 0) break;
     write_plain(x, plain);
   }
+  // If the queue is empty and CAF has nothing under way, write without its event loop, which
+  // needs three more system calls. It writes the rest, and reports errors.
+  if (auto& out = wr_buf(x.handle); !out.empty() && out.size() == x.unsent_bytes
+                                    && out.size() < settings_.limits.write_buffer_bytes) {
+    const auto sent = ::send(static_cast<int>(x.handle.id()), out.data(), out.size(),
+                             MSG_DONTWAIT | MSG_NOSIGNAL);
+    out.erase(out.begin(), out.begin() + std::max<ssize_t>(sent, 0));
+    x.with->totals.bytes_out += x.unsent_bytes - out.size();
+    x.unsent_bytes = out.size();
+  }
   const auto left = x.sending ? x.sending->size() - x.sending_offset : 0;
   x.queue->set_write_buffer_bytes(x.unsent_bytes + left);
   flush_output(x);

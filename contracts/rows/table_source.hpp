@@ -17,10 +17,6 @@ struct held_row {
   change_place created; ///< see change::created
 };
 
-/// Compares byte by byte, and then by length.
-inline std::strong_ordering order_of(bytes_view a, bytes_view b) {
-  return as_text(a) <=> as_text(b);
-}
 struct bytes_less {
   using is_transparent = void;
   bool operator()(bytes_view a, bytes_view b) const { return order_of(a, b) < 0; }

@@ -1,10 +1,16 @@
 #include "actors/gateway/json/json_out.hpp"
 
+#include <algorithm>
 #include <boost/json/serializer.hpp>
 
 namespace tallymesh::gateway {
 
 static void append_quoted(std::string& out, std::string_view text) {
+  const auto is_plain = [](unsigned char c) { return c >= ' ' && c != '"' && c != '\\'; };
+  if (std::ranges::all_of(text, is_plain)) {
+    ((out += '"') += text) += '"';
+    return;
+  }
   thread_local boost::json::serializer writer; // reused, because this is much faster
   char part[512];
   writer.reset(boost::json::string_view(text.data(), text.size()));

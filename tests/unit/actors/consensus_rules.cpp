@@ -464,6 +464,26 @@ BOOST_AUTO_TEST_CASE(
   BOOST_TEST(node.it->look().executed_height == 1u);
 }
 
+BOOST_AUTO_TEST_CASE(s10_of_quick_blocks_the_first_each_sixteenth_and_the_last_are_attested) {
+  subject node(not_first_leader);
+  std::vector<block_height> heights;
+  const auto note = [&](const subject& after) {
+    for (const auto& each : after.broadcasts<attestation>())
+      heights.push_back(each.item.position);
+  };
+  auto last = node.genesis;
+  for (block_height height = 1; height <= 20; ++height) {
+    last = block_after(last, height, {tip_of(0, height)});
+    node.hear(node.other(), certified(item_kind::finalize, height, last->id));
+    node.hear(node.other(), fetched_block{last}).tell(batches_ready{last->id});
+    note(node.tell(executed{height, last->id}));
+  }
+  BOOST_TEST(node.after_ms(49).effects<set_alarm>().at(0).at_monotonic_ms == 1'000'050);
+  note(node.after_ms(1));
+  note(node.after_ms(50));
+  BOOST_TEST(heights == (std::vector<block_height>{1, 16, 20}));
+}
+
 BOOST_AUTO_TEST_CASE(s10_a_view_both_nullified_and_finalized_stops_the_node) {
   subject node(not_first_leader);
   const auto block = block_after(node.genesis, 1, {tip_of(0, 1)});
