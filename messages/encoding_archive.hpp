@@ -43,7 +43,7 @@ public:
   bytes copy() const { return {room_.data(), room_.data() + size_}; }
   void clear() { size_ = 0; }
 
-  [[gnu::always_inline]] void raw(bytes_view part) {
+  void raw(bytes_view part) {
     if (part.size() > room_.size() - size_) grow(part.size());
     if (!part.empty()) std::memcpy(room_.data() + size_, part.data(), part.size());
     size_ += part.size();

@@ -15,7 +15,7 @@ tallymesh_target(tallymesh_gateway_xml)
 target_link_libraries(tallymesh_gateway_xml
   PUBLIC tallymesh_gateway_json tallymesh_configs tallymesh_text PRIVATE Boost::json)
 
-# HTTP, also for clients. Asio takes long to compile, so all of it is one translation unit.
+# HTTP, also for clients.
 add_library(tallymesh_http STATIC
   http/client_connection.cpp
   http/connection.cpp
@@ -27,7 +27,6 @@ add_library(tallymesh_http STATIC
   http/worker_pool.cpp
 )
 tallymesh_target(tallymesh_http)
-set_target_properties(tallymesh_http PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
 target_link_libraries(tallymesh_http
   PUBLIC tallymesh_gateway_json PRIVATE OpenSSL::SSL OpenSSL::Crypto spdlog::spdlog Threads::Threads ZLIB::ZLIB)
 

@@ -38,7 +38,7 @@ bool is_plain_cdata(std::string_view text) {
          });
 }
 
-bool is_name(std::string_view text) {
+bool is_placeholder_name(std::string_view text) {
   return !text.empty() && text.find_first_of("<>!? \t\r\n=\"'{") == text.npos;
 }
 
@@ -49,7 +49,7 @@ std::optional<std::size_t> start_of_tag(std::string_view text, std::string_view&
   const auto start = text.rfind('<');
   if (start == text.npos) return std::nullopt;
   name = text.substr(start + 1, text.size() - start - 2);
-  if (!is_name(name) || name.find('/') != name.npos) return std::nullopt;
+  if (!is_placeholder_name(name) || name.find('/') != name.npos) return std::nullopt;
   return start == 0 ? 0 : text.find_last_not_of(" \t\r\n", start - 1) + 1;
 }
 
@@ -74,7 +74,7 @@ result<answer_template> answer_template::parse(std::string_view text) {
       const auto end = text.find('}');
       const auto whole = text.substr(1, end == text.npos ? 0 : end - 1);
       const auto colon = std::min(whole.find(':'), whole.size());
-      if (!is_name(whole.substr(0, colon)) || whole.size() > 128)
+      if (!is_placeholder_name(whole.substr(0, colon)) || whole.size() > 128)
         return wrong(
             "has a brace without a name, expected such as {TransIDO}; write &#123; for a "
             "brace");

@@ -13,7 +13,7 @@
 
 namespace tallymesh::contracts {
 
-using names = std::vector<std::string>;
+using name_list = std::vector<std::string>;
 
 static bool is_identifier(std::string_view raw, bool field_name) {
   const auto lower = [](char c) { return c >= 'a' && c <= 'z'; };
@@ -63,9 +63,11 @@ private:
   void need_table(const std::string& path, const std::string& example) const {
     if (!lua_istable(lua_, -1)) fail(path, "is missing or not a table: write " + example);
   }
-  names keys(const std::string& path, std::size_t most, const std::string& example) const;
-  names text_list(const std::string& path, std::size_t most, const std::string& example) const;
-  void only(const std::string& path, const names& allowed, const std::string& example) const;
+  name_list keys(const std::string& path, std::size_t most, const std::string& example) const;
+  name_list text_list(const std::string& path, std::size_t most,
+                      const std::string& example) const;
+  void only(const std::string& path, const name_list& allowed,
+            const std::string& example) const;
 
   table read_table(const std::string& contract_name, const std::string& name);
   std::vector<field> read_fields(const std::string& path);
@@ -94,8 +96,9 @@ private:
 };
 
 /// The names in the table on top, sorted, so that every node reports the same error first.
-names walk::keys(const std::string& path, std::size_t most, const std::string& example) const {
-  names found;
+name_list walk::keys(const std::string& path, std::size_t most,
+                     const std::string& example) const {
+  name_list found;
   lua_pushnil(lua_);
   while (lua_next(lua_, -2) != 0) {
     lua_pop(lua_, 1);
@@ -108,7 +111,7 @@ names walk::keys(const std::string& path, std::size_t most, const std::string& e
   return found;
 }
 
-void walk::only(const std::string& path, const names& allowed,
+void walk::only(const std::string& path, const name_list& allowed,
                 const std::string& example) const {
   for (const auto& name : keys(path, 32, example)) {
     if (std::find(allowed.begin(), allowed.end(), name) != allowed.end()) continue;
@@ -118,8 +121,8 @@ void walk::only(const std::string& path, const names& allowed,
   }
 }
 
-names walk::text_list(const std::string& path, std::size_t most,
-                      const std::string& example) const {
+name_list walk::text_list(const std::string& path, std::size_t most,
+                          const std::string& example) const {
   if (!lua_istable(lua_, -1)) fail(path, "must be a list: write " + example);
   const auto count = lua_rawlen(lua_, -1);
   std::size_t entries = 0;
@@ -130,7 +133,7 @@ names walk::text_list(const std::string& path, std::size_t most,
     if (++entries > most) fail(path, "has more than " + std::to_string(most) + " entries");
   }
   if (entries != count) fail(path, "has holes: write " + example);
-  names list;
+  name_list list;
   for (std::size_t i = 1; i <= count; ++i) {
     lua_rawgeti(lua_, -1, static_cast<lua_Integer>(i));
     if (lua_type(lua_, -1) != LUA_TSTRING)

@@ -7,6 +7,8 @@ function(tallymesh_target name)
     # g++ 12 warns falsely inside std::string::insert (GCC bug 105651), and of anonymous namespaces
     # in the included files of a unity build.
     target_compile_options(${name} PRIVATE -Wno-restrict -Wno-subobject-linkage)
+    # The compiler collects its garbage less often.
+    target_compile_options(${name} PRIVATE --param=ggc-min-heapsize=524288)
   endif()
   if(TALLYMESH_SANITIZE)
     target_compile_options(${name} PUBLIC -fsanitize=${TALLYMESH_SANITIZE}

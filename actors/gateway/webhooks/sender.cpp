@@ -13,7 +13,6 @@ namespace tallymesh::gateway {
 namespace net = boost::asio;
 using boost::system::error_code;
 using net::ip::tcp;
-using clock = std::chrono::steady_clock;
 
 constexpr std::chrono::seconds time_limit{15}; ///< to connect, and again for the answer
 /// Firewalls forget idle connections without a word.
@@ -45,13 +44,14 @@ struct webhook_sender::state : std::enable_shared_from_this<state> {
   std::optional<client_connection> stream;
   client_request request;
   done_function done;
-  clock::time_point last_used;
+  std::chrono::steady_clock::time_point last_used;
   bool is_reused = false;
 };
 
 /// The target may have closed an idle connection; then `fail` makes a new one.
 void webhook_sender::state::begin() {
-  is_reused = stream && stream->is_open() && clock::now() - last_used < longest_idle;
+  is_reused = stream && stream->is_open()
+              && std::chrono::steady_clock::now() - last_used < longest_idle;
   is_reused ? write() : look_up();
 }
 
@@ -104,7 +104,7 @@ void webhook_sender::state::answered(const error_code& failure) {
   if (out.status == 0) return fail(failure);
   out.retry_after = retry_after_in(stream->response().retry_after, unix_ms());
   if (!out.is_ok()) stream->close();
-  last_used = clock::now();
+  last_used = std::chrono::steady_clock::now();
   finish(std::move(out));
 }
 

@@ -12,7 +12,7 @@ namespace tallymesh::tally {
 
 namespace {
 
-constexpr auto orders = "reconciliation.certificates";
+constexpr auto certificates_table = "reconciliation.certificates";
 constexpr auto signatures = "reconciliation.signatures";
 
 struct certificate_options {
@@ -39,7 +39,7 @@ result<std::string> order(http_client& client, const certificate_options& option
 }
 
 result<certified_table> ordered_table(http_client& client, const std::string& id) {
-  TALLYMESH_TRY(const auto found, find_row(client, orders, {id}));
+  TALLYMESH_TRY(const auto found, find_row(client, certificates_table, {id}));
   if (!found)
     return make_error(errc::not_found, "this account has not ordered a certificate " + id);
   certified_table out;

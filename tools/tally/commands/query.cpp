@@ -175,7 +175,7 @@ void print_rows(const json::value& answer, std::vector<std::string> names, outpu
   if (lines.empty()) (as == output_format::table ? std::cout : std::cerr) << "no rows\n";
 }
 
-exit_code run_list(const query_options& options, const invocation& args) {
+exit_code list_selected_rows(const query_options& options, const invocation& args) {
   const auto answer = list_rows(options);
   if (!answer) return report(answer.error());
   if (args.json()) {
@@ -322,7 +322,7 @@ command& add_query_command(command& program, std::string name, std::string descr
   auto& added = program.add(std::move(name), std::move(description), std::move(examples));
   options->where.declare(added, true);
   const auto action = [options, run](const invocation& args) { return run(*options, args); };
-  run == run_list ? added.on_listing(action) : added.on_run(action);
+  run == list_selected_rows ? added.on_listing(action) : added.on_run(action);
   return added;
 }
 
@@ -344,7 +344,7 @@ void add_query(command& program) {
        "tally list divisions.cities --where provinceCode=37 --limit 20",
        "tally list divisions.cities --where 'code>=3700' --where 'code<3800'",
        "tally list divisions.cities --limit 1000 -o csv > cities.csv"},
-      list_options, run_list);
+      list_options, list_selected_rows);
   list.argument("TABLE", list_options->table, "contract.table");
   list.option("--where", list_options->conditions,
               "FIELD=VALUE, for the first fields of the key or of an index; can be repeated. "

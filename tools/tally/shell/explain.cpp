@@ -93,12 +93,6 @@ struct comparison_of_tables {
   std::vector<std::string> unfinished; ///< tables that were not compared completely, and why
 };
 
-bytes raw_at(const value_map& from, std::string_view key) {
-  const auto* found = find(from, key);
-  const auto* raw = found == nullptr ? nullptr : found->as<bytes>();
-  return raw == nullptr ? bytes{} : *raw;
-}
-
 bool have_same(const std::vector<result<value_map>>& x, std::string_view raw_field) {
   return std::all_of(x.begin(), x.end(), [&](const auto& each) {
     return raw_at(*each, raw_field) == raw_at(*x[0], raw_field);

@@ -7,13 +7,13 @@ namespace tallymesh::tally {
 
 using namespace introspection;
 
-namespace {
-
 bytes raw_at(const value_map& from, std::string_view key) {
   const auto* found = find(from, key);
   const auto* raw = found == nullptr ? nullptr : found->as<bytes>();
   return raw == nullptr ? bytes{} : *raw;
 }
+
+namespace {
 
 /// Formats a key as text if possible, otherwise as hexadecimal.
 std::string key_text(const bytes& key) {

@@ -33,4 +33,7 @@ std::optional<bytes> common_end(const std::vector<table_page>& pages);
 std::optional<table_difference> first_difference(const std::string& table,
                                                  const std::vector<table_page>& pages);
 
+/// Empty if the member is missing or has another type.
+bytes raw_at(const value_map& from, std::string_view key);
+
 } // namespace tallymesh::tally
