@@ -121,6 +121,7 @@ result<std::unique_ptr<batch_store>> batch_store::open(const std::filesystem::pa
 
 result<void> batch_store::put(std::span<const batch_ptr> added) {
   if (added.empty()) return {};
+  const std::lock_guard one_at_a_time(writing_);
   std::vector<batch_ptr> fresh;
   TALLYMESH_CHECK(env_->write([&](write_transaction& t) {
     fresh.clear();
@@ -246,6 +247,7 @@ batch_store::erase(std::span<const lane_tip> cut,
       return find_doomed(t, from, cut, which);
     }));
     if (found.empty()) continue;
+    const std::lock_guard one_at_a_time(writing_);
     const auto done = env_->write([&](write_transaction& t) {
       for (const auto& each : found) {
         const auto value = t.get(batches, each.key);

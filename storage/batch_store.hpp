@@ -60,6 +60,7 @@ private:
   mutable std::deque<batch_ptr> recent_;
   mutable std::size_t recent_bytes_ = 0;
   mutable std::mutex recent_mutex_;
+  std::mutex writing_; ///< so that no batch enters `recent_` after it was erased
 };
 
 } // namespace tallymesh::storage

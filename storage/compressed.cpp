@@ -31,24 +31,25 @@ bytes_view compress_piece(bytes_view plain, bytes& room) {
   return ZSTD_isError(size) ? plain : bytes_view(room).first(size);
 }
 
-/// Empty if `stored` is invalid. Each thread keeps its last pieces, because reads of histories
-/// take many small parts from the same ones.
-bytes_view expand_piece(bytes_view stored, std::size_t size) {
-  constexpr std::size_t most_kept = 8;
+/// Null if `stored` is invalid. With `keep`, the thread remembers the piece, because reads of
+/// histories take many small parts from the same ones.
+std::shared_ptr<const bytes> expand_piece(bytes_view stored, std::size_t size, bool keep) {
+  constexpr std::size_t most_kept = 32;
   thread_local const std::shared_ptr<ZSTD_DCtx> context(ZSTD_createDCtx(), ZSTD_freeDCtx);
-  thread_local std::list<std::pair<bytes, bytes>> kept;
+  thread_local std::list<std::pair<bytes, std::shared_ptr<const bytes>>> kept;
   const auto at = std::ranges::find_if(
       kept, [&](const auto& x) { return as_text(x.first) == as_text(stored); });
   if (at != kept.end()) {
     kept.splice(kept.begin(), kept, at);
     return at->second;
   }
-  bytes plain(size);
-  if (ZSTD_decompressDCtx(context.get(), plain.data(), size, stored.data(), stored.size())
+  const auto plain = std::make_shared<bytes>(size);
+  if (ZSTD_decompressDCtx(context.get(), plain->data(), size, stored.data(), stored.size())
       != size)
     return {};
-  if (kept.size() == most_kept) kept.pop_back();
-  return kept.emplace_front(to_bytes(stored), std::move(plain)).second;
+  if (keep) kept.emplace_front(to_bytes(stored), plain);
+  if (kept.size() > most_kept) kept.pop_back();
+  return plain;
 }
 
 } // namespace
@@ -88,13 +89,15 @@ bytes compressed_view::read(std::size_t offset, std::size_t size) const {
   out.reserve(size);
   while (out.size() < size) {
     const auto at = offset + out.size(), from = at % piece_bytes_;
-    add_piece(out, at / piece_bytes_, from, std::min(size - out.size(), piece_bytes_ - from));
+    const auto rest = piece(at / piece_bytes_, size < size_ / 2).subspan(from);
+    put_bytes(out, rest.first(std::min(size - out.size(), rest.size())));
   }
   return out;
 }
 
-void compressed_view::add_piece(bytes& out, std::size_t index, std::size_t from,
-                                std::size_t size) const {
+bytes_view compressed_view::piece(std::size_t index, bool keep) const {
+  if (index == last_index_) return last_;
+  last_index_ = SIZE_MAX;
   const auto end_of = [&](std::size_t i) {
     return field_reader{ends_.subspan(4 * i)}.integer<std::uint32_t>();
   };
@@ -102,10 +105,15 @@ void compressed_view::add_piece(bytes& out, std::size_t index, std::size_t from,
   if (begin > end || end > pieces_.size())
     fail_damaged(kind_, key_, "a piece lies beyond its end");
   const auto plain_bytes = std::min(piece_bytes_, size_ - index * piece_bytes_);
-  auto piece = open_record(kind_, piece_key(key_, index), pieces_.subspan(begin, end - begin));
-  if (piece.size() != plain_bytes) piece = expand_piece(piece, plain_bytes);
-  if (piece.size() != plain_bytes) fail_damaged(kind_, key_, "a piece cannot be decompressed");
-  put_bytes(out, piece.subspan(from, size));
+  last_ = open_record(kind_, piece_key(key_, index), pieces_.subspan(begin, end - begin));
+  if (last_.size() != plain_bytes) {
+    expanded_ = expand_piece(last_, plain_bytes, keep);
+    if (!expanded_ || expanded_->size() != plain_bytes)
+      fail_damaged(kind_, key_, "a piece cannot be decompressed");
+    last_ = *expanded_;
+  }
+  last_index_ = index;
+  return last_;
 }
 
 } // namespace tallymesh::storage

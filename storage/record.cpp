@@ -15,7 +15,7 @@ namespace {
 constexpr std::size_t part_entry_bytes = 4 + 4;
 constexpr std::size_t packed_header_bytes = checksum_bytes + 4 + 4 + 8;
 /// Larger pieces compress better, but reading one change takes longer.
-constexpr std::size_t execution_piece_bytes = 32 * 1024;
+constexpr std::size_t execution_piece_bytes = 8 * 1024;
 
 /// Finds damage, not tampering: whoever can write the file could compute any checksum.
 std::uint64_t checksum(const record_kind& kind, bytes_view key, bytes_view content) {

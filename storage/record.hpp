@@ -128,12 +128,16 @@ public:
   bytes read(std::size_t offset, std::size_t size) const;
 
 private:
-  void add_piece(bytes& out, std::size_t index, std::size_t from, std::size_t size) const;
+  bytes_view piece(std::size_t index, bool keep) const;
 
   const record_kind& kind_;
   bytes key_;
   std::size_t size_ = 0, piece_bytes_ = 0;
   bytes_view ends_, pieces_;
+  // The piece that was read last; the next read often needs it again.
+  mutable std::size_t last_index_ = SIZE_MAX;
+  mutable bytes_view last_;
+  mutable std::shared_ptr<const bytes> expanded_;
 };
 
 /// An execution as it is stored: a directory of all receipts and changes, so that one can be

@@ -136,6 +136,7 @@ void execute(self_ptr self, const std::vector<batch_ptr>& batches) {
   auto final_block = std::move(state.waiting.front());
   state.waiting.pop_front();
   executed_block made;
+  std::exception_ptr raised; // `look` would report it as an error of the disk
   const auto read = state.context->ledger->look([&](const storage::ledger_view& stored) {
     const view_tables below(stored, ledger_failed);
     const tables on{state.ahead, below,
@@ -144,8 +145,13 @@ void execute(self_ptr self, const std::vector<batch_ptr>& batches) {
                              || node::value_or_end(stored.executed(author, id), "ledger");
                     },
                     state.runs, state.rules};
-    made = state.context->executor.execute(*final_block.block, batches, state.execution, on);
+    try {
+      made = state.context->executor.execute(*final_block.block, batches, state.execution, on);
+    } catch (...) {
+      raised = std::current_exception();
+    }
   });
+  if (raised) std::rethrow_exception(raised);
   if (!read) ledger_failed(read.error());
   if (made.rules != state.rules) {
     state.rules = std::move(made.rules);
