@@ -67,12 +67,11 @@ result<void> check_vm(std::string_view pinned_version, const digest& pinned) {
   const auto say = [](std::string_view version, const digest& of) {
     return "\"" + std::string(version) + "\" (" + of.short_hex() + ")";
   };
-  return make_error(
-      errc::unsupported,
-      "vm: this mesh runs contracts with " + say(pinned_version, pinned)
-          + ", but this binary has " + say(vm_version(), vm_digest())
-          + " and could get different results; install the version that the other "
-            "nodes run");
+  return make_error(errc::unsupported,
+                    "vm: this mesh runs contracts with " + say(pinned_version, pinned)
+                        + ", but this binary has " + say(vm_version(), vm_digest())
+                        + " and could get different results; install the version that created "
+                          "this mesh, or create a new one");
 }
 
 // --- the linked Lua

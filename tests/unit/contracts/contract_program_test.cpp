@@ -534,7 +534,7 @@ BOOST_AUTO_TEST_SUITE(contract_vm)
 BOOST_AUTO_TEST_CASE(the_linked_lua_has_the_version_that_the_vm_needs) {
   const auto fit = check_lua();
   BOOST_TEST(fit.has_value(), fit.error().context);
-  BOOST_TEST(vm_version().starts_with("Lua 5.4.4, gas table 11, "));
+  BOOST_TEST(vm_version().starts_with("Lua 5.4.4, gas table 12, "));
 }
 
 BOOST_AUTO_TEST_CASE(the_digest_of_the_gas_table_is_fixed) {
@@ -542,7 +542,7 @@ BOOST_AUTO_TEST_CASE(the_digest_of_the_gas_table_is_fixed) {
   // then update the digest here and in configs/examples.
 #ifdef __x86_64__
   BOOST_TEST(vm_digest().hex()
-             == "526852be4438f5daa97a797d8a325b49867a138a9cb793045e37d20a172167a4");
+             == "baaea0408873a792499689238c909a610211cb5e7c8e63b105548e0743dfb6f6");
 #endif
 }
 

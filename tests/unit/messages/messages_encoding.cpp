@@ -260,6 +260,15 @@ BOOST_AUTO_TEST_CASE(the_encoding_of_a_batch_is_fixed) {
                        "02010000", repeated("66", 32)));
 }
 
+/// The expected values are from Python's hashlib.
+BOOST_AUTO_TEST_CASE(digests_with_a_letter_are_sha_256) {
+  BOOST_TEST(hash(digest_kind::row, as_bytes("abc")).hex()
+             == "d489e5f009ca1d341c4f3e4c73154b97975710800c51a50008150765d69ce5a8");
+  BOOST_TEST(
+      hash(digest_kind::batch, {bytes(502, 1), bytes(), bytes(600, 2), bytes(1, 3)}).hex()
+      == "8b7f8635708c30be5d6cb63f0504776227b8d23f2b012a3a6f2a1a528560e7bd");
+}
+
 BOOST_AUTO_TEST_CASE(the_digests_in_the_id_of_a_batch_are_fixed) {
   const credentials nobody{3, {}, [](bytes_view) { return signature{}; }, {}};
   auto stored = store_order();
@@ -277,7 +286,7 @@ BOOST_AUTO_TEST_CASE(the_digests_in_the_id_of_a_batch_are_fixed) {
   const auto header = bytes_view(sealed->body).first(4 + 2 + 8 + 32);
   BOOST_TEST((sealed->id == hash(digest_kind::batch, {header, of_operation.raw})));
   BOOST_TEST(sealed->id.hex()
-             == "beb270e96e17f5fae918cffa29b9b0787559d59d89c9b5f0d31ff3243dd692e1");
+             == "7ef15139afde966ed29838f47af390806939dcede12803a8ff7d222086359e68");
 }
 
 BOOST_AUTO_TEST_CASE(the_encoding_of_a_block_is_fixed) {
@@ -356,14 +365,14 @@ BOOST_AUTO_TEST_CASE(the_encoding_of_an_execution_is_fixed) {
                        "00", "01 04000000 00000000",         // before, after
                        repeated("22", 32)));
   BOOST_TEST(execution_digest(x).hex()
-             == "af055b23e088263242c08cb807419cd5bcf87e3678f8d1c39a0898bbfebfde49");
+             == "afd1550b920fda0a7da3fd27ed715a5cd046c7336effb8e9db355c317e196e76");
   BOOST_TEST(erase_rows(x.changes[0]));
   BOOST_TEST(to_hex(encode(x.changes[0]))
              == packed("0d000000 6f72646572732e6f7264657273 01000000 ab",
                        "06000000 0700000000000000 08000000 0500000000000000 01000000", "00 02",
                        row_digest(bytes{0, 0, 0, 0}).hex()));
   BOOST_TEST(execution_digest(x).hex()
-             == "af055b23e088263242c08cb807419cd5bcf87e3678f8d1c39a0898bbfebfde49");
+             == "afd1550b920fda0a7da3fd27ed715a5cd046c7336effb8e9db355c317e196e76");
 }
 
 BOOST_AUTO_TEST_CASE(the_bytes_that_are_signed_are_fixed) {

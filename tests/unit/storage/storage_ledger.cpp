@@ -156,24 +156,24 @@ BOOST_AUTO_TEST_CASE(rows_of_every_shape_come_back_from_a_large_block_in_any_ord
                           std::string(300, 'x'),
                           bytes{0, 255},
                           value_list{true}};
-  std::vector<ledger_script::step> steps;
+  std::vector<ledger_script::step> stores;
   for (std::size_t i = 0; i < 3000; ++i) { // more names than a table keeps
     const value_map row{{"a", values[i % 8]}, {"field" + std::to_string(i), values[i / 8 % 8]}};
-    steps.push_back({"a.t", std::to_string(i), std::string(as_text(encode(row)))});
+    stores.push_back({"a.t", std::to_string(i), std::string(as_text(encode(row)))});
   }
-  const auto one = ledger_script().next(steps);
+  const auto one = ledger_script().next(stores);
   require_ok(store->append({&one, 1}));
   require_ok(store->execution_of(1));
-  for (const auto& each : steps)
+  for (const auto& each : stores)
     BOOST_REQUIRE(store->history("a.t", raw(each.key), {}, 1)->entries.at(0).change.after
                   == raw(*each.after));
   require_ok(store->look([&](const ledger_view& view) {
     for (std::size_t i = 0; i < 10'000; ++i) {
       const auto n = i * 7919 % 10'000; // also keys between and behind the stored ones
       const auto found = view.row("a.t", raw(std::to_string(n)))->row;
-      BOOST_REQUIRE(n < steps.size() ? found == raw(*steps[n].after) : !found);
+      BOOST_REQUIRE(n < stores.size() ? found == raw(*stores[n].after) : !found);
       BOOST_REQUIRE(*view.executed({"alice", 0}, operation_number(n + 1))
-                    == (n < steps.size()));
+                    == (n < stores.size()));
     }
   }));
 }
@@ -654,7 +654,7 @@ BOOST_AUTO_TEST_CASE(a_flipped_byte_in_an_execution_is_found_and_named) {
   BOOST_TEST(is_error(whole, errc::damaged));
   BOOST_TEST(says(whole, "ledger: the execution record of height 1"));
   BOOST_TEST(is_error(x.store->history("a.t", raw("a key to find"), {}, 9), errc::damaged));
-  require_ok(x.store->receipt(operation_number(1), {"alice", 0}));
+  require_ok(x.store->execution_of(2));
 }
 
 BOOST_AUTO_TEST_CASE(a_flipped_byte_in_a_receipt_is_found_and_named) {
@@ -666,9 +666,9 @@ BOOST_AUTO_TEST_CASE(a_flipped_byte_in_a_receipt_is_found_and_named) {
 }
 
 BOOST_AUTO_TEST_CASE(a_flipped_byte_in_a_row_is_found_and_named) {
-  // a row's record: the place of its last change (1, 0), then 1 for live, then the row
+  // a row's record: two places (1, 0), then 1 for its form, then the row
   const damaged_ledger x(
-      [](const auto&) { return std::string("\0\0\0\0\1value of the damaged row", 29); }, 8);
+      [](const auto&) { return std::string("\1\0\1\0\1value of the damaged row", 29); }, 8);
   const auto got = x.store->row("a.t", raw("a key to find"));
   BOOST_TEST(is_error(got, errc::damaged));
   BOOST_TEST(says(got, "ledger: the row record of key"));
