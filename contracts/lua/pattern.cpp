@@ -190,17 +190,20 @@ bool pattern::at_frontier(std::size_t at, std::size_t rule, std::size_t after) {
          && in_set(static_cast<unsigned char>(here), rule, after - 1);
 }
 
+/// A fault ends the recursion as a match does, and `search` throws it again. An exception
+/// through all levels would take much more time than its gas pays for.
 std::size_t pattern::match(std::size_t at, std::size_t rule) {
-  struct deeper {
-    int& depth;
-    explicit deeper(int& x) : depth(x) {
-      if (++depth > max_depth) {
-        --depth;
-        throw bad_pattern{"the pattern nests too deeply"};
-      }
-    }
-    ~deeper() { --depth; }
-  } const one_deeper(depth_);
+  try {
+    if (++depth_ > max_depth) throw bad_pattern{"the pattern nests too deeply"};
+    at = match_rules(at, rule);
+  } catch (const bad_pattern& why) {
+    fault_ = why;
+  }
+  --depth_;
+  return at;
+}
+
+std::size_t pattern::match_rules(std::size_t at, std::size_t rule) {
   while (rule < rules_.size()) {
     step();
     const char first = rules_[rule];
@@ -258,8 +261,11 @@ std::optional<found_match> pattern::search(std::size_t from) {
   const bool anchored = !rules_.empty() && rules_.front() == '^';
   for (auto at = from; at <= text_.size(); ++at) {
     captures_.clear();
+    depth_ = 0;
+    fault_.reset();
     step();
     if (const auto end = match(at, anchored ? 1 : 0); end != no_match) {
+      if (fault_) throw *fault_;
       for (const auto& each : captures_)
         if (each.size == open) throw bad_pattern{"the pattern has a ( without its )"};
       meter_(steps_ % steps_a_payment);

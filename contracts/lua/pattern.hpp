@@ -43,6 +43,7 @@ private:
   static constexpr std::size_t max_captures = 32;
 
   std::size_t match(std::size_t at, std::size_t rule);
+  std::size_t match_rules(std::size_t at, std::size_t rule);
   std::size_t match_most(std::size_t at, std::size_t rule, std::size_t after);
   std::size_t match_least(std::size_t at, std::size_t rule, std::size_t after);
   std::size_t begin_capture(std::size_t at, std::size_t rule, bool position);
@@ -59,6 +60,7 @@ private:
   std::function<void(std::size_t)> meter_;
   std::size_t steps_ = 0;
   int depth_ = 0;
+  std::optional<bad_pattern> fault_;
   std::vector<capture> captures_;
 };
 

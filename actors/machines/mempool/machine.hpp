@@ -16,9 +16,9 @@ struct settings {
   validator_set nodes;
   credentials keys;
   std::size_t batch_bytes =
-      512 * 1024;                   ///< a batch is created when its operations reach this size
+      512 * 1024;                  ///< a batch is created when its operations reach this size
   std::int64_t batch_delay_ms = 5; ///< or when its first operation has waited this long
-  bool seal_when_idle = true;       ///< or at once, if all own batches are final
+  bool seal_when_idle = true;      ///< or at once, if all own batches are final
   std::size_t queue_bytes = 64 << 20; ///< operations accepted here and not yet final
   std::size_t queue_operations = 200'000;
   /// Own batches not yet final, and operations in them. Further operations stay queued, where
