@@ -62,6 +62,14 @@ result<std::string> full_connection(const database_query& what) {
   return out + "'";
 }
 
+// SOCI loads its backends at run time, so the sanitizer cannot link to their types.
+__attribute__((no_sanitize("vptr"))) SQLHSTMT odbc_handle(soci::details::statement_backend& x) {
+  return static_cast<soci::odbc_statement_backend&>(x).hstmt_;
+}
+__attribute__((no_sanitize("vptr"))) MYSQL* mysql_handle(soci::details::session_backend& x) {
+  return static_cast<soci::mysql_session_backend&>(x).conn_;
+}
+
 error failed(const std::exception& why) {
   std::string text = why.what();
   std::replace(text.begin(), text.end(), '\n', ' ');
@@ -106,8 +114,7 @@ std::vector<std::string> query_reader::state::start(const database_query& what) 
   statement->alloc();
   statement->prepare(sql, soci::details::st_one_time_query);
   auto& backend = *statement->get_backend();
-  if (what.connection.starts_with("odbc:"))
-    odbc = static_cast<soci::odbc_statement_backend&>(backend).hstmt_;
+  if (what.connection.starts_with("odbc:")) odbc = odbc_handle(backend);
   std::vector<std::string> names(static_cast<std::size_t>(backend.prepare_for_describe()));
   values.resize(names.size());
   present.resize(names.size());
@@ -137,7 +144,7 @@ bool query_reader::state::fetch(std::vector<std::string_view>& cells) {
 std::vector<std::string> query_reader::state::start_mysql(const std::string& sql) {
   session << "set net_write_timeout = 3600"; // the server waits while rows are stored
   session << "start transaction read only";
-  mysql = static_cast<soci::mysql_session_backend*>(session.get_backend())->conn_;
+  mysql = mysql_handle(*session.get_backend());
   if (mysql_real_query(mysql, sql.data(), sql.size()) != 0)
     throw soci::soci_error(mysql_error(mysql));
   stream.reset(mysql_use_result(mysql));
