@@ -6,6 +6,7 @@ using namespace tallymesh;
 using namespace tallymesh::tally;
 
 static configs::genesis small_mesh() {
+  initialise_crypto();
   configs::genesis mesh;
   for (const std::uint8_t i : {1, 2, 3, 4}) {
     configs::genesis_node node;
