@@ -14,6 +14,24 @@ account_id author_of(const operation& what, node_index lane) {
   return {std::string(name), what.home.value_or(lane)};
 }
 
+std::size_t id_hash::operator()(const operation_id& id, const account_id& author) const {
+  constexpr std::size_t before_name = 4, most_words = before_name + limits::max_name_bytes;
+  static const auto key = [] {
+    std::array<__uint128_t, most_words> out;
+    random_bytes({reinterpret_cast<std::uint8_t*>(out.data()), sizeof out});
+    return out;
+  }();
+  const auto word = [&](std::size_t at) {
+    return read_little_endian<std::uint64_t>(&id.raw[at]);
+  };
+  const auto name = as_bytes(std::string_view(author.name).substr(0, limits::max_name_bytes));
+  auto sum =
+      key[0] + key[1] * word(0) + key[2] * word(8) + key[3] * (name.size() << 16 | author.home);
+  for (std::size_t i = 0; i < name.size(); ++i)
+    sum += key[before_name + i] * name[i];
+  return static_cast<std::size_t>(sum >> 64);
+}
+
 namespace {
 
 constexpr std::size_t batch_header_bytes = 4 + 2 + 8 + 32;
@@ -22,10 +40,15 @@ constexpr std::size_t erased_arguments_bytes = 4 + 32; ///< their length and dig
 /// Erasing short arguments makes an operation longer, by at most this much.
 constexpr std::size_t max_growth_bytes = erased_arguments_bytes - least_arguments_bytes;
 
+constexpr std::size_t usual_operation_bytes = 256;
+
 /// Adds up the sizes and digests of a batch's operations.
 class operation_totals {
 public:
-  explicit operation_totals(std::size_t count) { digests_.reserve(count * sizeof(digest)); }
+  explicit operation_totals(std::size_t count) {
+    covered_.reserve(count * usual_covered_bytes);
+    arguments_.reserve(count);
+  }
 
   /// `encoded`: the encoding of `x`.
   void add(const operation& x, bytes_view encoded) {
@@ -40,19 +63,22 @@ public:
     arguments_.push_back(summary.arguments);
     full_bytes_ += full;
     erased_ += x.erased ? 1 : 0;
-    digests_.insert(digests_.end(), summary.id.raw.begin(), summary.id.raw.end());
+    covered_.raw(summary.head);
+    covered_(summary.arguments);
   }
 
   /// `x` must have its body.
   void move_into(sealed_batch& x) {
-    x.id = hash(digest_kind::batch, {bytes_view(x.body).first(batch_header_bytes), digests_});
+    x.id = hash(digest_kind::batch,
+                {bytes_view(x.body).first(batch_header_bytes), covered_.written()});
     x.erased = erased_;
     x.full_bytes = batch_header_bytes + 4 + full_bytes_;
     x.arguments = std::move(arguments_);
   }
 
 private:
-  bytes digests_;
+  static constexpr std::size_t usual_covered_bytes = 128;
+  encoding_writer covered_;
   std::vector<erased_arguments> arguments_;
   std::size_t full_bytes_ = 0;
   std::uint32_t erased_ = 0;
@@ -63,7 +89,7 @@ sealed_batch read_batch(bytes body) {
   encoding_reader in(body);
   in(x.content.epoch, x.content.lane, x.content.seq, x.content.parent);
   auto& operations = x.content.operations;
-  operation_totals totals(body.size() / least_encoded_bytes<operation>());
+  operation_totals totals(body.size() / usual_operation_bytes);
   auto from = body.size() - in.left() + 4; // after the number of operations
   load_elements(in, operations, [&] {
     const auto to = body.size() - in.left();
@@ -81,6 +107,7 @@ sealed_batch write_batch(batch content) {
   encoding_writer out;
   out(content.epoch, content.lane, content.seq, content.parent);
   out.length(content.operations.size());
+  out.reserve(content.operations.size() * usual_operation_bytes);
   operation_totals totals(content.operations.size());
   for (const auto& each : content.operations) {
     const auto from = out.size();

@@ -40,6 +40,16 @@ struct account_id {
 /// The author of an operation in this lane. Longer names are cut to limits::max_name_bytes.
 account_id author_of(const operation& what, node_index lane);
 
+/// For hash tables. Clients choose ids and faulty nodes choose authors, so each process has a
+/// random key. Nothing may depend on the order of such a table. Multilinear hashing: D. Lemire,
+/// O. Kaser, "Strongly universal string hashing is fast", 2014.
+struct id_hash {
+  std::size_t operator()(const operation_id& id, const account_id& author = {}) const;
+  std::size_t operator()(const std::pair<operation_id, account_id>& x) const {
+    return (*this)(x.first, x.second);
+  }
+};
+
 /// Identifies a batch of a lane.
 struct lane_tip {
   node_index lane = 0;
@@ -63,9 +73,9 @@ struct batch_header {
   auto operator<=>(const batch_header&) const = default;
 };
 
-/// A signed batch with its encoding. `id` is a digest of the header and of the digests of the
-/// operations, so it stays the same when arguments are erased. The signature covers
-/// (item_kind::batch, lane, seq, id). Immutable and shared.
+/// A signed batch with its encoding. `id` covers digests in place of the arguments, so it stays
+/// the same when they are erased. The signature covers (item_kind::batch, lane, seq, id).
+/// Immutable and shared.
 struct sealed_batch {
   batch content;
   bytes body;

@@ -3,6 +3,7 @@
 #include "messages/limits.hpp"
 
 #include <algorithm>
+#include <array>
 #include <cstring>
 
 namespace tallymesh {
@@ -18,11 +19,16 @@ std::string to_hex(bytes_view raw) {
   return text;
 }
 
+/// A table, because random digits would make the processor mispredict comparisons.
 static int nibble(char c) {
-  if (c >= '0' && c <= '9') return c - '0';
-  if (c >= 'a' && c <= 'f') return c - 'a' + 10;
-  if (c >= 'A' && c <= 'F') return c - 'A' + 10;
-  return -1;
+  static constexpr auto values = [] {
+    std::array<std::int8_t, 256> out{};
+    out.fill(-1);
+    for (std::int8_t i = 0; i < 16; ++i)
+      out["0123456789abcdef"[i]] = out["0123456789ABCDEF"[i]] = i;
+    return out;
+  }();
+  return values[static_cast<unsigned char>(c)];
 }
 
 std::optional<bytes> from_hex(std::string_view text) {
@@ -37,7 +43,22 @@ std::optional<bytes> from_hex(std::string_view text) {
   return raw;
 }
 
+/// `text` has at least one word. The last word can overlap the one before.
+template <class Word>
+static bool is_ascii(std::string_view text) {
+  Word all, next;
+  std::memcpy(&all, text.data() + text.size() - sizeof all, sizeof all);
+  for (; text.size() > sizeof all; text.remove_prefix(sizeof all)) {
+    std::memcpy(&next, text.data(), sizeof next);
+    all |= next;
+  }
+  return (all & 0x8080'8080'8080'8080) == 0;
+}
+
 bool is_utf8(std::string_view text) {
+  if (text.size() >= 8 ? is_ascii<std::uint64_t>(text)
+                       : text.size() >= 4 && is_ascii<std::uint32_t>(text))
+    return true;
   const auto* at = reinterpret_cast<const unsigned char*>(text.data());
   const auto* const end = at + text.size();
   while (at != end) {

@@ -22,9 +22,9 @@ static constexpr std::array<std::uint8_t, 16> parts_salt{'t', 'm', '.', 'p',
 
 static std::array<std::uint8_t, 16> personalisation(digest_kind kind) {
   static constexpr std::string_view names[] = {
-      "tm.genesis", "tm.operation", "tm.batch",  "tm.block",   "tm.execution",  "tm.write_set",
-      "tm.table",   "tm.contract",  "tm.record", "tm.author",  "tm.arguments",  "tm.change",
-      "tm.row",     "tm.erasure",   "tm.event",  "tm.request", "tm.consistency"};
+      "tm.genesis",  "tm.batch",  "tm.block",   "tm.execution",  "tm.write_set", "tm.table",
+      "tm.contract", "tm.record", "tm.author",  "tm.arguments",  "tm.group",     "tm.row",
+      "tm.erasure",  "tm.event",  "tm.request", "tm.consistency"};
   std::array<std::uint8_t, 16> padded{};
   const auto name = names[static_cast<std::size_t>(kind)];
   std::copy(name.begin(), name.end(), padded.begin());
@@ -35,9 +35,9 @@ static std::array<std::uint8_t, 16> personalisation(digest_kind kind) {
 /// instructions. Returns the letter that is hashed first; 0 for other kinds.
 static std::uint8_t sha_letter(digest_kind kind) {
   static constexpr std::pair<digest_kind, std::uint8_t> letters[] = {
-      {digest_kind::arguments, 'a'}, {digest_kind::batch, 'b'},     {digest_kind::change, 'c'},
-      {digest_kind::event, 'e'},     {digest_kind::operation, 'o'}, {digest_kind::request, 'q'},
-      {digest_kind::row, 'r'},       {digest_kind::execution, 'x'}};
+      {digest_kind::arguments, 'a'}, {digest_kind::batch, 'b'},   {digest_kind::group, 'g'},
+      {digest_kind::event, 'e'},     {digest_kind::request, 'q'}, {digest_kind::row, 'r'},
+      {digest_kind::execution, 'x'}};
   for (const auto& [each, letter] : letters)
     if (each == kind) return letter;
   return 0;
@@ -58,7 +58,8 @@ static digest sha256(std::uint8_t letter, std::initializer_list<bytes_view> part
       used += 4;
     }
     if (used + part.size() + 4 <= held.size()) {
-      std::ranges::copy(part, held.data() + used);
+      std::copy_n(part.data(), part.size(),
+                  held.data() + used); // ranges::copy goes byte by byte
       used += part.size();
     } else {
       SHA256_Update(&state, held.data(), std::exchange(used, 0));

@@ -25,7 +25,6 @@ struct digest {
 
 enum class digest_kind {
   genesis,
-  operation,
   batch,
   block,
   execution,
@@ -35,7 +34,7 @@ enum class digest_kind {
   record,
   author,
   arguments,
-  change,
+  group, ///< of receipts or changes
   row,
   erasure,
   event,

@@ -42,9 +42,13 @@ public:
   std::size_t size() const { return size_; }
   bytes copy() const { return {room_.data(), room_.data() + size_}; }
   void clear() { size_ = 0; }
+  /// Makes room for `more` bytes.
+  void reserve(std::size_t more) {
+    if (more > room_.size() - size_) grow(more);
+  }
 
-  void raw(bytes_view part) {
-    if (part.size() > room_.size() - size_) grow(part.size());
+  [[gnu::always_inline]] void raw(bytes_view part) { // most sizes are constants
+    reserve(part.size());
     if (!part.empty()) std::memcpy(room_.data() + size_, part.data(), part.size());
     size_ += part.size();
   }
@@ -82,7 +86,7 @@ public:
       : cereal::InputArchive<encoding_reader, cereal::AllowEmptyClassElision>(this), in_(in) {}
 
   bytes_view raw(std::size_t size) {
-    if (size > in_.size() - reserved_) throw malformed_bytes{"truncated"};
+    if (size > in_.size() - reserved_) fail_truncated();
     const auto part = in_.first(size);
     in_ = in_.subspan(size);
     return part;
@@ -116,6 +120,10 @@ public:
   };
 
 private:
+  [[noreturn, gnu::noinline]] static void fail_truncated() {
+    throw malformed_bytes{"truncated"};
+  }
+
   bytes_view in_;
   std::size_t reserved_ = 0; ///< at most in_.size()
 };
@@ -166,7 +174,8 @@ inline void save(encoding_writer& out, const std::string& x) {
 inline void load(encoding_reader& in, std::string& x) {
   const auto raw = in.raw(in.integer<std::uint32_t>());
   if (!is_utf8(as_text(raw))) throw malformed_bytes{"text that is not UTF-8"};
-  x.assign(as_text(raw));
+  x.clear();
+  x.append(as_text(raw)); // faster than assign
 }
 
 template <class T>

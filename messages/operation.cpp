@@ -39,10 +39,8 @@ operation_summary summarize(const operation& what, bytes_view encoded) {
                     + what.author.size() + 8 + 1 + signature_bytes + 1 + home_bytes);
   const auto arguments =
       what.erased ? *what.erased : size_and_digest(encoded.subspan(head.size() + 1));
-  return {hash(digest_kind::operation, {head, covered(arguments)}), arguments};
+  return {head, arguments};
 }
-
-digest operation_digest(const operation& what) { return summarize(what, encode(what)).id; }
 
 digest author_signing_digest(const digest& chain, node_index home, const operation& what) {
   return hash(digest_kind::author, {chain.raw,

@@ -66,14 +66,11 @@ struct operation {
 /// signature. It is the same at whichever node the operation is submitted.
 digest author_signing_digest(const digest& chain, node_index home, const operation& what);
 
-/// Covers everything in the operation. A batch's id is made of these.
-digest operation_digest(const operation& what);
-
 struct operation_summary {
-  digest id; ///< operation_digest
+  bytes_view head; ///< the encoding from id to home
   erased_arguments arguments;
 };
-/// `encoded`: the encoding of `what`, to save encoding it again.
+/// What a batch's id covers of an operation. `encoded`: the encoding of `what`.
 operation_summary summarize(const operation& what, bytes_view encoded);
 
 /// Covers contract, action and arguments: the same for each attempt to send the operation,

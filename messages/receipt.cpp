@@ -1,6 +1,7 @@
 #include "messages/receipt.hpp"
 
 #include "messages/encoding_archive.hpp"
+#include "messages/prefetch.hpp"
 
 namespace tallymesh {
 
@@ -53,6 +54,18 @@ static outcome_text text_of(outcome x) {
 std::string_view to_string(outcome x) { return text_of(x).name; }
 std::string_view describe(outcome x) { return text_of(x).description; }
 
+void prefetch_after(std::span<const receipt> all, std::size_t index) {
+  if (index + 4 < all.size()) prefetch(all.subspan(index + 4, 1));
+}
+
+void prefetch_after(std::span<const change> all, std::size_t index) {
+  if (index + 8 >= all.size()) return;
+  prefetch(all.subspan(index + 8, 1));
+  const auto& near = all[index + 4];
+  prefetch(near.key);
+  if (near.after) prefetch(*near.after);
+}
+
 digest row_digest(bytes_view row) { return hash(digest_kind::row, row); }
 
 /// 0 if there is no row; otherwise 1 and its digest.
@@ -62,12 +75,10 @@ static void write_form(encoding_writer& out, const std::optional<shared_bytes>& 
   if (row || erased) out(erased ? *erased : row_digest(*row));
 }
 
-digest change_digest(const change& x) {
-  encoding_writer out;
+static void write_covered(encoding_writer& out, const change& x) {
   out(x.table, x.key, x.position, x.previous, x.created);
   write_form(out, x.before, x.before_erased);
   write_form(out, x.after, x.after_erased);
-  return hash(digest_kind::change, out.written());
 }
 
 bool erase_rows(change& x) {
@@ -108,14 +119,25 @@ static void write_covered(encoding_writer& out, const receipt& x) {
   if (had_events) out(x.events_erased ? *x.events_erased : events_digest(x.events));
 }
 
+/// The digests of groups of parts. A group stays in the processor's cache until it is hashed.
+template <class Part>
+static bytes group_digests(const std::vector<Part>& parts) {
+  constexpr std::size_t group_parts = 64;
+  encoding_writer group, digests;
+  for (std::size_t first = 0; first < parts.size(); first += group_parts) {
+    group.clear();
+    for (auto i = first; i < std::min(first + group_parts, parts.size()); ++i) {
+      prefetch_after(parts, i);
+      write_covered(group, parts[i]);
+    }
+    digests(hash(digest_kind::group, group.written()));
+  }
+  return digests.copy();
+}
+
 digest execution_digest(const execution& x) {
-  encoding_writer receipts, changes;
-  for (const auto& each : x.receipts)
-    write_covered(receipts, each);
-  for (const auto& each : x.changes)
-    changes(change_digest(each));
   return hash(digest_kind::execution, {encode_all(x.height, x.block, x.time_ms, x.previous),
-                                       receipts.written(), changes.written()});
+                                       group_digests(x.receipts), group_digests(x.changes)});
 }
 
 digest genesis_execution(const digest& chain) {

@@ -131,9 +131,6 @@ struct change {
 /// `row`: the encoded row.
 digest row_digest(bytes_view row);
 
-/// Covers the digests of the rows, so it stays the same when they are erased.
-digest change_digest(const change& x);
-
 /// Replaces both rows by their digests. False if there was nothing to erase.
 bool erase_rows(change& x);
 
@@ -170,7 +167,7 @@ bool erase_events(receipt& x);
 /// Number of rows and lists of events that are erased.
 std::uint32_t erased_parts(const execution& x);
 
-/// Covers everything in `x`, with the digests of events and changes, so it stays the same after
+/// Covers everything in `x`, with the digests of events and rows, so it stays the same after
 /// an erasure. Includes the previous digest, and so the whole history.
 digest execution_digest(const execution& x);
 /// The previous digest of the first block.

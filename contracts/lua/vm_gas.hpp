@@ -7,7 +7,7 @@
 namespace tallymesh::contracts {
 
 struct vm_gas_table {
-  std::uint64_t number = 12;         ///< the version of this table
+  std::uint64_t number = 13;         ///< the version of this table
   std::uint64_t instruction = 10;    ///< charged for every hundred
   std::uint64_t library = 30;        ///< a call of a library function
   std::uint64_t byte = 1;            ///< eight bytes of a string read or created

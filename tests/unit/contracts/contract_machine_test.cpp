@@ -426,7 +426,7 @@ BOOST_AUTO_TEST_CASE(the_same_blocks_give_the_same_bytes_on_every_node) {
     BOOST_TEST(seen.contains(expected), to_string(expected));
   // A fixed digest, which detects compilers and libraries that sort or encode differently.
   BOOST_TEST(previous.hex()
-             == "9cf8213ae292ec7c965f7884317b4697cd039454c6f4ecaeaa587e43583cf5d1");
+             == "685bceabd8b8bc8f65614904b161a5f6c5207216e899e4e899a85405bc442c71");
 }
 
 BOOST_AUTO_TEST_CASE(index_entries_follow_the_rows_through_a_block) {

@@ -280,13 +280,11 @@ BOOST_AUTO_TEST_CASE(the_digests_in_the_id_of_a_batch_are_fixed) {
   const auto content = hash(digest_kind::arguments, arguments);
   const auto size = packed("6e000000");
   BOOST_TEST(arguments.size() == 0x6eu);
-  const auto stands_for = from(size + content.hex());
-  const auto of_operation = hash(digest_kind::operation, {head, stands_for});
-  BOOST_TEST((operation_digest(stored) == of_operation));
+  const auto covered = from(to_hex(head) + size + content.hex());
   const auto header = bytes_view(sealed->body).first(4 + 2 + 8 + 32);
-  BOOST_TEST((sealed->id == hash(digest_kind::batch, {header, of_operation.raw})));
+  BOOST_TEST((sealed->id == hash(digest_kind::batch, {header, covered})));
   BOOST_TEST(sealed->id.hex()
-             == "7ef15139afde966ed29838f47af390806939dcede12803a8ff7d222086359e68");
+             == "913394eddbbbeb3fbd19725346939d14382e45ce695ced4b6cd6fd6cb00e6722");
 }
 
 BOOST_AUTO_TEST_CASE(the_encoding_of_a_block_is_fixed) {
@@ -365,14 +363,14 @@ BOOST_AUTO_TEST_CASE(the_encoding_of_an_execution_is_fixed) {
                        "00", "01 04000000 00000000",         // before, after
                        repeated("22", 32)));
   BOOST_TEST(execution_digest(x).hex()
-             == "afd1550b920fda0a7da3fd27ed715a5cd046c7336effb8e9db355c317e196e76");
+             == "2fe803fc8031a8185ffb2fd27e87c9bb8b559c4b3744a7d2f72bace685078e52");
   BOOST_TEST(erase_rows(x.changes[0]));
   BOOST_TEST(to_hex(encode(x.changes[0]))
              == packed("0d000000 6f72646572732e6f7264657273 01000000 ab",
                        "06000000 0700000000000000 08000000 0500000000000000 01000000", "00 02",
                        row_digest(bytes{0, 0, 0, 0}).hex()));
   BOOST_TEST(execution_digest(x).hex()
-             == "afd1550b920fda0a7da3fd27ed715a5cd046c7336effb8e9db355c317e196e76");
+             == "2fe803fc8031a8185ffb2fd27e87c9bb8b559c4b3744a7d2f72bace685078e52");
 }
 
 BOOST_AUTO_TEST_CASE(the_bytes_that_are_signed_are_fixed) {

@@ -599,7 +599,7 @@ BOOST_AUTO_TEST_CASE(erasing_arguments_keeps_the_batch_id_signature_and_other_op
   for (const std::size_t i : {1, 3}) {
     const auto& what = (*again)->content.operations[i];
     BOOST_TEST(what.erased.has_value());
-    BOOST_TEST((operation_digest(what) == operation_digest(content.operations[i])));
+    BOOST_TEST((request_digest(what) == request_digest(content.operations[i])));
     BOOST_TEST((author_signing_digest(some_block, 0, what)
                 == author_signing_digest(some_block, 0, content.operations[i])));
   }
