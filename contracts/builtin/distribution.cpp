@@ -19,11 +19,12 @@ static checked<void> add_names(const value& given, std::string_view field,
     const auto* name = each.as<std::string>();
     if (name == nullptr) return refuse(outcome::wrong_type, field);
     // The field decides what a name means, since a node could be named like a tier.
-    if ((field == "tier") != tier_named(*name).has_value()
+    const bool is_tier = tier_named(*name).has_value();
+    if ((field == "tier" && !is_tier) || name->starts_with('@')
         || (field == "account") != (name->find('@') != name->npos))
       return refuse(outcome::not_found, *name);
     if (to.size() == most_names) return refuse(outcome::out_of_range, field);
-    to.push_back(*name);
+    to.push_back(field == "node" && is_tier ? '@' + *name : *name);
     return {};
   };
   const auto* list = given.as<value_list>();
@@ -74,13 +75,14 @@ static checked<std::set<recipient>> recipients_of(const request& what, const mes
     if (const auto level = tier_named(name)) {
       for (const auto& node : mesh.nodes)
         if (node.at == *level) all.insert({node.name, {}});
-    } else if (const auto at = name.find('@'); at != name.npos) {
+    } else if (const auto at = name.find('@'); at != name.npos && at > 0) {
       const auto* account = mesh.find_account(name);
       if (account == nullptr || !account->is_active) return refuse(outcome::not_found, name);
       all.insert({name.substr(at + 1), name.substr(0, at)});
     } else {
-      if (!mesh.index_of(name)) return refuse(outcome::not_found, name);
-      all.insert({name, {}});
+      const auto node = name.substr(at == 0 ? 1 : 0);
+      if (!mesh.index_of(node)) return refuse(outcome::not_found, node);
+      all.insert({node, {}});
     }
   }
   return all;

@@ -10,7 +10,8 @@ namespace tallymesh::contracts::distribution {
 struct request {
   std::string table; ///< "contract.table"
   value_list key;
-  /// Tiers ("level3"), nodes ("hq") and accounts ("clerk@hq"); at most 64.
+  /// Tiers ("level3"), nodes ("hq") and accounts ("clerk@hq"); at most 64. A node that is named
+  /// like a tier is "@service".
   std::vector<std::string> recipients;
   std::int64_t deadline_ms = 0; ///< since 1970; 0: none
 };
