@@ -3,6 +3,8 @@ add_library(tallymesh_storage STATIC
   compact_row.cpp
   compressed.cpp
   environment.cpp
+  journal.cpp
+  journaled.cpp
   vote_log.cpp
   batch_store.cpp
   ledger_append.cpp
@@ -12,4 +14,4 @@ add_library(tallymesh_storage STATIC
 tallymesh_target(tallymesh_storage)
 target_link_libraries(tallymesh_storage
   PUBLIC tallymesh_messages
-  PRIVATE lmdb::lmdb PkgConfig::xxhash PkgConfig::zstd cereal::cereal Threads::Threads)
+  PRIVATE lmdb::lmdb PkgConfig::xxhash PkgConfig::lz4 cereal::cereal Threads::Threads)

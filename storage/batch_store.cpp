@@ -1,6 +1,6 @@
 #include "storage/batch_store.hpp"
 
-#include "storage/environment.hpp"
+#include "storage/journaled.hpp"
 
 #include <algorithm>
 
@@ -8,7 +8,7 @@ namespace tallymesh::storage {
 
 namespace {
 
-constexpr database batches = 0;
+constexpr database batches = journaled::records;
 
 std::string tip_name(bytes_view key) {
   field_reader in{key};
@@ -58,7 +58,7 @@ bytes to_value(bytes_view key, const sealed_batch& x) {
   put_integer(content, static_cast<std::uint32_t>(x.content.operations.size()));
   put_bytes(content, x.signed_by.raw);
   auto value = seal_record(batch_kind, key, content);
-  put_bytes(value, compress_record(batch_kind, key, x.body, batch_piece_bytes));
+  put_compressed(value, batch_kind, key, x.body, batch_piece_bytes);
   return value;
 }
 
@@ -106,32 +106,33 @@ batch_ptr undecoded(bytes_view key, bytes_view value) {
 
 } // namespace
 
-batch_store::batch_store(std::unique_ptr<environment> env) : env_(std::move(env)) {}
+batch_store::batch_store(std::unique_ptr<environment> env,
+                         const std::filesystem::path& directory)
+    : env_(std::move(env)), records_(std::make_unique<journaled>(*env_, directory)) {}
 batch_store::~batch_store() = default;
 
 result<std::unique_ptr<batch_store>> batch_store::open(const std::filesystem::path& directory,
                                                        const signing_domain& domain) {
   environment::description about;
   about.store = "batch_store";
-  about.databases = {"batches"};
+  about.databases = {"batches", "journal"};
   about.chain = domain.chain;
   TALLYMESH_TRY(auto env, environment::open(directory, std::move(about)));
-  return std::unique_ptr<batch_store>(new batch_store(std::move(env)));
+  return std::unique_ptr<batch_store>(new batch_store(std::move(env), directory));
 }
 
 result<void> batch_store::put(std::span<const batch_ptr> added) {
   if (added.empty()) return {};
   const std::lock_guard one_at_a_time(writing_);
   std::vector<batch_ptr> fresh;
-  TALLYMESH_CHECK(env_->write([&](write_transaction& t) {
-    fresh.clear();
-    for (const auto& each : added) {
-      const auto key = key_of(each->tip());
-      if (t.get(batches, key)) continue;
-      t.put(batches, key, to_value(key, *each));
-      fresh.push_back(each);
-    }
+  journaled::record_map values;
+  TALLYMESH_CHECK(records_->read([&](const journaled::snapshot& now) {
+    for (const auto& each : added)
+      if (const auto key = key_of(each->tip());
+          !now.get(key) && values.emplace(key, to_value(key, *each)).second)
+        fresh.push_back(each);
   }));
+  TALLYMESH_CHECK(records_->add(values));
   const std::lock_guard lock(recent_mutex_);
   for (auto& each : fresh)
     recent_bytes_ += recent_.emplace_back(std::move(each))->body.size();
@@ -139,6 +140,14 @@ result<void> batch_store::put(std::span<const batch_ptr> added) {
        recent_.pop_front())
     recent_bytes_ -= recent_.front()->body.size();
   return {};
+}
+
+/// For functions that go through all batches.
+result<void> batch_store::empty_journal() const {
+  const std::lock_guard one_at_a_time(writing_);
+  TALLYMESH_TRY(const bool is_empty,
+                records_->read([](const auto& now) { return now.newest.empty(); }));
+  return is_empty ? result<void>() : records_->commit();
 }
 
 batch_ptr batch_store::take_recent(const lane_tip& tip) const {
@@ -152,14 +161,14 @@ batch_ptr batch_store::take_recent(const lane_tip& tip) const {
 }
 
 result<bool> batch_store::contains(const lane_tip& tip) const {
-  return env_->read(
-      [&](const read_transaction& t) { return t.get(batches, key_of(tip)).has_value(); });
+  return records_->read(
+      [&](const journaled::snapshot& now) { return now.get(key_of(tip)).has_value(); });
 }
 
 result<batch_ptr> batch_store::get(const lane_tip& tip) const {
-  return env_->read([&](const read_transaction& t) {
+  return records_->read([&](const journaled::snapshot& now) {
     const auto key = key_of(tip);
-    const auto value = t.get(batches, key);
+    const auto value = now.get(key);
     if (!value) fail_missing(tip);
     return open_stored(key, *value);
   });
@@ -168,12 +177,12 @@ result<batch_ptr> batch_store::get(const lane_tip& tip) const {
 result<std::vector<batch_ptr>>
 batch_store::descend(const lane_tip& from, std::uint64_t after_seq, std::size_t max_bytes,
                      std::size_t max_count, contents wanted) const {
-  return env_->read([&](const read_transaction& t) {
+  return records_->read([&](const journaled::snapshot& now) {
     std::vector<batch_ptr> found;
     std::size_t taken = 0;
     for (auto tip = from; tip.seq > after_seq || found.empty();) {
       const auto key = key_of(tip);
-      const auto value = t.get(batches, key);
+      const auto value = now.get(key);
       if (!value && found.empty()) fail_missing(tip);
       if (!value || (!found.empty() && found.size() >= max_count)) break;
       auto next = wanted == contents::sealed ? undecoded(key, *value) : take_recent(tip);
@@ -240,6 +249,7 @@ std::vector<doomed_batch> find_doomed(const transaction& t, bytes& from,
 result<bool>
 batch_store::erase(std::span<const lane_tip> cut,
                    const std::function<bool(const batch& of, const operation& what)>& which) {
+  TALLYMESH_CHECK(empty_journal());
   bool erased = false;
   bytes from;
   do {
@@ -265,6 +275,8 @@ batch_store::erase(std::span<const lane_tip> cut,
 }
 
 result<void> batch_store::rebuild(const std::function<void(std::size_t copied_bytes)>& told) {
+  const std::lock_guard one_at_a_time(writing_);
+  TALLYMESH_CHECK(records_->wipe());
   return env_->rebuild(told);
 }
 bool batch_store::holds_erased() const { return env_->holds_erased(); }
@@ -272,6 +284,7 @@ std::size_t batch_store::used_bytes() const { return env_->used_bytes(); }
 
 result<std::vector<batch_header>>
 batch_store::headers_after(std::span<const lane_tip> cut) const {
+  TALLYMESH_CHECK(empty_journal());
   return env_->read([&](const read_transaction& t) {
     std::vector<batch_header> found;
     cursor at(t, batches);

@@ -13,6 +13,7 @@
 namespace tallymesh::storage {
 
 class environment;
+class journaled;
 
 class batch_store {
 public:
@@ -21,7 +22,7 @@ public:
                                                    const signing_domain& domain);
   ~batch_store();
 
-  /// One synced transaction. Batches that are stored already are skipped.
+  /// Atomic and synced. Batches that are stored already are skipped.
   result<void> put(std::span<const batch_ptr> batches);
 
   result<bool> contains(const lane_tip& tip) const;
@@ -38,6 +39,7 @@ public:
                                          contents wanted = contents::decoded) const;
 
   /// All stored batches above `cut`, by lane and seq. Lanes that are not in `cut` start at 0.
+  /// They are synced, even if the process that wrote them was killed.
   result<std::vector<batch_header>> headers_after(std::span<const lane_tip> cut) const;
 
   /// Erases the arguments of all operations that `which` selects, in all batches up to `cut`
@@ -51,16 +53,18 @@ public:
   std::size_t used_bytes() const;
 
 private:
-  explicit batch_store(std::unique_ptr<environment> env);
+  batch_store(std::unique_ptr<environment> env, const std::filesystem::path& directory);
+  result<void> empty_journal() const;
   batch_ptr take_recent(const lane_tip& tip) const;
 
   std::unique_ptr<environment> env_;
+  std::unique_ptr<journaled> records_;
   /// New batches until `descend` has returned them, so that the executor need not decode them
   /// again.
   mutable std::deque<batch_ptr> recent_;
   mutable std::size_t recent_bytes_ = 0;
   mutable std::mutex recent_mutex_;
-  std::mutex writing_; ///< so that no batch enters `recent_` after it was erased
+  mutable std::mutex writing_; ///< also so that no batch enters `recent_` after it was erased
 };
 
 } // namespace tallymesh::storage

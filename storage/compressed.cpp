@@ -1,9 +1,9 @@
-// Records that are compressed by Zstandard: see README.md, "Compression".
+// Records that are compressed by LZ4: see README.md, "Compression".
 #include "storage/record.hpp"
 
 #include <algorithm>
 #include <list>
-#include <zstd.h>
+#include <lz4.h>
 
 namespace tallymesh::storage {
 
@@ -11,8 +11,7 @@ namespace {
 
 constexpr std::size_t sizes_bytes = checksum_bytes + 4 + 4;
 /// Compressing less would delay single operations and save little.
-constexpr std::size_t least_compressed_bytes = 2048;
-constexpr int compression_level = -1; // without entropy coding of literals
+constexpr std::size_t least_compressed_bytes = 1024;
 
 /// With it, a piece at another place has a wrong checksum.
 bytes piece_key(bytes_view key, std::size_t index) {
@@ -24,18 +23,17 @@ bytes piece_key(bytes_view key, std::size_t index) {
 /// Returns `plain` itself if it does not become shorter.
 bytes_view compress_piece(bytes_view plain, bytes& room) {
   if (plain.size() < least_compressed_bytes) return plain;
-  thread_local const std::shared_ptr<ZSTD_CCtx> context(ZSTD_createCCtx(), ZSTD_freeCCtx);
   room.resize(plain.size() - 1);
-  const auto size = ZSTD_compressCCtx(context.get(), room.data(), room.size(), plain.data(),
-                                      plain.size(), compression_level);
-  return ZSTD_isError(size) ? plain : bytes_view(room).first(size);
+  const auto size =
+      LZ4_compress_default(as_text(plain).data(), reinterpret_cast<char*>(room.data()),
+                           static_cast<int>(plain.size()), static_cast<int>(room.size()));
+  return size == 0 ? plain : bytes_view(room).first(size);
 }
 
 /// Null if `stored` is invalid. With `keep`, the thread remembers the piece, because reads of
 /// histories take many small parts from the same ones.
 std::shared_ptr<const bytes> expand_piece(bytes_view stored, std::size_t size, bool keep) {
   constexpr std::size_t most_kept = 32;
-  thread_local const std::shared_ptr<ZSTD_DCtx> context(ZSTD_createDCtx(), ZSTD_freeDCtx);
   thread_local std::list<std::pair<bytes, std::shared_ptr<const bytes>>> kept;
   const auto at = std::ranges::find_if(
       kept, [&](const auto& x) { return as_text(x.first) == as_text(stored); });
@@ -44,8 +42,9 @@ std::shared_ptr<const bytes> expand_piece(bytes_view stored, std::size_t size, b
     return at->second;
   }
   const auto plain = std::make_shared<bytes>(size);
-  if (ZSTD_decompressDCtx(context.get(), plain->data(), size, stored.data(), stored.size())
-      != size)
+  if (LZ4_decompress_safe(as_text(stored).data(), reinterpret_cast<char*>(plain->data()),
+                          static_cast<int>(stored.size()), static_cast<int>(size))
+      != std::ssize(*plain))
     return {};
   if (keep) kept.emplace_front(to_bytes(stored), plain);
   if (kept.size() > most_kept) kept.pop_back();
@@ -54,21 +53,24 @@ std::shared_ptr<const bytes> expand_piece(bytes_view stored, std::size_t size, b
 
 } // namespace
 
-bytes compress_record(const record_kind& kind, bytes_view key, bytes_view content,
-                      std::size_t piece_bytes) {
+void put_compressed(bytes& out, const record_kind& kind, bytes_view key, bytes_view content,
+                    std::size_t piece_bytes) {
   TALLYMESH_INVARIANT(content.size() <= INT32_MAX);
-  bytes sizes, pieces, room;
+  bytes sizes, ends, room;
   put_integer(sizes, static_cast<std::uint32_t>(content.size()));
   put_integer(sizes, static_cast<std::uint32_t>(piece_bytes));
-  auto value = seal_record(kind, key, sizes);
+  out.reserve(out.size() + content.size() / 2);
+  put_sealed(out, kind, key, sizes);
+  const auto ends_at = out.size();
+  const auto pieces_at = ends_at + (content.size() + piece_bytes - 1) / piece_bytes * 4;
+  out.resize(pieces_at);
   for (std::size_t index = 0; !content.empty(); ++index) {
     const auto plain = content.first(std::min(piece_bytes, content.size()));
     content = content.subspan(plain.size());
-    put_bytes(pieces, seal_record(kind, piece_key(key, index), compress_piece(plain, room)));
-    put_integer(value, static_cast<std::uint32_t>(pieces.size()));
+    put_sealed(out, kind, piece_key(key, index), compress_piece(plain, room));
+    put_integer(ends, static_cast<std::uint32_t>(out.size() - pieces_at));
   }
-  put_bytes(value, pieces);
-  return value;
+  std::ranges::copy(ends, out.data() + ends_at);
 }
 
 compressed_view::compressed_view(const record_kind& kind, bytes key, bytes_view value)

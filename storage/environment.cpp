@@ -73,15 +73,6 @@ bool disk_is_full(const std::filesystem::path& file) {
   return full;
 }
 
-void sync_directory(const std::filesystem::path& path) {
-  const int fd = ::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  const bool done = fd >= 0 && ::fsync(fd) == 0;
-  const int cause = errno;
-  if (fd >= 0) ::close(fd);
-  if (!done)
-    fail(errc::storage, "cannot sync the directory " + path.string() + ": " + text_for(cause));
-}
-
 /// LMDB writes its table of readers through a memory map. If the disk were full, this would
 /// kill the process without a message.
 void make_room_for_readers(const std::filesystem::path& directory) {
@@ -96,6 +87,15 @@ void make_room_for_readers(const std::filesystem::path& directory) {
 }
 
 } // namespace
+
+void sync_directory(const std::filesystem::path& path) {
+  const int fd = ::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  const bool done = fd >= 0 && ::fsync(fd) == 0;
+  const int cause = errno;
+  if (fd >= 0) ::close(fd);
+  if (!done)
+    fail(errc::storage, "cannot sync the directory " + path.string() + ": " + text_for(cause));
+}
 
 // --- reader_gate
 

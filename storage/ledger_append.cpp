@@ -1,3 +1,4 @@
+#include "messages/prefetch.hpp"
 #include "storage/compact_row.hpp"
 #include "storage/ledger_records.hpp"
 
@@ -11,37 +12,56 @@ using namespace ledger_records;
 
 namespace {
 
-/// One write for each key, in key order: the fastest way to fill a B-tree.
+/// Collects writes, to carry them out in key order: the fastest way to fill a B-tree.
 template <class T>
-void keep_last_of_each_key(std::vector<T>& writes) {
-  std::stable_sort(writes.begin(), writes.end(),
-                   [](const T& a, const T& b) { return order_of(a.key, b.key) < 0; });
-  const auto last = [&](std::size_t i) {
-    return i + 1 == writes.size() || writes[i].key != writes[i + 1].key;
-  };
-  std::size_t kept = 0;
-  for (std::size_t i = 0; i < writes.size(); ++i)
-    if (last(i)) {
-      if (kept != i) writes[kept] = std::move(writes[i]);
-      ++kept;
-    }
-  writes.erase(writes.begin() + static_cast<std::ptrdiff_t>(kept), writes.end());
-}
+class sorted_writes {
+public:
+  /// `put_key` appends the key to its argument.
+  template <class PutKey>
+  void add(const T& what, PutKey put_key) {
+    const auto begin = keys_.size();
+    put_key(keys_);
+    entry x{0, begin, static_cast<std::uint32_t>(keys_.size() - begin),
+            static_cast<std::uint32_t>(values_.size())};
+    std::memcpy(&x.prefix, &keys_[begin], std::min<std::size_t>(x.size, sizeof x.prefix));
+    x.prefix = be64toh(x.prefix);
+    entries_.push_back(x);
+    values_.push_back(what);
+  }
 
-struct operation_write {
-  bytes key; ///< operation_key
-  block_height height;
-  std::uint32_t index; ///< in the execution's receipts
+  /// Calls `write(key, what, is_last)`. Writes with the same key keep their order.
+  template <class Write>
+  void visit(Write write) {
+    std::stable_sort(entries_.begin(), entries_.end(),
+                     [this](const entry& a, const entry& b) { return is_before(a, b); });
+    for (auto at = entries_.begin(); at != entries_.end(); ++at)
+      write(key(*at), values_[at->value], at + 1 == entries_.end() || is_before(at[0], at[1]));
+  }
+
+private:
+  struct entry {
+    std::uint64_t prefix; ///< of the key; it decides most comparisons
+    std::size_t begin;
+    std::uint32_t size, value;
+  };
+  bytes_view key(const entry& x) const { return {&keys_[x.begin], x.size}; }
+  bool is_before(const entry& a, const entry& b) const {
+    return a.prefix != b.prefix ? a.prefix < b.prefix : order_of(key(a), key(b)) < 0;
+  }
+
+  bytes keys_;
+  std::vector<entry> entries_;
+  std::vector<T> values_;
 };
+
 struct row_write {
-  bytes key;
   const change* what;
   change_place place;
   table_record* of;
 };
 struct index_write {
-  bytes key;
-  const index_change* what;
+  bytes_view index_key;
+  bool add;
 };
 
 /// One transaction. Numbers and counters of tables are read once and written at the end.
@@ -68,9 +88,10 @@ private:
   ledger_head head_;
   std::map<std::string, table_record> tables_;
   std::size_t new_tables_ = 0;
-  std::vector<operation_write> operations_;
-  std::vector<row_write> rows_;
-  std::vector<index_write> indexes_;
+  std::pair<const std::string, table_record>* last_table_ = nullptr;
+  sorted_writes<change_place> operations_; ///< places of receipts
+  sorted_writes<row_write> rows_;
+  sorted_writes<index_write> indexes_;
   std::set<std::pair<std::uint16_t, block_height>> changed_; ///< tables and blocks
 };
 
@@ -107,8 +128,9 @@ void appender::put_block(const ledger_commit& x) {
 }
 
 table_record& appender::table(const std::string& name) {
+  if (last_table_ && last_table_->first == name) return last_table_->second;
   const auto known = tables_.find(name);
-  if (known != tables_.end()) return known->second;
+  if (known != tables_.end()) return (last_table_ = &*known)->second;
   auto found = find_table(t_, name);
   if (!found) {
     const auto number = t_.entries(tables) + ++new_tables_;
@@ -121,13 +143,15 @@ table_record& appender::table(const std::string& name) {
 void appender::collect(const ledger_commit& x) {
   const auto height = x.block->content.height;
   for (std::size_t i = 0; i < x.result->receipts.size(); ++i) {
+    prefetch_after(x.result->receipts, i);
     const auto& each = x.result->receipts[i];
     if (each.author.name.size() > limits::max_name_bytes)
       refuse(x, "has an operation whose author's name is too long");
-    operations_.push_back(
-        {operation_key(each.id, each.author), height, static_cast<std::uint32_t>(i)});
+    operations_.add({height, static_cast<std::uint32_t>(i)},
+                    [&](bytes& key) { put_operation_key(key, each.id, each.author); });
   }
   for (std::size_t i = 0; i < x.result->changes.size(); ++i) {
+    prefetch_after(x.result->changes, i);
     const auto& each = x.result->changes[i];
     auto& of = table(each.table);
     if (each.key.size() > limits::max_row_key_bytes)
@@ -136,15 +160,16 @@ void appender::collect(const ledger_commit& x) {
     if (is && !was) ++of.records;
     if (was && !is) --of.records;
     changed_.insert({of.number, height});
-    rows_.push_back(
-        {row_key(of.number, each.key), &each, {height, static_cast<std::uint32_t>(i)}, &of});
+    rows_.add({&each, {height, static_cast<std::uint32_t>(i)}, &of},
+              [&](bytes& key) { put_row_key(key, of.number, each.key); });
   }
   for (const auto& each : x.indexes) {
     if (each.row_key.size() > limits::max_row_key_bytes)
       refuse(x, "indexes a row whose key is too long");
-    auto key = index_start(table(each.table).number, each.index, each.index_key);
-    put_bytes(key, each.row_key);
-    indexes_.push_back({std::move(key), &each});
+    indexes_.add({each.index_key, each.add}, [&](bytes& key) {
+      put_index_start(key, table(each.table).number, each.index, each.index_key);
+      put_bytes(key, each.row_key);
+    });
   }
 }
 
@@ -157,18 +182,16 @@ void appender::append(const ledger_commit& x, bytes_view packed) {
 }
 
 void appender::put_operations() {
-  std::sort(operations_.begin(), operations_.end(),
-            [](const auto& a, const auto& b) { return order_of(a.key, b.key) < 0; });
   cursor at(t_, operations);
   bytes value;
-  for (const auto& each : operations_) {
+  operations_.visit([&](bytes_view key, const change_place& each, bool) {
     value.clear();
     put_varint(value, each.height);
     put_varint(value, each.index);
-    if (!at.insert(each.key, value))
-      fail(errc::conflict, "ledger: the operation " + hex_name(each.key)
+    if (!at.insert(key, value))
+      fail(errc::conflict, "ledger: the operation " + hex_name(key)
                                + " was executed before; nothing was stored");
-  }
+  });
 }
 
 void write_row(bytes& out, const row_write& x) {
@@ -185,38 +208,37 @@ void write_row(bytes& out, const row_write& x) {
 }
 
 void appender::put_rows() {
-  keep_last_of_each_key(rows_);
   const bool some_hidden = t_.entries(hidden) > 0;
   cursor at(t_, rows);
-  bytes value;
-  for (const auto& each : rows_) {
-    write_row(value, each);
-    at.put(each.key, seal_record(row_kind, each.key, value));
+  bytes content, value;
+  rows_.visit([&](bytes_view key, const row_write& each, bool is_last) {
+    if (!is_last) return;
+    write_row(content, each);
+    value.clear();
+    put_sealed(value, row_kind, key, content);
+    at.put(key, value);
     if (each.what->after_erased)
-      t_.put(hidden, each.key, {});
+      t_.put(hidden, key, {});
     else if (some_hidden)
-      t_.erase(hidden, each.key);
-  }
+      t_.erase(hidden, key);
+  });
 }
 
 void appender::put_indexes() {
-  keep_last_of_each_key(indexes_);
   cursor at(t_, indexes);
   bytes value;
-  for (const auto& each : indexes_) {
-    if (each.what->add) {
-      const auto& key = each.what->index_key;
-      const auto stored = std::min(key.size(), max_stored_index_key_bytes);
+  indexes_.visit([&](bytes_view key, const index_write& each, bool is_last) {
+    if (!is_last) return;
+    if (each.add) {
+      const auto stored = std::min(each.index_key.size(), max_stored_index_key_bytes);
       value.clear();
       put_integer(value, static_cast<std::uint16_t>(stored));
-      put_bytes(value, bytes_view(key).subspan(stored));
-      at.put(each.key, value);
-    } else if (at.seek(each.key)
-               && std::equal(at.key().begin(), at.key().end(), each.key.begin(),
-                             each.key.end())) {
+      put_bytes(value, each.index_key.subspan(stored));
+      at.put(key, value);
+    } else if (at.find(key)) {
       at.erase();
     }
-  }
+  });
 }
 
 void appender::put_tables() {
@@ -251,20 +273,29 @@ bytes to_value(bytes_view name, const table_record& x) {
   return seal_record(table_kind, name, content);
 }
 
+void put_row_key(bytes& out, std::uint16_t table, bytes_view key) {
+  put_integer(out, table);
+  put_bytes(out, key);
+}
+
 bytes row_key(std::uint16_t table, bytes_view key) {
   bytes whole;
   whole.reserve(2 + key.size());
-  put_integer(whole, table);
-  put_bytes(whole, key);
+  put_row_key(whole, table, key);
   return whole;
+}
+
+void put_index_start(bytes& out, std::uint16_t table, std::uint8_t index,
+                     bytes_view index_key) {
+  put_integer(out, table);
+  put_integer(out, index);
+  put_bytes(out, index_key.first(std::min(index_key.size(), max_stored_index_key_bytes)));
 }
 
 bytes index_start(std::uint16_t table, std::uint8_t index, bytes_view index_key) {
   bytes key;
   key.reserve(index_prefix_bytes + index_key.size() + 32);
-  put_integer(key, table);
-  put_integer(key, index);
-  put_bytes(key, index_key.first(std::min(index_key.size(), max_stored_index_key_bytes)));
+  put_index_start(key, table, index, index_key);
   return key;
 }
 

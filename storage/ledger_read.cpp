@@ -413,8 +413,9 @@ result<std::vector<bool>> ledger::executed(const account_id& author,
   return env_->read([&](const read_transaction& t) {
     std::vector<bool> found;
     found.reserve(ids.size());
+    cursor at(t, operations); // ids of one request are often on the same page
     for (const auto& id : ids)
-      found.push_back(t.get(operations, operation_key(id, author)).has_value());
+      found.push_back(at.find(operation_key(id, author)));
     return found;
   });
 }
@@ -662,6 +663,7 @@ result<ledger_sums> ledger::digests() const {
 struct ledger_view::memory {
   cursor rows, operations;
   std::map<std::string, std::optional<table_record>, std::less<>> tables{};
+  bytes key{}; ///< reused, to save allocations
 };
 
 ledger_view::ledger_view(const read_transaction& at, const ledger_head& genesis)
@@ -687,13 +689,18 @@ result<stored_row> ledger_view::row(std::string_view table, bytes_view key) cons
     const auto& of = known->second;
     if (!of || key.size() > limits::max_row_key_bytes) return {};
     auto& at = memory_->rows;
-    return at.find(row_key(of->number, key)) ? to_row(*of, at.key(), at.value()) : stored_row{};
+    memory_->key.clear();
+    put_row_key(memory_->key, of->number, key);
+    return at.find(memory_->key) ? to_row(*of, at.key(), at.value()) : stored_row{};
   });
 }
 
 result<bool> ledger_view::executed(const account_id& author, const operation_id& id) const {
-  return environment::guarded(
-      [&] { return memory_->operations.find(operation_key(id, author)); });
+  return environment::guarded([&] {
+    memory_->key.clear();
+    put_operation_key(memory_->key, id, author);
+    return memory_->operations.find(memory_->key);
+  });
 }
 
 result<std::uint64_t> ledger_view::records(std::string_view table) const {

@@ -16,12 +16,15 @@ inline constexpr record_kind block_kind{"ledger", "block", height_name};
 inline constexpr record_kind finalization_kind{"ledger", "finalization", height_name};
 inline constexpr record_kind execution_kind{"ledger", "execution", height_name};
 /// The id comes first, so that the operations of all accounts with one id are neighbours.
+inline void put_operation_key(bytes& out, const operation_id& id, const account_id& author) {
+  put_bytes(out, id.raw);
+  put_integer(out, author.home);
+  put_bytes(out, as_bytes(author.name));
+}
 inline bytes operation_key(const operation_id& id, const account_id& author) {
   bytes key;
   key.reserve(id.raw.size() + 2 + author.name.size());
-  put_bytes(key, id.raw);
-  put_integer(key, author.home);
-  put_bytes(key, as_bytes(author.name));
+  put_operation_key(key, id, author);
   return key;
 }
 inline constexpr record_kind operation_kind{"ledger", "operation", hex_name};
@@ -39,6 +42,7 @@ bytes to_value(bytes_view name, const table_record& x);
 table_record to_table(bytes_view name, bytes_view value);
 std::optional<table_record> find_table(const transaction& t, std::string_view name);
 
+void put_row_key(bytes& out, std::uint16_t table, bytes_view key);
 bytes row_key(std::uint16_t table, bytes_view key);
 enum class row_form : std::uint8_t { none, encoded, compact };
 stored_row to_row(const table_record& of, bytes_view key, bytes_view value);
@@ -49,6 +53,7 @@ constexpr std::size_t index_prefix_bytes = 3;
 constexpr std::size_t max_stored_index_key_bytes = limits::max_ordered_index_key_bytes;
 static_assert(index_prefix_bytes + max_stored_index_key_bytes + limits::max_row_key_bytes
               <= 511);
+void put_index_start(bytes& out, std::uint16_t table, std::uint8_t index, bytes_view index_key);
 bytes index_start(std::uint16_t table, std::uint8_t index, bytes_view index_key);
 
 /// The blocks that changed a table, in `changed`.

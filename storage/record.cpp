@@ -1,6 +1,7 @@
 #include "storage/record.hpp"
 
 #include "messages/encoding_archive.hpp"
+#include "messages/prefetch.hpp"
 #include "storage/ledger_records.hpp"
 
 #include <algorithm>
@@ -15,7 +16,7 @@ namespace {
 constexpr std::size_t part_entry_bytes = 4 + 4;
 constexpr std::size_t packed_header_bytes = checksum_bytes + 4 + 4 + 8;
 /// Larger pieces compress better, but reading one change takes longer.
-constexpr std::size_t execution_piece_bytes = 8 * 1024;
+constexpr std::size_t execution_piece_bytes = 32 * 1024;
 
 /// Finds damage, not tampering: whoever can write the file could compute any checksum.
 std::uint64_t checksum(const record_kind& kind, bytes_view key, bytes_view content) {
@@ -50,12 +51,15 @@ std::string height_name(bytes_view key) {
 
 std::string hex_name(bytes_view key) { return "key " + to_hex(key); }
 
+void put_sealed(bytes& out, const record_kind& kind, bytes_view key, bytes_view content) {
+  put_integer(out, checksum(kind, key, content));
+  put_bytes(out, content);
+}
+
 bytes seal_record(const record_kind& kind, bytes_view key, bytes_view content) {
-  const auto sum = checksum(kind, key, content);
   bytes value;
   value.reserve(checksum_bytes + content.size());
-  put_integer(value, sum);
-  put_bytes(value, content);
+  put_sealed(value, kind, key, content);
   return value;
 }
 
@@ -85,32 +89,34 @@ block_ptr open_block_record(const record_kind& kind, bytes_view key, block_recor
 }
 
 bytes pack(const execution& x) {
-  encoding_writer out, content;
+  constexpr std::size_t usual_receipt_bytes = 160, usual_change_bytes = 320;
+  encoding_writer out, directory;
+  out.reserve(x.receipts.size() * usual_receipt_bytes + x.changes.size() * usual_change_bytes);
   // Encodes the execution member by member, in the canonical way, to find where each part
   // starts. One more entry says where the last one ends.
   const auto add = [&](const auto& parts) {
     out.length(parts.size());
-    for (const auto& each : parts) {
-      content.length(out.size());
-      content(each.position);
-      out(each);
+    for (std::uint32_t i = 0; i < parts.size(); ++i) {
+      prefetch_after(parts, i);
+      directory.length(out.size());
+      directory(parts[i].position - i); // mostly the same, so it compresses well
+      out(parts[i]);
     }
-    content.length(out.size());
-    content(std::uint32_t{0});
+    directory.length(out.size());
+    directory(std::uint32_t{0});
   };
   out(x.height, x.block, x.time_ms);
   add(x.receipts);
   add(x.changes);
   out(x.previous);
-  content.raw(out.written());
+  out.raw(directory.written());
   bytes header;
   put_integer(header, static_cast<std::uint32_t>(x.receipts.size()));
   put_integer(header, static_cast<std::uint32_t>(x.changes.size()));
   put_integer(header, static_cast<std::uint64_t>(x.time_ms));
   const auto key = height_key(x.height);
   auto value = seal_record(execution_kind, key, header);
-  put_bytes(value,
-            compress_record(execution_kind, key, content.written(), execution_piece_bytes));
+  put_compressed(value, execution_kind, key, out.written(), execution_piece_bytes);
   return value;
 }
 
@@ -124,28 +130,27 @@ execution_view::execution_view(block_height height, bytes_view value)
   time_ms_ = static_cast<std::int64_t>(in.integer<std::uint64_t>());
 }
 
-std::size_t execution_view::directory_bytes() const {
-  return (std::size_t{counts_[0]} + counts_[1] + 2) * part_entry_bytes;
+std::size_t execution_view::encoded_bytes() const {
+  return content_.size() - (std::size_t{counts_[0]} + counts_[1] + 2) * part_entry_bytes;
 }
 
-bytes execution_view::encoded() const {
-  return content_.read(directory_bytes(), content_.size() - directory_bytes());
-}
+bytes execution_view::encoded() const { return content_.read(0, encoded_bytes()); }
 
 execution_view::place execution_view::place_of(part_kind kind, std::uint32_t index) const {
   if (index >= count(kind))
     fail_damaged(execution_kind, height_key(height_), "a part is missing");
   const auto entry = std::size_t{index} + (kind == part_kind::change ? counts_[0] + 1 : 0);
-  const auto raw = content_.read(entry * part_entry_bytes, part_entry_bytes + 4);
+  const auto raw =
+      content_.read(encoded_bytes() + entry * part_entry_bytes, part_entry_bytes + 4);
   const auto word = [&](std::size_t i) {
     return read_little_endian<std::uint32_t>(&raw[4 * i]);
   };
-  return {.offset = word(0), .end = word(2), .position = word(1)};
+  return {.offset = word(0), .end = word(2), .position = word(1) + index};
 }
 
 bytes execution_view::part(part_kind kind, std::uint32_t index) const {
   const auto at = place_of(kind, index);
-  return content_.read(directory_bytes() + at.offset, at.end - at.offset);
+  return content_.read(at.offset, at.end - at.offset);
 }
 
 receipt execution_view::receipt_at(std::uint32_t index) const {

@@ -85,6 +85,7 @@ constexpr std::size_t checksum_bytes = 8;
 
 /// Checksum, then `content`.
 bytes seal_record(const record_kind& kind, bytes_view key, bytes_view content);
+void put_sealed(bytes& out, const record_kind& kind, bytes_view key, bytes_view content);
 /// The content. Fails with damaged.
 bytes_view open_record(const record_kind& kind, bytes_view key, bytes_view value);
 [[noreturn]] void fail_damaged(const record_kind& kind, bytes_view key, std::string_view why);
@@ -117,10 +118,10 @@ block_ptr open_block_record(const record_kind& kind, bytes_view key, block_recor
 
 /// Compresses `content` in pieces of `piece_bytes`, each sealed, so that a part can be read
 /// without the rest.
-bytes compress_record(const record_kind& kind, bytes_view key, bytes_view content,
-                      std::size_t piece_bytes);
+void put_compressed(bytes& out, const record_kind& kind, bytes_view key, bytes_view content,
+                    std::size_t piece_bytes);
 
-/// Reads from the result of compress_record. Everything fails with damaged.
+/// Reads from the result of put_compressed. Everything fails with damaged.
 class compressed_view {
 public:
   compressed_view(const record_kind& kind, bytes key, bytes_view value);
@@ -140,8 +141,8 @@ private:
   mutable std::shared_ptr<const bytes> expanded_;
 };
 
-/// An execution as it is stored: a directory of all receipts and changes, so that one can be
-/// read without the others, and the canonical encoding (README.md).
+/// An execution as it is stored: the canonical encoding, and a directory of all receipts and
+/// changes, so that one can be read without the others (README.md).
 bytes pack(const execution& x);
 
 enum class part_kind : std::uint8_t { receipt = 0, change = 1 };
@@ -168,7 +169,7 @@ private:
     std::uint32_t offset, end, position;
   };
   place place_of(part_kind kind, std::uint32_t index) const;
-  std::size_t directory_bytes() const;
+  std::size_t encoded_bytes() const;
   bytes part(part_kind kind, std::uint32_t index) const;
 
   block_height height_;

@@ -1,13 +1,13 @@
 #include "storage/vote_log.hpp"
 
 #include "messages/overload.hpp"
-#include "storage/environment.hpp"
+#include "storage/journaled.hpp"
 
 namespace tallymesh::storage {
 
 namespace {
 
-constexpr database records = 0, owners = 1;
+constexpr database records = journaled::records, owners = 2;
 constexpr std::string_view owner_key = "owner";
 
 enum class entry_kind : std::uint8_t {
@@ -98,10 +98,9 @@ stored_record to_stored(const certificate& x) {
   return {std::move(key), std::move(value), {}};
 }
 
-void store(write_transaction& t, const stored_record& x) {
-  if (cursor(t, records).insert(x.key, x.value) || x.only_one.empty()) return;
-  const auto held = t.get(records, x.key);
-  if (held && std::equal(held->begin(), held->end(), x.value.begin(), x.value.end())) return;
+/// `held`: the value that the log has for the key of `x`.
+void check_repetition(const stored_record& x, bytes_view held) {
+  if (x.only_one.empty() || as_text(held) == as_text(x.value)) return;
   fail(errc::conflict, "vote_log: a second, different " + std::string(x.only_one) + " of "
                            + view_name(x.key) + " was refused; nothing was stored");
 }
@@ -148,7 +147,8 @@ view_number view_of(const vote_record& x) {
                     x);
 }
 
-vote_log::vote_log(std::unique_ptr<environment> env) : env_(std::move(env)) {}
+vote_log::vote_log(std::unique_ptr<environment> env, const std::filesystem::path& directory)
+    : env_(std::move(env)), records_(std::make_unique<journaled>(*env_, directory)) {}
 vote_log::~vote_log() = default;
 
 result<std::unique_ptr<vote_log>> vote_log::open(const std::filesystem::path& directory,
@@ -156,19 +156,20 @@ result<std::unique_ptr<vote_log>> vote_log::open(const std::filesystem::path& di
                                                  bool expect_existing) {
   environment::description about;
   about.store = "vote_log";
-  about.databases = {"records", "owner"};
+  about.databases = {"records", "journal", "owner"};
   about.chain = domain.chain;
   about.may_create = !expect_existing;
   about.if_missing =
       "This node may have voted before, so it must not vote again with this key. It "
       "can only observe";
   TALLYMESH_TRY(auto env, environment::open(directory, std::move(about)));
-  return std::unique_ptr<vote_log>(new vote_log(std::move(env)));
+  return std::unique_ptr<vote_log>(new vote_log(std::move(env), directory));
 }
 
 result<std::uint64_t> vote_log::begin(const public_key& owner, std::uint64_t used) {
   std::uint64_t starts = 0;
-  const auto done = env_->write([&](write_transaction& t) {
+  const std::lock_guard lock(writing_);
+  const auto done = records_->commit([&](write_transaction& t) {
     auto known = read_owner(t).value_or(owner_record{owner, 0, {}});
     if (known.key != owner)
       fail(errc::conflict,
@@ -189,7 +190,8 @@ result<std::uint64_t> vote_log::begin(const public_key& owner, std::uint64_t use
 }
 
 result<void> vote_log::retire(const std::string& why) {
-  return env_->write([&](write_transaction& t) {
+  const std::lock_guard lock(writing_);
+  return records_->commit([&](write_transaction& t) {
     auto known = read_owner(t);
     TALLYMESH_INVARIANT(known);
     known->retired = why;
@@ -199,23 +201,31 @@ result<void> vote_log::retire(const std::string& why) {
 
 result<void> vote_log::append(std::span<const vote_record> added) {
   if (added.empty()) return {};
-  std::vector<stored_record> stored;
-  stored.reserve(added.size());
-  for (const auto& each : added)
-    stored.push_back(std::visit([](const auto& x) { return to_stored(x); }, each));
-  return env_->write([&](write_transaction& t) {
+  const std::lock_guard lock(writing_);
+  journaled::record_map fresh;
+  TALLYMESH_CHECK(records_->read([&](const journaled::snapshot& now) {
+    for (const auto& each : added) {
+      const auto x = std::visit([](const auto& y) { return to_stored(y); }, each);
+      const auto held = now.get(x.key);
+      check_repetition(x,
+                       held ? *held : bytes_view(fresh.emplace(x.key, x.value).first->second));
+    }
+  }));
+  return records_->add(fresh, [&](write_transaction& t) {
     if (const auto through = pruned_through_.load(); through > 0) erase_through(t, through);
-    for (const auto& each : stored)
-      store(t, each);
   });
 }
 
 result<std::vector<vote_record>> vote_log::load() const {
-  return env_->read([&](const read_transaction& t) {
+  return records_->read([&](const journaled::snapshot& now) {
+    const auto first = height_key(pruned_through_.load() + 1);
+    journaled::record_map stored(now.newest.lower_bound(first), now.newest.end());
+    cursor at(now.committed, records);
+    for (bool found = at.seek(first); found; found = at.next())
+      stored.emplace(to_bytes(at.key()), at.value());
     std::vector<vote_record> all;
-    cursor at(t, records);
-    for (bool found = at.seek(height_key(pruned_through_.load() + 1)); found; found = at.next())
-      all.push_back(to_record(at.key(), at.value()));
+    for (const auto& [key, value] : stored)
+      all.push_back(to_record(key, value));
     return all;
   });
 }

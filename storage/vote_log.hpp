@@ -9,10 +9,12 @@
 #include <atomic>
 #include <filesystem>
 #include <memory>
+#include <mutex>
 
 namespace tallymesh::storage {
 
 class environment;
+class journaled;
 
 view_number view_of(const vote_record& x);
 
@@ -34,7 +36,7 @@ public:
   /// S16.4: the log lacks votes. From now on, begin() fails with `why`.
   result<void> retire(const std::string& why);
 
-  /// One synced transaction. A record can be stored again. A second, different vote for the
+  /// Atomic and synced. A record can be stored again. A second, different vote for the
   /// same view and kind, or a second proposal for a view, is a conflict, and nothing is
   /// written.
   result<void> append(std::span<const vote_record> records);
@@ -42,13 +44,16 @@ public:
   /// In order of views. Errors: damaged (the node must only observe), storage.
   result<std::vector<vote_record>> load() const;
 
-  /// Forgets all views up to `through`. They leave the disk with the next append, so that
+  /// Forgets all views up to `through`. They leave the disk with a later append, so that
   /// pruning needs no sync of its own. After a restart, load() can return them again.
   void prune(view_number through);
 
 private:
-  explicit vote_log(std::unique_ptr<environment> env);
+  vote_log(std::unique_ptr<environment> env, const std::filesystem::path& directory);
+
   std::unique_ptr<environment> env_;
+  std::unique_ptr<journaled> records_;
+  std::mutex writing_;
   std::atomic<view_number> pruned_through_{0};
 };
 

@@ -47,12 +47,11 @@ void serve(self_ptr self, const serve_range& x) {
 /// S10.4. With `durability.ledger = "lazy"`, a power loss can undo the last transaction of the
 /// ledger. It holds at most as many blocks as the executor runs ahead of the ledger writer.
 void prune_late(actor_state& state, view_number through) {
-  constexpr std::size_t blocks_in_a_transaction = 32, at_once = 16;
+  constexpr std::size_t blocks_in_a_transaction = 32;
   state.prunes.push_back(through);
-  if (state.prunes.size() < 2 * blocks_in_a_transaction + at_once) return;
-  // Several blocks at once, so that most commits write fewer pages.
-  if (state.context->votes) state.context->votes->prune(state.prunes[at_once - 1]);
-  state.prunes.erase(state.prunes.begin(), state.prunes.begin() + at_once);
+  if (state.prunes.size() <= 2 * blocks_in_a_transaction) return;
+  if (state.context->votes) state.context->votes->prune(state.prunes.front());
+  state.prunes.pop_front();
 }
 
 /// S16.4. The disk probably lacks batches, too, so the mempool must follow S16.6.

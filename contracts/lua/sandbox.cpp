@@ -239,7 +239,7 @@ void sandbox::note_memory_error() {
 
 namespace {
 
-/// Lua's string comparison and number formatting depend on the locale.
+/// Lua's number formatting depends on the locale.
 class in_c_locale {
 public:
   in_c_locale() : before_(uselocale(c_locale())) {}
@@ -368,6 +368,12 @@ std::size_t number_if_compiling(const char* text,
                                 void* into) asm("__wrap__Z12luaO_str2numPKcP6TValue");
 std::size_t number_if_compiling(const char* text, void* into) {
   return compiling ? number_of_text(text, into) : 0;
+}
+
+// Lua compares strings by one strcoll for each zero byte in them, which takes longer than its
+// gas.
+extern "C" int __wrap_strcoll(const char* a, const char* b) {
+  return (*a | *b) == 0 ? 0 : std::strcmp(a, b);
 }
 
 static const char* read_all(lua_State*, void* source, std::size_t* size) {

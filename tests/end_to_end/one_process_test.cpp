@@ -252,7 +252,7 @@ BOOST_AUTO_TEST_CASE(a_node_with_a_damaged_vote_log_opens_without_votes) {
     signature = as_text(std::get<signed_item>(own).signed_by.raw);
     BOOST_REQUIRE(context->votes->append({&own, 1}));
   }
-  const auto file = files.directory / "mesh" / "hq" / "data" / "votes" / "data.mdb";
+  const auto file = files.directory / "mesh" / "hq" / "data" / "votes" / "journal";
   std::ostringstream held;
   held << std::ifstream(file, std::ios::binary).rdbuf();
   auto damaged = held.str();

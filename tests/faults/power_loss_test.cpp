@@ -202,6 +202,16 @@ BOOST_AUTO_TEST_CASE(a_commit_that_is_valid_before_its_pages_are_synced_is_detec
   BOOST_TEST(!found.damaged_stores.empty());
 }
 
+BOOST_AUTO_TEST_CASE(a_vote_that_is_sent_before_the_journal_is_synced_is_detected) {
+  const auto begun_us = shared().made.what.acknowledged.front().at_us;
+  const auto found = examine_altered(without([&](const disk_record& x) {
+                                       return is(x, recorded::sync) && is_of_file(x, "journal")
+                                              && x.head.at_us > begun_us;
+                                     }),
+                                     [](const auto& x) { return !x.contradictions.empty(); });
+  BOOST_TEST(!found.contradictions.empty());
+}
+
 // --- new and rebuilt stores
 
 BOOST_AUTO_TEST_CASE(a_new_store_is_certain_when_its_directory_is_synced) {
@@ -237,11 +247,12 @@ BOOST_AUTO_TEST_CASE(a_rename_before_the_new_file_is_synced_is_detected) {
 }
 
 BOOST_AUTO_TEST_CASE(signing_an_erasure_before_the_rename_is_synced_is_detected) {
-  const auto found =
-      examine_altered(without([](const disk_record& x) {
-                        return is(x, recorded::sync) && !is_of_file(x, "data.mdb");
-                      }),
-                      [](const auto& x) { return !x.kept_payloads.empty(); });
+  const auto found = examine_altered(without([](const disk_record& x) {
+                                       return is(x, recorded::sync)
+                                              && !is_of_file(x, "data.mdb")
+                                              && !is_of_file(x, "journal");
+                                     }),
+                                     [](const auto& x) { return !x.kept_payloads.empty(); });
   BOOST_TEST(!found.kept_payloads.empty());
 }
 

@@ -11,7 +11,7 @@ find_package(CLI11 CONFIG REQUIRED)
 find_package(tomlplusplus CONFIG REQUIRED)
 pkg_check_modules(sodium REQUIRED IMPORTED_TARGET libsodium)
 pkg_check_modules(xxhash REQUIRED IMPORTED_TARGET libxxhash)
-pkg_check_modules(zstd REQUIRED IMPORTED_TARGET libzstd)
+pkg_check_modules(lz4 REQUIRED IMPORTED_TARGET liblz4)
 pkg_check_modules(jemalloc REQUIRED IMPORTED_TARGET jemalloc)
 pkg_check_modules(libedit REQUIRED IMPORTED_TARGET libedit)
 pkg_check_modules(expat REQUIRED IMPORTED_TARGET expat)
@@ -40,5 +40,5 @@ find_library(LUA54_LIBRARY NAMES liblua5.4-c++.a REQUIRED)
 add_library(lua::cxx STATIC IMPORTED)
 set_target_properties(lua::cxx PROPERTIES IMPORTED_LOCATION "${LUA54_LIBRARY}"
   INTERFACE_INCLUDE_DIRECTORIES "${LUA54_INCLUDE_DIR}" INTERFACE_LINK_LIBRARIES "${CMAKE_DL_LIBS};m")
-# Where Lua would take a text for a number it asks contracts/lua/sandbox.cpp instead.
-target_link_options(lua::cxx INTERFACE "LINKER:--wrap=_Z12luaO_str2numPKcP6TValue")
+# Where Lua would take a text for a number, or compare texts, it asks contracts/lua/sandbox.cpp instead.
+target_link_options(lua::cxx INTERFACE "LINKER:--wrap=_Z12luaO_str2numPKcP6TValue,--wrap=strcoll")

@@ -267,6 +267,9 @@ int sync_data(int number, F direct) {
     std::memcpy(head.name, name, sizeof name);
     self.record(head, nullptr, 0);
   }
+  // An entry of the journal is valid now; it has no meta page.
+  if (auto* control = self.control(); control && done == 0 && std::strstr(name, "/journal"))
+    count_down(control->after_sync);
   return done;
 }
 

@@ -155,4 +155,19 @@ BOOST_AUTO_TEST_CASE(a_flipped_byte_in_body_or_signature_is_found_and_named) {
   }
 }
 
+BOOST_AUTO_TEST_CASE(batches_in_the_journal_are_found_after_a_restart) {
+  const temporary_directory home;
+  const auto open = [&] { return batch_store::open(home / "batches", test_domain()).value(); };
+  std::vector<batch_ptr> lane;
+  for (const auto store = open(); lane.size() < 40;) {
+    lane.push_back(
+        make_batch(1, lane.size() + 1, lane.empty() ? digest{} : lane.back()->id, 100));
+    require_ok(store->put({&lane.back(), 1}));
+  }
+  const auto store = open();
+  BOOST_TEST(store->get(lane.back()->tip()).value()->body == lane.back()->body);
+  BOOST_TEST(store->descend(lane.back()->tip(), 0, SIZE_MAX, SIZE_MAX).value().size() == 40u);
+  BOOST_TEST(store->headers_after({}).value().size() == 40u);
+}
+
 BOOST_AUTO_TEST_SUITE_END()

@@ -255,7 +255,8 @@ BOOST_AUTO_TEST_CASE(erased_arguments_disappear_from_the_batch_and_from_the_file
   for (std::uint64_t seq = 1; seq <= 3; ++seq)
     lane.push_back(make_batch(1, seq, lane.empty() ? digest{} : lane.back()->id, 300,
                               "secret" + std::to_string(seq)));
-  require_ok(store.put(lane));
+  for (const auto& each : lane) // all but the first go to the journal
+    require_ok(store.put({&each, 1}));
   const auto id = lane[1]->content.operations[0].id;
   const auto is_it = [&](const batch&, const operation& what) { return what.id == id; };
   const auto erase = [&](const lane_tip& up_to) {

@@ -183,7 +183,8 @@ BOOST_AUTO_TEST_CASE(every_changed_byte_of_a_compressed_record_is_noticed) {
   bytes content;
   for (std::uint32_t i = 0; i < 2100; ++i)
     put_integer(content, i % 20);
-  auto stored = compress_record(kind, raw("k"), content, 4096);
+  bytes stored;
+  put_compressed(stored, kind, raw("k"), content, 4096);
   const auto read = [&] {
     return compressed_view(kind, raw("k"), stored).read(0, content.size());
   };

@@ -1,5 +1,6 @@
 #include "storage/vote_log.hpp"
 
+#include "storage/journal.hpp"
 #include "storage_fixture.hpp"
 
 using namespace tallymesh;
@@ -57,7 +58,7 @@ BOOST_AUTO_TEST_CASE(a_contradicting_vote_is_refused_with_all_records_of_its_app
   require_ok(log->append(std::vector<vote_record>{vote_in(5, item_kind::finalize)}));
 }
 
-BOOST_AUTO_TEST_CASE(pruned_views_disappear_at_once_and_from_the_disk_with_the_next_append) {
+BOOST_AUTO_TEST_CASE(pruned_views_disappear_at_once_and_from_the_disk_with_a_later_append) {
   const temporary_directory home;
   {
     auto log = open_log(home / "votes");
@@ -70,7 +71,8 @@ BOOST_AUTO_TEST_CASE(pruned_views_disappear_at_once_and_from_the_disk_with_the_n
     log->prune(100); // has no effect
     BOOST_TEST(log->load()->size() == 1u);
     BOOST_TEST((read_file(home / "votes" / "data.mdb") == before));
-    require_ok(log->append(std::vector<vote_record>{vote_in(301)}));
+    for (std::size_t i = 0; i <= journal::most_entries; ++i)
+      require_ok(log->append(std::vector<vote_record>{vote_in(301)}));
   }
   const auto left = open_log(home / "votes")->load();
   BOOST_REQUIRE_EQUAL(left->size(), 2u);
@@ -152,6 +154,54 @@ BOOST_AUTO_TEST_CASE(a_flipped_byte_in_any_kind_of_record_is_found_and_named) {
     BOOST_TEST(is_error(loaded, errc::damaged));
     BOOST_TEST(says(loaded, "vote_log: the " + name));
   }
+}
+
+/// The first append goes to LMDB, the next ones to the journal until it is full.
+static void vote_in_views(const fs::path& path, view_number first, view_number last) {
+  const auto log = open_log(path);
+  for (auto view = first; view <= last; ++view)
+    require_ok(log->append(std::vector<vote_record>{vote_in(view)}));
+}
+
+BOOST_AUTO_TEST_CASE(votes_survive_restarts_however_full_the_journal_is) {
+  const temporary_directory home;
+  view_number last = 0;
+  for (const view_number more : {5, 1, 2, 32, 33, 34, 70, 3}) {
+    vote_in_views(home / "votes", last + 1, last + more);
+    last += more;
+    const auto log = open_log(home / "votes", true);
+    BOOST_TEST(log->load().value().size() == last);
+    const vote_record other = vote_in(last, item_kind::notarize, "b");
+    BOOST_TEST(is_error(log->append({&other, 1}), errc::conflict));
+  }
+}
+
+BOOST_AUTO_TEST_CASE(an_interrupted_entry_is_dropped_but_a_damaged_one_is_reported) {
+  constexpr std::size_t sector = 512, page = journal::page_bytes;
+  const temporary_directory home;
+  const auto file = home / "votes" / "journal";
+  vote_in_views(home / "votes", 1, 5);
+  const auto before = read_file(file);
+  vote_in_views(home / "votes", 6, 8); // 7 and 8 overwrite the first two pages
+  const auto after = read_file(file);
+  const auto load_with = [&](const std::string& content) {
+    std::ofstream(file, std::ios::binary) << content;
+    return open_log(home / "votes", true)->load();
+  };
+  const auto with_old = [&](std::size_t at) {
+    return std::string(after).replace(at, sector, before, at, sector);
+  };
+  for (auto at = page; at < 2 * page; at += sector) {
+    BOOST_TEST(load_with(with_old(at)).value().size() == 7u);
+    BOOST_TEST(is_error(load_with(with_old(at - page)), errc::damaged), "not the last entry");
+    auto flipped = after;
+    flipped[at + 20] ^= 1;
+    BOOST_TEST(is_error(load_with(flipped), errc::damaged));
+  }
+  BOOST_TEST(is_error(load_with(after.substr(0, page)), errc::damaged));
+  BOOST_TEST(is_error(load_with(std::string(after.size(), 0)), errc::damaged));
+  fs::remove(file);
+  BOOST_TEST(is_error(open_log(home / "votes", true)->load(), errc::damaged));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -1,0 +1,48 @@
+// A small file for the newest writes of a store. An entry needs one write and one sync, a
+// commit of LMDB several writes and two syncs (README.md, "Journal"). Internal to this folder.
+// Not thread-safe.
+#pragma once
+
+#include "storage/record.hpp"
+
+#include <filesystem>
+
+namespace tallymesh::storage {
+
+/// Entries belong to a *generation*, from 1. The owner stores its number together with the
+/// content of all earlier entries, which are then overwritten.
+class journal {
+public:
+  static constexpr std::size_t page_bytes = 4096, most_entries = 32;
+
+  journal(std::string_view store, std::filesystem::path file)
+      : kind_{store, "journal", hex_name}, file_(std::move(file)) {}
+  ~journal();
+  journal(const journal&) = delete;
+  journal& operator=(const journal&) = delete;
+
+  /// Writes a file without entries. Fails with storage.
+  void create();
+  /// The entries in order, without a last one that is incomplete. Fails with damaged or
+  /// storage.
+  std::vector<bytes> read(std::uint64_t generation) const;
+  void begin(std::uint64_t generation);
+  bool is_unused() const { return entries_ == 0; } ///< since `begin`
+  void end() { entries_ = most_entries; }
+  /// Writes and syncs. False if the entry does not fit, or outside a generation. Fails with
+  /// storage, and then fails forever: a second sync could succeed although data is lost.
+  bool append(bytes_view entry);
+
+private:
+  void write(std::size_t page, bytes_view content);
+  void check(bool succeeded); ///< of a system call
+
+  record_kind kind_;
+  std::filesystem::path file_;
+  int descriptor_ = -1;
+  std::uint64_t generation_ = 0;
+  std::size_t entries_ = most_entries;
+  std::optional<error> failed_;
+};
+
+} // namespace tallymesh::storage
