@@ -2,6 +2,7 @@
 
 #include "actors/contract_executor/erased_blocks.hpp"
 #include "actors/contract_executor/execution_server.hpp"
+#include "actors/machines/contract_executor/receipt_set.hpp"
 #include "actors/runtime/ledger_tables.hpp"
 #include "contracts/builtin/zero_sum.hpp"
 #include "contracts/execution/rules_in_force.hpp"
@@ -25,13 +26,41 @@ using retry_atom = caf::atom_constant<caf::atom("retry")>;
 /// To itself: the next request of a peer may be answered.
 using serve_atom = caf::atom_constant<caf::atom("serve")>;
 
+/// The operations of executed blocks that are not stored yet.
+class unstored_ids {
+public:
+  void add(node::execution_ptr x) { blocks_.push_back({std::move(x), {}}); }
+  void stored(block_height through) {
+    while (!blocks_.empty() && blocks_.front().what->height <= through)
+      blocks_.pop_front();
+  }
+  bool contains(const account_id& author, const operation_id& id) const {
+    return std::ranges::any_of(blocks_, [&](const entry& x) {
+      if (!x.ids) {
+        x.ids.emplace().reserve(x.what->receipts.size());
+        for (const auto& each : x.what->receipts)
+          x.ids->add(each);
+      }
+      return x.ids->contains(author, id);
+    });
+  }
+
+private:
+  struct entry {
+    node::execution_ptr what;
+    mutable std::optional<receipt_set>
+        ids; ///< built on first use: many blocks are stored before
+  };
+  std::deque<entry> blocks_;
+};
+
 struct actor_state {
   static inline const char* name = "contract_executor";
   node::context_ptr context;
   node::wiring_ptr wired;
   std::deque<consensus::deliver> waiting; ///< bounded by consensus' undelivered_blocks
   contracts::overlay ahead;
-  recent_ids ahead_ids;
+  unstored_ids ahead_ids;
   block_height height = 0; ///< of the last block executed
   digest execution;
   std::vector<lane_tip> cut;
@@ -127,8 +156,8 @@ void commit_block(self_ptr self, consensus::deliver final_block, execution made,
   state.height = outcome->height;
   state.execution = commit->execution;
   state.cut = std::move(final_block.full_cut);
-  state.ahead_ids.add(*outcome);
-  self->send(state.wired->core.ledger_writer, node::commit_ptr(std::move(commit)));
+  state.ahead_ids.add(outcome);
+  self->send(state.wired->core.ledger_writer, std::move(commit));
 }
 
 void execute(self_ptr self, const std::vector<batch_ptr>& batches) {

@@ -3,6 +3,8 @@
 #include "actors/gateway/service.hpp"
 #include "storage/ledger.hpp"
 
+#include <boost/unordered/unordered_flat_set.hpp>
+
 namespace tallymesh::gateway {
 
 using stage = waiting_line::stage;
@@ -52,8 +54,8 @@ void recent_ids::add(const account_id& author, const operation_id& id,
                      std::optional<digest> request) {
   const std::lock_guard lock(mutex_);
   if (young_.size() >= half_) {
-    old_ = std::move(young_);
-    young_ = {};
+    old_.swap(young_);
+    young_.clear();
   }
   young_.try_emplace({id, author}, std::move(request));
 }
@@ -134,7 +136,11 @@ std::optional<response> service::read_operations(const admitted& what, const req
 /// False if there are too many lines.
 bool service::read_lines(operation_reader& reader, std::string_view body, waiting_request& who,
                          submission& out) {
-  std::set<operation_id> given; // not hashed, see waiting_room
+  constexpr std::size_t usual_line_bytes = 128;
+  const auto expected = std::min(body.size() / usual_line_bytes, settings_.request_lines);
+  who.lines.reserve(expected);
+  out.operations.reserve(expected);
+  boost::unordered_flat_set<operation_id, id_hash> given(expected);
   for (std::size_t number = 1; !body.empty(); ++number) {
     const auto end = body.find('\n');
     auto text = body.substr(0, end);
@@ -359,7 +365,7 @@ void service::write_refused(json_out& out, const waiting_line& line) {
 }
 
 response service::answer_many(const waiting_request& who, ending how) const {
-  constexpr std::size_t usual_line_bytes = 256;
+  constexpr std::size_t usual_line_bytes = 384;
   response made;
   made.content_type = ndjson_type;
   made.status = how == ending::stopping ? 503 : 200;

@@ -16,6 +16,7 @@
 
 #include <array>
 #include <atomic>
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <condition_variable>
 #include <map>
 #include <set>
@@ -55,7 +56,8 @@ public:
   bool holds_other(const account_id& author, const waiting_line& than) const;
 
 private:
-  using id_map = std::map<std::pair<operation_id, account_id>, std::optional<digest>>;
+  using id_map = boost::unordered_flat_map<std::pair<operation_id, account_id>,
+                                           std::optional<digest>, id_hash>;
   const std::size_t half_;
   mutable std::mutex mutex_;
   id_map young_, old_; // when young_ is full, it replaces old_

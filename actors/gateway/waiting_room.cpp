@@ -39,6 +39,7 @@ bool waiting_room::enter(const waiting_ptr& who, bool& earliest) {
     if (!settled(line, who->until)) ++who->open;
   if (!places_.take(who->places, who->account, who->open)) return false;
   operations_ += who->open;
+  who->listed = who->open;
   for (std::size_t i = 0; i < who->lines.size(); ++i)
     if (!settled(who->lines[i], who->until))
       by_id_.emplace(who->lines[i].id, std::pair(who, i));
@@ -75,7 +76,7 @@ void waiting_room::leave(const waiting_ptr& who) {
   who->in_room = false;
   who->places = {};
   operations_ -= who->open;
-  for (std::size_t i = 0; i < who->lines.size(); ++i) {
+  for (std::size_t i = 0; who->listed > 0 && i < who->lines.size(); ++i) {
     const auto [from, to] = by_id_.equal_range(who->lines[i].id);
     for (auto at = from; at != to;)
       at = at->second.first == who ? by_id_.erase(at) : std::next(at);
@@ -123,17 +124,19 @@ bool waiting_room::executed(const waiting_ptr& who, std::size_t index, const rec
 
 std::vector<waiting_ptr> waiting_room::executed(const std::vector<receipt>& receipts) {
   std::vector<waiting_ptr> complete;
+  std::vector<std::pair<waiting_ptr, std::size_t>> waiting;
   const std::lock_guard lock(mutex_);
   for (const auto& what : receipts) {
     if (by_id_.empty()) break;
     // Removed first, because a request that becomes complete removes its own entries.
-    std::vector<std::pair<waiting_ptr, std::size_t>> waiting;
+    waiting.clear();
     const auto [from, to] = by_id_.equal_range(what.id);
     for (auto at = from; at != to;) {
       if (what.author != at->second.first->author) {
         ++at;
         continue;
       }
+      --at->second.first->listed;
       waiting.push_back(std::move(at->second));
       at = by_id_.erase(at);
     }

@@ -12,6 +12,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <unordered_map>
 
 namespace tallymesh::gateway {
 
@@ -45,7 +46,8 @@ struct waiting_request {
   std::string account;    ///< of the request
   account_id author;      ///< of the operations
   std::chrono::steady_clock::time_point deadline;
-  std::size_t open = 0; ///< lines that have not reached `until`
+  std::size_t open = 0;   ///< lines that have not reached `until`
+  std::size_t listed = 0; ///< lines that the room can find by their id
   answer_function answer;
   bool in_room = false;
   fair_quota::share places;    ///< one for each open line
@@ -92,8 +94,7 @@ private:
   fair_quota places_;
   mutable std::mutex mutex_;
   std::size_t operations_ = 0;
-  /// Not hashed, because clients could choose colliding ids.
-  std::multimap<operation_id, std::pair<waiting_ptr, std::size_t>> by_id_;
+  std::unordered_multimap<operation_id, std::pair<waiting_ptr, std::size_t>, id_hash> by_id_;
   std::multimap<time_point, waiting_ptr> by_deadline_;
 };
 

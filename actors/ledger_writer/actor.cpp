@@ -54,7 +54,7 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
       [=](node::wired_atom, const node::wiring_ptr& wired) { self->state.wired = wired; },
       [=](const node::commit_ptr& x) {
         auto& state = self->state;
-        state.waiting.push_back(*x);
+        state.waiting.push_back(std::move(*x));
         if (state.flush_due) return;
         state.flush_due = true;
         self->send(self, node::flush_atom::value); // after the commits in the mailbox

@@ -70,6 +70,11 @@ int verify_pinned_key(X509_STORE_CTX* store, void*) {
   return 0;
 }
 
+/// SSL_get_error needs an empty queue of errors. Looking is much faster than clearing.
+void clear_errors() {
+  if (ERR_peek_error() != 0) ERR_clear_error();
+}
+
 bool configure(SSL_CTX* x) {
   SSL_CTX_set_verify(x, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nullptr);
   SSL_CTX_set_cert_verify_callback(x, &verify_pinned_key, nullptr);
@@ -155,8 +160,8 @@ result<void> tls_session::receive(bytes_view wire, bytes& plain) {
     if (!established_) return {};
   }
   std::uint8_t part[16 * 1024];
-  for (;;) {
-    ERR_clear_error();
+  clear_errors();
+  while (BIO_ctrl_pending(in) > 0 || SSL_has_pending(ssl_.get())) {
     const auto size = SSL_read(ssl_.get(), part, sizeof part);
     if (size > 0)
       plain.insert(plain.end(), part, part + size);
@@ -165,11 +170,12 @@ result<void> tls_session::receive(bytes_view wire, bytes& plain) {
     else
       return explain_failure(size);
   }
+  return {};
 }
 
 result<void> tls_session::send(bytes_view plain) {
   TALLYMESH_INVARIANT(established_);
-  ERR_clear_error();
+  clear_errors();
   const auto size = static_cast<int>(plain.size());
   if (const auto status = SSL_write(ssl_.get(), plain.data(), size); status != size)
     return explain_failure(status);
@@ -178,11 +184,11 @@ result<void> tls_session::send(bytes_view plain) {
 
 void tls_session::drain(std::vector<char>& out) {
   auto* wire = SSL_get_wbio(ssl_.get());
-  char* data = nullptr;
-  const auto size = BIO_get_mem_data(wire, &data);
-  if (size <= 0) return;
-  out.insert(out.end(), data, data + size);
-  BIO_reset(wire);
+  const auto size = BIO_ctrl_pending(wire);
+  if (size == 0) return;
+  out.resize(out.size() + size);
+  BIO_read(wire, &out[out.size() - size],
+           static_cast<int>(size)); // BIO_reset would wipe all its memory
 }
 
 error tls_session::explain_failure(int status) const {

@@ -1,6 +1,5 @@
 #include "actors/runtime/ledger_tables.hpp"
 
-#include <algorithm>
 #include <cstdlib>
 
 namespace tallymesh::contract_executor {
@@ -39,26 +38,5 @@ void tables_of<Ledger>::entries(std::string_view table, std::uint8_t index,
 
 template class tables_of<storage::ledger>;
 template class tables_of<storage::ledger_view>;
-
-void recent_ids::add(const execution& x) {
-  auto& [height, ids] = blocks_.emplace_back();
-  height = x.height;
-  ids.reserve(x.receipts.size());
-  for (const auto& each : x.receipts)
-    ids.emplace_back(each.id, each.author);
-  std::sort(ids.begin(), ids.end());
-}
-
-void recent_ids::stored(block_height through) {
-  while (!blocks_.empty() && blocks_.front().first <= through)
-    blocks_.pop_front();
-}
-
-bool recent_ids::contains(const account_id& author, const operation_id& id) const {
-  const own_id wanted{id, author};
-  return std::ranges::any_of(blocks_, [&](const auto& each) {
-    return std::binary_search(each.second.begin(), each.second.end(), wanted);
-  });
-}
 
 } // namespace tallymesh::contract_executor

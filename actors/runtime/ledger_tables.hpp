@@ -5,7 +5,6 @@
 #include "actors/machines/contract_executor/machine.hpp"
 #include "storage/ledger.hpp"
 
-#include <deque>
 #include <set>
 
 namespace tallymesh::contract_executor {
@@ -31,18 +30,5 @@ private:
 };
 using ledger_tables = tables_of<storage::ledger>;
 using view_tables = tables_of<storage::ledger_view>;
-
-/// The operations of executed blocks that are not stored yet.
-class recent_ids {
-public:
-  void add(const execution& x);
-  void stored(block_height through);
-  bool contains(const account_id& author, const operation_id& id) const;
-
-private:
-  using own_id = std::pair<operation_id, account_id>;
-  /// Sorted, not hashed, because clients could choose colliding ids.
-  std::deque<std::pair<block_height, std::vector<own_id>>> blocks_;
-};
 
 } // namespace tallymesh::contract_executor

@@ -45,7 +45,7 @@ struct submission {
   std::function<void(const std::vector<mempool::admission>&)> answer;
 };
 using submission_ptr = std::shared_ptr<submission>; ///< the mempool takes the operations out
-using commit_ptr = std::shared_ptr<const storage::ledger_commit>;
+using commit_ptr = std::shared_ptr<storage::ledger_commit>; ///< the receiver moves from it
 using execution_ptr = std::shared_ptr<const tallymesh::execution>;
 using config_ptr = std::shared_ptr<const configs::node_config>;
 

@@ -78,10 +78,16 @@ held_row overlay::row(std::string_view table, const bytes& key,
 held_row overlay::look(std::string_view table, const bytes& key, const table_source& below,
                        spot& at) {
   auto& of = table_of(table);
-  at.next_ = {&of, of.rows.lower_bound(key)};
-  at.drops_ = drops_;
-  const auto& next = at.next_.row;
-  return next != of.rows.end() && next->first == key ? next->second : below.row(table, key);
+  // Imports have ascending keys, so a row often belongs where the last one was added.
+  auto& next = last_.next_.row;
+  const bool fits = last_.drops_ == drops_ && last_.next_.of == &of
+                    && (next == of.rows.end() || order_of(key, next->first) <= 0)
+                    && (next == of.rows.begin() || order_of(std::prev(next)->first, key) < 0);
+  if (!fits) last_.next_ = {&of, of.rows.lower_bound(key)};
+  last_.drops_ = drops_;
+  at = last_;
+  return next != of.rows.end() && order_of(next->first, key) == 0 ? next->second
+                                                                  : below.row(table, key);
 }
 
 namespace {
@@ -226,15 +232,15 @@ void overlay::entries(const table& of, std::uint8_t index, const key_range& want
 
 // --- writes
 
-void overlay::index_entries::add(const bytes& index_key, const bytes& row_key) {
-  in_order[{to_bytes(ordered_part(index_key)), row_key}] = index_key;
-  by_row[row_key] = index_key;
+void overlay::index_entries::add(const bytes& index_key, bytes_view row_key) {
+  in_order[{to_bytes(ordered_part(index_key)), to_bytes(row_key)}] = index_key;
+  by_row[to_bytes(row_key)] = index_key;
 }
 
-void overlay::index_entries::remove(const bytes& row_key) {
+void overlay::index_entries::remove(bytes_view row_key) {
   const auto found = by_row.find(row_key);
   if (found == by_row.end()) return;
-  in_order.erase({to_bytes(ordered_part(found->second)), row_key});
+  in_order.erase({to_bytes(ordered_part(found->second)), found->first});
   by_row.erase(found);
 }
 
@@ -282,8 +288,9 @@ void overlay::write(const table& of, bytes key, held_row before,
   const bool known = near.drops_ == drops_;
   auto& rows = known ? *near.next_.of : table_of(of.full_name);
   const auto before_it = rows.rows.size();
-  const auto at =
-      rows.rows.try_emplace(known ? near.next_.row : rows.rows.lower_bound(key), key);
+  const auto at = rows.rows.emplace_hint(
+      known ? near.next_.row : rows.rows.lower_bound(key), std::piecewise_construct,
+      std::tuple(key.data(), key.data() + key.size()), std::tuple());
   const bool fresh = rows.rows.size() > before_it;
   journal_.push_back({.at = {&rows, at},
                       .declared = &of,

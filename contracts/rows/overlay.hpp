@@ -8,6 +8,7 @@
 #include "contracts/model/contract.hpp"
 #include "contracts/rows/table_source.hpp"
 
+#include <boost/container/small_vector.hpp>
 #include <deque>
 #include <map>
 #include <span>
@@ -77,15 +78,17 @@ public:
   void forget_indexes();
 
 private:
-  using rows_by_key = std::map<bytes, held_row, bytes_less>;
+  /// Most keys need no allocation.
+  using short_key = boost::container::small_vector<std::uint8_t, 32>;
+  using rows_by_key = std::map<short_key, held_row, bytes_less>;
   /// The entries of live rows in this overlay.
   struct index_entries {
     std::map<entry_place, bytes> in_order;     ///< to the index key
     std::map<bytes, bytes, bytes_less> by_row; ///< row key to index key
     /// Entries that the current block removed, and how often.
     std::map<entry_place, std::uint32_t> gone;
-    void add(const bytes& index_key, const bytes& row_key);
-    void remove(const bytes& row_key);
+    void add(const bytes& index_key, bytes_view row_key);
+    void remove(bytes_view row_key);
   };
   struct table_rows {
     rows_by_key rows;
@@ -138,6 +141,7 @@ private:
   std::size_t gone_entries_ = 0;
 
   std::uint64_t drops_ = 1; ///< incremented when rows are dropped, which invalidates spots
+  spot last_;               ///< of the last `look`
 
   block_height height_ = 0;
   block_changes made_;

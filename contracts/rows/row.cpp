@@ -405,8 +405,11 @@ static constexpr std::uint8_t terminator = 0, escape = 1, escaped_terminator = 1
 using key_in_making = boost::container::small_vector<std::uint8_t, 256>;
 
 static void append(key_in_making& out, bytes_view raw) {
-  out.insert(out.end(), raw.begin(), raw.end());
+  out.insert(out.end(), raw.data(),
+             raw.data() + raw.size()); // with pointers, Boost uses memmove
 }
+
+static bytes finished(const key_in_making& x) { return to_bytes({x.data(), x.size()}); }
 
 static void put_ordered(key_in_making& out, std::int64_t x) {
   const auto shifted =
@@ -470,7 +473,7 @@ bytes encode_key(const table& x, std::span<const field_number> fields,
   key_in_making out;
   for (std::size_t i = 0; i < values.size(); ++i)
     put_value(out, x.fields[fields[i]], values[i]);
-  return {out.begin(), out.end()};
+  return finished(out);
 }
 
 static std::optional<refusal> put_converted(key_in_making& out, const field& x,
@@ -493,7 +496,7 @@ static checked<bytes> make_key(const table& x, F given) {
   for (std::size_t i = 0; i < x.key.size(); ++i)
     if (auto why = put_converted(key, x.fields[x.key[i]], given(i))) return std::move(*why);
   if (key.size() > limits::max_row_key_bytes) return refuse(outcome::key_too_long, x.name);
-  return bytes(key.begin(), key.end());
+  return finished(key);
 }
 
 checked<bytes> key_of(const table& x, given_row row) {
@@ -546,7 +549,7 @@ static bytes make_index_key(const table& x, std::span<const field_number> index,
   key_in_making key;
   for (const auto number : index)
     put_encoded(key, x.fields[number], encoded(number));
-  return {key.begin(), key.end()};
+  return finished(key);
 }
 
 bytes index_key(const table& x, std::span<const field_number> index, const row_view& row) {

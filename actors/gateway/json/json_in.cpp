@@ -58,6 +58,18 @@ std::string_view kind_of(const json::value& x) {
   return "unknown";
 }
 
+/// Including keys.
+std::ptrdiff_t strings_in(const json::value& x) {
+  std::ptrdiff_t count = x.is_string();
+  if (const auto* list = x.if_array())
+    for (const auto& each : *list)
+      count += strings_in(each);
+  if (const auto* object = x.if_object())
+    for (const auto& each : *object)
+      count += 1 + strings_in(each.value());
+  return count;
+}
+
 std::optional<std::int64_t> integer_of(const json::value& x) {
   if (const auto* number = x.if_int64()) return *number;
   return std::nullopt; // Boost.JSON uses uint64 only for numbers beyond int64
@@ -155,17 +167,22 @@ std::optional<refusal> typed_json(const contracts::field& field, const json::val
 
 std::optional<refusal> typed_fields(const contracts::table& of, const json::object& fields,
                                     bool blank_is_missing, value_map& out) {
-  out.reserve(fields.size());
+  boost::container::small_vector<std::pair<const contracts::field*, const json::value*>, 24>
+      given;
   for (const auto& member : fields) {
     const auto* field = of.find_field(member.key());
     if (!field)
       return refuse_as(outcome::unknown_field,
                        of.full_name + " has no field " + in_quotes(member.key()));
-    value typed;
-    if (auto refused = typed_json(*field, member.value(), blank_is_missing, typed))
-      return refused;
-    put(out, field->name, std::move(typed));
+    given.emplace_back(field, &member.value());
   }
+  std::ranges::sort(given); // the fields of a table are sorted by name, as a map must be
+  out.clear();
+  out.reserve(given.size());
+  for (const auto& [field, what] : given)
+    if (auto refused = typed_json(*field, *what, blank_is_missing,
+                                  out.emplace_back(field->name, value()).second))
+      return refused;
   return std::nullopt;
 }
 
@@ -307,9 +324,12 @@ private:
   /// Reads the argument "table" and exactly these others.
   std::optional<refusal>
   read_table(std::initializer_list<std::pair<std::string_view, const json::value**>> others) {
-    std::string expected = out_.action + " needs the arguments \"table\" (a string)";
-    for (const auto& [other, to] : others)
-      expected += " and \"" + std::string(other) + "\"";
+    const auto expected = [&] {
+      auto text = out_.action + " needs the arguments \"table\" (a string)";
+      for (const auto& [other, to] : others)
+        text += " and \"" + std::string(other) + "\"";
+      return text;
+    };
     const json::value* table = nullptr;
     for (const auto& member : *arguments_) {
       const std::string_view name = member.key();
@@ -320,13 +340,13 @@ private:
       else if (at != others.end())
         *at->second = &member.value();
       else
-        return refuse_as(outcome::malformed_arguments, expected + ", not " + in_quotes(name));
+        return refuse_as(outcome::malformed_arguments, expected() + ", not " + in_quotes(name));
     }
     const auto* name = table ? table->if_string() : nullptr;
     if (!name || std::any_of(others.begin(), others.end(), [](const auto& x) {
           return *x.second == nullptr;
         }))
-      return refuse_as(outcome::malformed_arguments, expected);
+      return refuse_as(outcome::malformed_arguments, expected());
     table_ = contract_->find_table(std::string_view(*name));
     if (!table_)
       return refuse_as(outcome::unknown_table, "contract " + in_quotes(out_.contract)
@@ -490,7 +510,7 @@ struct operation_reader::scratch {
 };
 
 operation_reader::operation_reader(const reading_rules& rules)
-    : rules_(rules), scratch_(std::make_unique<scratch>()) {}
+    : rules_(rules), scratch_(std::make_unique_for_overwrite<scratch>()) {}
 operation_reader::~operation_reader() = default;
 
 std::optional<refusal> operation_reader::read(std::string_view text, operation& out,
@@ -509,11 +529,11 @@ std::optional<refusal> operation_reader::read(std::string_view text, operation& 
     return refuse_as(errc::malformed, "invalid JSON at byte " + std::to_string(used + 1) + ": "
                                           + failure.message());
   }
-  if (const auto key = repeated_key(text)) {
-    parser.reset();
-    return refuse_as(errc::malformed, "the key " + in_quotes(*key) + " is given twice");
-  }
   const auto tree = parser.release();
+  // The parser drops repeated keys, so their quotes would be left over. Counting is faster.
+  if (std::ranges::count(text, '"') != 2 * strings_in(tree))
+    if (const auto key = repeated_key(text))
+      return refuse_as(errc::malformed, "the key " + in_quotes(*key) + " is given twice");
   const auto* object = tree.if_object();
   if (!object)
     return refuse_as(errc::malformed,

@@ -1,13 +1,19 @@
 #include "actors/gateway/json/json_out.hpp"
 
 #include <algorithm>
+#include <array>
 #include <boost/json/serializer.hpp>
 
 namespace tallymesh::gateway {
 
 static void append_quoted(std::string& out, std::string_view text) {
-  const auto is_plain = [](unsigned char c) { return c >= ' ' && c != '"' && c != '\\'; };
-  if (std::ranges::all_of(text, is_plain)) {
+  static constexpr auto escaped = [] {
+    std::array<bool, 256> table{};
+    std::fill_n(table.begin(), ' ', true);
+    table['"'] = table['\\'] = true;
+    return table;
+  }();
+  if (std::none_of(text.begin(), text.end(), [](unsigned char c) { return escaped[c]; })) {
     ((out += '"') += text) += '"';
     return;
   }

@@ -4,6 +4,7 @@
 
 #include "messages/value.hpp"
 
+#include <charconv>
 #include <concepts>
 
 namespace tallymesh::gateway {
@@ -23,7 +24,8 @@ public:
   json_out& null() { return literal("null"); }
   template <std::integral T>
   json_out& number(T x) {
-    return literal(std::to_string(x));
+    char digits[24];
+    return literal({digits, std::to_chars(digits, std::end(digits), x).ptr});
   }
   /// Writes all but bool as strings: JavaScript and others would round numbers.
   json_out& typed(const value& x);

@@ -1,9 +1,10 @@
 #include "actors/machines/contract_executor/machine.hpp"
 
+#include "actors/machines/contract_executor/receipt_set.hpp"
 #include "contracts/builtin/zero_sum.hpp"
+#include "messages/prefetch.hpp"
 
 #include <algorithm>
-#include <set>
 
 namespace tallymesh::contract_executor {
 
@@ -21,6 +22,15 @@ result<machine> machine::make(genesis_facts facts) {
   return made;
 }
 
+/// Loads the next three, each one pointer deeper than the one after it.
+static void prefetch_operations(std::span<const operation> next) {
+  if (next.size() < 3) return;
+  prefetch(next.subspan(2, 1));
+  prefetch(next[1].arguments);
+  for (const auto& [name, what] : next[0].arguments)
+    if (const auto* row = what.as<value_map>()) prefetch(*row);
+}
+
 /// The execution of one block.
 class block_run {
 public:
@@ -35,21 +45,20 @@ public:
     std::size_t operations = 0;
     for (const auto& each : in_order)
       operations += each->content.operations.size();
-    made_.receipts.reserve(operations);
+    made_.receipts.reserve(operations); // `seen_` refers to them
+    seen_.reserve(operations);
   }
 
   void run(const sealed_batch& sealed) {
     const auto& from = sealed.content;
     for (std::size_t i = 0; i < from.operations.size(); ++i) {
       const auto& what = from.operations[i];
+      prefetch_operations(std::span(from.operations).subspan(i + 1));
       const auto position = position_++;
       auto author = author_of(what, from.lane);
-      std::pair key(what.id, author);
-      const auto next = seen_.lower_bound(key);
-      if ((next != seen_.end() && *next == key) || on_.executed(author, what.id)) continue;
+      if (seen_.contains(author, what.id) || on_.executed(author, what.id)) continue;
       // A receipt would let any node use up the ids of another node's accounts.
       if (author.home != from.lane && !may_forward(from.lane, author.home, what)) continue;
-      seen_.insert(next, std::move(key));
       receipt answer{.id = what.id,
                      .height = made_.height,
                      .position = position,
@@ -58,7 +67,7 @@ public:
                      .author = std::move(author),
                      .request = sealed.request_of(i)};
       perform(what, answer);
-      made_.receipts.push_back(std::move(answer));
+      seen_.add(made_.receipts.emplace_back(std::move(answer)));
     }
   }
 
@@ -162,7 +171,7 @@ private:
   contracts::contract_set_ptr in_force_;
   execution made_;
   std::uint32_t position_ = 0;
-  std::set<std::pair<operation_id, account_id>> seen_;
+  receipt_set seen_;
 };
 
 executed_block machine::execute(const sealed_block& block,
