@@ -205,6 +205,8 @@ void machine::on(const executed& x) {
     --delivered_;
   }
   executed_.execution = x.execution;
+  const auto& moved = executed_.block->content.cut;
+  busy_lanes_ = moved.size() + lanes_beyond(executed_.full_cut) - lanes_beyond(moved);
   attest(x.height, x.execution, executed_.block->content.time_ms - before_ms);
   // S10.4: prune only now. finalized_view_ is at least `view`, so no vote follows for these
   // views.
@@ -599,6 +601,23 @@ bool machine::advance_frontier() {
   return true;
 }
 
+/// How many of these lanes have later batches available.
+std::size_t machine::lanes_beyond(const std::vector<lane_tip>& tips) const {
+  return std::ranges::count_if(
+      tips, [&](const lane_tip& x) { return available_[x.lane].seq > x.seq; });
+}
+
+std::int64_t machine::gather_until_ms() const {
+  return *work_since_ms_ + std::min(settings_.gather_ms, settings_.delta_ms / 4);
+}
+
+/// S11 W1: under load, the leader waits briefly for more batches.
+bool machine::gathers(const held_block& parent) const {
+  return now_.monotonic_ms < gather_until_ms()
+         && (parent.block->id != executed_.block->id
+             || lanes_beyond(parent.full_cut) < busy_lanes_);
+}
+
 /// S6: proposes, or asks the mempool for a cut and goes on in on(cut_built).
 bool machine::try_propose() {
   const auto view = frontier_;
@@ -613,6 +632,7 @@ bool machine::try_propose() {
   }
   if (!resolve_cut(*parent)) return false;
   if (has_new_batches(choice) && !cut_asked_) { // S11 W1
+    if (gathers(*parent)) return false;
     cut_asked_ = true;
     emit(cut_wanted{choice.block, parent->full_cut});
     return false;
@@ -977,10 +997,7 @@ machine::parent_choice machine::best_parent() const {
 
 bool machine::has_new_batches(const parent_choice& choice) const {
   const auto parent = blocks_.find(choice.block);
-  if (parent == blocks_.end() || parent->second.full_cut.empty()) return false;
-  for (std::size_t lane = 0; lane < available_.size(); ++lane)
-    if (available_[lane].seq > parent->second.full_cut[lane].seq) return true;
-  return false;
+  return parent != blocks_.end() && lanes_beyond(parent->second.full_cut) > 0;
 }
 
 bool machine::has_open_suffix(const parent_choice& choice) const {
@@ -1040,9 +1057,9 @@ void machine::schedule() {
     const bool gave_up = voted(item_kind::nullify, frontier_);
     consider(gave_up ? nullify_repeat_ms_ : nullify_deadline());
     const auto* at = find_view(frontier_);
-    if (settings_.nodes.leader(frontier_) == self() && !gave_up && !(at && at->proposal)
-        && now_.monotonic_ms < entered_ms_ + settings_.delta_ms)
-      consider(entered_ms_ + settings_.delta_ms);
+    if (settings_.nodes.leader(frontier_) == self() && !gave_up && !(at && at->proposal))
+      for (const auto due_ms : {gather_until_ms(), entered_ms_ + settings_.delta_ms}) // S11
+        if (now_.monotonic_ms < due_ms) consider(due_ms);
   }
   for (const auto& [id, want] : wanted_)
     consider(want.asked_ms + settings_.delta_ms);

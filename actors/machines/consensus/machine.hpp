@@ -20,7 +20,9 @@ using namespace machines; // common events and effects
 struct settings {
   validator_set nodes;
   credentials keys;
-  std::int64_t delta_ms = 500;              ///< Δ: expected upper bound of a message delay
+  std::int64_t delta_ms = 500; ///< Δ: expected upper bound of a message delay
+  std::int64_t gather_ms =
+      20; ///< a leader waits this long for more batches, at most Δ/4 (S11 W1)
   std::int64_t idle_status_ms = 1000;       ///< between status messages without work (S14.1)
   std::int64_t clock_tolerance_ms = 30'000; ///< how far a block's time may be ahead (S7.6)
   std::size_t undelivered_blocks = 64;      ///< passed to the executor, not yet executed
@@ -215,6 +217,9 @@ private:
   void restore(const record& x);
   void advance();
   bool advance_frontier();
+  std::size_t lanes_beyond(const std::vector<lane_tip>& tips) const;
+  std::int64_t gather_until_ms() const;
+  bool gathers(const held_block& parent) const;
   bool try_propose();
   void propose(const parent_choice& parent, std::vector<lane_tip> cut);
   bool try_notarize();
@@ -318,6 +323,7 @@ private:
   std::optional<std::int64_t> attest_ms_; ///< when the executed height must be attested
   std::uint64_t slow_views_ = 0;          ///< k of S12
   std::vector<lane_tip> available_; ///< S1.5: one tip for each lane, seq 0 if there is none
+  std::size_t busy_lanes_ = 0;      ///< in the last executed block, or waiting at that time
   bool cut_asked_ = false;          ///< cut_wanted was sent for this view and `available_`
 
   std::int64_t next_status_ms_ = 0;

@@ -64,9 +64,9 @@ machine::machine(settings chosen, recovered from_storage)
   }
 }
 
-std::vector<effect> machine::handle(const event& happened) {
+std::vector<effect> machine::handle(event happened) {
   now_ms_ = happened.at.monotonic_ms;
-  std::visit([this](const auto& x) { on(x); }, happened.what);
+  std::visit([this](auto& x) { on(x); }, happened.what);
   create_due_batches();
   check_cuts();
   update_work();
@@ -139,9 +139,9 @@ amount machine::in_own_lane() const {
   return out;
 }
 
-void machine::on(const operations_submitted& x) {
+void machine::on(operations_submitted& x) {
   if (lanes_[settings_.keys.self].forks.empty())
-    submitted_.submit(x, in_own_lane(), now_ms_);
+    submitted_.submit(std::move(x), in_own_lane(), now_ms_);
   else
     out_.emplace_back(admitted{x.ticket, std::vector(x.operations.size(), admission::forked)});
 }
@@ -199,12 +199,21 @@ bool machine::may_create_batch() const {
          && own.tip().seq >= own.highest_stored && own_lane_ == lane_trust::known;
 }
 
+/// A batch costs every node a signature and a sync, as much as about 30 operations. Most
+/// clients send their next operation when they get a receipt, so it pays to wait for them.
+std::int64_t machine::batch_due_ms() const {
+  const auto& queued = submitted_.queued();
+  if (queued.bytes >= settings_.batch_bytes
+      || queued.operations >= limits::max_batch_operations)
+    return now_ms_;
+  const auto latest_ms = submitted_.next_since_ms() + settings_.batch_delay_ms;
+  if (!settings_.seal_when_idle || !lanes_[settings_.keys.self].chain.empty()) return latest_ms;
+  return queued.operations >= expected_operations_ ? now_ms_
+                                                   : std::min(latest_ms, expected_until_ms_);
+}
+
 void machine::create_due_batches() {
-  while (may_create_batch()
-         && (submitted_.queued().bytes >= settings_.batch_bytes
-             || submitted_.queued().operations >= limits::max_batch_operations
-             || (settings_.seal_when_idle && lanes_[settings_.keys.self].chain.empty())
-             || submitted_.next_since_ms() + settings_.batch_delay_ms <= now_ms_))
+  while (may_create_batch() && batch_due_ms() <= now_ms_)
     create_batch();
 }
 
@@ -212,8 +221,8 @@ void machine::create_batch() {
   auto& own = lanes_[settings_.keys.self];
   const auto before = own.tip();
   batch next{settings_.nodes.epoch, settings_.keys.self, before.seq + 1, before.batch, {}};
-  next.operations = submitted_.next_batch(next.seq, settings_.batch_bytes);
-  const auto sealed = seal(settings_.keys, std::move(next));
+  const auto sealed =
+      submitted_.next_batch(std::move(next), settings_.batch_bytes, settings_.keys);
   own.append(sealed, to_persist_);
   if (settings_.nodes.size > 1) out_.emplace_back(broadcast{batch_message{sealed}});
 }
@@ -618,9 +627,16 @@ void machine::check_cuts() {
 }
 
 void machine::on(const cut_finalized& x) {
+  const auto unfinal = in_own_lane().operations;
   for (const auto& each : x.cut)
     if (each.lane < settings_.nodes.size) lanes_[each.lane].finalize(each, to_persist_);
   submitted_.finalize(lanes_[settings_.keys.self].final_tip.seq);
+  if (in_own_lane().operations >= unfinal) return;
+  expected_operations_ = unfinal + submitted_.queued().operations;
+  // The more is queued already, the less there is to gain, and the more operations would wait.
+  expected_until_ms_ = now_ms_
+                       + settings_.regroup_ms * unfinal * unfinal
+                             / (expected_operations_ * expected_operations_);
 }
 
 // --- fetching
@@ -725,9 +741,7 @@ void machine::fetch_missing() {
 
 void machine::schedule() {
   auto next = std::min(announce_ms_.value_or(never), fetcher_.next_ms(now_ms_));
-  if (may_create_batch())
-    next = std::min(
-        next, std::max(submitted_.next_since_ms() + settings_.batch_delay_ms, now_ms_ + 1));
+  if (may_create_batch()) next = std::min(next, std::max(batch_due_ms(), now_ms_ + 1));
   if (own_lane_ != lane_trust::known && submitted_.queued().operations > 0)
     next = std::min(next, next_own_lane_check_ms());
   if (next == never || (alarm_ms_ && *alarm_ms_ <= next)) return;

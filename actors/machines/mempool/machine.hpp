@@ -16,9 +16,11 @@ struct settings {
   validator_set nodes;
   credentials keys;
   std::size_t batch_bytes =
-      512 * 1024;                  ///< a batch is created when its operations reach this size
-  std::int64_t batch_delay_ms = 5; ///< or when its first operation has waited this long
-  bool seal_when_idle = true;      ///< or at once, if all own batches are final
+      512 * 1024;                   ///< a batch is created when its operations reach this size
+  std::int64_t batch_delay_ms = 50; ///< or when its first operation has waited this long
+  bool seal_when_idle = true;       ///< or when all own batches are final,
+  std::int64_t regroup_ms =
+      16; ///< and their clients are back, for which it waits at most this long
   std::size_t queue_bytes = 64 << 20; ///< operations accepted here and not yet final
   std::size_t queue_operations = 200'000;
   /// Own batches not yet final, and operations in them. Further operations stay queued, where
@@ -101,7 +103,7 @@ class machine {
 public:
   machine(settings chosen, recovered from_storage);
 
-  std::vector<effect> handle(const event& happened);
+  std::vector<effect> handle(event happened);
   snapshot look() const;
   /// Everything the shell shows (describe.cpp).
   value_map describe(std::int64_t now_ms) const;
@@ -121,7 +123,7 @@ private:
 
   // events
   void on(const started&);
-  void on(const operations_submitted& x);
+  void on(operations_submitted& x);
   void on(const received& x);
   void on(const peer_up& x);
   void on(const peer_down& x);
@@ -143,6 +145,7 @@ private:
   std::int64_t next_own_lane_check_ms() const;
   amount in_own_lane() const;
   bool may_create_batch() const;
+  std::int64_t batch_due_ms() const;
   void create_due_batches();
   void create_batch();
 
@@ -195,6 +198,10 @@ private:
   bool cuts_changed_ = false;
 
   submissions submitted_;
+  /// When an own batch became final: how many operations were pending, and until when to expect
+  /// as many again.
+  std::size_t expected_operations_ = 0;
+  std::int64_t expected_until_ms_ = 0;
   lane_trust own_lane_;
   /// When each peer has told, or is assumed to have told, which batches of this node's lane it
   /// has (S16.5). For this node: when a quorum of them is enough.

@@ -5,6 +5,7 @@
 
 #include <deque>
 #include <map>
+#include <unordered_map>
 
 #include "actors/machines/mempool/admission.hpp"
 #include "messages/batch.hpp"
@@ -41,9 +42,9 @@ public:
 
   /// `in_lane`: operations in own batches that are not final, including those of an earlier
   /// process.
-  void submit(const operations_submitted& x, const amount& in_lane, std::int64_t now_ms);
-  /// Fills the batch with this number. Empty if nothing is queued.
-  std::vector<operation> next_batch(std::uint64_t seq, std::size_t most_bytes);
+  void submit(operations_submitted x, const amount& in_lane, std::int64_t now_ms);
+  /// Fills `empty` with operations and seals it. Something must be queued.
+  batch_ptr next_batch(batch empty, std::size_t most_bytes, const credentials& signer);
   /// Own batches up to this number are final.
   void finalize(std::uint64_t seq);
   /// No operation of the queue will ever be in a batch.
@@ -56,20 +57,19 @@ public:
   std::int64_t next_since_ms() const { return turns_.front()->queue.front().since_ms; }
   std::int64_t oldest_since_ms() const;
   /// True if an operation with this id is queued or in a batch that is not final.
-  bool contains(const operation_id& id) const;
+  bool contains(const operation_id& id) const { return pending_.contains(id); }
 
 private:
+  struct account;
   struct pending {
-    digest content; ///< request_digest
+    account* author = nullptr;
+    const operation* what = nullptr; ///< in the author's queue, or in a batch
     std::size_t size_bytes = 0;
-    bool in_batch = false;
-    std::vector<std::uint64_t> tickets; ///< of answers that wait for the batch
+    std::vector<std::uint64_t> tickets; ///< of answers that wait; none once it is in a batch
   };
-  /// Ordered, because clients choose the ids and could provoke hash collisions.
-  using pending_map = std::map<std::pair<operation_id, account_id>, pending>;
   struct queued_operation {
     operation what;
-    pending_map::iterator entry;
+    pending* entry = nullptr;
     std::int64_t since_ms = 0;
   };
   struct account {
@@ -81,21 +81,21 @@ private:
     std::size_t open = 0; ///< operations that are in no batch yet
   };
 
-  admission admit(const operation& x, unanswered& request, const amount& in_lane,
+  admission admit(operation& x, unanswered& request, const amount& in_lane,
                   std::int64_t now_ms);
   void remove_next();
   void answer(std::uint64_t ticket);
-  void forget(pending_map::iterator at);
+  void forget(const operation& x);
 
   node_index self_;
   amount most_;
   std::size_t most_bytes_;
-  pending_map pending_;
+  std::unordered_multimap<operation_id, pending, id_hash> pending_;
   std::map<account_id, account> accounts_; ///< few: all that ever submitted something
   std::deque<account*> turns_;             ///< those with queued operations; the next one first
   amount queued_;
-  std::map<std::uint64_t, std::vector<pending_map::iterator>> in_batches_; ///< by batch number
-  std::map<std::uint64_t, unanswered> unanswered_;                         ///< by ticket
+  std::multimap<std::uint64_t, batch_ptr> batches_; ///< by number
+  std::map<std::uint64_t, unanswered> unanswered_;  ///< by ticket
   std::size_t unanswered_operations_ = 0;
   std::vector<admitted> answers_;
 };

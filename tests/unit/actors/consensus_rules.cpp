@@ -231,7 +231,8 @@ BOOST_AUTO_TEST_CASE(s6_a_proposal_carries_the_certificates_that_justify_it) {
   const auto nullification = certified(item_kind::nullify, 2);
   leader.propose(parent);
   leader.hear(leader.other(), notarization).hear(leader.other(), nullification);
-  leader.tell(work_changed{{tip_of(1, 1)}}).tell(cut_built{parent->id, {tip_of(1, 1)}});
+  leader.tell(work_changed{{tip_of(1, 1)}}).after_ms(settings{}.gather_ms);
+  leader.tell(cut_built{parent->id, {tip_of(1, 1)}});
   const auto proposals = leader.broadcasts<proposal>();
   BOOST_TEST_REQUIRE(proposals.size() == 1u);
   BOOST_TEST_REQUIRE(proposals[0].justification.size() == 2u);
@@ -505,6 +506,23 @@ BOOST_AUTO_TEST_CASE(s11_without_work_there_are_no_votes_no_proposals_and_nothin
     BOOST_TEST(node.broadcasts<proposal>().empty());
   }
   BOOST_TEST(!node.it->look().pending);
+}
+
+BOOST_AUTO_TEST_CASE(s11_a_leader_waits_briefly_for_the_parent_and_for_the_busy_lanes) {
+  for (const bool is_executed : {false, true})
+    for (const bool are_both_back : {false, true}) {
+      subject leader(nodes.leader(2));
+      const auto parent = block_after(leader.genesis, 1, {tip_of(0, 1), tip_of(1, 1)});
+      leader.propose(parent);
+      leader.hear(leader.other(), certified(item_kind::finalize, 1, parent->id));
+      if (is_executed) leader.tell(executed{1, {}});
+      leader.tell(work_changed{{tip_of(0, 2), tip_of(1, are_both_back ? 2 : 1)}});
+      if (!is_executed || !are_both_back) {
+        BOOST_TEST(leader.effects<cut_wanted>().empty());
+        leader.after_ms(settings{}.gather_ms);
+      }
+      BOOST_TEST(leader.effects<cut_wanted>().size() == 1u);
+    }
 }
 
 BOOST_AUTO_TEST_CASE(s11_a_notarized_block_is_work_only_if_it_orders_something) {

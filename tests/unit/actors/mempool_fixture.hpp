@@ -40,6 +40,7 @@ inline settings settings_of(node_index self, std::uint16_t n) {
   settings x;
   x.nodes = validator_set::make(chain_id(), 0, n);
   x.keys = keys_of(self);
+  x.batch_delay_ms = 5;
   x.seal_when_idle = false; // so that tests decide when a batch is made
   return x;
 }

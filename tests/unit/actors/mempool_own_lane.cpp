@@ -24,14 +24,27 @@ BOOST_AUTO_TEST_CASE(operations_wait_for_the_batch_delay_and_leave_in_one_batch)
   BOOST_TEST(have[0].tips[0] == batches[0].batch->tip());
 }
 
-BOOST_AUTO_TEST_CASE(an_operation_waits_only_while_an_own_batch_is_not_final) {
-  subject node(4, 0, [](settings& x) { x.seal_when_idle = settings{}.seal_when_idle; });
-  const auto first = broadcasts<batch_message>(node.submit({operation_of(1)}));
-  BOOST_TEST_REQUIRE(first.size() == 1u);
-  BOOST_TEST(broadcasts<batch_message>(node.submit({operation_of(2)})).empty());
+BOOST_AUTO_TEST_CASE(a_batch_waits_for_the_one_before_and_briefly_for_its_clients) {
+  subject node(4, 0, [](settings& x) {
+    x.seal_when_idle = settings{}.seal_when_idle;
+    x.batch_delay_ms = settings{}.batch_delay_ms;
+  });
   auto cut = empty_cut(4);
-  cut[0] = first[0].batch->tip();
-  BOOST_TEST(broadcasts<batch_message>(node.handle(cut_finalized{cut})).size() == 1u);
+  const auto sealed_by = [&](const std::vector<effect>& effects) -> std::size_t {
+    const auto made = broadcasts<batch_message>(effects);
+    if (made.empty()) return 0;
+    cut[0] = made[0].batch->tip();
+    return made[0].batch->content.operations.size();
+  };
+  BOOST_TEST(sealed_by(node.submit({operation_of(1)})) == 1u);
+  node.handle(cut_finalized{cut});
+  BOOST_TEST(sealed_by(node.submit({operation_of(2)})) == 1u, "one client never waits");
+  BOOST_TEST(sealed_by(node.submit({operation_of(3)})) == 0u);
+  BOOST_TEST(sealed_by(node.handle(cut_finalized{cut})) == 0u);
+  BOOST_TEST(sealed_by(node.submit({operation_of(4)})) == 2u, "both clients are there");
+  node.handle(cut_finalized{cut});
+  BOOST_TEST(sealed_by(node.submit({operation_of(5)})) == 0u);
+  BOOST_TEST(sealed_by(node.wait(node.chosen.regroup_ms)) == 1u, "the other one has left");
 }
 
 /// A client that received "accepted" must find its operation again after a crash.

@@ -128,7 +128,7 @@ BOOST_AUTO_TEST_CASE(omitted_settings_get_their_defaults) {
   BOOST_TEST(read->data_directory.string() == "mesh/n2/data");
   BOOST_TEST(read->link.listen.to_text() == "127.0.0.1:7012");
   BOOST_TEST(read->mempool.batch_bytes == read->mesh.limits.batch_bytes);
-  BOOST_TEST(read->mempool.batch_delay.count() == 5);
+  BOOST_TEST(read->mempool.batch_delay.count() == 50);
   BOOST_TEST(read->consensus.delta.count() == 500);
   BOOST_TEST((read->durability.ledger == ledger_durability::synced));
   BOOST_TEST(!read->gateway.uses_tls());
