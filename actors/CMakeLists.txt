@@ -14,6 +14,10 @@ add_library(tallymesh_machines STATIC
 )
 tallymesh_target(tallymesh_machines)
 target_link_libraries(tallymesh_machines PUBLIC tallymesh_messages tallymesh_contracts)
+# The diagnosis of `why`, for the node and the shell.
+add_library(tallymesh_health STATIC machines/health/diagnosis.cpp machines/health/finding.cpp)
+tallymesh_cold_target(tallymesh_health)
+target_link_libraries(tallymesh_health PUBLIC tallymesh_text)
 # The executor's tables over the ledger, without CAF.
 add_library(tallymesh_ledger_tables STATIC runtime/ledger_tables.cpp)
 tallymesh_target(tallymesh_ledger_tables)

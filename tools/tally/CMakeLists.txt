@@ -51,11 +51,10 @@ add_library(tallymesh_shell STATIC
   shell/shell.cpp
   shell/show.cpp
   shell/tables.cpp
-  shell/why.cpp
 )
 tallymesh_cold_target(tallymesh_shell)
 target_link_libraries(tallymesh_shell
-  PUBLIC tallymesh_tally tallymesh_peer_link
+  PUBLIC tallymesh_tally tallymesh_health tallymesh_peer_link
   PRIVATE PkgConfig::libedit spdlog::spdlog)
 
 # One file a group of commands.

@@ -2,6 +2,8 @@
 // Replaces control characters in all text for terminals. Main thread only.
 #pragma once
 
+#include "messages/text/duration.hpp"
+
 #include <chrono>
 #include <cstdint>
 #include <iosfwd>
@@ -52,8 +54,7 @@ std::string csv_cell(std::string_view text, char separator = ',');
 std::string joined(const std::vector<std::string>& names);
 /// Formats 1234567 as "1,234,567".
 std::string grouped(std::uint64_t number);
-/// Formats as "850 ms", "12.3 s", "4 min 5 s", "3 h 12 min" or "9 days".
-std::string duration_text(std::chrono::milliseconds x);
+using text::duration_text;
 /// Formats milliseconds since 1970 as "2026-11-24 06:05:18" in local time; "-" for 0.
 std::string time_text(std::int64_t ms);
 

@@ -161,7 +161,8 @@ private:
     std::uint64_t bad_signatures = 0; ///< on the current link (S3.2)
     block_height attested = 0; ///< the highest height attested with this node's own digest
     std::optional<std::pair<block_height, digest>>
-        differing; ///< attested, but not with this node's digest
+        differing;                    ///< attested, but not with this node's digest
+    block_height first_differing = 0; ///< for operators
   };
 
   struct wanted_block {

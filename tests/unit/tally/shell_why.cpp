@@ -1,14 +1,15 @@
 // The diagnosis of the shell: which node prevents progress, and why. Also parsing of command
 // lines and fitting of tables.
+#include "actors/machines/health/diagnosis.hpp"
 #include "tools/tally/shell/screen.hpp"
 #include "tools/tally/shell/session.hpp"
-#include "tools/tally/shell/why.hpp"
 
 #include <boost/test/unit_test.hpp>
 
 #include <sstream>
 
 using namespace tallymesh;
+using namespace tallymesh::health;
 using namespace tallymesh::tally;
 
 namespace {

@@ -1,9 +1,9 @@
 // `why` and `dump`: collects the state of all nodes and of their processes on this machine.
+#include "actors/machines/health/diagnosis.hpp"
 #include "messages/operation.hpp"
 #include "tools/tally/processes.hpp"
 #include "tools/tally/shell/session.hpp"
 #include "tools/tally/shell/tables.hpp"
-#include "tools/tally/shell/why.hpp"
 
 #include <fstream>
 #include <iostream>
@@ -12,6 +12,7 @@
 
 namespace tallymesh::tally {
 
+using namespace health;
 using namespace introspection;
 
 namespace {
@@ -348,9 +349,8 @@ void print(const diagnosis& x) {
 json::value as_json(const diagnosis& x) {
   json::array list;
   for (const auto& each : x.findings)
-    list.push_back({{"weight", each.how == weight::stops   ? "stops"
-                               : each.how == weight::harms ? "harms"
-                                                           : "note"},
+    list.push_back({{"weight", to_string(each.how)},
+                    {"code", each.code},
                     {"node", each.node},
                     {"what", each.what},
                     {"advice", each.advice}});
@@ -372,7 +372,8 @@ bool explain_why(shell_session& session, const words& args) {
   const auto compared = compare_tables(session, before);
   auto found = diagnose(facts, moved, compared.differences);
   for (const auto& each : compared.unfinished)
-    found.findings.push_back({weight::note, "", each, ""});
+    found.findings.push_back(
+        make_finding(weight::note, "", "not_compared", {{"reason", each}}));
   if (session.json)
     print_json(as_json(found));
   else

@@ -3,11 +3,13 @@
 // page the heights between which it was read. Pure; any thread.
 #pragma once
 
-#include "tools/tally/shell/why.hpp"
+#include "actors/machines/health/diagnosis.hpp"
 
 #include <map>
 
 namespace tallymesh::tally {
+
+using health::table_difference;
 
 /// A page of a table from one node. All nodes were asked for the same first key.
 struct table_page {

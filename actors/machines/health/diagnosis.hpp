@@ -1,12 +1,13 @@
 // The diagnosis of `why`: finds out from the reports of all reachable nodes which node blocks
-// the mesh, and why. Pure; any thread.
+// the mesh, and why. Used by the shell and by the gateway. Pure; any thread.
 #pragma once
 
+#include "actors/machines/health/finding.hpp"
 #include "messages/introspection.hpp"
 
 #include <optional>
 
-namespace tallymesh::tally {
+namespace tallymesh::health {
 
 /// State of a node's process, if its directory is on this machine.
 enum class process_state { unknown, running, stopped, absent };
@@ -16,7 +17,8 @@ struct node_facts {
   bool reachable = false;
   std::string trouble; ///< the error of the link, if the node is not reachable
   process_state process = process_state::unknown;
-  std::string last_log_line; ///< last error in its log, if the process has ended
+  std::string last_log_line;  ///< last error in its log, if the process has ended
+  std::int64_t silent_ms = 0; ///< how long it was connected without taking part in consensus
   value_map tree, consensus, mempool, ledger, links; ///< answers; empty if there was none
 };
 
@@ -28,16 +30,10 @@ struct table_difference {
   std::string odd; ///< the node that differs; empty if there is no majority
 };
 
-enum class weight { stops, harms, note };
-
-struct finding {
-  weight how = weight::note;
-  std::string node; ///< the node; empty for the mesh
-  std::string what; ///< one line
-  std::string advice;
-};
-
 struct diagnosis {
+  /// "finalizes", "idle", "no_progress", "no_quorum" or "links_cut"
+  std::string_view code;
+  std::size_t taking_part = 0, quorum = 0; ///< nodes
   std::string verdict; ///< whether the mesh finalizes blocks, and if not, why
   bool healthy = false;
   std::vector<finding> findings; ///< most serious first
@@ -47,4 +43,4 @@ struct diagnosis {
 diagnosis diagnose(const std::vector<node_facts>& nodes, bool moved,
                    const std::vector<table_difference>& differences);
 
-} // namespace tallymesh::tally
+} // namespace tallymesh::health

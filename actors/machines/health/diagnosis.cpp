@@ -1,12 +1,10 @@
-#include "tools/tally/shell/why.hpp"
-
-#include "tools/tally/output.hpp"
+#include "actors/machines/health/diagnosis.hpp"
 
 #include <algorithm>
 #include <map>
 #include <set>
 
-namespace tallymesh::tally {
+namespace tallymesh::health {
 
 using namespace introspection;
 
@@ -17,8 +15,7 @@ constexpr std::int64_t stuck_us =
 constexpr std::int64_t little_room =
     256'000'000; ///< free bytes on the disk that cause a warning
 constexpr std::int64_t behind_blocks = 16;
-
-std::string ago(std::int64_t us) { return duration_text(std::chrono::milliseconds(us / 1000)); }
+constexpr std::int64_t longest_silence_ms = 5000; ///< idle nodes report every second
 
 /// Whether an error message is about a full or broken disk.
 bool speaks_of_the_disk(std::string_view text) {
@@ -47,8 +44,9 @@ public:
   }
 
 private:
-  void add(weight how, const std::string& node, std::string what, std::string advice = "") {
-    out_.findings.push_back({how, node, std::move(what), std::move(advice)});
+  void add(weight how, const std::string& node, std::string_view code,
+           finding::parameter_list with = {}) {
+    out_.findings.push_back(make_finding(how, node, code, std::move(with)));
   }
 
   void look_at(const node_facts& x) {
@@ -56,15 +54,13 @@ private:
     const auto halted = text_at(x.tree, "halted");
     if (!halted.empty()) {
       lost_.push_back({x.name, "halted"});
-      add(weight::stops, x.name, "has halted and no longer votes: " + halted,
-          "check `tally compare`; then stop the node, move its data directory away and start "
-          "it again");
+      add(weight::stops, x.name, "halted", {{"reason", halted}});
     } else if (flag_at(x.tree, "observing")) {
       lost_.push_back({x.name, "only observes"});
-      add(weight::stops, x.name,
-          "only observes, because its key can no longer vote: "
-              + text_at(x.tree, "observing_why"),
-          "it still serves clients; give it a new vote key in the next genesis");
+      add(weight::stops, x.name, "observing", {{"reason", text_at(x.tree, "observing_why")}});
+    } else if (x.silent_ms > longest_silence_ms) {
+      lost_.push_back({x.name, "silent"});
+      add(weight::stops, x.name, "silent", {{"for_ms", x.silent_ms}});
     } else if (const auto why = stuck_core(x); !why.empty()) {
       lost_.push_back({x.name, why});
     }
@@ -72,8 +68,7 @@ private:
     look_at_disk(x);
     look_at_mempool(x);
     if (const auto clock = text_at(x.tree, "clock"); !clock.empty())
-      add(weight::harms, x.name, clock + ", so operations expire and its blocks get no votes",
-          "set the clock and use NTP");
+      add(weight::harms, x.name, "wrong_clock", {{"reason", clock}});
     look_at_evidence(x);
   }
 
@@ -82,42 +77,37 @@ private:
       for (const auto& each : list_at(x.tree, "contradicting"))
         if (const auto* name = each.as<std::string>();
             name && *name == node.name && accused_.insert(*name).second)
-          add(weight::harms, *name,
-              "has signed contradicting statements; see `evidence` on " + x.name,
-              "its data was restored with old votes, or another process uses its keys");
+          add(weight::harms, *name, "contradicts", {{"witness", x.name}});
   }
 
   void look_at_absent(const node_facts& x) {
     switch (x.process) {
     case process_state::stopped:
       lost_.push_back({x.name, "stopped by a signal"});
-      return add(weight::stops, x.name, "its process is stopped (SIGSTOP)",
-                 "continue it with `kill -CONT PID`; the PID is in tallyd.pid");
+      return add(weight::stops, x.name, "process_stopped");
     case process_state::absent:
       if (speaks_of_the_disk(x.last_log_line)) {
         lost_.push_back({x.name, "its disk failed"});
-        return add(weight::stops, x.name,
-                   "stopped because its disk is full or failed: " + x.last_log_line,
-                   "free disk space, then run `tally up`");
+        return add(weight::stops, x.name, "disk_failed", {{"reason", x.last_log_line}});
       }
       lost_.push_back({x.name, "not running"});
-      return add(weight::stops, x.name,
-                 "is not running"
-                     + (x.last_log_line.empty() ? "" : "; last error: " + x.last_log_line),
-                 "run `tally up`");
+      if (x.last_log_line.empty()) return add(weight::stops, x.name, "not_running");
+      return add(weight::stops, x.name, "crashed", {{"reason", x.last_log_line}});
     default:
       break;
     }
     if (x.trouble.find("refused us") != std::string::npos) {
-      return add(weight::note, x.name,
-                 "does not accept this operator key, so its state is unknown",
-                 "add the key to the [[operator]] entries in its node.toml");
+      return add(weight::note, x.name, "key_refused");
     }
     look_at_unreachable(x);
   }
 
   /// A node that cannot be reached from here may still be connected to the others.
   void look_at_unreachable(const node_facts& x) {
+    if (x.trouble.empty()) { // nobody has asked it; only the link is known
+      lost_.push_back({x.name, "cannot be reached"});
+      return add(weight::stops, x.name, "disconnected");
+    }
     std::size_t lost = 0, asked = 0;
     for (const auto& each : nodes_)
       for (const auto* link : maps_at(each.links, "peers"))
@@ -128,10 +118,7 @@ private:
     const bool is_lost = lost * 2 >= asked;
     if (is_lost) lost_.push_back({x.name, "cannot be reached"});
     add(is_lost ? weight::stops : weight::harms, x.name,
-        (is_lost ? "cannot be reached: " : "cannot be reached from here: ") + x.trouble + seen,
-        is_lost ? ""
-                : "other nodes are connected to it: check the network from here, and its limit "
-                  "of operator connections");
+        is_lost ? "unreachable" : "unreachable_from_here", {{"reason", x.trouble + seen}});
   }
 
   /// Why a core actor of this node is blocked; empty if none is.
@@ -154,24 +141,22 @@ private:
       const auto busy = number_at(*actor, "in_handler_us"),
                  oldest = number_at(*actor, "oldest_us");
       // A lower bound if not all waiting messages have a time stamp.
-      const std::string at_least = flag_at(*actor, "oldest_at_least") ? "at least " : "";
+      const finding::parameter_list mailbox = {{"actor", name},
+                                               {"messages", number_at(*actor, "waiting")},
+                                               {"at_least", flag_at(*actor, "oldest_at_least")},
+                                               {"for_ms", oldest / 1000}};
       if (!flag_at(*actor, "alive"))
-        add(how, x.name, "its " + name + " is down: " + text_at(*actor, "last_exit"));
+        add(how, x.name, "actor_down",
+            {{"actor", name}, {"reason", text_at(*actor, "last_exit")}});
       else if (flag_at(*actor, "paused"))
-        add(how, x.name,
-            "its " + name + " is paused by an operator; "
-                + std::to_string(number_at(*actor, "waiting"))
-                + " messages waiting, the oldest for " + at_least + ago(oldest),
-            "resume " + name);
+        add(how, x.name, "actor_paused", mailbox);
       else if (busy > stuck_us)
-        add(how, x.name,
-            "its " + name + " has been processing `" + text_at(*actor, "handler") + "` for "
-                + ago(busy) + ": slow disk or long computation",
-            "see `info " + name + "`");
+        add(how, x.name, "actor_stuck",
+            {{"actor", name},
+             {"handler", text_at(*actor, "handler")},
+             {"for_ms", busy / 1000}});
       else if (oldest > stuck_us)
-        add(weight::harms, x.name,
-            "its " + name + " is overloaded: " + std::to_string(number_at(*actor, "waiting"))
-                + " messages waiting, the oldest for " + at_least + ago(oldest));
+        add(weight::harms, x.name, "actor_overloaded", mailbox);
     }
     note_restarts(x);
   }
@@ -184,11 +169,10 @@ private:
       const auto family = text_at(*actor, "family");
       if (restarts == 0 || !reported.insert(family).second) continue;
       const bool core = family == "core actors";
-      add(weight::note, x.name,
-          (core ? "its core actors were" : "its " + text_at(*actor, "name") + " was")
-              + std::string(" restarted ")
-              + (restarts == 1 ? "once" : std::to_string(restarts) + " times")
-              + "; last reason: " + text_at(*actor, "last_exit"));
+      add(weight::note, x.name, core ? "core_restarted" : "actor_restarted",
+          {{"actor", text_at(*actor, "name")},
+           {"times", restarts},
+           {"reason", text_at(*actor, "last_exit")}});
     }
   }
 
@@ -196,21 +180,17 @@ private:
     const auto& disk = map_at(x.ledger, "disk");
     const auto room = number_at(disk, "free_bytes", -1);
     if (room >= 0 && room < little_room)
-      add(weight::harms, x.name,
-          "its disk has only " + std::to_string(room / 1'000'000) + " MB left at "
-              + text_at(disk, "directory"),
-          "free disk space; the node stops when the disk is full");
+      add(weight::harms, x.name, "disk_low",
+          {{"megabytes", room / 1'000'000}, {"directory", text_at(disk, "directory")}});
   }
 
   void look_at_mempool(const node_facts& x) {
     if (const auto missing = number_at(x.mempool, "missing"); missing > 0)
-      add(weight::note, x.name, "is fetching " + std::to_string(missing) + " missing batches");
+      add(weight::note, x.name, "fetching", {{"batches", missing}});
     const auto queued = number_at(x.mempool, "queued_operations"),
                most = number_at(x.mempool, "most_queued_operations");
     if (most > 0 && queued * 10 > most * 9)
-      add(weight::harms, x.name,
-          "its queue is full: " + std::to_string(queued)
-              + " operations waiting, new ones are refused");
+      add(weight::harms, x.name, "queue_full", {{"operations", queued}});
   }
 
   void look_at_links() {
@@ -225,29 +205,23 @@ private:
         cut_[each.name].insert(peer);
         cut_[peer].insert(each.name);
         if (!reported.insert(std::minmax(each.name, peer)).second) continue;
-        add(weight::harms, each.name,
-            "has no link to " + peer
-                + ", although both are running; check the network between them");
+        add(weight::harms, each.name, "link_cut", {{"peer", peer}});
       }
   }
 
   void look_at_tables() {
     for (const auto& each : differences_) {
-      std::vector<std::string> holds;
+      std::string holds;
       for (const auto& [node, what] : each.holds)
-        holds.push_back(node + " " + what);
-      add(weight::stops, each.odd,
-          "differs from the others in table " + each.table + ", first in record " + each.key
-              + " (" + joined(holds) + ")",
-          "its data was modified outside of Tallymesh; stop it, move its data directory away "
-          "and start it again");
+        holds += (holds.empty() ? "" : ", ") + node + " " + what;
+      add(weight::stops, each.odd, "table_differs",
+          {{"table", each.table}, {"key", each.key}, {"digests", holds}});
     }
     for (const auto& each : nodes_)
       for (const auto* peer : maps_at(each.consensus, "peers"))
         if (const auto height = number_at(*peer, "differs_at"); height > 0)
-          add(weight::harms, each.name,
-              "computed a different result than " + name_of(number_at(*peer, "node"))
-                  + " at height " + std::to_string(height));
+          add(weight::harms, each.name, "differs",
+              {{"peer", name_of(number_at(*peer, "node"))}, {"height", height}});
   }
 
   void look_at_heights() {
@@ -258,8 +232,8 @@ private:
       if (const auto own = number_at(each.tree, "height");
           each.reachable && own + behind_blocks < highest)
         add(weight::harms, each.name,
-            "is " + std::to_string(highest - own) + " blocks behind"
-                + (flag_at(each.consensus, "catching_up") ? " and is catching up" : ""));
+            flag_at(each.consensus, "catching_up") ? "catching_up" : "behind",
+            {{"blocks", highest - own}});
   }
 
   std::string name_of(std::int64_t index) const {
@@ -284,10 +258,15 @@ private:
   }
 
   std::string lost_names() const {
-    std::vector<std::string> names;
+    std::string names;
     for (const auto& [node, why] : lost_)
-      names.push_back(node + " (" + why + ")");
-    return joined(names);
+      names += (names.empty() ? "" : ", ") + node + " (" + why + ")";
+    return names;
+  }
+
+  void conclude(std::string_view code, std::string verdict) {
+    out_.code = code;
+    out_.verdict = std::move(verdict);
   }
 
   void judge() {
@@ -299,14 +278,17 @@ private:
     const auto part = n - missing.size(), side = largest_side(missing);
     const auto of = std::to_string(part) + " of " + std::to_string(n) + " nodes take part, "
                     + std::to_string(quorum) + " are needed";
+    out_.taking_part = part;
+    out_.quorum = quorum;
     if (moved_) // despite other problems
       judge_progress(of);
     else if (part < quorum)
-      out_.verdict = "does not finalize: " + of + "; missing: " + lost_names();
+      conclude("no_quorum", "does not finalize: " + of + "; missing: " + lost_names());
     else if (side < quorum)
-      out_.verdict = "does not finalize: links are cut, and at most " + std::to_string(side)
-                     + " nodes are connected with each other, " + std::to_string(quorum)
-                     + " are needed";
+      conclude("links_cut", "does not finalize: links are cut, and at most "
+                                + std::to_string(side)
+                                + " nodes are connected with each other, "
+                                + std::to_string(quorum) + " are needed");
     else
       judge_progress(of);
     out_.healthy = std::none_of(out_.findings.begin(), out_.findings.end(),
@@ -321,19 +303,14 @@ private:
               || number_at(each.consensus, "views_given_up") > 0))
         pending = &each;
     const auto spares = lost_.empty() ? "" : "; without " + lost_names();
-    if (moved_) {
-      out_.verdict = "finalizes: " + of + spares;
-      return;
-    }
-    if (pending == nullptr) {
-      out_.verdict = "is idle and ready: " + of + spares;
-      return;
-    }
-    out_.verdict = "has pending work but makes no progress: " + of + spares;
+    if (moved_) return conclude("finalizes", "finalizes: " + of + spares);
+    if (pending == nullptr) return conclude("idle", "is idle and ready: " + of + spares);
+    conclude("no_progress", "has pending work but makes no progress: " + of + spares);
     const auto leader = name_of(number_at(pending->consensus, "leader"));
-    add(weight::harms, pending->name,
-        "view " + std::to_string(number_at(pending->consensus, "view")) + ", leader " + leader
-            + ": waiting for " + text_at(pending->consensus, "waiting_for", "nothing"));
+    add(weight::harms, pending->name, "waiting",
+        {{"view", number_at(pending->consensus, "view")},
+         {"leader", leader},
+         {"reason", text_at(pending->consensus, "waiting_for", "nothing")}});
   }
 
   const std::vector<node_facts>& nodes_;
@@ -353,4 +330,4 @@ diagnosis diagnose(const std::vector<node_facts>& nodes, bool moved,
   return doctor(nodes, moved, differences).examine();
 }
 
-} // namespace tallymesh::tally
+} // namespace tallymesh::health

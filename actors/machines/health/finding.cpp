@@ -1,0 +1,114 @@
+#include "actors/machines/health/finding.hpp"
+
+#include "messages/result.hpp"
+#include "messages/text/duration.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::health {
+
+namespace {
+
+struct wording {
+  std::string_view code, what, advice = {};
+};
+
+constexpr std::string_view start_it =
+    "check that it is running (`tally up` starts it), then check the network to it";
+
+constexpr wording wordings[] = {
+    // A node can find these by itself, so the console has texts for them.
+    {"disconnected", "is not connected", start_it},
+    {"silent", "is connected, but has not taken part for {for_ms}",
+     "run `why` on that node; it may have halted"},
+    {"halted", "has halted and no longer votes: {reason}",
+     "check `tally compare`; then stop the node, move its data directory away and start it "
+     "again"},
+    {"observing", "only observes, because its key can no longer vote: {reason}",
+     "it still serves clients; give it a new vote key in the next genesis"},
+    {"wrong_clock", "{reason}, so operations expire and its blocks get no votes",
+     "set the clock and use NTP"},
+    {"contradicts", "has signed contradicting statements; see `evidence` on {witness}",
+     "its data was restored with old votes, or another process uses its keys"},
+    {"actor_down", "its {actor} is down: {reason}"},
+    {"actor_paused",
+     "its {actor} is paused by an operator; {messages} messages waiting, the oldest for "
+     "{at_least}{for_ms}",
+     "resume {actor}"},
+    {"actor_stuck",
+     "its {actor} has been processing `{handler}` for {for_ms}: slow disk or long computation",
+     "see `info {actor}`"},
+    {"actor_overloaded", "its {actor} is overloaded: {messages} messages waiting, the oldest "
+                         "for {at_least}{for_ms}"},
+    {"actor_restarted", "its {actor} was restarted {times}; last reason: {reason}"},
+    {"core_restarted", "its core actors were restarted {times}; last reason: {reason}"},
+    {"disk_low", "its disk has only {megabytes} MB left at {directory}",
+     "free disk space; the node stops when the disk is full"},
+    {"fetching", "is fetching {batches} missing batches"},
+    {"queue_full", "its queue is full: {operations} operations waiting, new ones are refused"},
+    {"differs", "computed a different result than {peer} at height {height}",
+     "run `tally compare` to see which tables differ"},
+    {"behind", "is {blocks} blocks behind",
+     "if the number does not fall, check its disk and network"},
+    {"catching_up", "is {blocks} blocks behind and is catching up"},
+    {"waiting", "view {view}, leader {leader}: waiting for {reason}"},
+    // Only the shell finds these: it asks all nodes, and looks at their processes.
+    {"process_stopped", "its process is stopped (SIGSTOP)",
+     "continue it with `kill -CONT PID`; the PID is in tallyd.pid"},
+    {"disk_failed", "stopped because its disk is full or failed: {reason}",
+     "free disk space, then run `tally up`"},
+    {"not_running", "is not running", "run `tally up`"},
+    {"crashed", "is not running; last error: {reason}", "run `tally up`"},
+    {"key_refused", "does not accept this operator key, so its state is unknown",
+     "add the key to the [[operator]] entries in its node.toml"},
+    {"unreachable", "cannot be reached: {reason}", start_it},
+    {"unreachable_from_here", "cannot be reached from here: {reason}",
+     "other nodes are connected to it: check the network from here, and its limit of operator "
+     "connections"},
+    {"link_cut",
+     "has no link to {peer}, although both are running; check the network between them"},
+    {"table_differs",
+     "differs from the others in table {table}, first in record {key} ({digests})",
+     "its data was modified outside of Tallymesh; stop it, move its data directory away and "
+     "start it again"},
+    {"not_compared", "{reason}"},
+};
+
+std::string in_english(std::string_view name, const value& x) {
+  if (name == "for_ms")
+    return text::duration_text(std::chrono::milliseconds(*x.as<std::int64_t>()));
+  if (name == "at_least") return *x.as<bool>() ? "at least " : "";
+  if (name == "times") return x.to_text() == "1" ? "once" : x.to_text() + " times";
+  return x.to_text();
+}
+
+std::string filled(std::string_view pattern, const finding::parameter_list& with) {
+  std::string out;
+  for (auto open = pattern.find('{'); open != pattern.npos; open = pattern.find('{')) {
+    const auto close = pattern.find('}');
+    const auto name = pattern.substr(open + 1, close - open - 1);
+    const auto given =
+        std::ranges::find_if(with, [&](const auto& x) { return x.first == name; });
+    TALLYMESH_INVARIANT(given != with.end());
+    out.append(pattern.substr(0, open)).append(in_english(name, given->second));
+    pattern.remove_prefix(close + 1);
+  }
+  return out.append(pattern);
+}
+
+} // namespace
+
+std::string_view to_string(weight x) {
+  return x == weight::stops ? "stops" : x == weight::harms ? "harms" : "note";
+}
+
+finding make_finding(weight how, std::string node, std::string_view code,
+                     finding::parameter_list with) {
+  const auto* words = std::ranges::find(wordings, code, &wording::code);
+  TALLYMESH_INVARIANT(words != std::end(wordings));
+  auto what = filled(words->what, with), advice = filled(words->advice, with);
+  return {
+      how, std::move(node), words->code, std::move(with), std::move(what), std::move(advice)};
+}
+
+} // namespace tallymesh::health
