@@ -74,6 +74,16 @@ void read_webhook_targets(section& from, webhook_targets& out) {
   }
 }
 
+void read_hosts(section& from, std::vector<std::string>& out) {
+  constexpr std::size_t most = 64;
+  from.texts("hosts", out, most);
+  for (const auto& each : out)
+    if (!ip_address_from_text(each)
+        && (each.starts_with('[') || !endpoint::from_text(each + ":443")))
+      return from.fail("hosts", "has " + in_quotes(each)
+                                    + ", expected host names and addresses without a port");
+}
+
 void read_gateway(section from, gateway_config& out) {
   from.address("listen", out.listen, presence::optional);
   from.path("tls_certificate", out.tls_certificate, presence::optional);
@@ -83,6 +93,7 @@ void read_gateway(section from, gateway_config& out) {
   from.number("max_connections", out.max_connections, 1, 65'536);
   from.number("max_request_bytes", out.max_request_bytes, 4096, 64 * mebibyte);
   read_webhook_targets(from, out.webhook_targets);
+  read_hosts(from, out.hosts);
   if (out.tls_certificate.empty() != out.tls_key.empty())
     from.fail(out.tls_key.empty() ? "tls_key" : "tls_certificate",
               "is missing, expected both tls_certificate and tls_key or neither");
@@ -178,7 +189,7 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
                           "reconnect_min_ms", "reconnect_max_ms", "queue_bytes"});
   auto gateway = root.table("gateway", {"listen", "tls_certificate", "tls_key",
                                         "client_certificates", "tokens_file", "max_connections",
-                                        "max_request_bytes", "webhook_targets"});
+                                        "max_request_bytes", "webhook_targets", "hosts"});
   auto mempool = root.table(
       "mempool", {"batch_bytes", "batch_delay_ms", "queue_bytes", "queue_operations"});
   auto consensus = root.table("consensus", {"delta_ms"});
@@ -375,6 +386,10 @@ std::vector<config_value> values_of(const node_config& x) {
   add("gateway.max_connections", number(x.gateway.max_connections));
   add("gateway.max_request_bytes", number(x.gateway.max_request_bytes));
   add("gateway.webhook_targets", x.gateway.webhook_targets.text);
+  std::string hosts;
+  for (const auto& each : x.gateway.hosts)
+    (hosts += hosts.empty() ? "" : ", ") += each;
+  add("gateway.hosts", hosts);
   add("mempool.batch_bytes", number(x.mempool.batch_bytes), "genesis");
   add("mempool.batch_delay_ms", number(x.mempool.batch_delay.count()));
   add("mempool.queue_bytes", number(x.mempool.queue_bytes));

@@ -40,6 +40,7 @@ struct gateway_config {
   std::size_t max_connections = 256;
   std::size_t max_request_bytes = 8 * 1024 * 1024;
   configs::webhook_targets webhook_targets;
+  std::vector<std::string> hosts; ///< more names that browsers use for this node, without ports
 
   bool uses_tls() const { return !tls_certificate.empty(); }
 };

@@ -30,16 +30,26 @@ tallymesh_target(tallymesh_http)
 target_link_libraries(tallymesh_http
   PUBLIC tallymesh_gateway_json PRIVATE OpenSSL::SSL OpenSSL::Crypto spdlog::spdlog Threads::Threads ZLIB::ZLIB)
 
+add_subdirectory(console)
+
 add_library(tallymesh_gateway STATIC
   api/answers.cpp
   api/cursor.cpp
   api/description.cpp
   api/router.cpp
+  console/browsers.cpp
+  console/files.cpp
+  console/headers.cpp
+  console/health.cpp
+  console/lateness.cpp
+  console/search.cpp
+  console/sessions.cpp
   events/event_reader.cpp
   events/event_source.cpp
   events/event_streams.cpp
   reads/access.cpp
   reads/accounts.cpp
+  reads/call_names.cpp
   reads/chain.cpp
   reads/contracts.cpp
   reads/discrepancies.cpp
@@ -76,7 +86,7 @@ tallymesh_target(tallymesh_gateway)
 target_link_libraries(tallymesh_gateway
   PUBLIC tallymesh_http tallymesh_gateway_xml tallymesh_text tallymesh_configs tallymesh_storage
     tallymesh_ledger_tables
-  PRIVATE Boost::headers Boost::json cereal::cereal PkgConfig::sodium spdlog::spdlog Threads::Threads)
+  PRIVATE tallymesh_console_files tallymesh_health Boost::headers Boost::json cereal::cereal PkgConfig::sodium spdlog::spdlog Threads::Threads)
 if(TALLYMESH_SANITIZE MATCHES thread)
   # The thread sanitizer does not know Asio's memory fences; its locks order the same things.
   target_compile_definitions(tallymesh_http PUBLIC BOOST_ASIO_DISABLE_FENCED_BLOCK)

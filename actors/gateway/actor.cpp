@@ -6,6 +6,8 @@
 
 #include <spdlog/spdlog.h>
 
+CAF_ALLOW_UNSAFE_MESSAGE_TYPE(tallymesh::gateway::report_function)
+
 namespace tallymesh::gateway {
 
 namespace {
@@ -76,6 +78,10 @@ backend backend_of(self_ptr self) {
     return authenticate(*context, *tokens, print, configs::credential::certificate);
   };
   x.comparisons = [context] { return context->comparisons.all(); };
+  x.inspect = [own](report_function take) { caf::anon_send(own, std::move(take)); };
+  x.batches = context->batches.get();
+  x.hosts = context->config.gateway.hosts;
+  x.hosts.push_back(context->config.gateway.listen.host);
   x.xml = context->config.xml;
   for (const auto& each : mesh.nodes)
     x.nodes.push_back(each.name);
@@ -108,6 +114,16 @@ void drain(self_ptr self) {
         drainer->send(owner, drained_atom::value);
       },
       self->state.server, caf::actor_cast<caf::actor>(self));
+}
+
+void ask_introspector(self_ptr self, const report_function& take) {
+  caf::actor asked;
+  for (const auto& each : self->state.context->children.all())
+    if (each.name == "introspector") asked = caf::actor_cast<caf::actor>(each.address);
+  if (!asked) return take(nullptr);
+  self->request(asked, std::chrono::seconds(3), node::report_atom::value)
+      .then([take](const introspector::described& x) { take(x); },
+            [take](const caf::error&) { take(nullptr); });
 }
 
 void reload(self_ptr self) {
@@ -146,6 +162,7 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
       },
       [=](const node::execution_ptr& executed) { self->state.server->executed(executed); },
       [=](node::reload_atom) { reload(self); },
+      [=](const report_function& take) { ask_introspector(self, take); },
       [=](drained_atom) { self->quit(caf::exit_reason::user_shutdown); },
       [=](const node::submission_ptr& x) {
         if (self->state.mempool)

@@ -1,6 +1,8 @@
 #include "actors/gateway/service.hpp"
 
 #include "actors/gateway/api/answers.hpp"
+#include "actors/gateway/console/browsers.hpp"
+#include "actors/gateway/console/reads.hpp"
 #include "actors/gateway/http/content.hpp"
 #include "actors/gateway/reads/readings.hpp"
 
@@ -44,8 +46,9 @@ response plain(unsigned status, std::string body) {
 } // namespace
 
 service::service(backend node, service_settings settings, service_hooks hooks)
-    : node_(std::move(node)), settings_(settings), hooks_(std::move(hooks)),
-      room_(settings.waiting_operations, settings.page_bytes),
+    : sessions_(std::make_shared<console::sessions>()),
+      node_(console::with_sessions(std::move(node), sessions_)), settings_(settings),
+      hooks_(std::move(hooks)), room_(settings.waiting_operations, settings.page_bytes),
       deliveries_(settings.waiting_subscribers, settings.waiting_subscribers_each),
       source_(node_),
       events_(std::make_shared<event_streams>(node_, source_, settings.events,
@@ -56,6 +59,8 @@ screened service::screen(const request& head) {
   auto routed = route_to(head);
   const auto* found = std::get_if<call>(&routed);
   std::string token(bearer_token(head.authorization));
+  if (auto decided = console::screen_browser(node_, *sessions_, head, found, token))
+    return std::move(*decided);
   if (!found || (found->what != resource::soap && found->what != resource::wsdl))
     return admit(token, head, std::move(routed));
   if (token.empty()) token = soap::token_of(head);
@@ -99,18 +104,19 @@ screened service::admit(const std::string& token, const request& head,
   }
   auto name = is_open(found->what) ? std::string() : who.full_name();
   const bool imports = found->what == resource::bulk_import;
-  return {std::nullopt, std::move(name), 0,
-          [self = shared_from_this(), what = admitted{std::move(*found), std::move(who),
-                                                      imports ? begin_import() : nullptr}](
-              request from, answer_function answer) {
-            answer = negotiated(from, std::move(answer));
-            if (what.what.what == resource::soap)
-              answer = soap::with_faults(what.what, from, std::move(answer));
-            if (what.what.what == resource::xml)
-              answer = self->in_envelope(what, std::move(answer));
-            self->handle(what, std::move(from), std::move(answer));
-          },
-          imports};
+  return {
+      std::nullopt, std::move(name), 0,
+      [self = shared_from_this(),
+       what = admitted{std::move(*found), std::move(who), imports ? begin_import() : nullptr,
+                       token}](request from, answer_function answer) {
+        answer = negotiated(from, std::move(answer));
+        if (what.what.what == resource::soap)
+          answer = soap::with_faults(what.what, from, std::move(answer));
+        if (what.what.what == resource::xml)
+          answer = self->in_envelope(what, std::move(answer));
+        self->handle(what, std::move(from), std::move(answer));
+      },
+      imports};
 }
 
 answer_function service::counted(answer_function answer) {
@@ -151,11 +157,11 @@ void service::perform(const admitted& what, const request& from,
   case resource::operation:
     return look_up(what, answer);
   case resource::bulk_import:
-    return import_part(what, from, std::string(bearer_token(from.authorization)), answer);
+    return import_part(what, from, what.token, answer);
   case resource::rows:
     if (!accepts(from.accept, ndjson_type) || accepts(from.accept, "application/json"))
       return answer(read(what));
-    return answer(stream_rows(what, std::string(bearer_token(from.authorization))));
+    return answer(stream_rows(what, what.token));
   case resource::xml:
     return take_message(what, from, answer);
   case resource::deliveries:
@@ -164,11 +170,19 @@ void service::perform(const admitted& what, const request& from,
     return acknowledge(what, from, answer);
   case resource::digests:
     return read_digests(answer);
+  case resource::log_in:
+    return answer(console::log_in(node_, *sessions_, from, what.who, what.token));
+  case resource::log_out:
+    return answer(console::log_out(node_, *sessions_, from));
+  case resource::log_in_link:
+    return answer(console::log_in_link(*sessions_, what.who, what.token));
+  case resource::mesh:
+  case resource::why:
+    return read_health(what, answer);
   case resource::events: {
     const auto contracts = node_.contracts();
     return answer(events_->open({node_, *contracts, what.what, what.who, settings_.page_bytes},
-                                std::string(bearer_token(from.authorization)),
-                                from.last_event_id));
+                                what.token, from.last_event_id));
   }
   case resource::soap:
   case resource::wsdl:
@@ -261,6 +275,17 @@ response service::read(const admitted& what) {
     return read_accounts(from);
   case resource::account_token:
     return renew_token(from);
+  case resource::search:
+    return console::search(from);
+  case resource::lateness:
+    return console::read_lateness(from);
+  case resource::row_deliveries:
+    return console::read_row_deliveries(from);
+  case resource::log_in:
+  case resource::log_out:
+  case resource::log_in_link:
+  case resource::mesh:
+  case resource::why:
   case resource::operations:
   case resource::operation:
   case resource::bulk_import:
@@ -303,6 +328,7 @@ void service::expire(std::chrono::steady_clock::time_point now) {
 void service::drain(std::chrono::milliseconds patience) {
   draining_ = true;
   events_->stop();
+  health_.refuse_all(problem(refuse_as(errc::unavailable, "the node is stopping")));
   for (const auto& who : deliveries_.expire(delivery_room::time_point::max()))
     end_waiting(who);
   std::unique_lock lock(flight_mutex_);

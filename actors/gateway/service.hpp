@@ -5,6 +5,8 @@
 
 #include "actors/gateway/api/backend.hpp"
 #include "actors/gateway/api/router.hpp"
+#include "actors/gateway/console/health.hpp"
+#include "actors/gateway/console/sessions.hpp"
 #include "actors/gateway/delivery_room.hpp"
 #include "actors/gateway/events/event_streams.hpp"
 #include "actors/gateway/http/failure_limiter.hpp"
@@ -86,6 +88,7 @@ private:
     call what;
     account who;
     std::shared_ptr<import_progress> importing{}; ///< shared by all parts of the body
+    std::string token{}; ///< for backend::authenticate; it can stand for a session
   };
   /// The account of a system that sends XML or SOAP with a TLS certificate.
   std::optional<account> certified(const request& head, const call* what) const;
@@ -135,6 +138,9 @@ private:
   answer_function in_envelope(const admitted& what, answer_function answer) const;
   void take_message(const admitted& what, const request& from, const answer_function& answer);
 
+  // console/health.cpp
+  void read_health(const admitted& what, const answer_function& answer);
+
   // trial.cpp
   response try_out(const admitted& what, const request& from);
 
@@ -151,6 +157,7 @@ private:
   void read_digests(const answer_function& answer);
   std::vector<answer_function> next_digests();
 
+  const std::shared_ptr<console::sessions> sessions_;
   const backend node_;
   const service_settings settings_;
   const service_hooks hooks_;
@@ -160,6 +167,7 @@ private:
   event_source source_;
   const std::shared_ptr<event_streams> events_;
   hashed_tables hashed_;
+  console::health_requests health_;
   gateway::webhooks webhooks_;
   std::atomic<bool> looking_{false};     ///< a task for subscribers is waiting to run
   std::atomic<bool> look_missed_{false}; ///< there was no room for it

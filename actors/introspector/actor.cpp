@@ -175,6 +175,7 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
       [=](frame_atom, std::uint64_t serial, const shared_frame& frame) {
         receive(self, serial, frame);
       },
+      [=](node::report_atom) { report_to_gateway(self); },
       [=](tick_atom) { serve_streams(self); },
       [=](work_atom) {
         self->state.is_resting = false;

@@ -135,4 +135,33 @@ void ask_operation(const requester& from, const value_map& arguments) {
       .then([=](bool waits) { then(waits); }, [=](const caf::error&) { then(std::nullopt); });
 }
 
+/// Adds the state of an actor to `report` if it answers in time, and then calls `next`.
+static void add_state(self_ptr self, const std::shared_ptr<value_map>& report,
+                      const std::string& name, const std::function<void()>& next) {
+  constexpr std::int64_t stuck_ns = 1'000'000'000;
+  const auto child = find_child(*self->state.context, name);
+  const auto handle = child ? caf::actor_cast<caf::actor>(child->address) : caf::actor{};
+  // Repeated questions would fill the mailbox of a stuck actor.
+  if (!handle
+      || (child->meter && std::cmp_greater(child->meter->read().in_handler_ns, stuck_ns)))
+    return next();
+  self->request<caf::message_priority::high>(handle, answer_timeout, inspect_atom::value)
+      .then(
+          [=](const described& x) {
+            put(*report, name, *x);
+            next();
+          },
+          [=](const caf::error&) { next(); });
+}
+
+void report_to_gateway(self_ptr self) {
+  const auto report = std::make_shared<value_map>();
+  const std::function<void()> finish = [=, promise = self->make_response_promise()]() mutable {
+    put(*report, "tree", tree(*self->state.context));
+    if (auto stored = ledger(*self->state.context)) put(*report, "ledger", std::move(*stored));
+    promise.deliver(described(report));
+  };
+  add_state(self, report, "mempool", [=] { add_state(self, report, "consensus", finish); });
+}
+
 } // namespace tallymesh::introspector

@@ -97,6 +97,8 @@ void ask_links(const requester& from);
 void ask_state(const requester& from, const std::string& actor);
 void ask_mailbox(const requester& from, const std::string& actor);
 void ask_operation(const requester& from, const value_map& arguments);
+/// Answers the current request with what `why` needs; see gateway::report_function.
+void report_to_gateway(self_ptr self);
 
 // streams.cpp
 void show_logs(const requester& from, const value_map& arguments);

@@ -35,6 +35,8 @@ using alarm_atom = caf::atom_constant<caf::atom("alarm")>;
 /// To the supervisor: (reload_atom, config_ptr): apply the operators of the new config, and
 /// reload the gateway. To the gateway: (reload_atom): read tokens and certificates again.
 using reload_atom = caf::atom_constant<caf::atom("reload")>;
+/// A request from the gateway to the introspector; the answer is `described`.
+using report_atom = caf::atom_constant<caf::atom("report")>;
 /// From the ledger writer to the executor: (stored_atom, height).
 using stored_atom = caf::atom_constant<caf::atom("stored")>;
 

@@ -1,5 +1,6 @@
 // HTTP requests of unknown clients. The result must not depend on how the request is split into
 // pieces, and all limits must hold.
+#include "actors/gateway/console/headers.hpp"
 #include "actors/gateway/http/request_parser.hpp"
 #include "messages/result.hpp"
 
@@ -15,6 +16,16 @@ struct outcome {
   std::string method, target, authorization, content_type, body;
   bool operator==(const outcome&) const = default;
 };
+
+void check_browser_headers(const request& x) {
+  const std::string secret(console::cookie_value(x.cookie, "session"));
+  TALLYMESH_INVARIANT(secret.find(';') == secret.npos);
+  TALLYMESH_INVARIANT(secret.empty() || x.cookie.find("session=" + secret) != x.cookie.npos);
+  if (console::is_known_host(x.host, {"hq.example", "fd00::1"}))
+    TALLYMESH_INVARIANT(x.host.find_first_of("/@ ,") == x.host.npos);
+  if (console::sender_of(x) == console::sender::this_origin)
+    TALLYMESH_INVARIANT(x.fetch_site == "same-origin" || x.origin.ends_with("://" + x.host));
+}
 
 outcome read(std::string_view text, std::size_t piece) {
   request_parser parser(limits);
@@ -34,6 +45,7 @@ outcome read(std::string_view text, std::size_t piece) {
   // An invalid request can be refused early or late, depending on the pieces.
   if (parser.failed() || !parser.is_done()) return {};
   TALLYMESH_INVARIANT(made.target.size() + made.authorization.size() <= limits.head_bytes);
+  check_browser_headers(made);
   out.is_done = true;
   out.keep_alive = parser.keep_alive();
   out.method = made.method;

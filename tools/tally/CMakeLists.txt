@@ -64,6 +64,7 @@ add_executable(tally
   commands/call.cpp
   commands/changes.cpp
   commands/certificate.cpp
+  commands/console.cpp
   commands/contract.cpp
   commands/contract_files.cpp
   commands/contract_proposals.cpp

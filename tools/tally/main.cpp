@@ -57,6 +57,7 @@ int main(int argc, char** argv) {
     tally::add_init(program);
     tally::add_processes(program);
     tally::add_status(program);
+    tally::add_console(program);
     tally::add_store(program);
     tally::add_reconcile(program);
     tally::add_export(program);

@@ -15,12 +15,17 @@
 #include <functional>
 
 namespace tallymesh::storage {
+class batch_store;
 class ledger;
-}
+} // namespace tallymesh::storage
 
 namespace tallymesh::gateway {
 
 using mempool::admission;
+
+/// Takes the maps "tree", "consensus", "mempool" and "ledger" as the introspector answers them,
+/// or null if it does not answer.
+using report_function = std::function<void(std::shared_ptr<const value_map>)>;
 
 struct backend {
   const storage::ledger& ledger;
@@ -59,6 +64,15 @@ struct backend {
 
   /// The last result of each scheduled comparison. Optional.
   std::function<std::vector<node::comparison>()> comparisons = nullptr;
+
+  /// Asks the node's actors for their state. Must not block; calls back once, on any thread.
+  std::function<void(report_function)> inspect = [](const auto& take) { take(nullptr); };
+
+  /// To find the action of an executed operation. Optional.
+  const storage::batch_store* batches = nullptr;
+
+  /// Names and addresses that browsers may use for this node, besides loopback ones.
+  std::vector<std::string> hosts = {};
 
   /// XML messages of other systems.
   std::vector<configs::xml_config> xml = {};

@@ -35,6 +35,14 @@ enum class resource : std::uint8_t {
   contracts,
   contract,
   session,
+  log_in,
+  log_out,
+  log_in_link,
+  mesh,
+  why,
+  search,
+  lateness,
+  row_deliveries,
   accounts,
   events, ///< a stream
   soap,   ///< a SOAP message

@@ -76,6 +76,8 @@ void request_parser::on_field_impl(field which, text name, text value, error_cod
   if (which == field::accept_encoding) request_.accept_encoding = value;
   if (which == field::if_none_match) request_.if_none_match = value;
   if (which == field::origin) request_.origin = value;
+  if (which == field::cookie) request_.cookie.append(value.data(), value.size()) += ';';
+  if (boost::beast::iequals(name, "Sec-Fetch-Site")) request_.fetch_site = value;
   // Other values are ignored, because old clients name their character set here.
   if (which == field::content_encoding && !unzip_ && boost::beast::iequals(value, "gzip"))
     unzip_.emplace();

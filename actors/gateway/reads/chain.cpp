@@ -1,5 +1,6 @@
 // Reads blocks, traces of operations, and the node's status.
 #include "actors/gateway/api/answers.hpp"
+#include "actors/gateway/reads/call_names.hpp"
 #include "actors/gateway/reads/readings.hpp"
 #include "contracts/rows/row.hpp"
 #include "storage/ledger.hpp"
@@ -205,6 +206,7 @@ response read_trace(const reading_call& from) {
   out.field("leader", name_of(from.node.nodes, stored->block->leader)).end_object();
   out.key("batch").begin_object().field("lane", lane).field("seq", found->seq).end_object();
   out.field("author", account_text(from.node.nodes, found->author));
+  call_names(from).write(out, *found);
   if (auto written = write_changes(out, body, from, *found); !written)
     return problem(written.error());
   out.end_object();

@@ -11,7 +11,7 @@ static void write_contract(json_out& out, const contracts::contract_set& rules,
   out.field("contract", declared.name).field("version", declared.version);
   out.field("digest", declared.source.hex());
   out.field("state", rules.is_frozen(declared.name) ? "frozen" : "active");
-  out.field("builtin", x.native != nullptr);
+  out.field("builtin", x.native != nullptr).field("signed", declared.author_signs);
   out.key("tables").begin_array();
   for (const auto& each : declared.tables)
     out.text(each.full_name);

@@ -1,6 +1,7 @@
 // Reads the changes of a row or of a whole table, newest first.
 #include "actors/gateway/api/answers.hpp"
 #include "actors/gateway/api/cursor.hpp"
+#include "actors/gateway/reads/call_names.hpp"
 #include "actors/gateway/reads/table_parts.hpp"
 #include "storage/ledger.hpp"
 
@@ -16,12 +17,13 @@ std::size_t bytes_of(const change& x) {
 }
 
 void write_past(json_out& out, const reading_call& from, visible_rows& visible,
-                const storage::history_entry& x) {
+                call_names& calls, const storage::history_entry& x) {
   const auto& change = x.change;
   out.field("height", x.place.height).field("time_ms", x.time_ms);
   out.field("operation", x.receipt.id.hex());
   out.field("author", account_text(from.node.nodes, x.receipt.author));
   out.field("action", change.after || change.after_erased ? "store" : "delete");
+  calls.write(out, x.receipt);
   out.key("before");
   visible.write(out, change.created, change.before);
   out.key("after");
@@ -83,6 +85,7 @@ result<change_place> write_changes(json_out& out, const std::string& body,
                                    const change_filter& by, change_place next,
                                    std::size_t limit) {
   visible_rows visible(from, table);
+  call_names calls(from);
   const bool shows_all = visible.all() && by.is_open();
   std::size_t shown = 0;
   for (std::size_t reads = 0; reads < most_reads; ++reads) {
@@ -95,7 +98,7 @@ result<change_place> write_changes(json_out& out, const std::string& body,
         return change_place{each.place.height, each.place.index + 1};
       out.begin_object().key("key");
       if (!write_key(out, table, each.change.key)) return damaged_key(table);
-      write_past(out, from, visible, each);
+      write_past(out, from, visible, calls, each);
       out.end_object();
       ++shown;
     }
@@ -124,6 +127,7 @@ response read_history(const reading_call& from) {
     start = *place;
   }
   visible_rows visible(from, table);
+  call_names calls(from);
   std::string body;
   json_out out(body);
   out.begin_object().key("changes").begin_array();
@@ -140,7 +144,7 @@ response read_history(const reading_call& from) {
           || (shown > 0 && std::max(held, body.size()) > from.page_bytes))
         break;
       out.begin_object();
-      write_past(out, from, visible, each);
+      write_past(out, from, visible, calls, each);
       out.end_object();
       held += bytes_of(each.change);
       ++shown;

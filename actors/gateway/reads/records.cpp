@@ -153,6 +153,7 @@ response read_tables(const reading_call& from) {
         return x.table == table.full_name;
       });
       out.begin_object().field("table", table.full_name);
+      out.field("readable", visible_rows(from, table).possible());
       out.field("records", count == counts->end() ? 0 : count->records);
       out.key("key").begin_array();
       for (const auto i : table.key)

@@ -52,6 +52,8 @@ std::vector<bad_node> bad_files() {
        ":6: gateway.tls_key: is missing, expected both"},
       {"a network of more bits than an address", good + "webhook_targets = [\"10.0.0.0/33\"]\n",
        ":8: gateway.webhook_targets: has \"10.0.0.0/33\", expected host names, addresses"},
+      {"a host with a port", good + "hosts = [\"hq.example:8700\"]\n",
+       ":8: gateway.hosts: has \"hq.example:8700\", expected host names"},
       {"one text for a list", good + "webhook_targets = \"10.0.0.0/8\"\n",
        ":8: gateway.webhook_targets: is \"10.0.0.0/8\", expected a list"},
       {"a batch above the mesh's", good + "[mempool]\nbatch_bytes = 600_000\n",

@@ -109,6 +109,7 @@ public:
       if (on_rules) on_rules();
       return rules;
     };
+    out.inspect = [this](const report_function& take) { take(report); };
     return out;
   }
 
@@ -166,6 +167,7 @@ public:
   std::optional<contract_executor::machine> executor;
   contracts::engine runs;
   std::atomic<mempool_answer> mempool{mempool_answer::accepted};
+  std::shared_ptr<const value_map> report; ///< of the introspector
   std::atomic<bool> ready{true};
   node_status::phase state = node_status::phase::running;
   std::string clock; ///< what is wrong with the clock; empty: nothing

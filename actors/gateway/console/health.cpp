@@ -1,0 +1,228 @@
+#include "actors/gateway/console/health.hpp"
+
+#include "actors/gateway/api/answers.hpp"
+#include "actors/gateway/service.hpp"
+#include "actors/machines/health/diagnosis.hpp"
+#include "storage/ledger.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::gateway::console {
+
+namespace {
+
+using introspection::map_at;
+using introspection::number_at;
+
+constexpr std::chrono::milliseconds report_lifetime{500};
+/// Peers report their height about once a second, so newer blocks do not count as missing.
+constexpr std::int64_t recent_ms = 3000;
+
+/// A node as this node sees it.
+struct partner {
+  peer_status link;
+  std::optional<std::int64_t> height, lag, differs_at;
+  std::int64_t silent_ms = 0;
+};
+
+class examination {
+public:
+  examination(const backend& node, const value_map& report)
+      : node_(node), report_(report), tree_(map_at(report, "tree")),
+        now_ms_(number_at(tree_, "now_ms")), partners_(node.nodes.size()) {
+    read_links();
+    read_consensus();
+    measure_lag();
+    found_ =
+        health::diagnose(facts(), now_ms_ - number_at(tree_, "last_block_ms") < recent_ms, {});
+  }
+
+  response mesh() const {
+    response made;
+    json_out out(made.body);
+    begin(out);
+    out.field("height", number_at(tree_, "height"));
+    out.field("last_block_ms", number_at(tree_, "last_block_ms")).key("nodes").begin_array();
+    for (const auto& each : partners_) {
+      out.begin_object().field("node", each.link.node).field("state", state_of(each));
+      out.field("up", each.link.up);
+      if (each.link.since_ms > 0) out.field("since_ms", each.link.since_ms);
+      if (each.height) out.field("height", *each.height);
+      if (each.lag) out.field("lag", *each.lag);
+      if (each.differs_at) out.field("differs_at", *each.differs_at);
+      out.end_object();
+    }
+    out.end_array().end_object();
+    return made;
+  }
+
+  response why() const {
+    response made;
+    json_out out(made.body);
+    begin(out);
+    out.key("findings").begin_array();
+    for (const auto& each : found_.findings) {
+      out.begin_object().field("weight", to_string(each.how)).field("node", each.node);
+      out.field("code", each.code).key("parameters").begin_object();
+      for (const auto& [name, x] : each.parameters)
+        out.field(name, valid_utf8(x.to_text()));
+      out.end_object().field("what", valid_utf8(each.what)).field("advice", each.advice);
+      out.end_object();
+    }
+    out.end_array().end_object();
+    return made;
+  }
+
+private:
+  void read_links() {
+    const auto peers = node_.status().peers;
+    for (std::size_t i = 0; i < partners_.size(); ++i) {
+      const auto peer = std::ranges::find(peers, node_.nodes[i], &peer_status::node);
+      partners_[i].link = peer != peers.end()
+                              ? *peer
+                              : peer_status{node_.node, true, number_at(tree_, "started_ms")};
+    }
+  }
+
+  void read_consensus() {
+    const auto& consensus = map_at(report_, "consensus");
+    partners_[node_.lane].height =
+        number_at(consensus, "finalized_height", number_at(tree_, "height"));
+    for (const auto* peer : introspection::maps_at(consensus, "peers")) {
+      auto& x = partners_.at(static_cast<std::size_t>(number_at(*peer, "node")));
+      if (find(*peer, "differs_at")) x.differs_at = number_at(*peer, "differs_at");
+      if (!is_listening()) continue;
+      if (number_at(*peer, "view") > 0)
+        x.height = std::max<std::int64_t>(number_at(*peer, "finalized_height"), 0);
+      x.silent_ms = number_at(*peer, "heard_ms");
+    }
+  }
+
+  /// False if this node's own consensus does not read what the peers report.
+  bool is_listening() const {
+    constexpr std::int64_t late_us = 1'000'000;
+    for (const auto* each : introspection::maps_at(tree_, "actors"))
+      if (const auto name = introspection::text_at(*each, "name");
+          (name == "consensus" || name == "switchboard")
+          && (introspection::flag_at(*each, "paused")
+              || number_at(*each, "oldest_us") > late_us))
+        return false;
+    return introspection::text_at(tree_, "halted").empty();
+  }
+
+  void measure_lag() {
+    std::vector<std::int64_t> claims;
+    for (const auto& each : partners_)
+      claims.push_back(each.height.value_or(0));
+    // Faulty nodes can claim any height, so f + 1 nodes must have reached it.
+    std::ranges::sort(claims, std::greater());
+    highest_ = std::max(claims[(claims.size() - 1) / 3], *partners_[node_.lane].height);
+    for (auto& each : partners_) {
+      if (!each.height || !each.link.up) continue;
+      each.lag = std::max<std::int64_t>(highest_ - *each.height, 0);
+      if (each.lag == 0 || each.link.node == node_.node) continue;
+      const auto next = node_.ledger.block(static_cast<block_height>(*each.height) + 1);
+      if (!next || now_ms_ - next->block->content.time_ms < recent_ms) each.lag = 0;
+    }
+  }
+
+  std::vector<health::node_facts> facts() const {
+    std::vector<health::node_facts> all(partners_.size());
+    auto& own = all[node_.lane];
+    own.tree = tree_;
+    own.consensus = map_at(report_, "consensus");
+    own.mempool = map_at(report_, "mempool");
+    own.ledger = map_at(report_, "ledger");
+    for (std::size_t i = 0; i < all.size(); ++i) {
+      all[i].name = node_.nodes[i];
+      all[i].reachable = partners_[i].link.up;
+      all[i].silent_ms = partners_[i].silent_ms;
+      put(all[i].tree, "height", highest_ - partners_[i].lag.value_or(0));
+    }
+    return all;
+  }
+
+  /// The most serious finding. What happens inside this node is for its administrators only.
+  std::string_view state_of(const partner& x) const {
+    if (x.differs_at) return "differs";
+    for (const auto& each : found_.findings) {
+      if (each.node != x.link.node || each.how == health::weight::note || each.code == "differs"
+          || each.code == "waiting")
+        continue;
+      const bool is_public = each.node != node_.node || each.code == "halted"
+                             || each.code == "observing" || each.code == "behind"
+                             || each.code == "catching_up";
+      return is_public ? each.code : "impaired";
+    }
+    return "ok";
+  }
+
+  void begin(json_out& out) const {
+    out.begin_object().field("node", node_.node).field("now_ms", now_ms_);
+    out.field("verdict", found_.code).field("healthy", found_.healthy);
+    out.field("taking_part", found_.taking_part).field("quorum", found_.quorum);
+  }
+
+  const backend& node_;
+  const value_map &report_, &tree_;
+  const std::int64_t now_ms_;
+  std::vector<partner> partners_; ///< in the order of genesis
+  std::int64_t highest_ = 0;
+  health::diagnosis found_;
+};
+
+} // namespace
+
+bool health_requests::enter(resource what, const answer_function& answer) {
+  std::unique_lock lock(mutex_);
+  if (std::chrono::steady_clock::now() >= valid_until_) {
+    waiting_.emplace_back(what, answer);
+    return waiting_.size() == 1;
+  }
+  auto last = what == resource::why ? why_ : mesh_;
+  lock.unlock();
+  answer(std::move(last));
+  return false;
+}
+
+void health_requests::answer_all(const backend& node, const value_map& report) {
+  const examination made(node, report);
+  finish(made.mesh(), made.why());
+}
+
+void health_requests::refuse_all(const response& why) { finish(why, why); }
+
+void health_requests::finish(const response& mesh, const response& why) {
+  std::unique_lock lock(mutex_);
+  mesh_ = mesh;
+  why_ = why;
+  valid_until_ = std::chrono::steady_clock::now() + report_lifetime;
+  const auto all = std::exchange(waiting_, {});
+  lock.unlock();
+  for (const auto& [what, answer] : all)
+    answer(what == resource::why ? why : mesh);
+}
+
+} // namespace tallymesh::gateway::console
+
+namespace tallymesh::gateway {
+
+void service::read_health(const admitted& what, const answer_function& answer) {
+  if (what.what.what == resource::why && !(what.who.is_admin && what.who.node == node_.node))
+    return answer(
+        problem(refuse_as(errc::forbidden, what.who.full_name() + " is no administrator of "
+                                               + node_.node + "; see /v1/mesh")));
+  if (!health_.enter(what.what.what, answer)) return;
+  node_.inspect([weak = weak_from_this()](std::shared_ptr<const value_map> report) {
+    const auto self = weak.lock();
+    if (!self) return;
+    if (!report)
+      return self->health_.refuse_all(
+          problem(refuse_as(errc::unavailable, "the node's introspector does not answer")));
+    if (!self->hooks_.run("(health)",
+                          [self, report] { self->health_.answer_all(self->node_, *report); }))
+      self->health_.refuse_all(too_busy());
+  });
+}
+
+} // namespace tallymesh::gateway

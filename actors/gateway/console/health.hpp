@@ -1,0 +1,31 @@
+// /v1/mesh and /v1/why: what this node knows of itself and its links. The actors are asked at
+// most twice a second, however many clients there are. Owned by `service`; any thread.
+#pragma once
+
+#include "actors/gateway/api/backend.hpp"
+#include "actors/gateway/api/router.hpp"
+
+#include <mutex>
+
+namespace tallymesh::gateway::console {
+
+class health_requests {
+public:
+  /// Answers with the last result if it is recent, and otherwise lets the request wait. True if
+  /// the caller must now get a report, and call one of the functions below.
+  bool enter(resource what, const answer_function& answer);
+  /// `report`: see report_function. Reads the ledger.
+  void answer_all(const backend& node, const value_map& report);
+  void refuse_all(const response& why);
+
+private:
+  void finish(const response& mesh, const response& why);
+
+  std::mutex mutex_; // guards all below
+  std::vector<std::pair<resource, answer_function>>
+      waiting_; ///< at most the requests in flight
+  response mesh_, why_;
+  std::chrono::steady_clock::time_point valid_until_;
+};
+
+} // namespace tallymesh::gateway::console

@@ -1,0 +1,55 @@
+#include "actors/gateway/console/sessions.hpp"
+
+#include "actors/gateway/api/answers.hpp"
+#include "messages/keys.hpp"
+
+namespace tallymesh::gateway::console {
+
+static digest digest_of_secret(std::string_view x) {
+  return hash(digest_kind::request, as_bytes(x));
+}
+
+std::string new_secret() {
+  bytes raw(32);
+  random_bytes(raw);
+  return to_base64url(raw);
+}
+
+bool secrets::has_ended(const entry& x, clock::time_point now) const {
+  return now - x.used >= idle_ || now - x.created >= longest_;
+}
+
+std::optional<std::string> secrets::add(const std::string& account, std::string token,
+                                        clock::time_point now) {
+  auto secret = new_secret();
+  const std::lock_guard lock(mutex_);
+  std::erase_if(all_, [&](const auto& each) { return has_ended(each.second, now); });
+  std::size_t own = 0;
+  auto oldest = all_.end();
+  for (auto at = all_.begin(); at != all_.end(); ++at)
+    if (at->second.account == account && (own++ == 0 || at->second.used < oldest->second.used))
+      oldest = at;
+  if (own >= most_of_account) all_.erase(oldest);
+  if (all_.size() >= most) return std::nullopt;
+  all_[digest_of_secret(secret)] = {account, std::move(token), now, now};
+  return secret;
+}
+
+std::optional<std::string> secrets::use(std::string_view secret, clock::time_point now) {
+  const auto key = digest_of_secret(secret);
+  const std::lock_guard lock(mutex_);
+  const auto found = all_.find(key);
+  if (found == all_.end() || has_ended(found->second, now)) return std::nullopt;
+  found->second.used = now;
+  return found->second.token;
+}
+
+std::optional<std::string> secrets::take(std::string_view secret, clock::time_point now) {
+  const auto key = digest_of_secret(secret);
+  const std::lock_guard lock(mutex_);
+  const auto found = all_.extract(key);
+  if (!found || has_ended(found.mapped(), now)) return std::nullopt;
+  return found.mapped().token;
+}
+
+} // namespace tallymesh::gateway::console

@@ -1,0 +1,64 @@
+// Requests to the node. Values of rows stay strings, so that nothing is rounded.
+
+/** `code` and `detail` are those of the node's error; the code is "offline" without a response. */
+export class Failure extends Error {
+  constructor({ code, detail = '', status = 0 }) {
+    super(detail);
+    Object.assign(this, { code, detail, status });
+  }
+}
+
+/** Returns a successful Response, or throws a Failure. Status 401 also raises the event "sessionend". */
+export async function send(path, { timeoutMs = 20000, ...options } = {}) {
+  const response = await fetch(path, { signal: AbortSignal.timeout(timeoutMs), ...options }).catch(() => {
+    throw new Failure({ code: 'offline' });
+  });
+  if (response.ok) return response;
+  if (response.status === 401) dispatchEvent(new Event('sessionend'));
+  throw new Failure({ code: 'offline', ...(await response.json().catch(() => ({}))), status: response.status });
+}
+
+/** Leaves out undefined values. */
+export function withQuery(path, query = {}) {
+  const text = String(new URLSearchParams(Object.entries(query).filter(([, value]) => value !== undefined)));
+  return text ? `${path}?${text}` : path;
+}
+
+export const get = async (path, query, options) => (await send(withQuery(path, query), options)).json();
+export const tablePath = (table) => `/v1/tables/${encodeURIComponent(table)}`;
+export const rowPath = (table, key) => `${tablePath(table)}/rows/${key.map(encodeURIComponent).join(',')}`;
+
+/** The first `most` rows that the query selects. */
+export async function rowsOf(table, query = {}, most = 10000) {
+  const rows = [];
+  let after;
+  do {
+    const page = await get(`${tablePath(table)}/rows`, { ...query, limit: Math.min(most - rows.length, 1000), after });
+    rows.push(...page.rows.map((each) => each.row));
+    after = page.next;
+  } while (after && rows.length < most);
+  return rows;
+}
+
+/** The description of a table, and its `columns`: the names of its fields, those of the key first. */
+export async function describeTable(name) {
+  const table = (await get('/v1/tables')).find((each) => each.table === name);
+  if (!table) throw new Failure({ code: 'unknown_table' });
+  return { ...table, columns: [...new Set([...table.key, ...Object.keys(table.fields)])] };
+}
+
+export const newOperationId = () =>
+  Array.from(crypto.getRandomValues(new Uint8Array(16)), (x) => x.toString(16).padStart(2, '0')).join('');
+
+/** Returns the receipt of a successful operation. A Failure has the code "pending" if it is not final in time. */
+export async function perform(operation) {
+  const response = await send('/v1/operations?wait=finalized&timeout_ms=15000', {
+    method: 'POST',
+    headers: { 'Content-Type': 'application/json' },
+    body: JSON.stringify(operation),
+  });
+  const receipt = await response.json();
+  if (receipt.status !== 'finalized') throw new Failure({ code: 'pending' });
+  if (!receipt.ok) throw new Failure({ code: receipt.result, detail: receipt.detail, status: 200 });
+  return receipt;
+}

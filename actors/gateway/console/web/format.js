@@ -1,0 +1,64 @@
+// Texts, numbers, money and times in the chosen language.
+import codes from './texts/codes.js';
+import health from './texts/health.js';
+import screens from './texts/screens.js';
+
+const texts = new Map(Object.entries({ ...codes, ...health, ...screens }));
+const formats = new Map();
+export let locale;
+
+/** "zh" or "en". English keeps the browser's regional forms. */
+export function setLanguage(language) {
+  locale = language === 'zh' ? 'zh-CN' : (navigator.languages.find((x) => /^en(-[A-Z]{2})?$/.test(x)) ?? 'en');
+  document.documentElement.lang = locale;
+  formats.clear();
+}
+
+function format(kind, options) {
+  const name = kind + JSON.stringify(options);
+  if (!formats.has(name)) formats.set(name, new Intl[kind](locale, options));
+  return formats.get(name);
+}
+
+export const hasText = (key) => texts.has(key);
+
+/** In a text, {name} is a parameter, and {n|row|rows} a word that depends on the number n. */
+export function t(key, parameters = {}) {
+  if (!hasText(key)) console.error(`no text for ${key}`);
+  const text = texts.get(key)?.[locale === 'zh-CN' ? 1 : 0] ?? key;
+  return text.replace(/\{(\w+)(?:\|(.*?)\|(.*?))?\}/g, (_, name, one, many) => {
+    const value = parameters[name];
+    if (one !== undefined) return Number(value) === 1 ? one : many;
+    return typeof value === 'number' ? number(value) : value;
+  });
+}
+
+export const number = (x) => format('NumberFormat').format(x);
+export const list = (names) => (locale === 'zh-CN' ? names.join('、') : format('ListFormat').format(names));
+
+/** Milliseconds since 1970. Other nodes can store numbers that are no valid time. */
+export function time(ms, options = { dateStyle: 'medium', timeStyle: 'medium' }) {
+  const date = new Date(Number(ms));
+  return isNaN(date) ? String(ms) : format('DateTimeFormat', { hourCycle: 'h23', ...options }).format(date);
+}
+
+export function duration(ms) {
+  const sizes = { day: 86400000, hour: 3600000, minute: 60000, second: 1000 };
+  const unit = Object.keys(sizes).find((each) => ms >= sizes[each]) ?? 'second';
+  return t(`unit.${unit}`, { n: Math.max(Math.floor(ms / sizes[unit]), 0) });
+}
+
+/** An amount such as "-12.50" in ten-thousandths, as a BigInt. */
+export function units(amount) {
+  const [whole, fraction = ''] = amount.split('.');
+  return BigInt(whole + fraction.padEnd(4, '0'));
+}
+
+export const magnitude = (x) => (x < 0n ? -x : x);
+
+/** `amount` comes from `units`. Intl formats a decimal string exactly. */
+export function money(amount, currency) {
+  const isStandard = /^[A-Z]{3}$/.test(currency);
+  const options = { maximumFractionDigits: 4, ...(isStandard && { style: 'currency', currency }) };
+  return format('NumberFormat', options).format(`${amount}E-4`) + (isStandard ? '' : ` ${currency}`);
+}

@@ -1,0 +1,121 @@
+// Keeps screens up to date. Blocks arrive through the event stream. The state of the mesh is
+// polled, because a mesh that has stopped sends no events.
+import { get } from './api.js';
+import { useLayoutEffect, useRef, useState } from './ui.js';
+
+const pollMs = 1000;
+
+/** The responses of /v1/session, /v1/mesh and /v1/why. With `stale`, the last poll has failed. */
+export const live = { session: null, mesh: null, why: null, stale: false };
+export const announce = (name, detail) => dispatchEvent(new CustomEvent(name, { detail }));
+/** By the node's clock. */
+export const now = () => live.mesh?.now_ms ?? Date.now();
+
+export function useEvent(name, listener) {
+  const newest = useRef();
+  newest.current = listener;
+  useLayoutEffect(() => {
+    const call = (event) => newest.current(event);
+    addEventListener(name, call);
+    return () => removeEventListener(name, call);
+  }, [name]);
+}
+
+/** Renders the component again after each poll. */
+export function useLive() {
+  const [, update] = useState();
+  useEvent('mesh', update);
+  return live;
+}
+
+/** Follows the node until the returned function is called. */
+export function follow() {
+  const { admin, home, node } = live.session;
+  const ask = (path) => get(path, {}, { timeoutMs: 4000 });
+  let stream, timer, stopped;
+
+  // Browsers open only six connections to a node, so hidden tabs close their streams.
+  function connect() {
+    if (document.hidden) return stream?.close();
+    if (stream && stream.readyState !== EventSource.CLOSED) return;
+    stream = new EventSource('/v1/events?kinds=block');
+    stream.addEventListener('block', () => announce('block'));
+  }
+
+  async function poll() {
+    const answer = await Promise.all([ask('/v1/mesh'), admin && home === node ? ask('/v1/why').catch(() => null) : null])
+      .catch((failure) => void (failure.status === 403 && announce('sessionend')));
+    if (stopped) return;
+    timer = setTimeout(poll, pollMs);
+    if (answer) {
+      // Also covers blocks that were stored while there was no stream.
+      if (live.stale || answer[0].height !== live.mesh?.height) announce('block');
+      [live.mesh, live.why] = answer;
+      connect();
+    }
+    live.stale = !answer;
+    announce('mesh');
+  }
+
+  poll();
+  return () => {
+    stopped = true;
+    clearTimeout(timer);
+    stream?.close();
+    Object.assign(live, { mesh: null, why: null, stale: false });
+  };
+}
+
+/**
+ * Calls `load` now, after blocks, and twice a minute, because deadlines pass without blocks.
+ * Returns {data, error, waiting, show, retry}. `idsOf(data)` lists the rows on the screen: if they
+ * change, the new data waits until `show` is called, and `waiting.added` counts the new rows.
+ */
+export function useLoad(load, idsOf = () => []) {
+  const [state, setState] = useState({});
+  const job = useRef({ running: false, nextAt: 0 }).current;
+
+  function merged(shown, data) {
+    const [before, after] = [idsOf(shown), idsOf(data)];
+    if (String(before) === String(after)) return { data };
+    const known = new Set(before);
+    return { data: shown, waiting: { data, added: after.filter((id) => !known.has(id)).length } };
+  }
+
+  async function run() {
+    const { force } = job;
+    const began = performance.now();
+    Object.assign(job, { running: true, again: false, force: false });
+    try {
+      const data = await load();
+      setState((old) => (force || !old.data ? { data } : merged(old.data, data)));
+    } catch (error) {
+      setState((old) => ({ ...old, error }));
+    }
+    // A screen uses at most a fifth of the time of one of the node's threads.
+    Object.assign(job, { running: false, nextAt: began + Math.max(1000, 5 * (performance.now() - began)) });
+    if (job.ended) return;
+    job.timer = setTimeout(refresh, 30000);
+    if (job.again) refresh();
+  }
+
+  function refresh(force = false) {
+    job.force ||= force;
+    job.again = true;
+    if (job.running || document.hidden) return;
+    clearTimeout(job.timer);
+    job.timer = setTimeout(run, job.force ? 0 : job.nextAt - performance.now());
+  }
+
+  useLayoutEffect(() => {
+    run();
+    return () => {
+      job.ended = true;
+      clearTimeout(job.timer);
+    };
+  }, []);
+  useEvent('block', () => job.again || refresh());
+  useEvent('visibilitychange', () => refresh());
+  useEvent('performed', () => refresh(true));
+  return { ...state, show: () => setState({ data: state.waiting.data }), retry: () => refresh(true) };
+}

@@ -1,0 +1,96 @@
+// Starts the console: logs in, and shows the screen that the address names.
+import { get, send } from './api.js';
+import { t } from './format.js';
+import { follow, live, useEvent } from './live.js';
+import { Empty, Page, Problem } from './parts/basics.js';
+import { Frame } from './parts/frame.js';
+import { currentRoute } from './routes.js';
+import { Block, Operation } from './screens/chain.js';
+import { Deliveries } from './screens/deliveries.js';
+import { Discrepancies, Discrepancy } from './screens/discrepancies.js';
+import { Find } from './screens/find.js';
+import { Login } from './screens/login.js';
+import { Mesh, Partner } from './screens/mesh.js';
+import { Overview } from './screens/overview.js';
+import { Record } from './screens/record.js';
+import { Statement } from './screens/statement.js';
+import { Statements } from './screens/statements.js';
+import { TableChanges, TableRows } from './screens/table.js';
+import { html, render, useErrorBoundary, useLayoutEffect, useState } from './ui.js';
+
+// Each screen, and the entry of the menu that it belongs to.
+const screens = new Map(Object.entries({
+  overview: [Overview, 'overview'],
+  mesh: [Mesh, 'mesh'],
+  partner: [Partner, 'mesh'],
+  find: [Find, 'find'],
+  table: [TableRows, 'find'],
+  changes: [TableChanges, 'find'],
+  record: [Record, 'find'],
+  operation: [Operation, 'find'],
+  block: [Block, 'find'],
+  deliveries: [Deliveries, 'deliveries'],
+  statements: [Statements, 'statements'],
+  statement: [Statement, 'statements'],
+  discrepancies: [Discrepancies, 'discrepancies'],
+  discrepancy: [Discrepancy, 'discrepancies'],
+}));
+
+const NoScreen = () => html`
+  <${Page} title=${t('nowhere')}><${Empty}><a href="#/">${t('nowhere.hint')}</a><//><//>`;
+
+function Guarded({ children }) {
+  const [error, retry] = useErrorBoundary(console.error);
+  return error ? html`<${Problem} error=${error} retry=${retry} />` : children;
+}
+
+function Console({ logOut }) {
+  useLayoutEffect(follow, []);
+  const route = currentRoute();
+  const [Screen, section] = screens.get(route.name) ?? [NoScreen];
+  return html`
+    <${Frame} section=${section} search=${route.query.q} logOut=${logOut}>
+      <${Guarded} key=${location.hash}><${Screen} parts=${route.parts} query=${route.query} /><//>
+    <//>`;
+}
+
+function App() {
+  // `notice` is the key of a text for the log-in screen.
+  const [{ starting, session, notice }, setState] = useState({ starting: true });
+  const [, update] = useState();
+  if (session) live.session = session;
+
+  async function logIn(secret, refusal) {
+    try {
+      if (secret) await send('/v1/session', { method: 'POST', headers: { Authorization: `Bearer ${secret}` } });
+      else if (!(await get('/console/state')).logged_in) return setState({});
+      setState({ session: await get('/v1/session') });
+    } catch ({ status }) {
+      setState({ notice: { 401: refusal, 403: 'login.barred', 429: 'login.too_often' }[status] ?? 'code.offline' });
+    }
+  }
+
+  async function logOut() {
+    setState({ starting: true });
+    const ended = await send('/v1/session', { method: 'DELETE' }).catch(({ status }) => status === 401);
+    setState(ended ? {} : { notice: 'login.not_ended' });
+  }
+
+  function navigate() {
+    const { name, parts } = currentRoute();
+    if (name !== 'login') return starting ? logIn() : update({});
+    history.replaceState(null, '', '#/');
+    setState({ starting: true });
+    logIn(parts[0], 'login.used');
+  }
+
+  useLayoutEffect(() => void navigate(), []);
+  useEvent('hashchange', navigate);
+  useEvent('preferences', update);
+  useEvent('sessionend', () => session && setState({ notice: 'login.ended' }));
+  if (starting) return null;
+  if (session) return html`<${Console} logOut=${logOut} />`;
+  return html`<${Login} notice=${notice} logIn=${(token) => logIn(token, 'login.wrong')} />`;
+}
+
+render(html`<${App} />`, document.getElementById('app'));

@@ -1,0 +1,102 @@
+// The dialog through which every operation is sent, and the message after it.
+import { newOperationId, perform } from '../api.js';
+import { t } from '../format.js';
+import { announce, live, useEvent } from '../live.js';
+import { toOperation } from '../routes.js';
+import { html, useLayoutEffect, useRef, useState } from '../ui.js';
+import { Problem, withCode } from './basics.js';
+import { Icon } from './icons.js';
+
+/**
+ * A button that opens the dialog. The dialog keeps what the user saw at that moment.
+ * - `call`: "contract.action"; `about`: what it will do; `signed`: the contract needs a signature
+ * - `Form`: optional inputs, a component with {values, set(name, value)}
+ * - `args(values)`: the arguments of the operation, or null while there is nothing to send
+ */
+export const Action = ({ primary, ...action }) => html`
+  <button class=${primary ? 'primary' : null} onClick=${() => announce('action', action)}>${action.label}</button>`;
+
+export const TextInput = ({ label, onText, ...rest }) => html`
+  <label>${label}<textarea rows="3" ...${rest} onInput=${(event) => onText(event.target.value.trim() || undefined)} /></label>`;
+
+const quoted = (text) => `'${text.replaceAll("'", "'\\''")}'`;
+
+function Command({ contract, action, given }) {
+  const line = `tally call ${contract} ${action} --json ${quoted(JSON.stringify(given))} ` +
+    `--url ${quoted(location.origin)} --sign-with ${live.session.name}.key`;
+  return html`<p>${withCode(t('action.signed'))}</p>${given && html`<pre tabindex="0">${line}</pre>`}`;
+}
+
+function Dialog({ label, about, call, signed, Form, args, close }) {
+  const dialog = useRef();
+  // The mesh executes an id once, however often it is sent.
+  const attempt = useRef({ id: newOperationId() }).current;
+  const [values, setValues] = useState({});
+  const [{ busy, error, undecided }, setState] = useState({});
+  const [contract, action] = call.split('.');
+  const given = args(values);
+  useLayoutEffect(() => dialog.current.showModal(), []);
+
+  async function submit(event) {
+    event.preventDefault();
+    if (attempt.running || signed) return;
+    attempt.running = true;
+    setState({ busy: true });
+    try {
+      announce('performed', await perform({ id: attempt.id, contract, action, arguments: given }));
+      dialog.current?.close();
+    } catch (failure) {
+      // Only a receipt uses up the id. Without one, an earlier attempt may still be executed.
+      const hasReceipt = failure.status === 200;
+      if (hasReceipt) attempt.id = newOperationId();
+      attempt.running = false;
+      setState({ error: failure, undecided: !hasReceipt && (undecided || !failure.status || failure.status >= 500) });
+    }
+  }
+
+  // The second half of a double click must not confirm a dialog that the first half has opened.
+  const ignoreRepeated = (event) => event.detail > 1 && event.preventDefault();
+  return html`
+    <dialog ref=${dialog} aria-label=${label} onClose=${close}>
+      <form onSubmit=${submit}>
+        <h2>${label}</h2>
+        <p>${about}</p>
+        ${Form && html`
+          <fieldset disabled=${busy || undecided}>
+            <${Form} values=${values} set=${(name, value) => setValues((old) => ({ ...old, [name]: value }))} />
+          </fieldset>`}
+        ${signed && html`<${Command} contract=${contract} action=${action} given=${given} />`}
+        ${error && html`<${Problem} error=${error} />`}
+        ${undecided && html`<p>${t('action.undecided')}</p>`}
+        <div class="actions">
+          <button type="button" onClick=${() => dialog.current.close()}>${t(signed || busy || undecided ? 'close' : 'cancel')}</button>
+          ${!signed && html`
+            <button class="primary" disabled=${busy || !given} onClick=${ignoreRepeated}>${busy ? t('action.busy') : label}</button>`}
+        </div>
+      </form>
+    </dialog>`;
+}
+
+export function Actions() {
+  const [action, setAction] = useState();
+  const [receipt, setReceipt] = useState();
+  useEvent('action', (event) => {
+    setReceipt();
+    setAction(event.detail);
+  });
+  useEvent('performed', (event) => setReceipt(event.detail));
+  useEvent('hashchange', () => {
+    setAction();
+    setReceipt();
+  });
+  return html`
+    ${action && html`<${Dialog} ...${action} close=${() => setAction()} />`}
+    <div class="toast" role="status">
+      ${receipt && html`
+        <div class="notice good">
+          <${Icon} name="good" />${t('action.done', receipt)}
+          <a href=${toOperation(receipt.id)}>${t('receipt')}</a>
+          <button class="quiet" onClick=${() => setReceipt()}>${t('close')}</button>
+        </div>`}
+    </div>`;
+}

@@ -1,0 +1,35 @@
+// Saves all rows of a selection as a CSV file (RFC 4180).
+import { Failure, send, tablePath, withQuery } from '../api.js';
+import { fieldOf } from './changes.js';
+import { isNumeric } from './fields.js';
+
+function cell(value, numeric) {
+  // Other organisations write these texts, and a spreadsheet would run them as formulas.
+  const text = (!numeric && /^\s*[=+\-@]/.test(value) ? "'" : '') + (value ?? '');
+  return /[",;\t\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+}
+
+/** `table` comes from describeTable. If the stream ends early, throws and saves nothing. */
+export async function saveCsv(table, conditions) {
+  const response = await send(withQuery(`${tablePath(table.table)}/rows`, conditions), {
+    headers: { Accept: 'application/x-ndjson' },
+    timeoutMs: 600000,
+  });
+  const numeric = table.columns.map((name) => isNumeric(table.fields[name]));
+  const toCsv = (line) => {
+    const parsed = JSON.parse(line);
+    if (!parsed.row) throw new Failure(parsed);
+    return `${table.columns.map((name, i) => cell(fieldOf(parsed.row, name), numeric[i]))}\r\n`;
+  };
+  const parts = [`\ufeff${table.columns}\r\n`]; // Excel needs the mark to read UTF-8
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = '';
+  for (let piece = await reader.read(); !piece.done; piece = await reader.read()) {
+    const lines = (rest + piece.value).split('\n');
+    rest = lines.pop();
+    parts.push(new Blob([lines.map(toCsv).join('')]));
+  }
+  const href = URL.createObjectURL(new Blob(parts, { type: 'text/csv' }));
+  Object.assign(document.createElement('a'), { href, download: `${table.table}.csv` }).click();
+  URL.revokeObjectURL(href);
+}

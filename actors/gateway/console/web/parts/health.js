@@ -1,0 +1,52 @@
+// The verdict on the mesh, and the findings of `why` in the chosen language.
+import { duration, list, t } from '../format.js';
+import { useLive } from '../live.js';
+import { to } from '../routes.js';
+import { html } from '../ui.js';
+import { withCode } from './basics.js';
+import { Icon } from './icons.js';
+
+const mostNamed = 3;
+const serious = ['disconnected', 'silent', 'halted', 'differs', 'contradicts'];
+
+export const toneOf = ({ state }) => (state === 'ok' ? 'good' : serious.includes(state) ? 'bad' : 'warn');
+export const sickFirst = (nodes) => ['bad', 'warn', 'good'].flatMap((tone) => nodes.filter((each) => toneOf(each) === tone));
+
+/** Lists {what, advice, reason} for a node of /v1/mesh. Without /v1/why, only its state is known. */
+export function findingsOf(node, why) {
+  const found = why?.findings.filter((each) => (each.parameters.peer ?? each.node) === node.node) ?? [];
+  if (found.length === 0 && node.state !== 'ok')
+    found.push({ code: node.state, parameters: { blocks: node.lag, height: node.differs_at } });
+  return found.map(({ code, parameters }) => {
+    const all = { ...parameters, node: node.node, time: duration(parameters.for_ms ?? 0) };
+    return { what: t(`finding.${code}`, all), advice: withCode(t(`advice.${code}`, all)), reason: parameters.reason };
+  });
+}
+
+/** Returns [tone, sentence]. */
+function verdictOf(mesh, sick) {
+  if (mesh.verdict !== 'idle' && mesh.verdict !== 'finalizes') return ['bad', t(`verdict.${mesh.verdict}`)];
+  if (sick.length === 0) return ['good', t('verdict.well')];
+  const names = sick.length > mostNamed ? t('nodes', { n: sick.length }) : list(sick.map((each) => each.node));
+  return ['warn', t('verdict.attention', { names, n: sick.length })];
+}
+
+export function Verdict({ withAdvice }) {
+  const { mesh, why, stale } = useLive();
+  const known = mesh && !stale;
+  const sick = known ? sickFirst(mesh.nodes).filter((each) => each.state !== 'ok') : [];
+  const [tone, sentence] = known ? verdictOf(mesh, sick) : ['plain', t(stale ? 'verdict.stale' : 'loading')];
+  const counts = known && t('verdict.counts', { ...mesh, n: mesh.nodes.length });
+  const more = known && (mesh.taking_part === mesh.quorum && sick.length ? 'verdict.no_spare' : mesh.verdict === 'idle' && 'verdict.idle');
+  return html`
+    <section class="verdict ${tone}" aria-busy=${!mesh && !stale}>
+      <a class="summary" href="#/mesh">
+        <${Icon} name=${tone} />
+        <div><h2 aria-live="polite">${sentence}</h2><p>${stale ? t('verdict.stale.hint') : counts} ${more && t(more)}</p></div>
+      </a>
+      ${withAdvice && sick.slice(0, mostNamed).map((node) => {
+        const [{ what, advice }] = findingsOf(node, why);
+        return html`<a class="line" href=${to(['partner', node.node])}><span class="grow"><b>${what}</b> ${advice}</span></a>`;
+      })}
+    </section>`;
+}

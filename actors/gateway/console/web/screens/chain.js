@@ -1,0 +1,74 @@
+// An operation with its receipt and changes, and a block.
+import { get } from '../api.js';
+import { number, t, time } from '../format.js';
+import { useLive, useLoad } from '../live.js';
+import { Badge, BlockLink, Card, Empty, Facts, Loaded, Page, Problem } from '../parts/basics.js';
+import { Change } from '../parts/changes.js';
+import { to, toRecord } from '../routes.js';
+import { html, useState } from '../ui.js';
+
+const changesAtOnce = 100;
+const nodeLink = (name) => html`<a href=${to(['partner', name])}>${name}</a>`;
+
+const Receipt = ({ receipt, block, author, call }) => html`
+  <${Card} title=${t('receipt')}>
+    <${Facts} of=${[
+      [t('result'), html`<${Badge} tone=${receipt.ok ? 'good' : 'bad'}>${t(receipt.ok ? `code.${receipt.result}` : 'refused')}<//>`],
+      call && [t('action'), html`<code>${call}</code>`],
+      [t('author'), author],
+      [t('time'), time(block.time_ms)],
+      [t('block'), html`<${BlockLink} height=${block.height} />`],
+      [t('operation.lane'), nodeLink(receipt.lane)],
+      [t('operation.changes'), number(receipt.changes)],
+      ...receipt.events.map((x) => [t('operation.event'), html`<code>${x.name} ${JSON.stringify(x.what)}</code>`]),
+    ]} />
+  <//>`;
+
+function Changes({ changes, changes_left_out: leftOut }) {
+  const [most, setMost] = useState(changesAtOnce);
+  return html`
+    <${Card} title=${t('changes')}>
+      ${changes.length === 0 && html`<${Empty}>${t('changes.none')}<//>`}
+      ${changes.slice(0, most).map((x) => html`
+        <${Change} of=${x}><a href=${toRecord(x.table, x.key ?? [])}>${x.table} · ${x.key?.join(', ')}</a><//>`)}
+      ${changes.length > most && html`
+        <footer><button onClick=${() => setMost(most + changesAtOnce)}>${t('more', { n: changes.length - most })}</button></footer>`}
+      ${leftOut > 0 && html`<footer class="muted">${t('only_first', { n: changes.length })}</footer>`}
+    <//>`;
+}
+
+export function Operation({ parts: [id], query: { author } }) {
+  const loaded = useLoad(() => get(`/v1/operations/${encodeURIComponent(id)}/trace`, { author, calls: true }));
+  return html`
+    <${Page} title=${t('operation')} about=${html`<code>${id}</code>`}>
+      <${Loaded} from=${loaded}>${(trace) => html`
+        ${!trace.receipt.ok && html`<${Problem} error=${{ code: trace.receipt.result, message: trace.receipt.detail }} />`}
+        <div class="sides"><${Receipt} ...${trace} /><${Changes} ...${trace} /></div>`}
+      <//>
+    <//>`;
+}
+
+export function Block({ parts }) {
+  const height = Number(parts[0]);
+  const { mesh } = useLive();
+  const loaded = useLoad(() => get(`/v1/blocks/${height}`));
+  const actions = html`
+    ${height > 1 && html`<a class="button" href=${to(['block', height - 1])}>${t('block.previous')}</a>`}
+    ${height < mesh?.height && html`<a class="button" href=${to(['block', height + 1])}>${t('block.next')}</a>`}`;
+  return html`
+    <${Page} title=${t('block.number', { height })} actions=${actions}>
+      <${Loaded} from=${loaded}>${(block) => html`
+        <${Card}>
+          <${Facts} of=${[
+            [t('time'), time(block.time_ms)],
+            [t('operations'), number(block.operations)],
+            [t('block.leader'), nodeLink(block.leader)],
+            [t('block.digest'), html`<code>${block.digest}</code>`],
+            [t('block.parent'), html`<code>${block.parent}</code>`],
+            [t('block.execution'), html`<code>${block.execution}</code>`],
+            ...block.evidence.map((x) => [t('state.contradicts'), nodeLink(x.node)]),
+          ]} />
+        <//>`}
+      <//>
+    <//>`;
+}

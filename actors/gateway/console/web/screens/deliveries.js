@@ -1,0 +1,83 @@
+// What this account should confirm, and which partner is late.
+import { get } from '../api.js';
+import { duration, number, t, time } from '../format.js';
+import { live, now, useLoad } from '../live.js';
+import { Action } from '../parts/action.js';
+import { Badge, Card, Empty, Loaded, Page, Table, Value } from '../parts/basics.js';
+import { to, toRecord } from '../routes.js';
+import { html } from '../ui.js';
+
+export const inboxPage = 100;
+export const atLeast = (n, complete) => number(n) + (complete ? '' : '+');
+export const recipientOf = (x) => (x.account ? `${x.account}@${x.node}` : x.node);
+
+export function DeliveryState({ of: { state, deadline_ms: deadline, late } }) {
+  const isOpen = state !== 'handed_over' && state !== 'superseded';
+  if (isOpen && Number(deadline) < now()) return html`<${Badge} tone="warn">${t('late.by', { time: duration(now() - deadline) })}<//>`;
+  return html`<${Badge} tone=${state === 'handed_over' ? 'good' : 'plain'}>${t(late ? 'late.taken' : `delivery.${state}`)}<//>`;
+}
+
+async function load(node) {
+  const withInbox = !node || node === live.session.home;
+  const [lateness, tables, inbox] = await Promise.all([
+    get('/v1/lateness', { node }), get('/v1/tables'), withInbox && get('/v1/deliveries', { limit: inboxPage }),
+  ]);
+  const keyOf = (x) => (tables.find((each) => each.table === x.table)?.key.length > 1 ? x.row.split(',') : [x.row]);
+  return {
+    partners: lateness.nodes.filter((x) => node || x.open || x.taken_late).sort((a, b) => b.late - a.late),
+    late: lateness.deliveries.map((x) => ({ ...x, key: x.row !== undefined && keyOf(x) })),
+    inbox: inbox.deliveries,
+  };
+}
+
+const recordOf = (x) => html`
+  ${x.key ? html`<a href=${toRecord(x.table, x.key)}><${Value} of=${x.key.join(', ')} /></a>` : html`<i class="muted">${t('value.hidden')}</i>`}
+  <small>${x.table}</small>`;
+
+const sharedColumns = () => [
+  [t('record'), recordOf],
+  [t('delivery.sender'), (x) => x.author, 'wide'],
+  [t('deadline'), (x) => (x.deadline_ms ? time(x.deadline_ms) : t('deadline.none')), 'wide'],
+  [t('state'), (x) => html`<${DeliveryState} of=${x} />`],
+];
+
+const confirmation = (x) => html`
+  <${Action} label=${t('delivery.confirm')} about=${t('delivery.confirm.about', { key: x.key.join(', '), table: x.table })}
+    call="distribution.hand_over" args=${() => ({ first: x.number, last: x.number })} />`;
+
+const Inbox = ({ rows }) => html`
+  <${Card} title=${t('inbox')}>
+    ${rows.length ? html`<${Table} rows=${rows} columns=${[...sharedColumns(), [t('todo'), confirmation, 'buttons']]} />`
+      : html`<${Empty} icon="good">${t('inbox.none')}<//>`}
+    ${rows.length === inboxPage && html`<footer class="muted">${t('only_first', { n: inboxPage })}</footer>`}
+  <//>`;
+
+const Partners = ({ rows }) => html`
+  <${Card} title=${t('late.partners')}>
+    <${Table} rows=${rows} columns=${[
+      [t('delivery.recipient'), (x) => html`<a href=${to(['deliveries'], { node: x.node })}>${x.node}</a>`],
+      [t('late.open'), (x) => atLeast(x.open, x.complete), 'number'],
+      [t('late.now'), (x) => (x.late ? html`<${Badge} tone="warn">${atLeast(x.late, x.complete)}<//>` : atLeast(0, x.complete)), 'number'],
+      [t('late.taken'), (x) => atLeast(x.taken_late, x.taken_late_complete), 'number'],
+    ]} />
+  <//>`;
+
+const Late = ({ rows, partners }) => html`
+  <${Card} title=${t('late')}>
+    ${rows.length ? html`<${Table} rows=${rows} columns=${[[t('delivery.recipient'), recipientOf], ...sharedColumns()]} />`
+      : html`<${Empty}>${t(partners.every((x) => x.complete) ? 'late.none' : 'late.incomplete')}<//>`}
+    ${partners.reduce((sum, x) => sum + x.late, 0) > rows.length && html`<footer class="muted">${t('only_first', { n: rows.length })}</footer>`}
+  <//>`;
+
+export function Deliveries({ query: { node } }) {
+  const loaded = useLoad(() => load(node), ({ inbox = [], late }) => [...inbox, ...late].map((x) => `${x.node} ${x.number}`));
+  return html`
+    <${Page} title=${node ? t('deliveries.to', { node }) : t('deliveries')} about=${t('deliveries.about')}
+      back=${node && ['#/deliveries', t('deliveries')]}>
+      <${Loaded} from=${loaded}>${({ inbox, partners, late }) => html`
+        ${inbox && html`<${Inbox} rows=${inbox} />`}
+        ${partners.length > 0 && html`<${Partners} rows=${partners} />`}
+        <${Late} rows=${late} partners=${partners} />`}
+      <//>
+    <//>`;
+}

@@ -1,0 +1,126 @@
+// Differences between an organisation's own data and the chain, and how two nodes resolve one.
+import { get, rowPath, rowsOf } from '../api.js';
+import { number, t, time } from '../format.js';
+import { live, now, useLoad } from '../live.js';
+import { Action, TextInput } from '../parts/action.js';
+import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Loaded, Page, Table, Tabs } from '../parts/basics.js';
+import { to, toOperation } from '../routes.js';
+import { html } from '../ui.js';
+
+const table = 'reconciliation.discrepancies';
+const answers = ['ours_is_wrong', 'yours_is_wrong', 'explained'];
+const mostOfState = 250;
+
+const hasEnded = (x) => x.state === 'closed' || x.state === 'withdrawn';
+const ownSide = (x) => (x.to === live.session.home ? 'to' : 'from');
+const linesOf = (text = '') => text.split('\n').filter(Boolean);
+
+/** What the account's node must do next: "answer", "close" or null. */
+export function nextStep(x) {
+  if (x.state === 'open') return ownSide(x) === 'to' ? 'answer' : null;
+  return hasEnded(x) || x.agreed === ownSide(x) ? null : 'close';
+}
+
+/** Those of the account's node, newest first, and the scheduled comparisons. */
+export async function loadDiscrepancies(ended = false) {
+  const inState = (state) => ['from', 'to'].map((side) => rowsOf(table, { [side]: live.session.home, state }, mostOfState));
+  const [current, ...lists] = await Promise.all([get('/v1/discrepancies'), ...(ended ? ['closed', 'withdrawn'] : ['corrected']).flatMap(inState)]);
+  const discrepancies = [...(ended ? [] : current.discrepancies), ...lists.flat()].sort((a, b) => b.opened_ms - a.opened_ms);
+  return { discrepancies, comparisons: current.comparisons, complete: lists.every((x) => x.length < mostOfState) };
+}
+
+export function DiscrepancyState({ of }) {
+  if (of.state === 'open' && Number(of.due_ms) < now()) return html`<${Badge} tone="bad">${t('discrepancy.overdue')}<//>`;
+  return html`<${Badge} tone=${of.state === 'closed' ? 'good' : nextStep(of) ? 'warn' : 'plain'}>${t(`discrepancy.${of.state}`)}<//>`;
+}
+
+const Comparisons = ({ rows }) => html`
+  <${Card} title=${t('comparisons')}>
+    <${Table} rows=${rows} columns=${[
+      [t('table'), (x) => html`${x.table}<small>${x.name}</small>`],
+      [t('time'), (x) => x.started_ms > 0 && time(x.started_ms)],
+      [t('result'), (x) => html`
+        <${Badge} tone=${{ equal: 'good', different: 'warn', failed: 'bad' }[x.result]}>${t(`comparison.${x.result}`, x)}<//>
+        <${Detail} text=${x.failure} />`, 'wrapped'],
+    ]} />
+  <//>`;
+
+export function Discrepancies({ parts: [tab] }) {
+  const ended = tab === 'ended';
+  const loaded = useLoad(() => loadDiscrepancies(ended), (data) => data.discrepancies.map((x) => x.id));
+  const columns = [
+    [t('discrepancy'), (x) => html`<a href=${to(['discrepancy', x.id])}>${x.cause}</a><small>${x.subject}</small>`, 'wrapped'],
+    [t('rows'), (x) => number(x.rows), 'number wide'],
+    [t('discrepancy.from'), (x) => x.from, 'wide'],
+    [t('discrepancy.to'), (x) => x.to, 'wide'],
+    [t('deadline'), (x) => (x.due_ms ? time(x.due_ms, { dateStyle: 'medium' }) : t('deadline.none')), 'wide'],
+    [t('state'), (x) => html`<${DiscrepancyState} of=${x} />`],
+  ];
+  return html`
+    <${Page} title=${t('discrepancies')} about=${t('discrepancies.about')}>
+      <${Tabs} of=${[['#/discrepancies', t('discrepancies.current'), !ended], ['#/discrepancies/ended', t('discrepancies.ended'), ended]]} />
+      <${Loaded} from=${loaded}>${({ discrepancies, comparisons, complete }) => html`
+        <${Card}>
+          ${discrepancies.length ? html`<${Table} rows=${discrepancies} columns=${columns} />` : html`
+            <${Empty} icon="good" hint=${t('discrepancies.hint')}>${t(ended ? 'discrepancies.none_ended' : 'discrepancies.none')}<//>`}
+          ${!complete && html`<${Line} href=${to(['table', table])}>${t('discrepancies.all')}<//>`}
+        <//>
+        ${comparisons.length > 0 && html`<${Comparisons} rows=${comparisons} />`}`}
+      <//>
+    <//>`;
+}
+
+const Note = ({ set }) => html`<${TextInput} label=${t('note.optional')} maxlength="1000" onText=${(text) => set('note', text)} />`;
+
+const OperationId = ({ set }) => html`
+  <label>${t('operation.id')}<input required pattern="[0-9a-f]{32}" onInput=${(event) => set('operations', event.target.value)} /></label>`;
+
+function Steps({ of }) {
+  const Answer = ({ set }) => html`
+    ${answers.map((each) => html`
+      <label class="choice">
+        <input type="radio" name="answer" value=${each} required onChange=${() => set('answer', each)} />${t(`answer.${each}`, of)}
+      </label>`)}
+    <${Note} set=${set} />`;
+  const step = (name, Form) => html`
+    <${Action} primary=${name === nextStep(of)} label=${t(`step.${name}`)} about=${t(`step.${name}.about`, of)}
+      call="reconciliation.${name}" Form=${Form} args=${(values) => ({ id: of.id, ...values })} />`;
+  const isAsked = ownSide(of) === 'to';
+  return !hasEnded(of) && [
+    !isAsked && step('withdraw', Note),
+    isAsked && of.owner !== live.session.account && step('take'),
+    of.state !== 'open' && step('link', OperationId),
+    isAsked && step('answer', Answer),
+    nextStep(of) === 'close' && step('close', Note),
+  ];
+}
+
+const factsOf = (x) => [
+  [t('state'), html`<${DiscrepancyState} of=${x} />`],
+  [t('table'), html`<a href=${to(['table', x.subject])}>${x.subject}</a>`],
+  x.height !== '0' && [t('height'), html`<${BlockLink} height=${x.height} />`],
+  [t('discrepancy.from'), `${x.opened_by} · ${time(x.opened_ms)}`],
+  [t('discrepancy.to'), x.owner ?? x.to],
+  x.due_ms && [t('deadline'), time(x.due_ms)],
+  x.answer && [t('step.answer'), t(`answer.${x.answer}`, x)],
+  x.note && [t('note'), x.note],
+  x.state !== 'open' && [t('discrepancy.agreed'), x[x.agreed] ?? t(`agreed.${x.agreed}`)],
+  ...linesOf(x.corrections).map((line) => [t('discrepancy.correction'), html`<a href=${toOperation(...line.split(' '))}><code>${line}</code></a>`]),
+];
+
+export function Discrepancy({ parts: [id] }) {
+  const loaded = useLoad(async () => (await get(rowPath(table, [id]))).row);
+  return html`
+    <${Page} title=${t('discrepancy')} about=${loaded.data?.cause} back=${['#/discrepancies', t('discrepancies')]}
+      actions=${loaded.data && html`<${Steps} of=${loaded.data} />`}>
+      <${Loaded} from=${loaded}>${(x) => html`
+        <div class="halves">
+          <${Card} title=${t('details')}><${Facts} of=${factsOf(x)} /><//>
+          <${Card} title=${t('discrepancy.rows', { n: number(x.rows) })}>
+            ${linesOf(x.keys).map((q) => html`<${Line} href=${to(['find'], { q })}>${q}<//>`)}
+            ${!x.keys && html`<${Empty}>${t('discrepancy.no_keys')}<//>`}
+          <//>
+        </div>`}
+      <//>
+    <//>`;
+}

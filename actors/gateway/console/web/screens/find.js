@@ -1,0 +1,58 @@
+// All tables, or the results of the search box.
+import { get } from '../api.js';
+import { t } from '../format.js';
+import { useLoad } from '../live.js';
+import { Badge, Card, Empty, Line, Loaded, Page } from '../parts/basics.js';
+import { to, toOperation, toRecord } from '../routes.js';
+import { html } from '../ui.js';
+
+function Tables() {
+  const loaded = useLoad(() => Promise.all([get('/v1/contracts'), get('/v1/tables')]));
+  const cards = ([contracts, tables], builtin) => contracts.filter((x) => x.builtin === builtin).map((contract) => {
+    const own = tables.filter((x) => x.readable && contract.tables.includes(x.table));
+    return own.length > 0 && html`
+      <${Card} title=${contract.contract} actions=${html`<small>${t('version', contract)}</small>`}>
+        ${own.map((x) => html`
+          <${Line} href=${to(['table', x.table])} end=${html`<small>${t('rows.count', { n: x.records })}</small>`}>
+            <span translate="no">${x.table.split('.')[1]}</span>
+          <//>`)}
+      <//>`;
+  });
+  return html`
+    <${Page} title=${t('find')} about=${t('find.about')}>
+      <${Loaded} from=${loaded}>${(data) => html`
+        <div class="thirds">${cards(data, false)}</div>
+        <details><summary>${t('find.builtin')}</summary><div class="thirds">${cards(data, true)}</div></details>`}
+      <//>
+    <//>`;
+}
+
+const preview = ({ row, key }) => Object.values(row).filter((x) => !key.includes(x)).slice(0, 6).join(' · ').slice(0, 200);
+
+// A line for each kind of result of /v1/search.
+const lineOf = {
+  operations: (x) => html`<${Line} href=${toOperation(x.id, x.author)} note=${x.author}><code>${x.id}</code><//>`,
+  blocks: (height) => html`<${Line} href=${to(['block', height])}>${t('block.number', { height })}<//>`,
+  rows: (x) => html`
+    <${Line} href=${toRecord(x.table, x.key)} note=${preview(x)} end=${html`<small>${x.table}</small>`}>
+      <b>${x.key.join(', ')}</b> ${x.exact && html`<${Badge} tone="good">${t('find.exact')}<//>`}
+    <//>`,
+  accounts: (x) => html`<${Line} href=${toRecord('mesh.accounts', x.split('@').reverse())}>${x}<//>`,
+  tables: (x) => html`<${Line} href=${to(['table', x])}>${x}<//>`,
+};
+
+function Results({ q }) {
+  const loaded = useLoad(() => get('/v1/search', { q }), (found) => found.rows.map((x) => toRecord(x.table, x.key)));
+  return html`
+    <${Page} title=${t('find.results', { q })} back=${['#/find', t('tables')]}>
+      <${Loaded} from=${loaded}>${(found) => {
+        const kinds = Object.keys(lineOf).filter((kind) => found[kind].length > 0);
+        if (kinds.length === 0) return html`<${Card}><${Empty} icon="find" hint=${t('find.hint')}>${t('find.none')}<//><//>`;
+        return html`
+          ${kinds.map((kind) => html`<${Card} title=${t(kind)}>${found[kind].map(lineOf[kind])}<//>`)}
+          ${found.rows.some((x) => !x.exact) && html`<p class="muted">${t('find.first')}</p>`}`;
+      }}<//>
+    <//>`;
+}
+
+export const Find = ({ query: { q } }) => (q ? html`<${Results} q=${q} />` : html`<${Tables} />`);

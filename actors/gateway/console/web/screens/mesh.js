@@ -1,0 +1,75 @@
+// All nodes as this node sees them, and one of them with advice.
+import { duration, number, t, time } from '../format.js';
+import { now, useLive } from '../live.js';
+import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Page, Unknown } from '../parts/basics.js';
+import { findingsOf, sickFirst, toneOf, Verdict } from '../parts/health.js';
+import { to } from '../routes.js';
+import { html } from '../ui.js';
+
+const mostLargeTiles = 8;
+
+const State = ({ of }) => html`<${Badge} tone=${toneOf(of)}>${t(`state.${of.state}`)}<//>`;
+const lagOf = ({ lag }) => (lag === undefined ? html`<${Unknown} />` : lag ? t('lag.blocks', { n: lag }) : t('lag.none'));
+
+function linkOf(node, mesh) {
+  if (node.node === mesh.node) return t('link.self');
+  if (!node.since_ms) return t('link.never');
+  return t(node.up ? 'link.up' : 'link.down', { time: duration(now() - node.since_ms) });
+}
+
+const factsOf = (node, mesh) => [
+  [t('link'), linkOf(node, mesh)],
+  [t(node.up ? 'height' : 'height.last'), node.height === undefined ? html`<${Unknown} />` : number(node.height)],
+  [t('lag'), lagOf(node)],
+  [t('differs'), node.differs_at ? t('differs.at', node) : node.up ? t('differs.none') : html`<${Unknown} />`],
+];
+
+function briefly(node, mesh) {
+  if (node.differs_at) return t('differs.at', node);
+  if (!node.up) return linkOf(node, mesh);
+  return [t(node.node === mesh.node ? 'link.self' : 'link.connected'), ' · ', lagOf(node)];
+}
+
+export function Mesh() {
+  const { mesh, session } = useLive();
+  const dense = mesh?.nodes.length > mostLargeTiles;
+  return html`
+    <${Page} title=${t('mesh')} actions=${html`<span class="muted">${t('mesh.about', session)}</span>`}>
+      <${Verdict} withAdvice=${!dense} />
+      ${mesh && html`
+        <div class="tiles ${dense ? 'dense' : ''}">
+          ${sickFirst(mesh.nodes).map((node) => html`
+            <a key=${node.node} class="card tile ${toneOf(node)}" href=${to(['partner', node.node])}>
+              <div class="name"><b title=${node.node}>${node.node}</b><${State} of=${node} /></div>
+              ${dense ? html`<small>${briefly(node, mesh)}</small>` : html`<${Facts} of=${factsOf(node, mesh)} />`}
+            </a>`)}
+        </div>`}
+      ${mesh?.height > 0 && html`
+        <p class="muted">${t('block.last')} <${BlockLink} height=${mesh.height} />${mesh.last_block_ms > 0 && ` · ${time(mesh.last_block_ms)}`}</p>`}
+    <//>`;
+}
+
+export function Partner({ parts: [name] }) {
+  const { mesh, why } = useLive();
+  if (!mesh) return html`<${Verdict} />`;
+  const node = mesh.nodes.find((each) => each.node === name);
+  const findings = node && findingsOf(node, why);
+  return html`
+    <${Page} title=${name} back=${['#/mesh', t('mesh')]}>
+      ${!node ? html`<${Empty}>${t('partner.unknown')}<//>` : html`
+        <${Card} title=${t('partner.findings')}>
+          ${findings.length === 0 && html`<${Empty} icon="good">${t('partner.well')}<//>`}
+          ${findings.map((x) => html`<div class="change"><b>${x.what}</b><p>${x.advice}</p><${Detail} text=${x.reason} /></div>`)}
+        <//>
+        <div class="halves">
+          <${Card} title=${t('mesh.about', mesh)}>
+            <${Facts} of=${[[t('state'), html`<${State} of=${node} />`], ...factsOf(node, mesh)]} />
+          <//>
+          <${Card} title=${t('partner.business')}>
+            <${Line} href=${to(['deliveries'], { node: name })}>${t('late')}<//>
+            <${Line} href=${to(['statements'], { node: name })}>${t('statements')}<//>
+            <${Line} href=${to(['find'], { q: `@${name}` })}>${t('accounts')}<//>
+          <//>
+        </div>`}
+    <//>`;
+}

@@ -1,0 +1,118 @@
+// The manager's page. Each line opens its detail.
+import { get, rowsOf } from '../api.js';
+import { duration, magnitude, money, t, time, units } from '../format.js';
+import { live, useLive, useLoad } from '../live.js';
+import { Badge, Card, Empty, Line, Loaded, Page, PrintButton } from '../parts/basics.js';
+import { Verdict } from '../parts/health.js';
+import { Bar, Icon } from '../parts/icons.js';
+import { to, toStatement } from '../routes.js';
+import { html } from '../ui.js';
+import { atLeast, inboxPage } from './deliveries.js';
+import { DiscrepancyState, loadDiscrepancies, nextStep } from './discrepancies.js';
+import { loadPeriods, mustConfirm, netText, partnerIn } from './statements.js';
+
+const mostLines = 4;
+const periodsWithTasks = 12;
+
+async function ownStatements() {
+  const closed = (await loadPeriods()).filter((each) => each.state === 'closed').slice(0, periodsWithTasks);
+  const all = await Promise.all(closed.map(({ period }) => rowsOf('settlement.statements', { period })));
+  return all.flat().filter(partnerIn);
+}
+
+async function load() {
+  const [lateness, accounts, { discrepancies }, statements, inbox] = await Promise.all([
+    get('/v1/lateness'), rowsOf('settlement.accounts'), loadDiscrepancies(), ownStatements(), get('/v1/deliveries', { limit: inboxPage }),
+  ]);
+  return { partners: lateness.nodes, accounts, discrepancies, statements, inbox: inbox.deliveries };
+}
+
+function tasksIn({ discrepancies, statements, inbox }) {
+  const ofDiscrepancy = (x) => ({
+    href: to(['discrepancy', x.id]), icon: 'discrepancies', text: t(`task.${nextStep(x)}`, x), note: x.cause,
+  });
+  const ofStatement = (x) => ({
+    href: toStatement(x), icon: 'statements', note: netText(x),
+    text: t(mustConfirm(x) ? 'task.confirm' : 'task.dispute', { period: x.period, partner: partnerIn(x) }),
+  });
+  const n = atLeast(inbox.length, inbox.length < inboxPage);
+  return [
+    ...discrepancies.filter(nextStep).map(ofDiscrepancy),
+    ...statements.filter((x) => mustConfirm(x) || x.disputed !== '0').map(ofStatement),
+    ...(inbox.length ? [{ href: '#/deliveries', icon: 'deliveries', text: t('task.deliveries', { n }) }] : []),
+  ];
+}
+
+const Summary = ({ title, all, lines, empty, icon = 'good' }) => html`
+  <${Card} title=${title} actions=${lines.length <= mostLines && html`<a href=${all}>${t('details')}</a>`}>
+    ${lines.length ? lines.slice(0, mostLines) : html`<${Empty} icon=${icon}>${empty}<//>`}
+    ${lines.length > mostLines && html`<${Line} href=${all}>${t('more', { n: lines.length - mostLines })}<//>`}
+  <//>`;
+
+function Tasks({ tasks }) {
+  const lines = tasks.map((x) => html`
+    <a class="line" href=${x.href}><${Icon} name=${x.icon} /><span class="grow">${x.text}<small>${x.note}</small></span></a>`);
+  const rest = lines.slice(mostLines);
+  return html`
+    <${Card} title=${t('tasks')} actions=${lines.length > 0 && html`<${Badge}>${lines.length}<//>`}>
+      ${lines.length ? lines.slice(0, mostLines) : html`<${Empty} icon="good">${t('tasks.none')}<//>`}
+      ${rest.length > 0 && html`<details><summary class="line">${t('more', { n: rest.length })}</summary>${rest}</details>`}
+    <//>`;
+}
+
+function Late({ partners }) {
+  const late = partners.filter((each) => each.late > 0).sort((a, b) => b.late - a.late);
+  const complete = partners.every((each) => each.complete);
+  const lines = late.map((x) => html`
+    <${Line} href=${to(['deliveries'], { node: x.node })} note=${t('late.longest', { time: duration(x.longest_delay_ms) })}
+      end=${html`<${Bar} share=${x.late / late[0].late} tone="warn" /><b class="amount">${t('late.count', { n: atLeast(x.late, x.complete) })}</b>`}>
+      ${x.node}
+    <//>`);
+  return html`
+    <${Summary} title=${t('late')} all="#/deliveries" lines=${lines} icon=${complete ? 'good' : 'plain'}
+      empty=${t(complete ? 'late.none' : 'late.incomplete')} />`;
+}
+
+function Owed({ accounts }) {
+  const all = accounts
+    .map((x) => ({ ...x, size: magnitude(units(x.balance)), owes: x.balance.startsWith('-'), own: x.node === live.session.home }))
+    .filter((x) => x.size > 0n)
+    .sort((a, b) => b.own - a.own || Number(b.size - a.size));
+  const largest = (currency) => Math.max(...all.filter((x) => x.currency === currency).map((x) => Number(x.size)));
+  const lines = all.map((x) => html`
+    <${Line} href=${to(['statements'], { node: x.node })} end=${html`
+      <${Bar} share=${Number(x.size) / largest(x.currency)} tone=${x.owes ? 'plain' : 'good'} />
+      <b class="amount">${money(x.size, x.currency)}</b>`}>
+      ${t(x.owes ? 'owed.owes' : 'owed.gets', x)} ${x.own && html`<${Badge}>${t('we')}<//>`}
+    <//>`);
+  const details = lines.length > mostLines ? to(['table', 'settlement.accounts']) : '#/statements';
+  return html`<${Summary} title=${t('owed')} all=${details} lines=${lines} empty=${t('owed.none')} />`;
+}
+
+function AsOf() {
+  const { mesh } = useLive();
+  return mesh && html`<p class="printed">${t('as_of', { ...mesh, time: time(mesh.now_ms) })}</p>`;
+}
+
+const discrepancyLine = (x) => html`
+  <${Line} href=${to(['discrepancy', x.id])} note=${x.cause} end=${html`<${DiscrepancyState} of=${x} />`}>
+    ${x.from} → ${x.to} · ${x.subject}
+  <//>`;
+
+export function Overview() {
+  const loaded = useLoad(load);
+  return html`
+    <${Page} title=${t('overview')} actions=${html`<${PrintButton} />`}>
+      <${AsOf} />
+      <${Verdict} withAdvice />
+      <${Loaded} from=${loaded}>${(data) => html`
+        <div class="halves">
+          <${Tasks} tasks=${tasksIn(data)} />
+          <${Owed} accounts=${data.accounts} />
+          <${Late} partners=${data.partners} />
+          <${Summary} title=${t('discrepancies.open')} all="#/discrepancies" empty=${t('discrepancies.none')}
+            lines=${data.discrepancies.map(discrepancyLine)} />
+        </div>`}
+      <//>
+    <//>`;
+}

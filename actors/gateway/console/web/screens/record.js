@@ -1,0 +1,136 @@
+// One row: its value, history, deliveries and rights.
+import { describeTable, get, rowPath, rowsOf } from '../api.js';
+import { t, time } from '../format.js';
+import { live, useLoad } from '../live.js';
+import { Action } from '../parts/action.js';
+import { Badge, Card, Empty, Facts, Loaded, Page, Pager, Value, withCode } from '../parts/basics.js';
+import { Change, changeId, Diff, fieldOf } from '../parts/changes.js';
+import { FieldInput, typeOf, valueFrom } from '../parts/fields.js';
+import { to } from '../routes.js';
+import { html, useState } from '../ui.js';
+import { DeliveryState, recipientOf } from './deliveries.js';
+
+const firstFields = 16;
+// Survives a change of the page, so that versions on different pages can be compared.
+let chosen = {};
+
+async function load(name, key, before) {
+  const path = rowPath(name, key);
+  const [table, history, contracts] = await Promise.all([
+    describeTable(name), get(`${path}/history`, { before, calls: true }), get('/v1/contracts'),
+  ]);
+  const row = before
+    ? (await rowsOf(name, Object.fromEntries(table.key.map((field, i) => [`${field}.eq`, key[i]])), 1))[0]
+    : history.changes[0]?.after;
+  const [access, sent] = row ? await Promise.all([get(`${path}/access`), get(`${path}/deliveries`)]) : [];
+  return { table, history, row, rights: access?.rights, sent, contract: contracts.find((x) => x.tables.includes(name)) };
+}
+
+const isHidden = (rights, name) => rights.some((x) => x.right === `see ${name}` && !x.given);
+const mayStore = (rights) => rights?.some((x) => x.right === 'store' && x.given);
+
+/** Sends only the fields that were edited, so it keeps what others have changed meanwhile. */
+function Correction({ table, row, rights, contract }) {
+  const textOf = (name) => String(fieldOf(row, name) ?? '');
+  const editable = table.columns.filter((name) => !table.key.includes(name) && !isHidden(rights, name));
+  const Form = ({ values, set }) => editable.map((name) => {
+    const { optional, kind } = typeOf(table.fields[name]);
+    const text = fieldOf(values, name) ?? textOf(name);
+    return html`
+      <label>
+        <span><code>${name}</code> <span class="muted">${t(`type.${kind}`)}</span></span>
+        <${FieldInput} name="field-${name}" type=${table.fields[name]} value=${text} multiline=${textOf(name).includes('\n')}
+          required=${!optional && kind !== 'text' && kind !== 'bytes'} onText=${(typed) => set(name, typed)} />
+        ${text !== textOf(name) && html`<small>${t('correct.was')} <${Value} of=${fieldOf(row, name)} /></small>`}
+      </label>`;
+  });
+  const args = (values) => {
+    const edited = Object.keys(values).filter((name) => values[name] !== textOf(name));
+    const fields = [...table.key.map((name) => [name, row[name]]), ...edited.map((name) => [name, valueFrom(table.fields[name], values[name])])];
+    return edited.length ? { table: table.table.split('.')[1], row: Object.fromEntries(fields) } : null;
+  };
+  return html`
+    <${Action} primary label=${t('correct')} about=${t('correct.about')} call="${contract.contract}.store" signed=${contract.signed}
+      Form=${Form} args=${args} />`;
+}
+
+function Now({ table, row, rights }) {
+  const [expanded, setExpanded] = useState(false);
+  const names = expanded ? table.columns : table.columns.slice(0, firstFields);
+  const shown = (name) => (fieldOf(row, name) === undefined && isHidden(rights, name)
+    ? html`<i class="muted">${t('value.hidden')}</i>` : html`<${Value} of=${fieldOf(row, name)} />`);
+  return html`
+    <${Facts} of=${names.map((name) => [html`<code>${name}</code>`, shown(name)])} />
+    ${names.length < table.columns.length && html`
+      <footer><button class="quiet" onClick=${() => setExpanded(true)}>${t('diff.all', { n: table.columns.length })}</button></footer>`}`;
+}
+
+function History({ path, changes, next }) {
+  const [versions, setVersions] = useState(chosen.session === live.session && chosen.path === path ? chosen.versions : []);
+  // One operation can change a row several times.
+  const isSame = (a, b) => changeId(a) === changeId(b) && JSON.stringify(a.after) === JSON.stringify(b.after);
+  const isChosen = (change) => versions.some((x) => isSame(x, change));
+  const choose = (all) => {
+    chosen = { session: live.session, path, versions: all };
+    setVersions(all);
+  };
+  const toggle = (change, place) =>
+    choose(isChosen(change) ? versions.filter((x) => !isSame(x, change)) : [...versions.slice(-1), { ...change, place }]);
+  const [older, newer] = [...versions].sort((a, b) => a.height - b.height || b.place - a.place);
+  return html`
+    <${Card} title=${t('history')} actions=${changes.length > 1 && html`<small>${t('compare.hint')}</small>`}>
+      ${changes.map((x, place) => html`
+        <${Change} of=${x} end=${html`
+          <input type="checkbox" aria-label=${t('compare.choose', x)} checked=${isChosen(x)} onChange=${() => toggle(x, place)} />`} />`)}
+      <${Pager} name="before" next=${next} />
+      ${newer && html`
+        <div class="change comparison" role="status">
+          <div class="about">
+            <b>${t('compare')}</b><span class="grow muted">${time(older.time_ms)} → ${time(newer.time_ms)}</span>
+            <button class="quiet" onClick=${() => choose([])}>${t('close')}</button>
+          </div>
+          <${Diff} before=${older.after} after=${newer.after} />
+        </div>`}
+    <//>`;
+}
+
+function Sent({ deliveries, complete }) {
+  const newest = new Map(deliveries.map((x) => [recipientOf(x), x]));
+  return html`
+    <${Card} title=${t('deliveries')}>
+      ${newest.size ? html`<${Facts} of=${Array.from(newest, ([name, x]) => [name, html`<${DeliveryState} of=${x} />`])} />`
+        : html`<p class="padded muted">${t('record.not_sent')}</p>`}
+      ${!complete && html`<footer class="muted">${t('only_first', { n: deliveries.length })}</footer>`}
+    <//>`;
+}
+
+function Rights({ rights, contract }) {
+  const badges = (given) => rights.filter((x) => x.given === given).map(({ right, line }) => {
+    const [kind, name] = right.split(' ');
+    const title = line ? t('right.line', { ...contract, line }) : null;
+    return html`<span title=${title}><${Badge} tone=${given ? 'good' : 'plain'}>${withCode(t(`right.${kind}`, { name }))}<//></span>`;
+  });
+  const line = (label, all) => all.length > 0 && [label, html`<div class="badges">${all}</div>`];
+  return html`
+    <${Card} title=${t('rights')}>
+      <${Facts} of=${[line(t('rights.given'), badges(true)), line(t('rights.denied'), badges(false))]} />
+      ${!mayStore(rights) && html`<footer class="muted">${withCode(t('correct.denied', contract))}</footer>`}
+    <//>`;
+}
+
+export function Record({ parts: [name, ...key], query: { before } }) {
+  const loaded = useLoad(() => load(name, key, before), ({ history }) => history.changes.map(changeId));
+  return html`
+    <${Page} title=${key.join(', ') || t('value.empty')} back=${[to(['table', name]), name]}
+      actions=${mayStore(loaded.data?.rights) && html`<${Correction} ...${loaded.data} />`}>
+      <${Loaded} from=${loaded}>${(data) => html`
+        <div class="sides">
+          <div class="stack">
+            <${Card} title=${t('record.now')}>${data.row ? html`<${Now} ...${data} />` : html`<${Empty}>${t('record.deleted')}<//>`}<//>
+            ${data.row && html`<${Sent} ...${data.sent} /><${Rights} ...${data} />`}
+          </div>
+          <${History} path=${rowPath(name, key)} ...${data.history} />
+        </div>`}
+      <//>
+    <//>`;
+}

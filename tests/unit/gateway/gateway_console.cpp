@@ -1,0 +1,123 @@
+// What the console relies on and a browser test cannot arrange: time, TLS, faulty peers. Also
+// the rights of the search.
+#include "actors/gateway/console/headers.hpp"
+#include "contracts/execution/builtin_rows.hpp"
+#include "gateway_fixture.hpp"
+
+using namespace tallymesh;
+using namespace tallymesh::gateway;
+using namespace tallymesh::gateway::testing;
+using namespace std::chrono_literals;
+
+namespace {
+
+using contracts::make_row;
+value whole(std::int64_t x) { return x; }
+
+/// What /v1/mesh says of coop, when hq has 20 blocks that are `age_ms` old.
+json::value coop_in_mesh(value_map peer, std::int64_t age_ms) {
+  test_gateway at;
+  for (int i = 0; i < 20; ++i)
+    at.fill(store_city("4301", std::to_string(i), "43"));
+  put(peer, "node", whole(1));
+  put(peer, "view", whole(1));
+  at.node.report = std::make_shared<value_map>(make_row(
+      {{"tree", make_row({{"height", whole(20)}, {"now_ms", at.node.begun_ms + age_ms}})},
+       {"consensus", make_row({{"peers", value_list{peer}}})}}));
+  return at.get("/v1/mesh", reader_token).json().at("nodes").at(1);
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_SUITE(browser_console)
+
+BOOST_AUTO_TEST_CASE(a_session_ends_when_it_is_idle_or_old) {
+  console::secrets all(2h, 3h);
+  const auto now = console::secrets::clock::now();
+  const auto idle = *all.add("a", "token", now), busy = *all.add("a", "token", now);
+  BOOST_TEST(all.use(busy, now + 1h).has_value());
+  BOOST_TEST(!all.use(idle, now + 2h));
+  BOOST_TEST(all.use(busy, now + 2h).has_value());
+  BOOST_TEST(!all.use(busy, now + 3h));
+}
+
+BOOST_AUTO_TEST_CASE(many_log_ins_end_only_sessions_of_the_same_account) {
+  console::secrets all(1h, 1h);
+  const auto now = console::secrets::clock::now();
+  const auto other = *all.add("b", "token", now), first = *all.add("a", "token", now);
+  for (std::size_t i = 0; i < console::secrets::most_of_account; ++i)
+    all.add("a", "token", now + 1s);
+  BOOST_TEST(!all.use(first, now + 2s));
+  BOOST_TEST(all.use(other, now + 2s).has_value());
+}
+
+BOOST_AUTO_TEST_CASE(only_loopback_and_listed_hosts_are_known) {
+  const std::vector<std::string> listed{"HQ.example", "fd00:0::1"};
+  for (const auto* each :
+       {"localhost", "127.0.0.2:80", "[::1]:8700", "hq.example", "[fd00::1]"})
+    BOOST_TEST(console::is_known_host(each, listed), each);
+  for (const auto* each : {"", "127.0.0.1.evil.example", "127.0.0.1.5", "localhost.evil",
+                           "a.hq.example", "hq.example:80@evil", "10.0.0.1"})
+    BOOST_TEST(!console::is_known_host(each, listed), each);
+}
+
+BOOST_AUTO_TEST_CASE(a_cookie_counts_only_with_its_whole_name_and_once) {
+  BOOST_TEST(console::cookie_value("xa=1; ab=2; a=3; a", "a") == "3");
+  BOOST_TEST(console::cookie_value("a=1; a=2", "a").empty());
+}
+
+BOOST_AUTO_TEST_CASE(with_tls_the_cookie_is_secure_and_bound_to_the_host) {
+  test_gateway at;
+  request x{"POST", "/v1/session", "Bearer " + reader_token};
+  x.host = "localhost";
+  x.is_secure = true;
+  response made;
+  x.origin = "http://localhost";
+  handle(*at.core, x, [&](response given) { made = std::move(given); });
+  BOOST_TEST(made.status == 403u);
+  x.origin = "https://localhost";
+  handle(*at.core, x, [&](response given) { made = std::move(given); });
+  const auto& cookie = made.headers.at(0).second;
+  BOOST_TEST(cookie.starts_with("__Host-tallymesh-hq-"));
+  BOOST_TEST(cookie.ends_with("; Path=/; HttpOnly; SameSite=Strict; Secure"));
+}
+
+BOOST_AUTO_TEST_CASE(a_peer_is_behind_only_if_it_had_time_to_report_the_blocks) {
+  const auto peer = make_row({{"finalized_height", whole(1)}});
+  BOOST_TEST(coop_in_mesh(peer, 1000).at("state") == "ok");
+  const auto later = coop_in_mesh(peer, 10'000);
+  BOOST_TEST(later.at("state") == "behind");
+  BOOST_TEST(later.at("lag") == 19);
+}
+
+BOOST_AUTO_TEST_CASE(a_connected_peer_can_be_silent_or_differ) {
+  BOOST_TEST(coop_in_mesh(make_row({{"heard_ms", whole(60'000)}}), 0).at("state") == "silent");
+  const auto other = coop_in_mesh(make_row({{"differs_at", whole(7)}}), 0);
+  BOOST_TEST(other.at("state") == "differs");
+  BOOST_TEST(other.at("differs_at") == 7);
+}
+
+BOOST_AUTO_TEST_CASE(why_needs_an_administrator_and_an_introspector) {
+  test_gateway at;
+  BOOST_TEST(at.get("/v1/why", reader_token).get().status == 403u);
+  BOOST_TEST(at.get("/v1/why").get().status == 503u);
+}
+
+BOOST_AUTO_TEST_CASE(the_search_shows_only_what_the_account_may_read) {
+  test_gateway at;
+  for (const std::string each :
+       {R"("notes","row":{"id":"k1","text":"own"})",
+        R"("safes","row":{"id":"k1","pin":"4711"})", R"("secret","row":{"id":"k1"})"})
+    at.fill(R"({"contract":"divisions","action":"store","arguments":{"table":)" + each + "}}");
+  BOOST_TEST(at.get("/v1/search?q=k1").json().at("rows").as_array().size() == 2u);
+  for (const auto* target : {"/v1/search?q=k1", "/v1/search?q=k"}) {
+    const auto rows = at.get(target, reader_token).json().at("rows").as_array();
+    BOOST_TEST_REQUIRE(rows.size() == 1u);
+    BOOST_TEST(rows[0].at("table") == "divisions.safes");
+    BOOST_TEST(json::serialize(rows[0].at("row")) == R"({"id":"k1"})");
+  }
+  BOOST_TEST(at.get("/v1/search?q=secret").json().at("tables").as_array().empty());
+  BOOST_TEST(at.get("/v1/search?q=" + std::string(601, 'k')).get().status == 400u);
+}
+
+BOOST_AUTO_TEST_SUITE_END()

@@ -1,0 +1,34 @@
+// `tally console`: prints the address of a node's console, and a link that logs in.
+#include "tools/tally/mesh.hpp"
+
+#include <iostream>
+
+namespace tallymesh::tally {
+
+static exit_code run_console(const place& where, const invocation& args) {
+  const auto at = find_gateway(where);
+  if (!at) return report(at.error());
+  http_client client(at->target);
+  const auto made = post_json(client, "/v1/session/link", "");
+  if (!made) return report(made.error());
+  const auto url = at->target.url(), link = url + text_at(*made, "path");
+  if (args.json())
+    print_json(json::value{{"console", url + "/"}, {"link", link}});
+  else
+    std::cout << "The console is at " << url << "/\nThis link logs in as "
+              << printable(text_at(*made, "account")) << ". It works once, within "
+              << number_at(*made, "valid_s") / 60 << " minutes:\n\n  " << printable(link)
+              << '\n';
+  return exit_code::ok;
+}
+
+void add_console(command& program) {
+  const auto where = std::make_shared<place>();
+  auto& console = program.add(
+      "console", "Print a link that logs in to the console in a browser.\nThe link works once.",
+      {"tally console", "tally console --node coop --as chen-jie"});
+  where->declare(console, true);
+  console.on_run([where](const invocation& args) { return run_console(*where, args); });
+}
+
+} // namespace tallymesh::tally
