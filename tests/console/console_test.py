@@ -1,0 +1,446 @@
+#!/usr/bin/python3 -B
+"""Tests of the console with four nodes and a real browser. Times are reported, not checked."""
+import argparse
+import csv
+import json
+import os
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+from pathlib import Path
+
+from selenium.webdriver import ActionChains
+from selenium.webdriver.support.select import Select
+
+from browser import Browser
+from mesh import Mesh, wait_for
+
+HERE = Path(__file__).resolve().parent
+ROOT = HERE.parent.parent
+WEB = ROOT / "actors/gateway/console/web"
+NODES = ["hq", "coop", "platform", "service"]
+ASKED, RECOUNTED = "a" * 32, "b" * 32  # ids of operations
+
+# Each screen, and something that it must show in both languages.
+SCREENS = {
+    "overview": "shop.items", "mesh": "platform", "partner/coop": "coop", "find": "items", "find?q=A": "A-1",
+    "table/shop.items": "A-1", "changes/deeds.deeds": "admin@hq", "record/shop.items/A-1": "shop.recount",
+    "deliveries": "A-1", "statements": "625.00", "statement/2026-11/CNY/hq/platform": "7.50",
+    "discrepancies": "shop.items", f"discrepancy/{ASKED}": "A-1", f"operation/{RECOUNTED}": "shop.recount",
+    "block/1": "1",
+}
+
+
+def report(what):
+    print(f"\n  measured: {what}", file=sys.stderr)
+
+
+def ask_hq(operation):
+    mesh.call("reconciliation.open", {"subject": "shop.items", "height": 1, "cause": "only in yours", "rows": 1, "keys": "A-1",
+                                      "to": "hq"}, node="coop", id=operation)
+
+
+def fill_mesh():
+    mesh.tally("account", "add", "clerk", "--save")
+    mesh.tally("account", "key", scratch / "admin.key")
+    mesh.tally("account", "rekey", "admin", "--key", scratch / "admin.key.pub")
+    mesh.tally("call", "deeds", "store", "--json", '{"table": "deeds", "row": {"id": "1", "owner": "hq"}}',
+               "--sign-with", scratch / "admin.key")
+    mesh.store("items", {"id": "A-1", "count": 1})
+    mesh.call("shop.recount", {"id": "A-1", "count": 2}, id=RECOUNTED)
+    mesh.tally("distribute", "shop.items", "A-1", "--to", "hq", "--to", "coop", "--within", "1")
+    mesh.store("notes", {"id": "N-1"})
+    mesh.tally("distribute", "shop.notes", "N-1", "--to", "platform", "--within", "1")
+    mesh.call("settlement.define_currency", {"currency": "CNY", "decimals": 2, "limit": "1000000"})
+    mesh.call("settlement.open_period", {"period": "2026-11"})
+    mesh.call("settlement.transfer", *({"to": "coop", "amount": "1.25", "reference": f"R-{i:03}"} for i in range(500)),
+              {"to": "platform", "amount": "7.50"}, {"to": "service", "amount": "3"})
+    mesh.call("settlement.close_period", {"period": "2026-11"})
+    ask_hq(ASKED)
+    wait_for(lambda: len(mesh.get("/v1/lateness")["deliveries"]) == 3)
+
+
+def setUpModule():
+    global scratch, mesh, browser
+    scratch = Path(unittest.enterModuleContext(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)))
+    mesh = Mesh(options.programs, scratch / "mesh")
+    mesh.tally("init", mesh.directory, "--contract", HERE / "shop.lua", "--contract", HERE / "deeds.lua")
+    config = mesh.directory / "hq/node.toml"
+    config.write_text(config.read_text().replace("[gateway]", '[gateway]\nhosts = ["hq.example"]'))
+    unittest.addModuleCleanup(mesh.tally, "down", "--force")
+    mesh.tally("up", "--within", "120")
+    fill_mesh()
+    browser = Browser(scratch)
+    unittest.addModuleCleanup(browser.driver.quit)
+
+
+class Requests(unittest.TestCase):
+    def status(self, method, path, headers):
+        return mesh.request(method, path, headers).status
+
+    def log_in(self):
+        response = mesh.request("POST", "/v1/session", {**mesh.bearer(), "Sec-Fetch-Site": "same-origin"})
+        return {"Cookie": response.headers["Set-Cookie"].split(";")[0]}
+
+    def test_a_foreign_host_gets_421_except_for_probes_and_tokens(self):
+        foreign = {"Host": "evil.example"}
+        self.assertEqual(self.status("GET", "/", foreign), 421)
+        self.assertEqual(self.status("GET", "/v1/status", foreign | self.log_in()), 421)
+        self.assertEqual(self.status("GET", "/v1/status", foreign | mesh.bearer()), 200)
+        self.assertEqual(self.status("GET", "/livez", foreign), 200)
+        self.assertEqual(self.status("GET", "/", {"Host": "hq.example:443"}), 200)
+
+    def test_a_write_needs_the_origin_of_the_console(self):
+        cookie = self.log_in()
+        for foreign in ({}, {"Origin": "http://evil.example"}, {"Origin": f"http://{mesh.address('coop')}"},
+                        {"Sec-Fetch-Site": "same-site"}):
+            self.assertEqual(self.status("POST", "/v1/operations", cookie | foreign), 403, foreign)
+            self.assertEqual(self.status("POST", "/v1/session", mesh.bearer() | foreign), 403, foreign)
+        self.assertEqual(self.status("DELETE", "/v1/session", cookie | {"Origin": f"http://{mesh.address()}"}), 200)
+
+    def test_a_session_creates_nothing_that_outlasts_it(self):
+        headers = self.log_in() | {"Sec-Fetch-Site": "same-origin"}
+        for path in ("/v1/accounts/admin/token", "/v1/session/link", "/v1/webhooks"):
+            self.assertEqual(self.status("POST", path, headers), 403, path)
+        self.assertEqual(self.status("POST", "/v1/session", headers), 401)
+        for secret in (headers["Cookie"].split("=")[1], mesh.link().split("/")[-1]):
+            self.assertEqual(self.status("GET", "/v1/status", {"Authorization": f"Bearer {secret}"}), 401)
+
+    def test_logging_out_ends_the_stream_of_the_session(self):
+        cookie = self.log_in()
+        stream = mesh.request("GET", "/v1/events?table=shop.notes", cookie)
+        self.status("DELETE", "/v1/session", cookie | {"Sec-Fetch-Site": "same-origin"})
+        mesh.store("notes", {"id": "N-2"})
+        self.assertEqual(next(line for line in stream if line.startswith(b"event")), b"event: error\n")
+
+    def test_keys_and_actions_need_the_right_to_read(self):
+        for path, secret in (("/v1/lateness", "N-1"), ("/v1/tables/shop.notes/rows/N-1/deliveries", "platform"),
+                             (f"/v1/operations/{RECOUNTED}/trace?calls=true", "recount")):
+            self.assertIn(secret, str(mesh.get(path)))
+            self.assertNotIn(secret, str(mesh.get(path, account="clerk")))
+
+    def test_the_files_are_small_and_the_libraries_unchanged(self):
+        paths = ["/"] + [f"/console/{x.relative_to(WEB)}" for x in WEB.rglob("*") if x.suffix in (".js", ".css", ".svg")]
+        size = 0
+        for path in paths:
+            response = mesh.request("GET", path, {"Accept-Encoding": "gzip"})
+            self.assertRegex(response.headers["Content-Security-Policy"], "^default-src 'none'(?!.*unsafe)")
+            size += len(response.read())
+        report(f"{size} bytes compressed")
+        self.assertLess(size, 100_000)
+        for folder in (WEB, HERE):
+            subprocess.run(["sha256sum", "--quiet", "--check", "SHA256SUMS"], cwd=folder / "vendor", check=True)
+
+    def test_dashboard_and_alerts_use_metrics_that_exist(self):
+        served = set(re.findall(r"TYPE tallymesh_(\w+)", mesh.request("GET", "/metrics", mesh.bearer()).read().decode()))
+        # These appear only with webhooks and scheduled comparisons.
+        served |= set(re.findall(r'family\("((?:webhook|reconcile)_\w+)', (ROOT / "actors/gateway/metrics.cpp").read_text()))
+        for name in ("alerts.yml", "dashboard.json"):
+            used = set(re.findall(r"tallymesh_(\w+)", (ROOT / "configs/monitoring" / name).read_text()))
+            self.assertEqual(used - served, set())
+
+
+class Screens(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        report(f"from the link to the complete overview: {browser.open(mesh.link()):.0f} ms")
+        browser.find(".verdict.good")
+
+    def tearDown(self):
+        browser.resize(1366, 768)
+        browser.prefer("en", "light")
+        self.assertEqual(browser.problems(), [])
+
+    def submit(self):
+        browser.find("dialog .primary:enabled").click()
+        browser.find(".toast", "Recorded in block")
+
+    def test_all_screens_are_filled_accessible_and_translated(self):
+        names = {*NODES, "admin", "shop", "items", "notes", "deeds"}
+        for screen, content in SCREENS.items():
+            with self.subTest(screen):
+                browser.prefer("en", "light")
+                browser.resize(1366, 768)
+                browser.go(screen)
+                self.assertIn(content, browser.texts("main")[0])
+                self.assertNotRegex(browser.texts("main")[0], r"[a-z]_[a-z]|undefined|null|NaN|[{}]")
+                self.assertEqual(browser.violations(), [])
+                browser.prefer("zh", "dark")
+                self.assertEqual(browser.violations(), [])
+                data = " ".join(browser.texts("code, [translate=no], select"))
+                self.assertEqual(set(re.findall("[a-z]{2,}", browser.texts("main")[0])) - set(re.findall("[a-z]+", data)) - names, set())
+                browser.resize(375, 700)
+                self.assertLessEqual(browser.run("return document.documentElement.scrollWidth"), 375)
+
+    def test_every_code_has_a_text_in_both_languages(self):
+        def listed(file, block, entry):
+            found = re.findall(entry, re.search(block, (ROOT / file).read_text(), re.S)[1], re.M)
+            self.assertTrue(found, file)
+            return found
+
+        texts = browser.run("""return Promise.all(['causes', 'codes', 'health', 'screens'].map((x) => import(`/console/texts/${x}.js`)))
+                                 .then((all) => Object.assign({}, ...all.map((x) => x.default)))""")
+        findings = listed("actors/machines/health/finding.cpp", "wordings(.*)Only the shell", r'\{"(\w+)"')
+        choices = lambda name, after: listed(f"contracts/builtin/{name}.lua", after + r" = one_of\{(.*?)\}", r'"(\w+)"')
+        codes = {
+            "finding": findings, "advice": findings,
+            "code": listed("messages/receipt.hpp", "enum class outcome(.*?)};", r"^  (\w+)")
+            + listed("messages/result.hpp", "enum class errc(.*?)};", r"^  (\w+)"),
+            "cause": listed("tools/tally/reconcile/causes.cpp", "cause_count(.*?)};", '"(.+?)"')
+            + listed("tools/tally/reconcile/report.cpp", "title_of(.*?)}", '"(.+?)"'),
+            "delivery": choices("distribution", "state"), "discrepancy": choices("reconciliation", "state"),
+            "answer": choices("reconciliation", "answer"), "entry": choices("settlement", "state"), "says": choices("settlement", "says"),
+        }
+        wanted = {f"{kind}.{code}" for kind, each in codes.items() for code in each}
+        wanted |= {key for file in WEB.rglob("*.js") for key in re.findall(r"\bt\('([\w.]+)'", file.read_text())}
+        self.assertEqual(wanted - set(texts), set())
+        for key, (english, chinese) in texts.items():
+            self.assertRegex(chinese, "[\u4e00-\u9fff]", key)
+            self.assertEqual(set(re.findall(r"\{\w+\}", english)), set(re.findall(r"\{\w+\}", chinese)), key)
+
+    def test_one_changed_field_of_256_is_one_line(self):
+        mesh.store("wide", {"id": "W", **{f"f{i}": i for i in range(1, 256)}}, {"id": "W", "f200": 0}, {"id": "W", "f7": 8})
+        browser.go("record/shop.wide/W")
+        self.assertEqual(browser.texts("article:first-of-type li"), ["f7\n7 → 8"])
+        browser.find("article:first-of-type input").click()
+        browser.find("article:last-of-type input").click()
+        self.assertEqual(browser.texts(".comparison li"), ["f200\n200 → 0", "f7\n7 → 8"])
+
+    def test_the_largest_integer_survives_display_and_edit(self):
+        mesh.store("items", {"id": "B", "count": 2**63 - 2})
+        browser.go("record/shop.items/B")
+        browser.find("button", "Correct").click()
+        self.assertEqual(browser.find("[name=field-count]").get_property("value"), "9223372036854775806")
+        browser.fill("[name=field-count]", "9223372036854775807")
+        self.assertEqual(browser.violations(), [])
+        mesh.store("items", {"id": "B", "shelf": "7"})  # a colleague, meanwhile
+        self.submit()
+        browser.find("dd", "9223372036854775807")
+        self.assertEqual(mesh.get("/v1/tables/shop.items/rows/B")["row"], {"id": "B", "count": "9223372036854775807", "shelf": "7"})
+
+    def test_a_double_click_on_confirm_makes_one_operation(self):
+        start = mesh.get("/v1/status")["height"] + 1
+        stream = mesh.request("GET", f"/v1/events?kinds=receipt&after={start}-0", mesh.bearer())
+        browser.go("statement/2026-11/CNY/hq/service")
+        ActionChains(browser.driver, duration=0).double_click(browser.find("button", "Confirm")).perform()
+        # Both clicks arrive before the button can be disabled.
+        browser.run("arguments[0].click(); arguments[0].click()", browser.find("dialog .primary"))
+        browser.find(".badge", "Waiting for service")
+        mesh.call("shop.recount", {"id": "C", "count": 1}, id="c" * 32)
+        ids = (json.loads(line[5:])["receipt"]["id"] for line in stream if line.startswith(b"data:"))
+        self.assertEqual(len(list(iter(ids.__next__, "c" * 32))), 1)
+
+    def test_a_statement_that_has_changed_is_not_confirmed(self):
+        browser.go("statement/2026-11/CNY/hq/platform")
+        browser.find("button", "Confirm").click()
+        browser.find("dialog")
+        mesh.call("settlement.dispute", {"payer": "hq", "number": 501, "reason": "?"})
+        mesh.call("settlement.withdraw", {"payer": "hq", "number": 501})
+        revision = mesh.get("/v1/tables/settlement.statements/rows/2026-11,CNY,hq,platform")["row"]["revision"]
+        browser.find("main", f"Revision {revision}")
+        browser.find("dialog .primary").click()
+        browser.find("dialog", "The statement has changed")
+
+    def test_an_entry_is_disputed_and_the_dispute_withdrawn(self):
+        browser.go("statement/2026-11/CNY/hq/platform")
+        browser.find("button", "Dispute").click()
+        browser.fill("dialog textarea", "重复计费")
+        self.submit()
+        browser.find("td", "hq: 重复计费")
+        browser.find("button", "Withdraw dispute").click()
+        self.submit()
+        browser.find("td", "Settled")
+
+    def test_a_discrepancy_is_answered_and_closed(self):
+        ask_hq("d" * 32)
+        browser.go("overview")
+        browser.find(".line", "Answer a discrepancy from coop").click()
+        browser.find("button", "Assign to me").click()
+        self.submit()
+        browser.find("dd", "admin@hq")
+        browser.find("button", "Answer").click()
+        browser.find("label", "The data of hq is wrong").click()
+        self.submit()
+        mesh.call("reconciliation.close", {"id": "d" * 32}, node="coop")
+        browser.find("button", "Agree to close").click()
+        self.submit()
+        browser.find(".badge", "Closed")
+
+    def test_a_correction_is_linked_to_a_discrepancy(self):
+        ask_hq("e" * 32)
+        mesh.call("reconciliation.answer", {"id": "e" * 32, "answer": "ours_is_wrong"})
+        browser.go("discrepancy/" + "e" * 32)
+        browser.find("button", "Link a correction").click()
+        browser.fill("dialog input", RECOUNTED)
+        self.submit()
+        browser.find("dd a", RECOUNTED).click()
+        browser.find("dd", "shop.recount")
+        browser.go("discrepancies")
+        browser.find(".badge", "Corrected")
+
+    def test_an_operation_whose_response_was_lost_is_executed_once(self):
+        mesh.store("items", {"id": "L", "count": 1})
+        browser.go("record/shop.items/L")
+        browser.run("""const real = fetch;
+                       window.fetch = (path, how) => how.method !== 'POST' ? real(path, how)
+                         : real(path, how).then(() => { window.fetch = real; throw new TypeError(); });""")
+        browser.find("button", "Correct").click()
+        browser.fill("[name=field-count]", "2\n")
+        browser.find("dialog", "may still be executed")
+        mesh.call("shop.delete", {"table": "items", "key": ["L"]})
+        self.submit()
+        self.assertEqual(mesh.get("/v1/tables/shop.items/rows?id=L")["rows"], [])
+        browser.find(".empty", "This record was deleted")
+
+    def test_a_range_selects_rows(self):
+        mesh.store("items", *({"id": f"R{i}", "count": i} for i in range(4)))
+        browser.go("table/shop.items")
+        Select(browser.find(".filter span select")).select_by_visible_text("is between")
+        browser.fill("[placeholder=from]", "R1\tR2\n")
+        browser.find("a", "Clear")
+        self.assertEqual(wait_for(lambda: browser.texts("td a")), ["R1", "R2"])
+
+    def test_a_late_delivery_is_confirmed(self):
+        mesh.store("items", {"id": "D-1", "count": 1})
+        mesh.tally("distribute", "shop.items", "D-1", "--to", "hq")
+        browser.go("overview")
+        browser.find(".line", "1 late").click()
+        browser.find("button", "Confirm").click()
+        self.submit()
+        browser.find(".empty", "No delivery is late")
+        self.assertEqual(browser.texts("td.number"), ["1", "0", "1"])  # open, late, confirmed late
+
+    def test_a_signed_contract_shows_a_command_that_works(self):
+        owner = "O'Neil $(false) \"!\""
+        browser.go("record/deeds.deeds/1")
+        browser.find("button", "Correct").click()
+        browser.fill("[name=field-owner]", owner)
+        subprocess.run(browser.find("dialog pre").text, shell=True, check=True, cwd=scratch, stdout=subprocess.DEVNULL,
+                       env={"PATH": mesh.programs, "TALLYMESH_TOKEN": mesh.token()})
+        self.assertEqual(mesh.get("/v1/tables/deeds.deeds/rows/1")["row"]["owner"], owner)
+
+    def test_new_rows_are_announced_and_do_not_move_the_page(self):
+        browser.go("table/shop.items")
+        shown = lambda: (browser.texts("td"), browser.find("table").rect)
+        before = shown()
+        mesh.store("items", *({"id": f"0-{i}", "count": i} for i in range(3)))
+        announcement = browser.find(".news button", "3 new, show")
+        self.assertEqual(shown(), before)
+        announcement.click()
+        browser.find("td", "0-2")
+
+    def test_hostile_values_stay_text_in_filter_export_and_link(self):
+        key, formula = "<img src=x>,/?#%", '=1+"2"'
+        mesh.store("items", {"id": key, "count": -5, "shelf": formula})
+        browser.go("table/shop.items")
+        Select(browser.find(".filter select")).select_by_index(1)
+        browser.fill(".filter input", formula + "\n")
+        browser.find("a", "Clear")
+        browser.find("td a", key)
+        browser.find("button", "Export CSV").click()
+        file = scratch / "shop.items.csv"
+        lines = wait_for(lambda: file.exists() and file.read_text("utf-8-sig").splitlines())
+        self.assertEqual(list(csv.DictReader(lines)), [{"id": key, "count": "-5", "shelf": "'" + formula, "sold": ""}])
+        browser.find("td a", key).click()
+        browser.find("dd", key)
+
+    def test_a_key_is_found_among_many_rows(self):
+        mesh.store("many", *({"id": f"K{i:07}"} for i in range(options.rows)))
+        key = f"K{options.rows * 2 // 3:07}"
+        report(f"a key among {options.rows} rows: {browser.go(f'find?q={key}'):.0f} ms")
+        self.assertEqual(browser.texts(".line b"), [key])
+        browser.fill("[type=search]", "clerk\n")
+        browser.find(".line", "clerk@hq").click()
+        browser.find("dd", "clerk")
+
+    def test_a_long_history_has_pages_of_100(self):
+        mesh.store("items", *({"id": "H", "count": i} for i in range(1, 10_001)))
+        report(f"the first 100 of 10,000 changes: {browser.go('record/shop.items/H'):.0f} ms")
+        self.assertEqual(len(browser.texts("article")), 100)
+        browser.find("a", "Next page").click()
+        browser.find("article:first-of-type", "9899 → 9900")
+        browser.find("dd", "10000")
+
+    def test_a_statement_of_500_entries_prints_with_headers_on_every_page(self):
+        browser.go("statement/2026-11/CNY/coop/hq")
+        pdf = browser.pdf()
+        self.assertIn(b"(A4)", subprocess.check_output(["pdfinfo", "-"], input=pdf))
+        text = subprocess.check_output(["pdftotext", "-layout", "-", "-"], input=pdf).decode()
+        self.assertEqual(re.findall(r"R-(\d+)", text), [f"{i:03}" for i in range(500)])
+        chain = mesh.get("/v1/session")["chain"]
+        revision = mesh.get("/v1/tables/settlement.statements/rows/2026-11,CNY,coop,hq")["row"]["revision"]
+        for page in text.split("\f")[:-1]:
+            self.assertRegex(" ".join(page.split()), rf"{chain} · Height \d+ · Revision {revision} .* Reference Amount")
+
+
+class SessionsAndFailures(unittest.TestCase):
+    def test_four_nodes_stay_logged_in_side_by_side(self):
+        for node in NODES:
+            browser.open(mesh.link(node))
+        for node in NODES:
+            browser.driver.get(f"http://{mesh.address(node)}/v1/session")
+            browser.find("body", f"admin@{node}")
+        self.assertEqual(browser.run("return document.cookie"), "")
+
+    def test_a_link_works_once_and_a_session_ends_with_its_token(self):
+        link = mesh.link(account="clerk")
+        browser.open(link)
+        browser.find("button", "Log out").click()
+        browser.find("h1", "Log in")
+        browser.driver.get(link)
+        browser.find("[role=alert]", "already used")
+        self.assertEqual(browser.violations(), [])
+        browser.fill("[name=token]", mesh.token(account="clerk") + "\n")
+        browser.find("nav", "clerk@hq")
+        mesh.tally("account", "token", "clerk", "--save")
+        browser.find("[role=alert]", "Your session has ended")
+
+    def test_the_overview_names_a_killed_node_with_the_advice_of_why(self):
+        browser.open(mesh.link(account="clerk"))
+        browser.find(".verdict.good")
+        self.addCleanup(mesh.tally, "up", "--node", "service")
+        os.kill(int((mesh.directory / "service/tallyd.pid").read_text()), signal.SIGKILL)
+        killed = time.monotonic()
+        verdict = browser.find(".verdict", "service needs attention")
+        report(f"a killed node is named after {time.monotonic() - killed:.1f} s")
+        finding = mesh.get("/v1/why")["findings"][0]
+        self.assertEqual((finding["node"], finding["code"]), ("service", "disconnected"))
+        self.assertIn(finding["advice"].replace("`", ""), verdict.text.lower())
+        browser.open(mesh.link())  # an administrator, whose console reads /v1/why
+        browser.go("mesh")
+        browser.find(".tile").click()
+        browser.find(".change", "service is not connected")
+
+    def test_31_nodes_fit_one_screen_and_stale_data_says_so(self):
+        large = Mesh(options.programs, scratch / "large")
+        large.tally("init", large.directory, "--contract", HERE / "deeds.lua", "--nodes",
+                    ",".join(["hq:level1"] + [f"province-{i}:level2" for i in range(30)]))
+        node = self.enterContext(subprocess.Popen([large.programs / "tallyd", "--config", large.directory / "hq/node.toml"],
+                                                  stderr=subprocess.PIPE, text=True))
+        self.addCleanup(node.kill)
+        next(line for line in node.stderr if "gateway: listening" in line)
+        browser.open(large.link())
+        browser.go("mesh")
+        browser.find(".verdict.bad", "too few nodes")
+        self.assertEqual(len(browser.texts(".tile")), 31)
+        self.assertEqual(browser.violations(), [])
+        self.assertLessEqual(browser.run("return document.documentElement.scrollHeight"), 768)
+        node.kill()
+        browser.find(".verdict", "This node does not answer")
+        browser.find(".stale", "Out of date since")
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__, epilog="Other options go to unittest, such as -k NAME.")
+    parser.add_argument("programs", help="directory with tally and tallyd")
+    parser.add_argument("--rows", type=int, default=5000, help="of the table that is searched")
+    options, rest = parser.parse_known_args()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        unittest.main(argv=[sys.argv[0], "-v", *rest], warnings="ignore")
+    finally:
+        unittest.doModuleCleanups()  # also after an interruption

@@ -1,0 +1,63 @@
+"""A mesh of real nodes in a directory, and requests to them."""
+import http.client
+import json
+import subprocess
+import time
+import tomllib
+from pathlib import Path
+
+DEADLINE_S = 60  # long, for loaded machines
+
+
+def wait_for(condition, describe=lambda: ""):
+    """Returns the first true result of `condition`."""
+    end = time.monotonic() + DEADLINE_S
+    while not (result := condition()):
+        assert time.monotonic() < end, f"timeout: {describe()}"
+        time.sleep(0.02)
+    return result
+
+
+class Mesh:
+    def __init__(self, programs, directory):
+        self.programs, self.directory = Path(programs).resolve(), Path(directory)
+
+    def tally(self, *words):
+        done = subprocess.run([self.programs / "tally", *words], env={"TALLYMESH_MESH": self.directory},
+                              capture_output=True, text=True)
+        assert done.returncode == 0, f"tally {words}: {done.stdout}{done.stderr}"
+        return done.stdout
+
+    def address(self, node="hq"):
+        return tomllib.loads((self.directory / node / "node.toml").read_text())["gateway"]["listen"]
+
+    def token(self, node="hq", account="admin"):
+        return (self.directory / node / f"{account}.token").read_text().strip()
+
+    def link(self, node="hq", account="admin"):
+        return json.loads(self.tally("console", "--node", node, "--as", account, "-o", "json"))["link"]
+
+    def request(self, method, path, headers, body=None, node="hq"):
+        """Returns the response, before its body is read."""
+        connection = http.client.HTTPConnection(self.address(node), timeout=10 * DEADLINE_S)
+        connection.request(method, path, body, {"Connection": "close", **headers})
+        return connection.getresponse()
+
+    def bearer(self, node="hq", account="admin"):
+        return {"Authorization": f"Bearer {self.token(node, account)}"}
+
+    def get(self, path, node="hq", account="admin"):
+        return json.load(self.request("GET", path, self.bearer(node, account), node=node))
+
+    def call(self, name, *arguments, node="hq", **more):
+        """Calls "contract.action" once for each of `arguments`, and waits until hq has the result."""
+        contract, action = name.split(".")
+        lines = "\n".join(json.dumps({"contract": contract, "action": action, "arguments": x, **more}) for x in arguments)
+        headers = {**self.bearer(node), "Content-Type": "application/x-ndjson"}
+        result = json.load(self.request("POST", "/v1/import", headers, lines, node))
+        assert result.get("ok") == len(arguments), result
+        height = self.get("/v1/blocks?limit=1", node)["height"]
+        wait_for(lambda: self.get("/v1/status")["height"] >= height)
+
+    def store(self, table, *rows):
+        self.call("shop.store", *({"table": table, "row": row} for row in rows))
