@@ -11,8 +11,12 @@ install(FILES ${CMAKE_CURRENT_BINARY_DIR}/tallyd.8 DESTINATION share/man/man8)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/tally.bash DESTINATION share/bash-completion/completions RENAME tally)
 install(DIRECTORY ${CMAKE_SOURCE_DIR}/contracts/library/ DESTINATION share/tallymesh/contracts)
 install(FILES ${CMAKE_SOURCE_DIR}/configs/README.md DESTINATION share/doc/tallymesh/configs)
-install(DIRECTORY ${CMAKE_SOURCE_DIR}/configs/examples DESTINATION share/doc/tallymesh/configs)
+install(DIRECTORY ${CMAKE_SOURCE_DIR}/configs/examples ${CMAKE_SOURCE_DIR}/configs/monitoring
+  DESTINATION share/doc/tallymesh/configs)
 install(FILES ${CMAKE_SOURCE_DIR}/LICENSE DESTINATION share/doc/tallymesh RENAME copyright)
+# Libraries that are compiled into tallyd.
+install(FILES ${CMAKE_SOURCE_DIR}/actors/gateway/console/web/vendor/LICENSE.preact
+  ${CMAKE_SOURCE_DIR}/actors/gateway/console/web/vendor/LICENSE.htm DESTINATION share/doc/tallymesh)
 
 set(CPACK_PACKAGING_INSTALL_PREFIX /usr)
 set(CPACK_INSTALL_DEFAULT_DIRECTORY_PERMISSIONS

@@ -1,0 +1,72 @@
+# Alert rules for Prometheus; see README.md. An idle mesh makes no blocks, and raises no alert.
+groups:
+  - name: tallymesh
+    rules:
+      - alert: TallymeshNodeDown
+        expr: up{job="tallymesh"} == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} does not answer"
+          description: Check that it is running, and that the token of Prometheus is valid.
+      - alert: TallymeshNotReady
+        expr: tallymesh_ready == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} is not ready for operations"
+          description: It has halted, is catching up, or has too few peers. Open Mesh in its console.
+      - alert: TallymeshNoProgress
+        expr: (tallymesh_pending_operations + tallymesh_waiting_operations + tallymesh_views_given_up > 0)
+          and changes(tallymesh_height[2m]) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has work but finalizes no blocks"
+          description: Run `tally shell --all -c why`.
+      - alert: TallymeshPeerDown
+        expr: tallymesh_peers - tallymesh_peers_up > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has no link to {{ $value }} of its peers"
+          description: Its console names them.
+      - alert: TallymeshResultsNotAttested
+        expr: tallymesh_executed_height - tallymesh_attested_height > 1000
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has results that no quorum has attested"
+          description: Run `tally compare`.
+      - alert: TallymeshEvidence
+        expr: tallymesh_evidence > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has proof that a node misbehaved"
+          description: Run `evidence` in `tally shell`.
+      - alert: TallymeshRequestsFail
+        expr: sum without (code) (rate(tallymesh_http_requests_total{code=~"5.."}[5m])) > 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} fails more than one request a second"
+          description: It may be overloaded. Open Mesh in its console.
+      - alert: TallymeshWebhookLate
+        expr: tallymesh_webhook_oldest_undelivered_seconds > 900
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot deliver to webhook {{ $labels.webhook }}"
+          description: Run `tally webhook list`.
+      - alert: TallymeshComparisonFailed
+        expr: tallymesh_reconcile_compared == 0 and tallymesh_reconcile_started_seconds > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} could not compare {{ $labels.name }}"
+          description: Open Discrepancies in its console.
+      - alert: TallymeshOwnDataDiffers
+        expr: tallymesh_reconcile_differences > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} found {{ $value }} rows of {{ $labels.name }} that differ"
+          description: Run `tally reconcile` to see them.
