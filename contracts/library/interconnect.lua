@@ -119,7 +119,7 @@ return {
       key    = { "service", "from_day" },
       fields = { service = service, from_day = date, unit = text{max=16},
                  price = decimal{scale=4, min=0, max=100000} },
-      read   = everyone, store = { "level1" },
+      read   = everyone, store = { "level1" }, distribute = { "level1" },
     },
     usage = {
       key    = { "record_id" },
