@@ -32,9 +32,9 @@ public:
         now_ms_(number_at(tree_, "now_ms")), partners_(node.nodes.size()) {
     read_links();
     read_consensus();
-    measure_lag();
-    found_ =
-        health::diagnose(facts(), now_ms_ - number_at(tree_, "last_block_ms") < recent_ms, {});
+    if (is_listening()) measure_lag();
+    found_ = health::diagnose(
+        facts(), std::abs(now_ms_ - number_at(tree_, "last_block_ms")) < recent_ms, {});
   }
 
   response mesh() const {

@@ -1,9 +1,10 @@
 // Texts, numbers, money and times in the chosen language.
+import causes from './texts/causes.js';
 import codes from './texts/codes.js';
 import health from './texts/health.js';
 import screens from './texts/screens.js';
 
-const texts = new Map(Object.entries({ ...codes, ...health, ...screens }));
+const texts = new Map(Object.entries({ ...causes, ...codes, ...health, ...screens }));
 const formats = new Map();
 export let locale;
 

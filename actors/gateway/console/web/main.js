@@ -36,6 +36,10 @@ const screens = new Map(Object.entries({
   discrepancy: [Discrepancy, 'discrepancies'],
 }));
 
+// All tabs share the cookie, so none may keep showing the former account.
+const otherTabs = new BroadcastChannel('session');
+otherTabs.onmessage = () => location.reload();
+
 const NoScreen = () => html`
   <${Page} title=${t('nowhere')}><${Empty}><a href="#/">${t('nowhere.hint')}</a><//><//>`;
 
@@ -64,6 +68,7 @@ function App() {
     try {
       if (secret) await send('/v1/session', { method: 'POST', headers: { Authorization: `Bearer ${secret}` } });
       else if (!(await get('/console/state')).logged_in) return setState({});
+      if (secret) otherTabs.postMessage('changed');
       setState({ session: await get('/v1/session') });
     } catch ({ status }) {
       setState({ notice: { 401: refusal, 403: 'login.barred', 429: 'login.too_often' }[status] ?? 'code.offline' });

@@ -43,7 +43,7 @@ export const Empty = ({ icon = 'plain', hint, children }) => html`
 export function Value({ of }) {
   if (of === undefined || of === null) return html`<i class="muted">${t('value.none')}</i>`;
   if (of === '') return html`<i class="muted">${t('value.empty')}</i>`;
-  return typeof of === 'boolean' ? t(`value.${of}`) : html`<bdi class="value" translate="no">${of}</bdi>`;
+  return typeof of === 'boolean' ? t(`value.${of}`) : html`<bdi class="value" translate=${false}>${of}</bdi>`;
 }
 
 /** `of` lists [label, content]; entries that are no list are left out. */

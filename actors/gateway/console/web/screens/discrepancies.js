@@ -1,6 +1,6 @@
 // Differences between an organisation's own data and the chain, and how two nodes resolve one.
 import { get, rowPath, rowsOf } from '../api.js';
-import { number, t, time } from '../format.js';
+import { hasText, number, t, time } from '../format.js';
 import { live, now, useLoad } from '../live.js';
 import { Action, TextInput } from '../parts/action.js';
 import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Loaded, Page, Table, Tabs } from '../parts/basics.js';
@@ -14,6 +14,9 @@ const mostOfState = 250;
 const hasEnded = (x) => x.state === 'closed' || x.state === 'withdrawn';
 const ownSide = (x) => (x.to === live.session.home ? 'to' : 'from');
 const linesOf = (text = '') => text.split('\n').filter(Boolean);
+
+/** Translates the parts that `tally reconcile` has written, such as "name: another value". */
+export const causeOf = (x) => x.cause.replace(/[^:; ][^:;]*(?=;|$)/g, (part) => (hasText(`cause.${part}`) ? t(`cause.${part}`, x) : part));
 
 /** What the account's node must do next: "answer", "close" or null. */
 export function nextStep(x) {
@@ -49,7 +52,7 @@ export function Discrepancies({ parts: [tab] }) {
   const ended = tab === 'ended';
   const loaded = useLoad(() => loadDiscrepancies(ended), (data) => data.discrepancies.map((x) => x.id));
   const columns = [
-    [t('discrepancy'), (x) => html`<a href=${to(['discrepancy', x.id])}>${x.cause}</a><small>${x.subject}</small>`, 'wrapped'],
+    [t('discrepancy'), (x) => html`<a href=${to(['discrepancy', x.id])}>${causeOf(x)}</a><small>${x.subject}</small>`, 'wrapped'],
     [t('rows'), (x) => number(x.rows), 'number wide'],
     [t('discrepancy.from'), (x) => x.from, 'wide'],
     [t('discrepancy.to'), (x) => x.to, 'wide'],
@@ -111,7 +114,7 @@ const factsOf = (x) => [
 export function Discrepancy({ parts: [id] }) {
   const loaded = useLoad(async () => (await get(rowPath(table, [id]))).row);
   return html`
-    <${Page} title=${t('discrepancy')} about=${loaded.data?.cause} back=${['#/discrepancies', t('discrepancies')]}
+    <${Page} title=${t('discrepancy')} about=${loaded.data && causeOf(loaded.data)} back=${['#/discrepancies', t('discrepancies')]}
       actions=${loaded.data && html`<${Steps} of=${loaded.data} />`}>
       <${Loaded} from=${loaded}>${(x) => html`
         <div class="halves">

@@ -14,7 +14,7 @@ function Tables() {
       <${Card} title=${contract.contract} actions=${html`<small>${t('version', contract)}</small>`}>
         ${own.map((x) => html`
           <${Line} href=${to(['table', x.table])} end=${html`<small>${t('rows.count', { n: x.records })}</small>`}>
-            <span translate="no">${x.table.split('.')[1]}</span>
+            <span translate=${false}>${x.table.split('.')[1]}</span>
           <//>`)}
       <//>`;
   });

@@ -1,6 +1,6 @@
 // All nodes as this node sees them, and one of them with advice.
 import { duration, number, t, time } from '../format.js';
-import { now, useLive } from '../live.js';
+import { live, now, useLive } from '../live.js';
 import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Page, Unknown } from '../parts/basics.js';
 import { findingsOf, sickFirst, toneOf, Verdict } from '../parts/health.js';
 import { to } from '../routes.js';
@@ -8,7 +8,7 @@ import { html } from '../ui.js';
 
 const mostLargeTiles = 8;
 
-const State = ({ of }) => html`<${Badge} tone=${toneOf(of)}>${t(`state.${of.state}`)}<//>`;
+const State = ({ of }) => (live.stale ? html`<${Unknown} />` : html`<${Badge} tone=${toneOf(of)}>${t(`state.${of.state}`)}<//>`);
 const lagOf = ({ lag }) => (lag === undefined ? html`<${Unknown} />` : lag ? t('lag.blocks', { n: lag }) : t('lag.none'));
 
 function linkOf(node, mesh) {
@@ -50,12 +50,13 @@ export function Mesh() {
 }
 
 export function Partner({ parts: [name] }) {
-  const { mesh, why } = useLive();
+  const { mesh, why, stale } = useLive();
   if (!mesh) return html`<${Verdict} />`;
   const node = mesh.nodes.find((each) => each.node === name);
   const findings = node && findingsOf(node, why);
   return html`
     <${Page} title=${name} back=${['#/mesh', t('mesh')]}>
+      ${stale && html`<${Verdict} />`}
       ${!node ? html`<${Empty}>${t('partner.unknown')}<//>` : html`
         <${Card} title=${t('partner.findings')}>
           ${findings.length === 0 && html`<${Empty} icon="good">${t('partner.well')}<//>`}

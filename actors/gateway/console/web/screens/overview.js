@@ -1,14 +1,14 @@
 // The manager's page. Each line opens its detail.
 import { get, rowsOf } from '../api.js';
 import { duration, magnitude, money, t, time, units } from '../format.js';
-import { live, useLive, useLoad } from '../live.js';
+import { live, useEvent, useLive, useLoad } from '../live.js';
 import { Badge, Card, Empty, Line, Loaded, Page, PrintButton } from '../parts/basics.js';
 import { Verdict } from '../parts/health.js';
 import { Bar, Icon } from '../parts/icons.js';
 import { to, toStatement } from '../routes.js';
 import { html } from '../ui.js';
 import { atLeast, inboxPage } from './deliveries.js';
-import { DiscrepancyState, loadDiscrepancies, nextStep } from './discrepancies.js';
+import { causeOf, DiscrepancyState, loadDiscrepancies, nextStep } from './discrepancies.js';
 import { loadPeriods, mustConfirm, netText, partnerIn } from './statements.js';
 
 const mostLines = 4;
@@ -29,7 +29,7 @@ async function load() {
 
 function tasksIn({ discrepancies, statements, inbox }) {
   const ofDiscrepancy = (x) => ({
-    href: to(['discrepancy', x.id]), icon: 'discrepancies', text: t(`task.${nextStep(x)}`, x), note: x.cause,
+    href: to(['discrepancy', x.id]), icon: 'discrepancies', text: t(`task.${nextStep(x)}`, x), note: causeOf(x),
   });
   const ofStatement = (x) => ({
     href: toStatement(x), icon: 'statements', note: netText(x),
@@ -83,7 +83,7 @@ function Owed({ accounts }) {
     <${Line} href=${to(['statements'], { node: x.node })} end=${html`
       <${Bar} share=${Number(x.size) / largest(x.currency)} tone=${x.owes ? 'plain' : 'good'} />
       <b class="amount">${money(x.size, x.currency)}</b>`}>
-      ${t(x.owes ? 'owed.owes' : 'owed.gets', x)} ${x.own && html`<${Badge}>${t('we')}<//>`}
+      ${x.own ? html`<b>${t(x.owes ? 'owed.we_owe' : 'owed.we_get', x)}</b>` : t(x.owes ? 'owed.owes' : 'owed.gets', x)}
     <//>`);
   const details = lines.length > mostLines ? to(['table', 'settlement.accounts']) : '#/statements';
   return html`<${Summary} title=${t('owed')} all=${details} lines=${lines} empty=${t('owed.none')} />`;
@@ -95,12 +95,17 @@ function AsOf() {
 }
 
 const discrepancyLine = (x) => html`
-  <${Line} href=${to(['discrepancy', x.id])} note=${x.cause} end=${html`<${DiscrepancyState} of=${x} />`}>
+  <${Line} href=${to(['discrepancy', x.id])} note=${causeOf(x)} end=${html`<${DiscrepancyState} of=${x} />`}>
     ${x.from} → ${x.to} · ${x.subject}
   <//>`;
 
 export function Overview() {
-  const loaded = useLoad(load);
+  // The figures stay live while new tasks wait to be shown.
+  const loaded = useLoad(load, (data) => [...new Set([
+    ...tasksIn(data).map((x) => x.href), ...data.discrepancies.map((x) => to(['discrepancy', x.id])),
+  ])]);
+  const newest = loaded.waiting?.data ?? loaded.data;
+  useEvent('beforeprint', () => loaded.waiting && loaded.show());
   return html`
     <${Page} title=${t('overview')} actions=${html`<${PrintButton} />`}>
       <${AsOf} />
@@ -108,8 +113,8 @@ export function Overview() {
       <${Loaded} from=${loaded}>${(data) => html`
         <div class="halves">
           <${Tasks} tasks=${tasksIn(data)} />
-          <${Owed} accounts=${data.accounts} />
-          <${Late} partners=${data.partners} />
+          <${Owed} accounts=${newest.accounts} />
+          <${Late} partners=${newest.partners} />
           <${Summary} title=${t('discrepancies.open')} all="#/discrepancies" empty=${t('discrepancies.none')}
             lines=${data.discrepancies.map(discrepancyLine)} />
         </div>`}

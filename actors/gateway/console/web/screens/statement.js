@@ -18,13 +18,15 @@ async function load([period, currency, a, b], known) {
   const statement = page.rows[0].row;
   const isSame = (other) => JSON.stringify(other) === JSON.stringify(statement);
   const closed = periods[0].state === 'closed';
-  if (isSame(known?.statement)) return { ...known, closed };
+  if (isSame(known?.statement) && known.closed === closed) return known;
   const owed = (payer, payee) => rowsOf('settlement.entries', { period, currency, payer, payee }, mostEntries + 1);
   const sides = await Promise.all([owed(a, b), owed(b, a)]);
   // An index cannot be read as of a block, so the statement is read again to detect a change.
   const moved = !isSame((await read()).rows[0].row);
   const warning = sides.some((x) => x.length > mostEntries) ? 'statement.too_long' : moved && 'statement.moving';
-  return { statement, closed, warning, height: page.height, entries: sides.flat().filter((x) => x.kind !== 'payment') };
+  const disputedFirst = (x, y) => (y.state === 'disputed') - (x.state === 'disputed');
+  const entries = sides.flat().filter((x) => x.kind !== 'payment').sort(disputedFirst);
+  return { statement, closed, warning, height: page.height, entries };
 }
 
 const Reason = ({ set }) => html`

@@ -50,7 +50,7 @@ const Lists = ({ shown, statements, payments }) => html`
       ]} />`}
   <//>
   ${payments.length > 0 && html`
-    <${Card} title=${t('payments')}>
+    <${Card} title=${t('payments')} actions=${statements.some((x) => x.disputed !== '0') && html`<small>${t('payments.note')}</small>`}>
       <${Table} rows=${payments} columns=${[
         [t('payer'), (x) => x.from],
         [t('payee'), (x) => x.to],

@@ -56,7 +56,7 @@ function Filter({ table, by, conditions }) {
 
 function Rows({ table, page, filtered }) {
   const columns = table.columns.slice(0, mostColumns).map((name, i) => [
-    html`<span translate="no">${name}</span>`,
+    html`<span translate=${false}>${name}</span>`,
     ({ key, row }) => {
       const value = html`<${Value} of=${fieldOf(row, name)} />`;
       return i < key.length ? html`<a href=${toRecord(table.table, key)}>${value}</a>` : value;

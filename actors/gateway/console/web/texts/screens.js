@@ -77,7 +77,8 @@ export default {
   'owed.none': ['Nobody owes anything.', '各方均无欠款。'],
   'owed.owes': ['{node} owes', '{node} 应付'],
   'owed.gets': ['{node} is owed', '{node} 应收'],
-  'we': ['Us', '我方'],
+  'owed.we_owe': ['We ({node}) owe', '我方（{node}）应付'],
+  'owed.we_get': ['We ({node}) are owed', '我方（{node}）应收'],
 
   // Mesh
   'mesh': ['Mesh', '网络'],
@@ -106,7 +107,7 @@ export default {
   'find': ['Find', '查询'],
   'find.about': ['Open a table, or search for a key in all tables.', '选择一张表浏览，或在上方搜索所有表的主键。'],
   'find.builtin': ['Tables of the system', '系统内置表'],
-  'find.results': ['Results for “{q}”', '“{q}”的搜索结果'],
+  'find.results': ['Results for {q}', '“{q}”的搜索结果'],
   'find.exact': ['Exact match', '完全匹配'],
   'find.none': ['Nothing found.', '没有找到相关内容。'],
   'find.hint': ['Enter a key or its beginning, with commas between its parts. For other fields, open the table and use its filter.',
@@ -263,11 +264,12 @@ export default {
     '对账单正在变动，明细可能比合计金额更新。'],
   'says.open': ['Not confirmed', '未确认'],
   'says.confirmed': ['Confirmed', '已确认'],
-  'says.disputed': ['Disputes', '有异议'],
+  'says.disputed': ['Disputed', '有异议'],
   'payer': ['Payer', '付款方'],
   'payee': ['Payee', '收款方'],
   'amount': ['Amount', '金额'],
   'payments': ['Payments that clear the period', '多边轧差后的付款安排'],
+  'payments.note': ['Without disputed entries', '不含有异议的明细'],
   'payments.due': ['Still due', '待付'],
   'payments.paid': ['Paid', '已付'],
   'entries': ['Entries', '笔数'],
@@ -290,7 +292,7 @@ export default {
 
   // Discrepancies
   'discrepancies': ['Discrepancies', '差异'],
-  'discrepancies.about': ['Where a partner’s own data differs from the shared data. One side asks, the other answers, and both close it.',
+  'discrepancies.about': ['Where the data of a partner differs from the shared data. One side asks, the other answers, and both close it.',
     '自有数据与链上数据不一致之处：一方提出，另一方答复，双方同意后关闭。'],
   'discrepancies.open': ['Open discrepancies', '未结差异'],
   'discrepancies.current': ['Open', '处理中'],

@@ -1,0 +1,21 @@
+// The causes that `tally reconcile` writes into a discrepancy: [English, Chinese]. "Yours" is the node that asks.
+export default {
+  'cause.another value': ['the values differ', '取值不同'],
+  'cause.missing in yours': ['missing in the data of {from}', '{from} 的数据中缺少该值'],
+  'cause.missing on the chain': ['missing on the chain', '链上缺少该值'],
+  'cause.only blanks at the beginning or end differ': ['only blanks at the beginning or end differ', '仅首尾空格不同'],
+  'cause.only the letter case differs': ['only the letter case differs', '仅大小写不同'],
+  'cause.only full-width and half-width characters differ': ['only the width of characters differs', '仅全角、半角不同'],
+  'cause.only the Unicode composition of characters differs (NFC, NFD)': ['only the Unicode composition differs',
+    '仅 Unicode 组合形式不同'],
+  'cause.only blanks, letter case or character width differ': ['only blanks, letter case or character width differ',
+    '仅空格、大小写或全半角不同'],
+  'cause.only leading zeros differ': ['only leading zeros differ', '仅前导零不同'],
+  'cause.only in yours': ['Only in the data of {from}', '{from} 有此记录，链上没有'],
+  'cause.only in yours, probably without leading zeros': ['Only in the data of {from}, probably without leading zeros',
+    '{from} 有此记录，链上没有，可能丢失了前导零'],
+  'cause.only on the chain': ['On the chain, but not in the data of {from}', '链上有此记录，{from} 没有'],
+  'cause.different': ['The records differ', '记录不一致'],
+  'cause.key twice in yours': ['A key occurs twice in the data of {from}', '{from} 的数据中主键重复'],
+  'cause.cannot be read': ['The data of {from} cannot be read', '{from} 的数据无法读取'],
+};
