@@ -28,7 +28,7 @@ add_library(tallymesh_verification STATIC
   steward/candidates.cpp
   steward/verification.cpp
 )
-tallymesh_target(tallymesh_verification)
+tallymesh_cold_target(tallymesh_verification)
 target_link_libraries(tallymesh_verification PUBLIC tallymesh_ledger_tables)
 add_subdirectory(runtime)
 add_subdirectory(peer_link)

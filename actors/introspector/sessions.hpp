@@ -69,7 +69,7 @@ struct requester {
   void answer(value_map body) const;
   void answer(result<value_map> body) const;
   void refuse(std::string why) const;
-  const class session& who() const { return self->state.sessions.at(session); }
+  const struct session& who() const { return self->state.sessions.at(session); }
 };
 
 void send_answer(self_ptr self, std::uint64_t session, const introspection::answer& x);

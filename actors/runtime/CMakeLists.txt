@@ -9,7 +9,7 @@ add_library(tallymesh_runtime STATIC
   limited_log.cpp
   switchboard.cpp
 )
-tallymesh_target(tallymesh_runtime)
+tallymesh_cold_target(tallymesh_runtime)
 target_compile_definitions(tallymesh_runtime PUBLIC TALLYMESH_VERSION="${PROJECT_VERSION}")
 target_precompile_headers(tallymesh_runtime PRIVATE <caf/all.hpp> <spdlog/spdlog.h>)
 target_link_libraries(tallymesh_runtime

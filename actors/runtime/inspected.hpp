@@ -191,7 +191,7 @@ protected:
     auto own = super::make_behavior();
     if (!own) return own; // the actor has already ended
     return {own.as_behavior_impl()->or_else(caf::detail::make_behavior(
-        [this](inspect_atom) -> described {
+        [&](inspect_atom) -> described {
           if constexpr (requires(const State& x) { describe(x); })
             return std::make_shared<const value_map>(describe(this->state));
           else

@@ -231,8 +231,9 @@ std::string outcome_text(const receipt& x) {
 /// The rows that an operation changed.
 std::vector<const change*> rows_of(const execution& in, std::uint32_t position) {
   std::vector<const change*> rows;
-  for (const auto& each : std::ranges::equal_range(in.changes, position, {}, &change::position))
-    rows.push_back(&each);
+  auto at = std::ranges::lower_bound(in.changes, position, {}, &change::position);
+  for (; at != in.changes.end() && at->position == position; ++at)
+    rows.push_back(&*at);
   return rows;
 }
 

@@ -44,7 +44,7 @@ contract_executor::machine make_machine(const char* library) {
   facts.mesh.nodes = {{"hq", contracts::tier::level1}};
   facts.mesh.put_account(0, "importer", {});
   facts.contracts = {{std::move(*divisions), source.str(), nullptr}};
-  return std::move(*contract_executor::machine::make(std::move(facts)));
+  return *contract_executor::machine::make(std::move(facts));
 }
 
 operation village(std::uint32_t number, std::int64_t version) {
@@ -168,7 +168,7 @@ private:
     facts.mesh.nodes = {{"hq", contracts::tier::level1}, {"coop", contracts::tier::level2}};
     facts.mesh.put_account(0, "clerk", {});
     facts.contracts = {{std::move(*trade), trade_source, nullptr}};
-    return std::move(*contract_executor::machine::make(std::move(facts)));
+    return *contract_executor::machine::make(std::move(facts));
   }
   /// Runs an action of the settlement contract in a separate block.
   void settle(const char* action, const value_map& arguments) {

@@ -62,7 +62,7 @@ mesh_test(xml_messages 240 ${CMAKE_SOURCE_DIR}/configs/examples/messages CONTRAC
 mesh_test(long_bodies 240 50000) # rows
 mesh_test(own_files 120)
 add_executable(make_workbook make_workbook.cpp)
-tallymesh_target(make_workbook)
+tallymesh_cold_target(make_workbook)
 target_link_libraries(make_workbook PRIVATE tallymesh_text PkgConfig::xlsxwriter)
 add_dependencies(tests_end_to_end make_workbook)
 mesh_test(own_exports 120 $<TARGET_FILE:make_workbook>)

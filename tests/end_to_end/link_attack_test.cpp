@@ -32,7 +32,7 @@ std::size_t open_descriptors() {
 
 /// 0 with the address sanitizer, which keeps freed memory.
 std::size_t resident_bytes() {
-#ifdef __SANITIZE_ADDRESS__
+#ifdef TALLYMESH_SANITIZED
   return 0;
 #endif
   std::ifstream in{"/proc/self/statm"};

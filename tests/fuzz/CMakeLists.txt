@@ -1,6 +1,6 @@
-# Fuzz targets for everything that a node reads from outside. Only the preset fuzz builds them, because
+# Fuzz targets for everything that a node reads from outside. Only the preset asan builds them, because
 # libFuzzer needs clang. CTest runs each for TALLYMESH_FUZZ_SECONDS with the label fuzz. To run one for longer:
-#   build/fuzz/bin/fuzz_wire -max_total_time=600 build/fuzz/tests/fuzz/corpus/fuzz_wire
+#   build/asan/bin/fuzz_wire -max_total_time=600 build/asan/tests/fuzz/corpus/fuzz_wire
 if(NOT TALLYMESH_FUZZ)
   return()
 endif()

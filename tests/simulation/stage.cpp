@@ -19,7 +19,7 @@ void stage::set_line(node_index from, node_index to, const std::optional<quality
   way.own.reset();
   way.bytes_per_s = 0;
   if (!how) return;
-  way.own.emplace();
+  way.own = decltype(way.own)::value_type{};
   way.own->min_us = how->least_us;
   way.own->max_us = how->most_us;
   way.own->lost = how->lost;

@@ -59,7 +59,7 @@ tallymesh_test(unit_program LABEL unit SANITIZE TIMEOUT_S 600 LINK tallymesh_con
 tallymesh_test(unit_program_differential LABEL unit LINK Boost::unit_test_framework
   SOURCES contracts/contract_differential_test.cpp)
 add_executable(contract_differential_run contracts/contract_differential_run.cpp)
-tallymesh_target(contract_differential_run)
+tallymesh_cold_target(contract_differential_run)
 target_link_libraries(contract_differential_run PRIVATE tallymesh_contracts)
 add_dependencies(unit_program_differential contract_differential_run)
 target_compile_definitions(unit_program_differential PRIVATE

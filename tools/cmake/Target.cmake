@@ -1,8 +1,13 @@
+find_program(TALLYMESH_MOLD mold)
+
 # What every target of ours is compiled with. Called once a target; there are no global flags.
 function(tallymesh_target name)
   target_include_directories(${name} PUBLIC ${CMAKE_SOURCE_DIR})
   target_compile_options(${name} PRIVATE -Wall -Wextra -Wpedantic -Werror -Wshadow
-    -Wnon-virtual-dtor -Woverloaded-virtual -Wno-missing-field-initializers)
+    -Wnon-virtual-dtor -Woverloaded-virtual -Wno-missing-field-initializers -fno-plt -pipe)
+  if(TALLYMESH_MOLD)
+    target_link_options(${name} PRIVATE -fuse-ld=mold)
+  endif()
   if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     # g++ 12 warns falsely inside std::string::insert (GCC bug 105651), and of anonymous namespaces
     # in the included files of a unity build.
@@ -14,16 +19,21 @@ function(tallymesh_target name)
     target_compile_options(${name} PUBLIC -fsanitize=${TALLYMESH_SANITIZE}
       -fno-sanitize-recover=all -fno-omit-frame-pointer)
     target_link_options(${name} PUBLIC -fsanitize=${TALLYMESH_SANITIZE})
+    target_compile_definitions(${name} PRIVATE TALLYMESH_SANITIZED)
   endif()
   if(TALLYMESH_FUZZ)
-    target_compile_options(${name} PUBLIC -fsanitize=fuzzer-no-link)
+    target_compile_options(${name} PRIVATE -fsanitize=fuzzer-no-link)
   endif()
 endfunction()
 
-# For code that takes little time to run: less optimisation saves a quarter of the time to compile it.
+# For code that takes little time to run: less optimisation saves a third of the time to compile it.
+# Further arguments are sources that are fully optimised all the same.
 function(tallymesh_cold_target name)
   tallymesh_target(${name})
-  target_compile_options(${name} PRIVATE $<$<NOT:$<CONFIG:Debug>>:-O1>)
+  target_compile_options(${name} PRIVATE $<IF:$<CONFIG:Debug>,-O0,-O1>)
+  if(ARGN AND CMAKE_BUILD_TYPE STREQUAL Release)
+    set_source_files_properties(${ARGN} PROPERTIES COMPILE_OPTIONS -O2)
+  endif()
 endfunction()
 
 # A program that asks for memory as a node does: with jemalloc, which costs a node a tenth less processor
@@ -38,7 +48,7 @@ endfunction()
 # flags. Their files define helpers of the same names, so a unity build leaves them alone.
 function(tallymesh_test_code name)
   tallymesh_target(${name})
-  target_compile_options(${name} PRIVATE -O0)
+  target_compile_options(${name} PRIVATE -O0 $<$<BOOL:${TALLYMESH_FUZZ}>:-fno-sanitize=fuzzer-no-link>)
   set_target_properties(${name} PROPERTIES UNITY_BUILD OFF)
   if(NOT name STREQUAL tallymesh_test_main)
     target_precompile_headers(${name} REUSE_FROM tallymesh_test_main)
@@ -62,7 +72,8 @@ function(tallymesh_test name)
   if(arg_SANITIZE)
     list(APPEND labels sanitize)
   endif()
-  set_tests_properties(${name} PROPERTIES LABELS "${labels}" TIMEOUT ${arg_TIMEOUT_S})
+  set_tests_properties(${name} PROPERTIES LABELS "${labels}" TIMEOUT ${arg_TIMEOUT_S}
+    COST ${arg_TIMEOUT_S}) # long tests start first
   foreach(label ${labels})
     if(NOT TARGET tests_${label})
       add_custom_target(tests_${label})

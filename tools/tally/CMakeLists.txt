@@ -35,6 +35,7 @@ add_library(tallymesh_tally STATIC
   subscriber.cpp
 )
 tallymesh_target(tallymesh_tally)
+target_compile_options(tallymesh_tally PRIVATE $<$<CONFIG:Debug>:-O0>) # halves the time with sanitizers
 target_link_libraries(tallymesh_tally
   PUBLIC tallymesh_configs tallymesh_gateway_json tallymesh_text Boost::json
   PRIVATE CLI11::CLI11 PkgConfig::expat PkgConfig::libzip PkgConfig::mariadb PkgConfig::odbc soci::soci PkgConfig::sodium PkgConfig::utf8proc PkgConfig::xlsxwriter tallymesh_http Threads::Threads)

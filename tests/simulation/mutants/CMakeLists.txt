@@ -35,12 +35,12 @@ tallymesh_target(tallymesh_mutant_simulation)
 target_link_libraries(tallymesh_mutant_simulation PUBLIC tallymesh_mutant_machines Threads::Threads)
 
 add_library(tallymesh_mutants STATIC mutants.cpp $<TARGET_OBJECTS:tallymesh_fault_scripts>)
-tallymesh_target(tallymesh_mutants)
+tallymesh_cold_target(tallymesh_mutants)
 target_link_libraries(tallymesh_mutants PUBLIC tallymesh_mutant_simulation tallymesh_faults_language)
 target_compile_definitions(tallymesh_mutants PRIVATE FAULT_SCRIPTS="${CMAKE_SOURCE_DIR}/tests/faults")
 
 add_executable(hunt_mutants hunt.cpp)
-tallymesh_target(hunt_mutants)
+tallymesh_cold_target(hunt_mutants)
 target_link_libraries(hunt_mutants PRIVATE tallymesh_mutants)
 
 # The unit tests of the machines with mutants, for checks that no seed shows.

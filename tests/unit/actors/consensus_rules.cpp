@@ -999,7 +999,7 @@ void hear_both(subject& node, const evidence& x) {
 
 /// The block that the leader proposes on `parent` when it has work.
 block_ptr proposed_on(subject& leader, const block_ptr& parent, std::vector<lane_tip> cut) {
-  leader.tell(work_changed{cut}).tell(cut_built{parent->id, cut});
+  leader.tell(work_changed{cut}).after_ms(settings{}.gather_ms).tell(cut_built{parent->id, cut});
   const auto proposals = leader.broadcasts<proposal>();
   return proposals.empty() ? nullptr : proposals.front().block;
 }

@@ -25,7 +25,7 @@ double seconds_now() {
   return static_cast<double>(at.tv_sec) + static_cast<double>(at.tv_nsec) * 1e-9;
 }
 
-#ifdef __SANITIZE_ADDRESS__
+#ifdef TALLYMESH_SANITIZED
 constexpr double most_seconds = 60;
 #else
 /// The gas of an operation pays for 0.05 s of ordinary work. The most expensive instructions

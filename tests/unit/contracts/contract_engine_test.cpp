@@ -132,7 +132,7 @@ value_map order(const std::string& id, std::int64_t cents, const char* province 
 }
 
 struct engine_fixture {
-  machine rules = std::move(*machine::make(facts()));
+  machine rules = *machine::make(facts());
   contracts::contract_set_ptr in_force = rules.base();
   contracts::memory_source stored;
   contracts::overlay newer;

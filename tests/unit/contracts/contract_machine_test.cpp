@@ -123,7 +123,7 @@ operation remove(std::uint32_t id, const std::string& key, std::string author = 
 }
 
 struct fixture {
-  machine rules = std::move(*machine::make(facts()));
+  machine rules = *machine::make(facts());
   ledger state;
   block_height height = 0;
   digest previous;

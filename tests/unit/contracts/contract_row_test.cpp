@@ -138,9 +138,9 @@ struct random_rows {
 /// A simple reference implementation of merging, field by field on decoded rows.
 std::optional<value_map> merged(const table& x, const value_map& given,
                                 const value_map& before) {
-  for (const auto& [name, what] : given)
+  for (const auto& entry : given)
     if (std::none_of(x.fields.begin(), x.fields.end(),
-                     [&](const field& each) { return each.name == name; }))
+                     [&](const field& each) { return each.name == entry.first; }))
       return std::nullopt;
   value_map after;
   for (const auto& each : x.fields) {

@@ -24,7 +24,7 @@ struct erasing : mesh_in_memory {
   outcome by_operation(const std::string& node, const value_map& given) {
     return run(facts(node, "clerk"),
                [&](transaction& tx) {
-                 return erasure::perform(tx, *rules()->find_contract("shop"), given);
+                 return contracts::erasure::perform(tx, *rules()->find_contract("shop"), given);
                })
         .why;
   }
@@ -54,7 +54,7 @@ BOOST_AUTO_TEST_CASE(an_erasure_order_deletes_the_row_and_records_author_time_an
   BOOST_TEST(!row("shop.orders", {"A2"}).empty());
   const auto all = rows(orders);
   BOOST_TEST_REQUIRE(all.size() == 1u);
-  const auto x = erasure::order_of(all[0]);
+  const auto x = contracts::erasure::order_of(all[0]);
   BOOST_TEST(x.author == "clerk");
   BOOST_TEST(x.node == "coop");
   BOOST_TEST(x.table == "shop.orders");
@@ -92,7 +92,7 @@ BOOST_AUTO_TEST_CASE(several_erasures_of_one_operation_are_numbered) {
   const auto done = run(facts("coop", "clerk"), [&](transaction& tx) -> checked<void> {
     const auto& from = *rules()->find_table("shop.orders");
     for (const std::string id : {"A1", "A2"})
-      if (auto good = erasure::erase(tx, from, {id}, "both"); !good) return good;
+      if (auto good = contracts::erasure::erase(tx, from, {id}, "both"); !good) return good;
     BOOST_TEST(tx.effects().erased == 2u);
     return {};
   });

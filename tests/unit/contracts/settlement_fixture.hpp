@@ -39,8 +39,8 @@ inline constexpr std::string_view shop_source =
 inline const contract_set_ptr& rules() {
   static const auto made = [] {
     auto all = builtin_entries();
-    all.push_back({std::move(*parse(shop_source, "shop")), {}, nullptr});
-    return std::move(*contract_set::make(five_nodes(), std::move(all)));
+    all.push_back({*parse(shop_source, "shop"), {}, nullptr});
+    return *contract_set::make(five_nodes(), std::move(all));
   }();
   return made;
 }

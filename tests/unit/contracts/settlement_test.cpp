@@ -250,9 +250,9 @@ BOOST_AUTO_TEST_CASE(a_row_is_settled_only_by_its_contract_or_with_the_right_to_
 
 BOOST_AUTO_TEST_CASE(a_new_version_never_reopens_settled_rows) {
   const auto version = [](std::string table) {
-    return std::move(*parse("return { contract = 'shop', version = 2, tables = { " + table
-                                + ", other = { key = {'id'}, fields = { id = int64 } } } }",
-                            "shop"));
+    return *parse("return { contract = 'shop', version = 2, tables = { " + table
+                      + ", other = { key = {'id'}, fields = { id = int64 } } } }",
+                  "shop");
   };
   const auto now = version("orders = { key = {'id'}, fields = { id = text{max=40}, "
                            "scale = decimal{scale=2} }, settles = true }");

@@ -111,7 +111,7 @@ BOOST_AUTO_TEST_CASE(a_file_that_is_not_a_store_is_refused_and_no_file_changes) 
 BOOST_AUTO_TEST_CASE(a_truncated_file_is_refused_and_no_file_changes) {
   const temporary_directory home;
   {
-    const auto store = std::move(*environment::open(home / "store", plain_store()));
+    const auto store = *environment::open(home / "store", plain_store());
     require_ok(store->write([](auto& t) { t.put(0, as_bytes("big"), bytes(1 << 20, 7)); }));
   }
   fs::resize_file(home / "store" / "data.mdb", 1 << 19);
@@ -138,7 +138,7 @@ BOOST_AUTO_TEST_CASE(a_store_in_use_is_not_opened_a_second_time) {
 
 BOOST_AUTO_TEST_CASE(a_failed_write_leaves_no_data_and_the_store_usable) {
   const temporary_directory home;
-  const auto store = std::move(*environment::open(home / "store", plain_store()));
+  const auto store = *environment::open(home / "store", plain_store());
   const auto failed = store->write([](auto& t) {
     t.put(0, as_bytes("a"), as_bytes("1"));
     fail(errc::conflict, "no");
@@ -153,7 +153,7 @@ BOOST_AUTO_TEST_CASE(the_map_grows_when_needed_and_keeps_its_size_after_reopenin
   const auto one_mib = [](int i) { return bytes(1 << 20, static_cast<std::uint8_t>(i)); };
   const auto key = [](int i) { return height_key(static_cast<block_height>(i)); };
   {
-    const auto store = std::move(*environment::open(home / "store", plain_store()));
+    const auto store = *environment::open(home / "store", plain_store());
     BOOST_TEST(store->map_bytes() == environment::first_map_bytes);
     for (int i = 0; i < 50; ++i)
       require_ok(store->write([&](auto& t) { t.put(0, key(i), one_mib(i)); }));
@@ -163,7 +163,7 @@ BOOST_AUTO_TEST_CASE(the_map_grows_when_needed_and_keeps_its_size_after_reopenin
     }));
     BOOST_TEST(store->map_bytes() >= std::size_t{256} << 20);
   }
-  const auto store = std::move(*environment::open(home / "store", plain_store()));
+  const auto store = *environment::open(home / "store", plain_store());
   BOOST_TEST(store->map_bytes() >= std::size_t{256} << 20);
   const auto intact = store->read([&](const auto& t) {
     for (int i = 0; i < 200; ++i) {
@@ -179,7 +179,7 @@ BOOST_AUTO_TEST_CASE(the_map_grows_when_needed_and_keeps_its_size_after_reopenin
 
 BOOST_AUTO_TEST_CASE(readers_see_complete_transactions_while_the_map_grows) {
   const temporary_directory home;
-  const auto store = std::move(*environment::open(home / "store", plain_store()));
+  const auto store = *environment::open(home / "store", plain_store());
   const auto write_round = [&](std::uint8_t round) {
     return store->write([&](auto& t) {
       t.put(0, as_bytes("first"), bytes(1000, round));
@@ -221,7 +221,7 @@ BOOST_AUTO_TEST_CASE(a_write_to_a_full_disk_fails_and_leaves_no_data) {
   // A limit on the file size simulates a full disk. It is set in a child process, because it
   // cannot be removed.
   {
-    const auto store = std::move(*environment::open(home / "store", plain_store()));
+    const auto store = *environment::open(home / "store", plain_store());
     require_ok(store->write([](auto& t) { t.put(0, as_bytes("kept"), as_bytes("1")); }));
   }
   const auto child = ::fork();
@@ -318,7 +318,7 @@ BOOST_AUTO_TEST_CASE(a_killed_ledger_keeps_every_completed_append_and_no_partial
     };
     const auto reported = kill_while_writing(
         [&](int to) {
-          auto store = std::move(*ledger::open(home / "ledger", test_domain()));
+          auto store = *ledger::open(home / "ledger", test_domain());
           ledger_script script;
           for (std::uint64_t at = 1;; ++at) {
             const auto made = script.next(rows_of(at));
@@ -344,8 +344,8 @@ BOOST_AUTO_TEST_CASE(a_killed_vote_log_and_batch_store_keep_every_completed_appe
   const temporary_directory home;
   const auto reported = kill_while_writing(
       [&](int to) {
-        auto votes = std::move(*vote_log::open(home / "votes", test_domain(), false));
-        auto batches = std::move(*batch_store::open(home / "batches", test_domain()));
+        auto votes = *vote_log::open(home / "votes", test_domain(), false);
+        auto batches = *batch_store::open(home / "batches", test_domain());
         digest parent;
         for (std::uint64_t seq = 1;; ++seq) {
           const auto batch = make_batch(0, seq, parent, 20000);
