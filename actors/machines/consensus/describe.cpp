@@ -87,7 +87,8 @@ value_list machine::describe_peers(std::int64_t now_ms) const {
     put(each, "pending", peer.last.pending);
     put(each, "attested_height", number(peer.attested));
     put(each, "bad_signatures", number(peer.bad_signatures));
-    if (peer.differing) put(each, "differs_at", number(peer.first_differing));
+    if (peer.differing && peer.attested < peer.differing->first) // not repaired since
+      put(each, "differs_at", number(peer.first_differing));
     out.emplace_back(std::move(each));
   }
   return out;

@@ -1240,7 +1240,7 @@ void machine::compare_attestation(node_index index, block_height height,
     peer.attested = std::max(peer.attested, height);
     return;
   }
-  if (!peer.differing) peer.first_differing = height;
+  if (!peer.differing || peer.attested >= peer.differing->first) peer.first_differing = height;
   peer.differing = {height, execution};
   const auto same = std::count_if(peers_.begin(), peers_.end(), [&](const auto& each) {
     return each.differing == peer.differing;

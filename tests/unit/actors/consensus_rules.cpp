@@ -1,6 +1,7 @@
 // The rules of actors/consensus/PROTOCOL.md, tested on one machine in a mesh of four. The test
 // plays the other nodes.
 #include "actors/machines/consensus/machine.hpp"
+#include "messages/introspection.hpp"
 #include "messages/receipt.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -1097,6 +1098,29 @@ BOOST_AUTO_TEST_CASE(s18_evidence_in_a_final_block_is_not_included_again) {
   };
   BOOST_TEST(includes_evidence(false));
   BOOST_TEST(!includes_evidence(true)); // an ancestor has it, final or not
+}
+
+BOOST_AUTO_TEST_CASE(a_peer_is_shown_with_its_first_differing_height_until_it_agrees_again) {
+  subject node(not_first_leader);
+  const auto mine = hash(digest_kind::execution, as_bytes("mine"));
+  auto block = node.genesis;
+  const auto shown_after = [&](block_height height, const digest& theirs) {
+    block = block_after(block, height, {tip_of(0, height)});
+    node.propose(block);
+    node.hear(node.other(), certified(item_kind::finalize, height, block->id));
+    node.tell(executed{height, mine});
+    node.hear(node.other(),
+              attestation{keyed(node.other()).make(item_kind::attestation, height, theirs)});
+    const auto state = node.it->describe(0);
+    std::int64_t shown = 0;
+    for (const auto* peer : introspection::maps_at(state, "peers"))
+      shown += introspection::number_at(*peer, "differs_at");
+    return shown;
+  };
+  const auto other = hash(digest_kind::execution, as_bytes("other"));
+  BOOST_TEST(shown_after(1, other) == 1);
+  BOOST_TEST(shown_after(2, other) == 1);
+  BOOST_TEST(shown_after(3, mine) == 0);
 }
 
 BOOST_AUTO_TEST_CASE(a_node_halts_when_f_plus_1_others_attest_a_different_execution) {
