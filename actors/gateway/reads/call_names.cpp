@@ -18,8 +18,11 @@ batch_ptr call_names::batch_of(const receipt& x) {
   const auto tip = std::ranges::find(stored->full_cut, x.lane, &lane_tip::lane);
   if (tip == stored->full_cut.end()) return nullptr;
   // A lane can fork, so only the path from the block's cut identifies the batch.
+  auto start = *tip;
+  if (last && last->content.seq > x.seq && last->content.seq <= start.seq)
+    start = {x.lane, last->content.seq - 1, last->content.parent};
   const auto path =
-      from_.node.batches->descend(*tip, x.seq - 1, most_bytes - read_bytes_, SIZE_MAX,
+      from_.node.batches->descend(start, x.seq - 1, most_bytes - read_bytes_, SIZE_MAX,
                                   storage::batch_store::contents::sealed);
   if (!path) return nullptr;
   for (const auto& each : *path)

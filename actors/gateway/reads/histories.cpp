@@ -138,7 +138,7 @@ response read_history(const reading_call& from) {
     if (!page && page.error().code != errc::not_found) return problem(page.error());
     if (!page || page->entries.empty()) return no_such_row(table);
     const auto& each = page->entries.front();
-    if (visible.possible(each.change.created)) {
+    if (visible.possible(each.change)) {
       // Checked only here, so that `next` does not reveal earlier rows of other authors.
       if (shown == std::get<std::uint64_t>(limit)
           || (shown > 0 && std::max(held, body.size()) > from.page_bytes))
