@@ -153,6 +153,9 @@ void service::perform(const admitted& what, const request& from,
                       const answer_function& answer) {
   switch (what.what.what) {
   case resource::operations:
+    if (what.token.starts_with(sessions_->prefix))
+      if (const auto refused = console::check_session_operation(node_, what.who, from))
+        return answer(problem(*refused));
     return what.what.find("trial") ? answer(try_out(what, from)) : submit(what, from, answer);
   case resource::operation:
     return look_up(what, answer);

@@ -82,9 +82,9 @@ class Requests(unittest.TestCase):
     def status(self, method, path, headers):
         return mesh.request(method, path, headers).status
 
-    def log_in(self):
-        response = mesh.request("POST", "/v1/session", {**mesh.bearer(), "Sec-Fetch-Site": "same-origin"})
-        return {"Cookie": response.headers["Set-Cookie"].split(";")[0]}
+    def log_in(self, account="admin"):
+        response = mesh.request("POST", "/v1/session", {**mesh.bearer(account=account), "Sec-Fetch-Site": "same-origin"})
+        return {"Cookie": response.headers["Set-Cookie"].split(";")[0], "Tallymesh-Proof": json.load(response)["proof"]}
 
     def test_a_foreign_host_gets_421_except_for_probes_and_tokens(self):
         foreign = {"Host": "evil.example"}
@@ -109,6 +109,27 @@ class Requests(unittest.TestCase):
         self.assertEqual(self.status("POST", "/v1/session", headers), 401)
         for secret in (headers["Cookie"].split("=")[1], mesh.link().split("/")[-1]):
             self.assertEqual(self.status("GET", "/v1/status", {"Authorization": f"Bearer {secret}"}), 401)
+
+    def test_a_session_sends_only_operations_of_the_console_and_with_its_proof(self):
+        headers = self.log_in() | {"Sec-Fetch-Site": "same-origin", "Content-Type": "application/json"}
+        send = lambda body, more={}: mesh.request("POST", "/v1/operations?wait=finalized", headers | more, json.dumps(body)).status
+        store = {"contract": "shop", "action": "store", "arguments": {"table": "notes", "row": {"id": "N-3"}}}
+        promote = {"contract": "mesh", "action": "change_account", "arguments": {"name": "clerk", "admin": True}}
+        self.assertEqual(send(store), 200)
+        self.assertEqual(send(store, {"Tallymesh-Proof": self.log_in()["Tallymesh-Proof"]}), 401)
+        self.assertEqual(send(store, {"Content-Type": "application/x-ndjson"}), 403)
+        self.assertEqual(send(promote), 403)
+
+    def test_a_refused_session_does_not_come_back_with_its_account(self):
+        cookie = self.log_in("clerk")
+        for active, status in ((False, 403), (True, 401)):
+            mesh.call("mesh.change_account", {"name": "clerk", "active": active})
+            self.assertEqual(self.status("GET", "/v1/session", cookie), status)
+
+    def test_only_the_two_nodes_see_the_history_of_a_discrepancy(self):
+        path = f"/v1/tables/reconciliation.discrepancies/rows/{ASKED}/history"
+        self.assertEqual(len(mesh.get(path)["changes"]), 1)
+        self.assertEqual(mesh.get(path, node="platform")["status"], 404)
 
     def test_logging_out_ends_the_stream_of_the_session(self):
         cookie = self.log_in()
@@ -192,6 +213,7 @@ class Screens(unittest.TestCase):
             + listed("messages/result.hpp", "enum class errc(.*?)};", r"^  (\w+)"),
             "cause": listed("tools/tally/reconcile/causes.cpp", "cause_count(.*?)};", '"(.+?)"')
             + listed("tools/tally/reconcile/report.cpp", "title_of(.*?)}", '"(.+?)"'),
+            "comparison": listed("actors/runtime/comparisons.hpp", r"names\[\](.*?)}", '"(.+?)"'),
             "delivery": choices("distribution", "state"), "discrepancy": choices("reconciliation", "state"),
             "answer": choices("reconciliation", "answer"), "entry": choices("settlement", "state"), "says": choices("settlement", "says"),
         }
@@ -378,6 +400,18 @@ class Screens(unittest.TestCase):
 
 
 class SessionsAndFailures(unittest.TestCase):
+    def setUp(self):
+        browser.command("Network.clearBrowserCookies", {})
+
+    def test_deliveries_of_a_colleague_do_not_hide_my_own(self):
+        keys = [f"I-{i}" for i in range(1001)]
+        mesh.tally("account", "add", "absent", "--node", "service")
+        mesh.store("items", *({"id": key, "count": 1} for key in keys))
+        mesh.call("shop.distribute", *({"table": "items", "key": [key], "to": {"account": "absent@service"}} for key in keys))
+        mesh.call("shop.distribute", {"table": "items", "key": ["I-0"], "to": {"tier": "service"}}, node="service")
+        browser.open(mesh.link("service"))
+        browser.find(".line", "Confirm 1 delivery")
+
     def test_four_nodes_stay_logged_in_side_by_side(self):
         for node in NODES:
             browser.open(mesh.link(node))
@@ -389,6 +423,8 @@ class SessionsAndFailures(unittest.TestCase):
     def test_a_link_works_once_and_a_session_ends_with_its_token(self):
         link = mesh.link(account="clerk")
         browser.open(link)
+        browser.open(link)
+        browser.find("button", "Continue as clerk@hq").click()
         browser.find("button", "Log out").click()
         browser.find("h1", "Log in")
         browser.driver.get(link)
@@ -411,6 +447,8 @@ class SessionsAndFailures(unittest.TestCase):
         self.assertEqual((finding["node"], finding["code"]), ("service", "disconnected"))
         self.assertIn(finding["advice"].replace("`", ""), verdict.text.lower())
         browser.open(mesh.link())  # an administrator, whose console reads /v1/why
+        browser.find("button", "Switch to").click()
+        browser.find("nav", "admin@hq")
         browser.go("mesh")
         browser.find(".tile").click()
         browser.find(".change", "service is not connected")

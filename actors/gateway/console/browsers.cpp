@@ -5,6 +5,8 @@
 #include "actors/gateway/console/headers.hpp"
 #include "actors/gateway/http/content.hpp"
 
+#include <algorithm>
+
 namespace tallymesh::gateway::console {
 
 namespace {
@@ -17,6 +19,11 @@ std::string cookie_name(const backend& node, const request& from) {
 
 std::string secret_in(const backend& node, const request& from) {
   return std::string(cookie_value(from.cookie, cookie_name(node, from)));
+}
+
+/// Other ports of the host get the cookie, but not this value, which the page stores.
+std::string proof_of(const sessions& known, std::string_view secret) {
+  return hash(digest_kind::request, {as_bytes(known.prefix), as_bytes(secret)}).hex();
 }
 
 /// An empty secret removes the cookie.
@@ -40,7 +47,7 @@ bool is_for_programs(resource x) {
 
 /// Tokens, links and webhooks would outlast the session.
 bool session_may_write(resource x) {
-  return x == resource::operations || x == resource::acknowledgement || x == resource::log_out;
+  return x == resource::operations || x == resource::log_out;
 }
 
 /// Lets the page choose its first screen without a request that fails.
@@ -59,8 +66,12 @@ response too_many_sessions() {
 backend with_sessions(backend node, std::shared_ptr<sessions> known) {
   node.authenticate = [known, by_token = std::move(node.authenticate)](std::string_view given) {
     if (!given.starts_with(known->prefix)) return by_token(given);
-    const auto token = known->cookies.use(given.substr(known->prefix.size()));
-    return token ? by_token(*token) : std::nullopt;
+    const auto secret = given.substr(known->prefix.size());
+    const auto token = known->cookies.use(secret);
+    auto who = token ? by_token(*token) : std::nullopt;
+    // It must not come back when the account is enabled again.
+    if (!who || !who->barred.empty()) known->cookies.take(secret);
+    return who;
   };
   return node;
 }
@@ -76,8 +87,8 @@ std::optional<screened> screen_browser(const backend& node, sessions& known,
     return std::nullopt;
   if (head.host.empty() && !logs_in) return std::nullopt; // every browser names the host
   if (!is_known_host(head.host, node.hosts))
-    return turned_away(
-        421, "unknown host name; add it to gateway.hosts in node.toml, or send a bearer token");
+    return turned_away(421, "programs must send a bearer token; for browsers, add this host "
+                            "name to gateway.hosts in node.toml");
   if (wants_file) {
     auto file = path == "/console/state" ? session_state(node, known, head)
                                          : file_at(path, accepts(head.accept_encoding, "gzip"));
@@ -96,16 +107,46 @@ std::optional<screened> screen_browser(const backend& node, sessions& known,
   } else if (!secret.empty()) {
     if (!reads && !(what && session_may_write(what->what)))
       return turned_away(403, "a session cannot do this; send a bearer token");
+    // Digests are compared, so the time reveals nothing.
+    if (what && what->what == resource::operations
+        && proof_of(known, head.proof) != proof_of(known, proof_of(known, secret)))
+      return turned_away(
+          401, "an operation of a session needs the header Tallymesh-Proof; log in again");
     token = known.prefix + secret;
   }
   return std::nullopt;
+}
+
+std::optional<refusal> check_session_operation(const backend& node, const account& who,
+                                               const request& from) {
+  static constexpr std::string_view allowed[] = {
+      "distribution.hand_over", "reconciliation.answer", "reconciliation.close",
+      "reconciliation.link",    "reconciliation.take",   "reconciliation.withdraw",
+      "settlement.cancel",      "settlement.confirm",    "settlement.dispute",
+      "settlement.withdraw"};
+  if (from.content_type != "application/json")
+    return refuse_as(errc::forbidden, "a session can send one operation, as application/json");
+  const auto contracts = node.contracts();
+  const auto now_ms =
+      std::chrono::system_clock::now().time_since_epoch() / std::chrono::milliseconds(1);
+  operation_reader reader({*contracts, who, node.lane, node.chain, now_ms});
+  operation sent;
+  bool has_id = false;
+  if (auto refused = reader.read(from.body, sent, has_id)) return refused;
+  const auto name = sent.contract + "." + sent.action;
+  if (sent.action == "store" || std::ranges::count(allowed, std::string_view(name)) > 0)
+    return std::nullopt;
+  return refuse_as(errc::forbidden, "a session cannot call " + name + "; send a bearer token");
 }
 
 response log_in(const backend& node, sessions& known, const request& from, const account& who,
                 const std::string& token) {
   known.cookies.take(secret_in(node, from)); // the new cookie replaces it
   const auto secret = known.cookies.add(who.full_name(), token);
-  return secret ? with_cookie(node, from, *secret) : too_many_sessions();
+  if (!secret) return too_many_sessions();
+  auto made = with_cookie(node, from, *secret);
+  made.body = R"({"proof":")" + proof_of(known, *secret) + R"("})";
+  return made;
 }
 
 response log_in_link(sessions& known, const account& who, const std::string& token) {

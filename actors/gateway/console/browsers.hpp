@@ -19,6 +19,11 @@ std::optional<screened> screen_browser(const backend& node, sessions& known,
                                        const request& head, const call* what,
                                        std::string& token);
 
+/// Refuses operations that the console does not send, so that a stolen session cannot change
+/// accounts, contracts or rights.
+std::optional<refusal> check_session_operation(const backend& node, const account& who,
+                                               const request& from);
+
 // `token` is valid, and belongs to `who`. The status is 503 if there are too many sessions.
 response log_in(const backend& node, sessions& known, const request& from, const account& who,
                 const std::string& token);

@@ -17,10 +17,10 @@ struct request {
   std::string authorization; ///< value of the header
   std::string content_type;
   std::string last_event_id, accept, accept_encoding, if_none_match, origin;
-  std::string cookie, fetch_site; ///< of browsers: Cookie and Sec-Fetch-Site
-  std::string certificate;        ///< SHA-256 of the client's TLS certificate, in hexadecimal
-  std::string address;            ///< of the client, without the port
-  std::string host;               ///< as the client names this node
+  std::string cookie, fetch_site, proof; ///< Cookie, Sec-Fetch-Site, Tallymesh-Proof
+  std::string certificate; ///< SHA-256 of the client's TLS certificate, in hexadecimal
+  std::string address;     ///< of the client, without the port
+  std::string host;        ///< as the client names this node
   bool is_secure = false;
   bool has_body = false;   ///< false while only the head is there
   bool is_partial = false; ///< more of the body follows, see `screened`

@@ -78,6 +78,7 @@ void request_parser::on_field_impl(field which, text name, text value, error_cod
   if (which == field::origin) request_.origin = value;
   if (which == field::cookie) request_.cookie.append(value.data(), value.size()) += ';';
   if (boost::beast::iequals(name, "Sec-Fetch-Site")) request_.fetch_site = value;
+  if (boost::beast::iequals(name, "Tallymesh-Proof")) request_.proof = value;
   // Other values are ignored, because old clients name their character set here.
   if (which == field::content_encoding && !unzip_ && boost::beast::iequals(value, "gzip"))
     unzip_.emplace();

@@ -18,6 +18,15 @@ export async function send(path, { timeoutMs = 20000, ...options } = {}) {
   throw new Failure({ code: 'offline', ...(await response.json().catch(() => ({}))), status: response.status });
 }
 
+/** `secret` is a token, or that of a link. */
+export async function startSession(secret) {
+  const response = await send('/v1/session', { method: 'POST', headers: { Authorization: `Bearer ${secret}` } });
+  localStorage.setItem('proof', (await response.json()).proof);
+}
+
+/** Null if the browser is not logged in. */
+export const currentSession = async () => ((await get('/console/state')).logged_in ? get('/v1/session') : null);
+
 /** Leaves out undefined values. */
 export function withQuery(path, query = {}) {
   const text = String(new URLSearchParams(Object.entries(query).filter(([, value]) => value !== undefined)));
@@ -54,7 +63,7 @@ export const newOperationId = () =>
 export async function perform(operation) {
   const response = await send('/v1/operations?wait=finalized&timeout_ms=15000', {
     method: 'POST',
-    headers: { 'Content-Type': 'application/json' },
+    headers: { 'Content-Type': 'application/json', 'Tallymesh-Proof': localStorage.getItem('proof') },
     body: JSON.stringify(operation),
   });
   const receipt = await response.json();

@@ -67,11 +67,11 @@ export function follow() {
 }
 
 /**
- * Calls `load` now, after blocks, and twice a minute, because deadlines pass without blocks.
- * Returns {data, error, waiting, show, retry}. `idsOf(data)` lists the rows on the screen: if they
+ * Calls `load` now, after blocks (at most once in `pauseMs`), and twice a minute, because deadlines pass.
+ * Returns {data, newest, error, waiting, show, retry}. `idsOf(data)` lists the rows on the screen: if they
  * change, the new data waits until `show` is called, and `waiting.added` counts the new rows.
  */
-export function useLoad(load, idsOf = () => []) {
+export function useLoad(load, idsOf = () => [], pauseMs = 1000) {
   const [state, setState] = useState({});
   const job = useRef({ running: false, nextAt: 0 }).current;
 
@@ -92,8 +92,8 @@ export function useLoad(load, idsOf = () => []) {
     } catch (error) {
       setState((old) => ({ ...old, error }));
     }
-    // A screen uses at most a fifth of the time of one of the node's threads.
-    Object.assign(job, { running: false, nextAt: began + Math.max(1000, 5 * (performance.now() - began)) });
+    // A slow node is asked less often.
+    Object.assign(job, { running: false, nextAt: began + Math.max(pauseMs, 5 * (performance.now() - began)) });
     if (job.ended) return;
     job.timer = setTimeout(refresh, 30000);
     if (job.again) refresh();
@@ -117,5 +117,7 @@ export function useLoad(load, idsOf = () => []) {
   useEvent('block', () => job.again || refresh());
   useEvent('visibilitychange', () => refresh());
   useEvent('performed', () => refresh(true));
-  return { ...state, show: () => setState({ data: state.waiting.data }), retry: () => refresh(true) };
+  const show = () => state.waiting && setState({ data: state.waiting.data });
+  useEvent('beforeprint', show);
+  return { ...state, newest: state.waiting?.data ?? state.data, show, retry: () => refresh(true) };
 }

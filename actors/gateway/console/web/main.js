@@ -1,5 +1,5 @@
 // Starts the console: logs in, and shows the screen that the address names.
-import { get, send } from './api.js';
+import { currentSession, send, startSession } from './api.js';
 import { t } from './format.js';
 import { follow, live, useEvent } from './live.js';
 import { Empty, Page, Problem } from './parts/basics.js';
@@ -9,7 +9,7 @@ import { Block, Operation } from './screens/chain.js';
 import { Deliveries } from './screens/deliveries.js';
 import { Discrepancies, Discrepancy } from './screens/discrepancies.js';
 import { Find } from './screens/find.js';
-import { Login } from './screens/login.js';
+import { Login, Switch } from './screens/login.js';
 import { Mesh, Partner } from './screens/mesh.js';
 import { Overview } from './screens/overview.js';
 import { Record } from './screens/record.js';
@@ -59,19 +59,20 @@ function Console({ logOut }) {
 }
 
 function App() {
-  // `notice` is the key of a text for the log-in screen.
-  const [{ starting, session, notice }, setState] = useState({ starting: true });
+  // `notice` is the key of a text for the log-in screen. `former` is a session that `link` would replace.
+  const [{ starting, session, notice, former, link }, setState] = useState({ starting: true });
   const [, update] = useState();
   if (session) live.session = session;
 
   async function logIn(secret, refusal) {
     try {
-      if (secret) await send('/v1/session', { method: 'POST', headers: { Authorization: `Bearer ${secret}` } });
-      else if (!(await get('/console/state')).logged_in) return setState({});
-      if (secret) otherTabs.postMessage('changed');
-      setState({ session: await get('/v1/session') });
+      if (secret) {
+        await startSession(secret);
+        otherTabs.postMessage('changed');
+      }
+      setState({ session: await currentSession() });
     } catch ({ status }) {
-      setState({ notice: { 401: refusal, 403: 'login.barred', 429: 'login.too_often' }[status] ?? 'code.offline' });
+      setState({ former, notice: { 401: refusal, 403: 'login.barred', 429: 'login.too_often' }[status] ?? 'code.offline' });
     }
   }
 
@@ -81,12 +82,15 @@ function App() {
     setState(ended ? {} : { notice: 'login.not_ended' });
   }
 
-  function navigate() {
+  async function navigate() {
     const { name, parts } = currentRoute();
     if (name !== 'login') return starting ? logIn() : update({});
     history.replaceState(null, '', '#/');
     setState({ starting: true });
-    logIn(parts[0], 'login.used');
+    // Anyone can send a link, so it must not change the account unnoticed.
+    const current = await currentSession().catch(() => null);
+    if (current) setState({ former: current, link: parts[0] });
+    else logIn(parts[0], 'login.used');
   }
 
   useLayoutEffect(() => void navigate(), []);
@@ -95,6 +99,8 @@ function App() {
   useEvent('sessionend', () => session && setState({ notice: 'login.ended' }));
   if (starting) return null;
   if (session) return html`<${Console} logOut=${logOut} />`;
+  if (former)
+    return html`<${Switch} notice=${notice} former=${former} stay=${() => logIn()} change=${link && (() => logIn(link, 'login.used'))} />`;
   return html`<${Login} notice=${notice} logIn=${(token) => logIn(token, 'login.wrong')} />`;
 }
 

@@ -46,6 +46,7 @@ function Dialog({ label, about, call, signed, Form, args, close }) {
       announce('performed', await perform({ id: attempt.id, contract, action, arguments: given }));
       dialog.current?.close();
     } catch (failure) {
+      if (!dialog.current) return announce('failed', failure); // it was closed meanwhile
       // Only a receipt uses up the id. Without one, an earlier attempt may still be executed.
       const hasReceipt = failure.status === 200;
       if (hasReceipt) attempt.id = newOperationId();
@@ -80,6 +81,8 @@ function Dialog({ label, about, call, signed, Form, args, close }) {
 export function Actions() {
   const [action, setAction] = useState();
   const [receipt, setReceipt] = useState();
+  const [failure, setFailure] = useState();
+  useEvent('failed', (event) => setFailure(event.detail));
   useEvent('action', (event) => {
     setReceipt();
     setAction(event.detail);
@@ -92,6 +95,7 @@ export function Actions() {
   return html`
     ${action && html`<${Dialog} ...${action} close=${() => setAction()} />`}
     <div class="toast" role="status">
+      ${failure && html`<${Problem} error=${failure} /><button onClick=${() => setFailure()}>${t('close')}</button>`}
       ${receipt && html`
         <div class="notice good">
           <${Icon} name="good" />${t('action.done', receipt)}

@@ -3,11 +3,13 @@ import { get } from '../api.js';
 import { duration, number, t, time } from '../format.js';
 import { live, now, useLoad } from '../live.js';
 import { Action } from '../parts/action.js';
-import { Badge, Card, Empty, Loaded, Page, Table, Value } from '../parts/basics.js';
+import { Badge, Card, Empty, Loaded, Page, Pager, Table, Value } from '../parts/basics.js';
 import { to, toRecord } from '../routes.js';
 import { html } from '../ui.js';
 
-export const inboxPage = 100;
+const inboxPage = 100;
+const mostInboxRequests = 10;
+
 export const atLeast = (n, complete) => number(n) + (complete ? '' : '+');
 export const recipientOf = (x) => (x.account ? `${x.account}@${x.node}` : x.node);
 
@@ -17,21 +19,38 @@ export function DeliveryState({ of: { state, deadline_ms: deadline, late } }) {
   return html`<${Badge} tone=${state === 'handed_over' ? 'good' : 'plain'}>${t(late ? 'late.taken' : `delivery.${state}`)}<//>`;
 }
 
-async function load(node) {
+/** Returns {rows, next}; `next` is missing at the end. A request skips at most 1,000 deliveries of colleagues. */
+export async function loadInbox(after) {
+  const rows = [];
+  for (let i = 0; i < mostInboxRequests && rows.length < inboxPage; ++i) {
+    const page = await get('/v1/deliveries', { after, limit: inboxPage - rows.length });
+    if (page.next === Number(after)) return { rows };
+    rows.push(...page.deliveries);
+    after = page.next;
+  }
+  return { rows, next: after };
+}
+
+async function load(node, after) {
   const withInbox = !node || node === live.session.home;
   const [lateness, tables, inbox] = await Promise.all([
-    get('/v1/lateness', { node }), get('/v1/tables'), withInbox && get('/v1/deliveries', { limit: inboxPage }),
+    get('/v1/lateness', { node }), get('/v1/tables'), withInbox && loadInbox(after),
   ]);
-  const keyOf = (x) => (tables.find((each) => each.table === x.table)?.key.length > 1 ? x.row.split(',') : [x.row]);
+  const withKey = (x) => {
+    const length = tables.find((each) => each.table === x.table)?.key.length;
+    const key = length > 1 ? x.row.split(',') : [x.row];
+    // If a part of the key contains a comma, only the search can find the row.
+    return { ...x, key, href: key.length === length ? undefined : to(['find'], { q: key[0] }) };
+  };
   return {
     partners: lateness.nodes.filter((x) => node || x.open || x.taken_late).sort((a, b) => b.late - a.late),
-    late: lateness.deliveries.map((x) => ({ ...x, key: x.row !== undefined && keyOf(x) })),
-    inbox: inbox.deliveries,
+    late: lateness.deliveries.map((x) => (x.row === undefined ? x : withKey(x))),
+    inbox,
   };
 }
 
 const recordOf = (x) => html`
-  ${x.key ? html`<a href=${toRecord(x.table, x.key)}><${Value} of=${x.key.join(', ')} /></a>` : html`<i class="muted">${t('value.hidden')}</i>`}
+  ${x.key ? html`<a href=${x.href ?? toRecord(x.table, x.key)}><${Value} of=${x.key.join(', ')} /></a>` : html`<i class="muted">${t('value.hidden')}</i>`}
   <small>${x.table}</small>`;
 
 const sharedColumns = () => [
@@ -45,11 +64,11 @@ const confirmation = (x) => html`
   <${Action} label=${t('delivery.confirm')} about=${t('delivery.confirm.about', { key: x.key.join(', '), table: x.table })}
     call="distribution.hand_over" args=${() => ({ first: x.number, last: x.number })} />`;
 
-const Inbox = ({ rows }) => html`
+const Inbox = ({ rows, next }) => html`
   <${Card} title=${t('inbox')}>
     ${rows.length ? html`<${Table} rows=${rows} columns=${[...sharedColumns(), [t('todo'), confirmation, 'buttons']]} />`
-      : html`<${Empty} icon="good">${t('inbox.none')}<//>`}
-    ${rows.length === inboxPage && html`<footer class="muted">${t('only_first', { n: inboxPage })}</footer>`}
+      : html`<${Empty} icon=${next ? 'plain' : 'good'}>${t(next ? 'page.empty' : 'inbox.none')}<//>`}
+    <${Pager} name="after" next=${next} />
   <//>`;
 
 const Partners = ({ rows }) => html`
@@ -69,13 +88,13 @@ const Late = ({ rows, partners }) => html`
     ${partners.reduce((sum, x) => sum + x.late, 0) > rows.length && html`<footer class="muted">${t('only_first', { n: rows.length })}</footer>`}
   <//>`;
 
-export function Deliveries({ query: { node } }) {
-  const loaded = useLoad(() => load(node), ({ inbox = [], late }) => [...inbox, ...late].map((x) => `${x.node} ${x.number}`));
+export function Deliveries({ query: { node, after } }) {
+  const loaded = useLoad(() => load(node, after), ({ inbox, late }) => [...(inbox.rows ?? []), ...late].map((x) => `${x.node} ${x.number}`));
   return html`
     <${Page} title=${node ? t('deliveries.to', { node }) : t('deliveries')} about=${t('deliveries.about')}
       back=${node && ['#/deliveries', t('deliveries')]}>
       <${Loaded} from=${loaded}>${({ inbox, partners, late }) => html`
-        ${inbox && html`<${Inbox} rows=${inbox} />`}
+        ${inbox && html`<${Inbox} ...${inbox} />`}
         ${partners.length > 0 && html`<${Partners} rows=${partners} />`}
         <${Late} rows=${late} partners=${partners} />`}
       <//>

@@ -29,7 +29,8 @@ export async function loadDiscrepancies(ended = false) {
   const inState = (state) => ['from', 'to'].map((side) => rowsOf(table, { [side]: live.session.home, state }, mostOfState));
   const [current, ...lists] = await Promise.all([get('/v1/discrepancies'), ...(ended ? ['closed', 'withdrawn'] : ['corrected']).flatMap(inState)]);
   const discrepancies = [...(ended ? [] : current.discrepancies), ...lists.flat()].sort((a, b) => b.opened_ms - a.opened_ms);
-  return { discrepancies, comparisons: current.comparisons, complete: lists.every((x) => x.length < mostOfState) };
+  const isCut = !ended && new Blob([JSON.stringify(current)]).size > 4e6; // the node ends this response at 4 MiB
+  return { discrepancies, comparisons: current.comparisons, complete: !isCut && lists.every((x) => x.length < mostOfState) };
 }
 
 export function DiscrepancyState({ of }) {

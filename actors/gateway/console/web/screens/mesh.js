@@ -9,9 +9,10 @@ import { html } from '../ui.js';
 const mostLargeTiles = 8;
 
 const State = ({ of }) => (live.stale ? html`<${Unknown} />` : html`<${Badge} tone=${toneOf(of)}>${t(`state.${of.state}`)}<//>`);
-const lagOf = ({ lag }) => (lag === undefined ? html`<${Unknown} />` : lag ? t('lag.blocks', { n: lag }) : t('lag.none'));
+const lagOf = ({ lag }) => (lag === undefined || live.stale ? html`<${Unknown} />` : lag ? t('lag.blocks', { n: lag }) : t('lag.none'));
 
 function linkOf(node, mesh) {
+  if (live.stale) return html`<${Unknown} />`;
   if (node.node === mesh.node) return t('link.self');
   if (!node.since_ms) return t('link.never');
   return t(node.up ? 'link.up' : 'link.down', { time: duration(now() - node.since_ms) });
@@ -19,14 +20,14 @@ function linkOf(node, mesh) {
 
 const factsOf = (node, mesh) => [
   [t('link'), linkOf(node, mesh)],
-  [t(node.up ? 'height' : 'height.last'), node.height === undefined ? html`<${Unknown} />` : number(node.height)],
+  [t(node.up && !live.stale ? 'height' : 'height.last'), node.height === undefined ? html`<${Unknown} />` : number(node.height)],
   [t('lag'), lagOf(node)],
-  [t('differs'), node.differs_at ? t('differs.at', node) : node.up ? t('differs.none') : html`<${Unknown} />`],
+  [t('differs'), node.differs_at ? t('differs.at', node) : node.up && !live.stale ? t('differs.none') : html`<${Unknown} />`],
 ];
 
 function briefly(node, mesh) {
   if (node.differs_at) return t('differs.at', node);
-  if (!node.up) return linkOf(node, mesh);
+  if (!node.up || live.stale) return linkOf(node, mesh);
   return [t(node.node === mesh.node ? 'link.self' : 'link.connected'), ' · ', lagOf(node)];
 }
 
@@ -56,10 +57,9 @@ export function Partner({ parts: [name] }) {
   const findings = node && findingsOf(node, why);
   return html`
     <${Page} title=${name} back=${['#/mesh', t('mesh')]}>
-      ${stale && html`<${Verdict} />`}
       ${!node ? html`<${Empty}>${t('partner.unknown')}<//>` : html`
         <${Card} title=${t('partner.findings')}>
-          ${findings.length === 0 && html`<${Empty} icon="good">${t('partner.well')}<//>`}
+          ${findings.length === 0 && html`<${Empty} icon=${stale ? 'plain' : 'good'}>${t(stale ? 'verdict.stale.hint' : 'partner.well')}<//>`}
           ${findings.map((x) => html`<div class="change"><b>${x.what}</b><p>${x.advice}</p><${Detail} text=${x.reason} /></div>`)}
         <//>
         <div class="halves">
@@ -69,7 +69,7 @@ export function Partner({ parts: [name] }) {
           <${Card} title=${t('partner.business')}>
             <${Line} href=${to(['deliveries'], { node: name })}>${t('late')}<//>
             <${Line} href=${to(['statements'], { node: name })}>${t('statements')}<//>
-            <${Line} href=${to(['find'], { q: `@${name}` })}>${t('accounts')}<//>
+            <${Line} href=${to(['table', 'mesh.accounts'], { 'node.eq': name })}>${t('accounts')}<//>
           <//>
         </div>`}
     <//>`;

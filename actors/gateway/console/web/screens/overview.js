@@ -1,17 +1,18 @@
 // The manager's page. Each line opens its detail.
 import { get, rowsOf } from '../api.js';
 import { duration, magnitude, money, t, time, units } from '../format.js';
-import { live, useEvent, useLive, useLoad } from '../live.js';
+import { live, useLive, useLoad } from '../live.js';
 import { Badge, Card, Empty, Line, Loaded, Page, PrintButton } from '../parts/basics.js';
 import { Verdict } from '../parts/health.js';
 import { Bar, Icon } from '../parts/icons.js';
 import { to, toStatement } from '../routes.js';
-import { html } from '../ui.js';
-import { atLeast, inboxPage } from './deliveries.js';
+import { html, useState } from '../ui.js';
+import { atLeast, loadInbox } from './deliveries.js';
 import { causeOf, DiscrepancyState, loadDiscrepancies, nextStep } from './discrepancies.js';
 import { loadPeriods, mustConfirm, netText, partnerIn } from './statements.js';
 
 const mostLines = 4;
+const pauseMs = 10000; // this screen reads much, and stays open all day
 const periodsWithTasks = 12;
 
 async function ownStatements() {
@@ -21,10 +22,10 @@ async function ownStatements() {
 }
 
 async function load() {
-  const [lateness, accounts, { discrepancies }, statements, inbox] = await Promise.all([
-    get('/v1/lateness'), rowsOf('settlement.accounts'), loadDiscrepancies(), ownStatements(), get('/v1/deliveries', { limit: inboxPage }),
+  const [lateness, accounts, { discrepancies, complete }, statements, inbox] = await Promise.all([
+    get('/v1/lateness'), rowsOf('settlement.accounts'), loadDiscrepancies(), ownStatements(), loadInbox(),
   ]);
-  return { partners: lateness.nodes, accounts, discrepancies, statements, inbox: inbox.deliveries };
+  return { partners: lateness.nodes, accounts, discrepancies, statements, inbox, complete };
 }
 
 function tasksIn({ discrepancies, statements, inbox }) {
@@ -35,42 +36,39 @@ function tasksIn({ discrepancies, statements, inbox }) {
     href: toStatement(x), icon: 'statements', note: netText(x),
     text: t(mustConfirm(x) ? 'task.confirm' : 'task.dispute', { period: x.period, partner: partnerIn(x) }),
   });
-  const n = atLeast(inbox.length, inbox.length < inboxPage);
+  const text = inbox.rows.length ? t('task.deliveries', { n: atLeast(inbox.rows.length, !inbox.next) }) : inbox.next && t('task.inbox');
   return [
     ...discrepancies.filter(nextStep).map(ofDiscrepancy),
     ...statements.filter((x) => mustConfirm(x) || x.disputed !== '0').map(ofStatement),
-    ...(inbox.length ? [{ href: '#/deliveries', icon: 'deliveries', text: t('task.deliveries', { n }) }] : []),
+    ...(text ? [{ href: '#/deliveries', icon: 'deliveries', text }] : []),
   ];
 }
 
-const Summary = ({ title, all, lines, empty, icon = 'good' }) => html`
-  <${Card} title=${title} actions=${lines.length <= mostLines && html`<a href=${all}>${t('details')}</a>`}>
-    ${lines.length ? lines.slice(0, mostLines) : html`<${Empty} icon=${icon}>${empty}<//>`}
-    ${lines.length > mostLines && html`<${Line} href=${all}>${t('more', { n: lines.length - mostLines })}<//>`}
-  <//>`;
-
-function Tasks({ tasks }) {
-  const lines = tasks.map((x) => html`
-    <a class="line" href=${x.href}><${Icon} name=${x.icon} /><span class="grow">${x.text}<small>${x.note}</small></span></a>`);
+/** Shows the first lines, and the others on request and on paper. */
+function Summary({ title, all, lines, empty, complete = true }) {
+  const [expanded, setExpanded] = useState(false);
   const rest = lines.slice(mostLines);
   return html`
-    <${Card} title=${t('tasks')} actions=${lines.length > 0 && html`<${Badge}>${lines.length}<//>`}>
-      ${lines.length ? lines.slice(0, mostLines) : html`<${Empty} icon="good">${t('tasks.none')}<//>`}
-      ${rest.length > 0 && html`<details><summary class="line">${t('more', { n: rest.length })}</summary>${rest}</details>`}
+    <${Card} title=${title} actions=${all ? html`<a href=${all}>${t('details')}</a>` : lines.length > 0 && html`<${Badge}>${lines.length}<//>`}>
+      ${lines.length ? lines.slice(0, mostLines) : html`<${Empty} icon="good">${empty}<//>`}
+      ${expanded ? rest : rest.length > 0 && html`
+        <footer class="unprinted"><button class="quiet" onClick=${() => setExpanded(true)}>${t('more', { n: rest.length })}</button></footer>
+        <div class="printed">${rest}</div>`}
+      ${!complete && html`<footer class="muted">${t('only_first', { n: lines.length })}</footer>`}
     <//>`;
 }
 
+const taskLine = (x) => html`
+  <a class="line" href=${x.href}><${Icon} name=${x.icon} /><span class="grow">${x.text}<small>${x.note}</small></span></a>`;
+
 function Late({ partners }) {
-  const late = partners.filter((each) => each.late > 0).sort((a, b) => b.late - a.late);
-  const complete = partners.every((each) => each.complete);
+  const late = partners.filter((each) => each.late > 0 || !each.complete).sort((a, b) => b.late - a.late);
   const lines = late.map((x) => html`
-    <${Line} href=${to(['deliveries'], { node: x.node })} note=${t('late.longest', { time: duration(x.longest_delay_ms) })}
-      end=${html`<${Bar} share=${x.late / late[0].late} tone="warn" /><b class="amount">${t('late.count', { n: atLeast(x.late, x.complete) })}</b>`}>
+    <${Line} href=${to(['deliveries'], { node: x.node })} note=${t(x.late ? 'late.longest' : 'late.unchecked', { time: duration(x.longest_delay_ms) })}
+      end=${html`<${Bar} share=${x.late && x.late / late[0].late} tone="warn" /><b class="amount">${t('late.count', { n: atLeast(x.late, x.complete) })}</b>`}>
       ${x.node}
     <//>`);
-  return html`
-    <${Summary} title=${t('late')} all="#/deliveries" lines=${lines} icon=${complete ? 'good' : 'plain'}
-      empty=${t(complete ? 'late.none' : 'late.incomplete')} />`;
+  return html`<${Summary} title=${t('late')} all="#/deliveries" lines=${lines} empty=${t('late.none')} />`;
 }
 
 function Owed({ accounts }) {
@@ -85,8 +83,7 @@ function Owed({ accounts }) {
       <b class="amount">${money(x.size, x.currency)}</b>`}>
       ${x.own ? html`<b>${t(x.owes ? 'owed.we_owe' : 'owed.we_get', x)}</b>` : t(x.owes ? 'owed.owes' : 'owed.gets', x)}
     <//>`);
-  const details = lines.length > mostLines ? to(['table', 'settlement.accounts']) : '#/statements';
-  return html`<${Summary} title=${t('owed')} all=${details} lines=${lines} empty=${t('owed.none')} />`;
+  return html`<${Summary} title=${t('owed')} all="#/statements" lines=${lines} empty=${t('owed.none')} />`;
 }
 
 function AsOf() {
@@ -103,20 +100,18 @@ export function Overview() {
   // The figures stay live while new tasks wait to be shown.
   const loaded = useLoad(load, (data) => [...new Set([
     ...tasksIn(data).map((x) => x.href), ...data.discrepancies.map((x) => to(['discrepancy', x.id])),
-  ])]);
-  const newest = loaded.waiting?.data ?? loaded.data;
-  useEvent('beforeprint', () => loaded.waiting && loaded.show());
+  ])], pauseMs);
   return html`
     <${Page} title=${t('overview')} actions=${html`<${PrintButton} />`}>
       <${AsOf} />
       <${Verdict} withAdvice />
       <${Loaded} from=${loaded}>${(data) => html`
         <div class="halves">
-          <${Tasks} tasks=${tasksIn(data)} />
-          <${Owed} accounts=${newest.accounts} />
-          <${Late} partners=${newest.partners} />
+          <${Summary} title=${t('tasks')} lines=${tasksIn(data).map(taskLine)} empty=${t('tasks.none')} />
+          <${Owed} accounts=${loaded.newest.accounts} />
+          <${Late} partners=${loaded.newest.partners} />
           <${Summary} title=${t('discrepancies.open')} all="#/discrepancies" empty=${t('discrepancies.none')}
-            lines=${data.discrepancies.map(discrepancyLine)} />
+            lines=${data.discrepancies.map(discrepancyLine)} complete=${data.complete} />
         </div>`}
       <//>
     <//>`;

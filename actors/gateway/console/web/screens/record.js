@@ -120,14 +120,15 @@ function Rights({ rights, contract }) {
 
 export function Record({ parts: [name, ...key], query: { before } }) {
   const loaded = useLoad(() => load(name, key, before), ({ history }) => history.changes.map(changeId));
+  const { newest } = loaded; // only the history waits
   return html`
     <${Page} title=${key.join(', ') || t('value.empty')} back=${[to(['table', name]), name]}
-      actions=${mayStore(loaded.data?.rights) && html`<${Correction} ...${loaded.data} />`}>
+      actions=${mayStore(newest?.rights) && html`<${Correction} ...${newest} />`}>
       <${Loaded} from=${loaded}>${(data) => html`
         <div class="sides">
           <div class="stack">
-            <${Card} title=${t('record.now')}>${data.row ? html`<${Now} ...${data} />` : html`<${Empty}>${t('record.deleted')}<//>`}<//>
-            ${data.row && html`<${Sent} ...${data.sent} /><${Rights} ...${data} />`}
+            <${Card} title=${t('record.now')}>${newest.row ? html`<${Now} ...${newest} />` : html`<${Empty}>${t('record.deleted')}<//>`}<//>
+            ${newest.row && html`<${Sent} ...${newest.sent} /><${Rights} ...${newest} />`}
           </div>
           <${History} path=${rowPath(name, key)} ...${data.history} />
         </div>`}

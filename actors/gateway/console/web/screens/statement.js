@@ -47,7 +47,7 @@ const entryState = (x) => (x.state === 'settled' ? t('entry.settled') : html`
   <${Badge} tone=${x.state === 'disputed' ? 'bad' : 'plain'}>${t(`entry.${x.state}`)}<//>
   ${x.reason && html`<small>${x.disputed_by}: ${x.reason}</small>`}`);
 
-function Content({ title, statement, entries, closed, height, warning }) {
+function Content({ title, statement, entries, closed, height, warning, outdated }) {
   const { a, b, currency, revision } = statement;
   const proof = html`
     <span>${t('chain')} <code>${live.session.chain}</code></span>${' '}
@@ -70,7 +70,8 @@ function Content({ title, statement, entries, closed, height, warning }) {
   return html`
     <div class="figures">
       <div class="card figure">
-        <small>${t('statement.balance')}</small><b>${netText(statement)}</b><${StatementState} of=${statement} closed=${closed} />
+        <small>${t('statement.balance')}</small><b>${netText(statement)}</b>
+        ${outdated ? html`<${Badge} tone="warn">${t('statement.outdated')}<//>` : html`<${StatementState} of=${statement} closed=${closed} />`}
       </div>
       ${side(a, b, statement.a_owes, statement.a_says)}
       ${side(b, a, statement.b_owes, statement.b_says)}
@@ -94,6 +95,6 @@ export function Statement({ parts }) {
         args=${() => ({ period, currency, with: partnerIn(statement), revision: statement.revision })} />`}`;
   return html`
     <${Page} title=${title} back=${[to(['statements'], { period }), t('statements')]} actions=${actions}>
-      <${Loaded} from=${loaded}>${(data) => html`<${Content} title=${title} ...${data} />`}<//>
+      <${Loaded} from=${loaded}>${(data) => html`<${Content} title=${title} outdated=${loaded.waiting} ...${data} />`}<//>
     <//>`;
 }
