@@ -944,7 +944,7 @@ void machine::want_block(const digest& id, node_index first_peer) {
   if (!fresh) return;
   at->second = {now_.monotonic_ms, static_cast<node_index>((first_peer + 1) % peers_.size()),
                 0};
-  if (first_peer != self())
+  if (first_peer != self() && peers_[first_peer].up)
     emit(send{first_peer, fetch_block{id}});
   else
     at->second.asked_ms =

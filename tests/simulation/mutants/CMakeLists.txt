@@ -25,6 +25,7 @@ add_library(tallymesh_mutant_machines STATIC
   ${CMAKE_CURRENT_BINARY_DIR}/mempool_fetcher_mutated.cpp
   ${CMAKE_CURRENT_BINARY_DIR}/mempool_lane_mutated.cpp
   ${CMAKE_CURRENT_BINARY_DIR}/mempool_submissions_mutated.cpp
+  ${CMAKE_SOURCE_DIR}/actors/machines/consensus/describe.cpp
   rules.cpp
 )
 tallymesh_target(tallymesh_mutant_machines)
