@@ -54,14 +54,6 @@ errc code_for(int code) {
 
 bool means_full(int code) { return code == ENOSPC || code == EDQUOT || code == EFBIG; }
 
-std::string text_for(int code) {
-  if (means_full(code))
-    return "the disk is full (" + std::string(std::strerror(code))
-           + "); free some space, then start the node again";
-  if (code == MDB_INVALID) return "the file is damaged or not a store";
-  return mdb_strerror(code);
-}
-
 /// LMDB reports a full disk as an input/output error. This finds out whether the disk is full.
 bool disk_is_full(const std::filesystem::path& file) {
   const int fd = ::open(file.c_str(), O_WRONLY | O_APPEND | O_CLOEXEC);
@@ -87,6 +79,14 @@ void make_room_for_readers(const std::filesystem::path& directory) {
 }
 
 } // namespace
+
+std::string text_for(int code) {
+  if (means_full(code))
+    return "the disk is full (" + std::string(std::strerror(code))
+           + "); free some space, then start the node again";
+  if (code == MDB_INVALID) return "the file is damaged or not a store";
+  return mdb_strerror(code);
+}
 
 void sync_directory(const std::filesystem::path& path) {
   const int fd = ::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);

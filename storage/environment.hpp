@@ -112,7 +112,8 @@ private:
   bool at_ = false;
 };
 
-/// In one line. It says so if the disk is full.
+/// In one line. They say so if the disk is full. `code`: errno, or an error of LMDB.
+std::string text_for(int code);
 error describe(const std::filesystem::filesystem_error& x);
 /// Makes the names of its files durable. Fails with storage.
 void sync_directory(const std::filesystem::path& path);

@@ -103,8 +103,9 @@ void journal::write(std::size_t page, bytes_view content) {
 
 void journal::check(bool succeeded) {
   if (succeeded) return;
-  const std::error_code cause(errno, std::generic_category());
-  failed_ = describe(std::filesystem::filesystem_error({}, file_, cause));
+  const auto cause = text_for(errno);
+  failed_ = make_error(errc::storage, std::string(kind_.store) + " at " + file_.string()
+                                          + ": writing failed: " + cause);
   throw failure{*failed_};
 }
 

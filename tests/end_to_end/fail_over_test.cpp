@@ -153,6 +153,9 @@ BOOST_AUTO_TEST_CASE(operations_count_once_while_a_client_changes_between_two_no
       == 0);
   tally_says(files, "account add li-na --key " + key + ".pub");
   tally_says(files, "account admit li-na@hq --node coop");
+  BOOST_REQUIRE(tally::poll_until(std::chrono::seconds(30), std::chrono::milliseconds(20), [&] {
+    return tally_says(files, "list mesh.accounts --node coop --where node=hq").find("coop") != std::string::npos;
+  }));
   client li_na(files);
   std::atomic<std::size_t> counted{0};
   std::thread counting([&] {

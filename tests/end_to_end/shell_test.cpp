@@ -139,9 +139,8 @@ struct running_mesh {
 /// Replaces everything that differs from run to run.
 std::string structure_of(const std::string& text) {
   static const std::pair<std::regex, const char*> replacements[] = {
-      // Either store can be the first to reach the end of the disk.
-      {std::regex("(ledger: storage: ledger|batch store: storage: batch_store) at"),
-       "STORE at"},
+      // Any store can be the first to reach the end of the disk.
+      {std::regex("(ledger|batch store|vote log): storage: [a-z_]+ at"), "STORE at"},
       {std::regex("/[^ ,:]*"), "PATH"},
       {std::regex("\\b[0-9a-f]{8,64}\\b"), "DIGEST"},
       {std::regex("\\b(up|down)\\b"), "#"}, // depends on when the link was last measured
