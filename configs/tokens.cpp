@@ -203,6 +203,14 @@ std::optional<std::string> token_list::account_of(std::string_view token,
   return found->account;
 }
 
+std::vector<std::pair<token_day, std::string>> token_list::last_days() const {
+  std::vector<std::pair<token_day, std::string>> out;
+  for (const auto& each : entries_)
+    if (each.last_day) out.emplace_back(*each.last_day, each.account);
+  std::sort(out.begin(), out.end());
+  return out;
+}
+
 result<std::string> renew_token(const std::filesystem::path& given, std::string_view account,
                                 std::optional<token_day> last_day, renewed_by who) {
   if (!is_account(account)) return not_an_account(account);

@@ -29,6 +29,8 @@ public:
                                         std::chrono::system_clock::time_point now,
                                         credential kind = credential::token) const;
   std::size_t size() const { return entries_.size(); }
+  /// Last day and account of the entries that have a last day, earliest first.
+  std::vector<std::pair<token_day, std::string>> last_days() const;
 
 private:
   struct entry {

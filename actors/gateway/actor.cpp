@@ -13,6 +13,7 @@ namespace tallymesh::gateway {
 namespace {
 
 using drained_atom = caf::atom_constant<caf::atom("drained")>;
+using expiries_atom = caf::atom_constant<caf::atom("expiries")>;
 constexpr std::size_t least_waiting_operations = 40'000;
 
 struct actor_state {
@@ -34,10 +35,14 @@ value_map describe(const actor_state& x) {
 }
 using self_ptr = introspector::inspected_actor<actor_state>*;
 
-std::optional<account> authenticate(const node::context& context, live_tokens& tokens,
-                                    std::string_view token, configs::credential kind) {
+void refresh_or_log(live_tokens& tokens) {
   if (const auto read = tokens.refresh(); !read)
     spdlog::error("gateway: {}; the tokens read before stay valid", read.error().context);
+}
+
+std::optional<account> authenticate(const node::context& context, live_tokens& tokens,
+                                    std::string_view token, configs::credential kind) {
+  refresh_or_log(tokens);
   const auto name = tokens.account_of(token, kind);
   if (!name) return std::nullopt;
   const auto& here = context.config.node;
@@ -78,6 +83,7 @@ backend backend_of(self_ptr self) {
     return authenticate(*context, *tokens, print, configs::credential::certificate);
   };
   x.comparisons = [context] { return context->comparisons.all(); };
+  x.expiries = [context] { return context->expiries.all(); };
   x.inspect = [own](report_function take) { caf::anon_send(own, std::move(take)); };
   x.batches = context->batches.get();
   x.hosts = context->config.gateway.hosts;
@@ -126,10 +132,40 @@ void ask_introspector(self_ptr self, const report_function& take) {
             [take](const caf::error&) { take(nullptr); });
 }
 
+void publish_expiries(const actor_state& state) {
+  state.context->expiries.set(
+      [tokens = state.tokens, tls = state.server->certificate_expiry()] {
+        using namespace std::chrono;
+        std::vector<node::expiry> all;
+        if (tls) all.push_back({"", *tls});
+        refresh_or_log(*tokens);
+        for (const auto& [day, name] : tokens->current()->last_days())
+          if (const node::expiry x{name, sys_days(day) + days(1) - seconds(1)}; !x.has_passed())
+            all.push_back(x);
+        return all;
+      });
+}
+
+void log_expiries_daily(self_ptr self) {
+  for (const auto& each : self->state.context->expiries.all()) {
+    if (!each.needs_warning()) continue;
+    const auto day = configs::text_of(each.last_day());
+    if (each.account.empty())
+      spdlog::warn("gateway: the TLS certificate {} on {}; replace {} and send HUP to tallyd",
+                   each.has_passed() ? "expired" : "expires", day,
+                   self->state.context->config.gateway.tls_certificate.string());
+    else
+      spdlog::warn("gateway: the token of {0} expires on {1}; run `tally account token {0}`",
+                   each.account, day);
+  }
+  self->delayed_send(self, std::chrono::seconds(std::chrono::days(1)), expiries_atom::value);
+}
+
 void reload(self_ptr self) {
   auto& state = self->state;
   if (const auto read = state.server->reload_certificates(); !read)
     spdlog::error("gateway: cannot reload the certificates: {}", read.error().context);
+  publish_expiries(state);
 }
 
 /// Ends the actor with a reason that the supervisor can log.
@@ -151,6 +187,8 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
     return stop_for(self, started.error());
   spdlog::info("gateway: listening on {}:{}", state.context->config.gateway.listen.host,
                state.server->bound_port());
+  publish_expiries(state);
+  log_expiries_daily(self);
   if (state.context->when_listening) state.context->when_listening();
   self->set_exit_handler([self](const caf::exit_msg&) { drain(self); });
   return {
@@ -163,6 +201,7 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
       [=](const node::execution_ptr& executed) { self->state.server->executed(executed); },
       [=](node::reload_atom) { reload(self); },
       [=](const report_function& take) { ask_introspector(self, take); },
+      [=](expiries_atom) { log_expiries_daily(self); },
       [=](drained_atom) { self->quit(caf::exit_reason::user_shutdown); },
       [=](const node::submission_ptr& x) {
         if (self->state.mempool)

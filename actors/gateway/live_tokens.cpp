@@ -18,14 +18,14 @@ result<void> live_tokens::refresh() {
   return {};
 }
 
+std::shared_ptr<const configs::token_list> live_tokens::current() const {
+  const std::lock_guard guard(lock_);
+  return tokens_;
+}
+
 std::optional<std::string> live_tokens::account_of(std::string_view token,
                                                    configs::credential kind) const {
-  std::shared_ptr<const configs::token_list> tokens;
-  {
-    const std::lock_guard guard(lock_);
-    tokens = tokens_;
-  }
-  return tokens->account_of(token, std::chrono::system_clock::now(), kind);
+  return current()->account_of(token, std::chrono::system_clock::now(), kind);
 }
 
 result<std::string> live_tokens::renew(std::string_view account,

@@ -17,6 +17,7 @@ public:
   /// Reads the file if it has changed. If it cannot be read, the former tokens stay valid, and
   /// the error is returned once. Errors: those of token_list::load.
   result<void> refresh();
+  std::shared_ptr<const configs::token_list> current() const;
   /// As in token_list::account_of.
   std::optional<std::string> account_of(std::string_view token, configs::credential kind) const;
   /// As in configs::renew_token.

@@ -123,6 +123,18 @@ static void write_webhooks(metric_writer& out, const std::vector<webhooks::count
          });
 }
 
+static void write_expiries(metric_writer& out, const std::vector<node::expiry>& all) {
+  const auto first = [&](bool of_certificate) -> std::uint64_t {
+    for (const auto& each : all)
+      if (each.account.empty() == of_certificate) return each.last.time_since_epoch().count();
+    return 0;
+  };
+  out.gauge("certificate_expiry_seconds", first(true),
+            "When the TLS certificate expires, in seconds since 1970; 0: no TLS.");
+  out.gauge("token_expiry_seconds", first(false),
+            "When the next token expires, in seconds since 1970; 0: never.");
+}
+
 /// Computing digests reads all tables, so it is done once for all requests that are waiting.
 void service::read_digests(const answer_function& answer) {
   {
@@ -186,6 +198,7 @@ response service::metrics() const {
                  "code=\"" + std::to_string(i) + "\"");
   write_webhooks(out, webhooks_.look());
   if (node_.comparisons) write_comparisons(out, node_.comparisons());
+  if (node_.expiries) write_expiries(out, node_.expiries());
   out.gauge("resident_bytes", resident_bytes(), "Resident memory of the process.");
   out.family("cpu_seconds_total", "counter", "Processor time used by the process.");
   out.sample("cpu_seconds_total", cpu_seconds());

@@ -51,6 +51,9 @@ result<void> server::start() {
 }
 std::uint16_t server::bound_port() const { return state_->front.bound_port(); }
 result<void> server::reload_certificates() { return state_->front.reload_certificates(); }
+std::optional<std::chrono::sys_seconds> server::certificate_expiry() const {
+  return state_->front.certificate_expiry();
+}
 
 void server::executed(std::shared_ptr<const execution> what) {
   state_->core->executed(std::move(what));

@@ -43,6 +43,8 @@ public:
   void mempool_restarted();
   /// Reads the certificate files again, for new connections.
   result<void> reload_certificates();
+  /// Of the certificate in use; none without TLS.
+  std::optional<std::chrono::sys_seconds> certificate_expiry() const;
 
 private:
   struct state;

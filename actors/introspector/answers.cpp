@@ -97,6 +97,20 @@ value_map hello(const node::context& context, const configs::node_operator& who)
   return out;
 }
 
+static value_list expiring(const node::context& context) {
+  constexpr std::size_t most_listed = 10; // the log has all
+  value_list out;
+  for (const auto& each : context.expiries.all()) {
+    if (!each.needs_warning() || out.size() == most_listed) continue;
+    value_map entry;
+    put(entry, "account", each.account);
+    put(entry, "day", configs::text_of(each.last_day()));
+    put(entry, "expired", each.has_passed());
+    out.emplace_back(std::move(entry));
+  }
+  return out;
+}
+
 value_map tree(const node::context& context) {
   value_map out;
   const auto board = context.board.look();
@@ -107,6 +121,7 @@ value_map tree(const node::context& context) {
   put(out, "observing", board.consensus.observing);
   put(out, "observing_why", board.observing);
   put(out, "clock", board.clock);
+  put(out, "expiring", expiring(context));
   value_list contradicting;
   for (const auto& each : context.evidence->culprits())
     contradicting.emplace_back(each);

@@ -9,6 +9,7 @@
 #include "actors/runtime/children.hpp"
 #include "actors/runtime/comparisons.hpp"
 #include "actors/runtime/evidence_log.hpp"
+#include "actors/runtime/expiries.hpp"
 #include "actors/runtime/mesh_clock.hpp"
 #include "actors/runtime/status.hpp"
 #include "configs/node_config.hpp"
@@ -121,6 +122,7 @@ struct context {
   operators admitted;
   child_board children{};
   comparison_board comparisons{};
+  expiry_board expiries{};
   std::atomic<lane_doubt> own_lane = lane_doubt::unasked;
   /// Restarts that operators have ordered. Used by the introspector only; kept here, because it
   /// must survive a restart of the introspector.

@@ -51,6 +51,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} fails more than one request a second"
           description: It may be overloaded. Open Mesh in its console.
+      - alert: TallymeshCertificateExpires
+        expr: (tallymesh_certificate_expiry_seconds > 0) - time() < 30 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The TLS certificate of {{ $labels.instance }} is valid for less than 30 days"
+          description: Replace it and send HUP to tallyd.
+      - alert: TallymeshTokenExpires
+        expr: (tallymesh_token_expiry_seconds > 0) - time() < 30 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "A token of {{ $labels.instance }} is valid for less than 30 days"
+          description: Run `why` in `tally shell` to see the account, then `tally account token`.
       - alert: TallymeshWebhookLate
         expr: tallymesh_webhook_oldest_undelivered_seconds > 900
         labels: { severity: warning }

@@ -6,6 +6,7 @@
 #include "actors/gateway/json/json_in.hpp"
 #include "actors/machines/mempool/admission.hpp"
 #include "actors/runtime/comparisons.hpp"
+#include "actors/runtime/expiries.hpp"
 #include "actors/runtime/status.hpp"
 #include "configs/tokens.hpp"
 #include "configs/xml_config.hpp"
@@ -64,6 +65,7 @@ struct backend {
 
   /// The last result of each scheduled comparison. Optional.
   std::function<std::vector<node::comparison>()> comparisons = nullptr;
+  std::function<std::vector<node::expiry>()> expiries{}; ///< as in expiry_board::all
 
   /// Asks the node's actors for their state. Must not block; calls back once, on any thread.
   std::function<void(report_function)> inspect = [](const auto& take) { take(nullptr); };

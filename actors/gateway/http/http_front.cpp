@@ -134,6 +134,11 @@ result<void> http_front::reload_certificates() {
   return {};
 }
 
+std::optional<std::chrono::sys_seconds> http_front::certificate_expiry() const {
+  const auto tls = state_->current_tls();
+  return tls ? expiry_of(*tls) : std::nullopt;
+}
+
 void http_front::call_at(std::chrono::steady_clock::time_point when,
                          std::function<void()> task) {
   net::post(state_->alarm.get_executor(), [raw = state_.get(), when, task = std::move(task)] {

@@ -56,6 +56,8 @@ public:
 
   /// Reads the certificate files again, for new connections.
   result<void> reload_certificates();
+  /// Of the certificate in use; none without TLS.
+  std::optional<std::chrono::sys_seconds> certificate_expiry() const;
 
   /// Runs `task` on a network thread at that time. Of several calls, only the earliest counts.
   void call_at(std::chrono::steady_clock::time_point when, std::function<void()> task);

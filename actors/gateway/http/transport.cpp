@@ -102,6 +102,13 @@ result<std::shared_ptr<ssl::context>> client_tls(const std::string& authorities)
   return made;
 }
 
+std::optional<std::chrono::sys_seconds> expiry_of(ssl::context& tls) {
+  const auto* own = SSL_CTX_get0_certificate(tls.native_handle());
+  std::tm last{};
+  if (!own || ASN1_TIME_to_tm(X509_get0_notAfter(own), &last) != 1) return std::nullopt;
+  return std::chrono::sys_seconds(std::chrono::seconds(::timegm(&last)));
+}
+
 result<std::shared_ptr<ssl::context>> load_tls(const std::filesystem::path& certificate,
                                                const std::filesystem::path& key,
                                                bool asks_for_certificate) {

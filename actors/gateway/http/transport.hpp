@@ -6,9 +6,11 @@
 
 #include <array>
 #include <boost/asio/ip/tcp.hpp>
+#include <chrono>
 #include <filesystem>
 #include <functional>
 #include <memory>
+#include <optional>
 
 namespace boost::asio::ssl {
 class context;
@@ -47,5 +49,8 @@ result<std::shared_ptr<boost::asio::ssl::context>> client_tls(const std::string&
 result<std::shared_ptr<boost::asio::ssl::context>>
 load_tls(const std::filesystem::path& certificate, const std::filesystem::path& key,
          bool asks_for_certificate);
+
+/// The last second in which its certificate is valid.
+std::optional<std::chrono::sys_seconds> expiry_of(boost::asio::ssl::context& tls);
 
 } // namespace tallymesh::gateway

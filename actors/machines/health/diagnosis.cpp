@@ -70,6 +70,19 @@ private:
     if (const auto clock = text_at(x.tree, "clock"); !clock.empty())
       add(weight::harms, x.name, "wrong_clock", {{"reason", clock}});
     look_at_evidence(x);
+    look_at_expiries(x);
+  }
+
+  void look_at_expiries(const node_facts& x) {
+    for (const auto* each : maps_at(x.tree, "expiring")) {
+      const auto account = text_at(*each, "account"), day = text_at(*each, "day");
+      if (!account.empty())
+        add(weight::note, x.name, "token_expires", {{"account", account}, {"day", day}});
+      else if (flag_at(*each, "expired"))
+        add(weight::harms, x.name, "certificate_expired", {{"day", day}});
+      else
+        add(weight::note, x.name, "certificate_expires", {{"day", day}});
+    }
   }
 
   void look_at_evidence(const node_facts& x) {

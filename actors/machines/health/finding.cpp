@@ -15,6 +15,7 @@ struct wording {
 
 constexpr std::string_view start_it =
     "check that it is running (`tally up` starts it), then check the network to it";
+constexpr std::string_view renew_it = "replace gateway.tls_certificate and send HUP to tallyd";
 
 constexpr wording wordings[] = {
     // A node can find these by itself, so the console has texts for them.
@@ -44,6 +45,10 @@ constexpr wording wordings[] = {
     {"core_restarted", "its core actors were restarted {times}; last reason: {reason}"},
     {"disk_low", "its disk has only {megabytes} MB left at {directory}",
      "free disk space; the node stops when the disk is full"},
+    {"certificate_expires", "its TLS certificate expires on {day}", renew_it},
+    {"certificate_expired", "its TLS certificate expired on {day}", renew_it},
+    {"token_expires", "the token of {account} expires on {day}",
+     "if it is still needed, run `tally account token {account}` at that node"},
     {"fetching", "is fetching {batches} missing batches"},
     {"queue_full", "its queue is full: {operations} operations waiting, new ones are refused"},
     {"differs", "computed a different result than {peer} at height {height}",

@@ -215,6 +215,20 @@ BOOST_AUTO_TEST_CASE(a_different_record_is_reported_with_its_node) {
   BOOST_TEST(says(found, "platform", "in table orders.lines, first in record \"17\""));
 }
 
+BOOST_AUTO_TEST_CASE(a_certificate_makes_the_mesh_unhealthy_only_after_it_has_expired) {
+  for (const bool expired : {false, true}) {
+    auto mesh = good_mesh();
+    value_map entry;
+    put(entry, "day", "2027-01-31");
+    put(entry, "expired", expired);
+    put(mesh[3].tree, "expiring", value_list(1, value(entry)));
+    const auto found = diagnose(mesh, true, {});
+    BOOST_TEST(
+        says(found, "service", expired ? "expired on 2027-01-31" : "expires on 2027-01-31"));
+    BOOST_TEST(found.healthy == !expired);
+  }
+}
+
 BOOST_AUTO_TEST_CASE(low_disk_space_is_reported) {
   auto mesh = good_mesh();
   value_map disk;
