@@ -10,6 +10,7 @@ add_library(tallymesh_storage STATIC
   ledger_append.cpp
   ledger_erase.cpp
   ledger_read.cpp
+  snapshot.cpp
 )
 tallymesh_target(tallymesh_storage)
 target_link_libraries(tallymesh_storage

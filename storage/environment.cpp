@@ -97,6 +97,25 @@ void sync_directory(const std::filesystem::path& path) {
     fail(errc::storage, "cannot sync the directory " + path.string() + ": " + text_for(cause));
 }
 
+data_file_lock::data_file_lock(const std::filesystem::path& directory, int operation) {
+  const auto path = directory / "data.mdb";
+  const auto check = [&](bool succeeded) {
+    if (!succeeded)
+      fail(errc::storage, "cannot lock " + path.string() + ": " + text_for(errno));
+  };
+  while (!file_) {
+    auto* raw = std::fopen(path.c_str(), "r+e");
+    check(raw != nullptr);
+    const std::shared_ptr<std::FILE> opened(raw, [](std::FILE* x) { std::fclose(x); });
+    const bool locked = ::flock(::fileno(raw), operation) == 0;
+    if (!locked && errno == EWOULDBLOCK) return;
+    struct stat held {
+    }, named{};
+    check(locked && ::fstat(::fileno(raw), &held) == 0 && ::stat(path.c_str(), &named) == 0);
+    if (held.st_ino == named.st_ino) file_ = opened; // otherwise a rebuild has replaced it
+  }
+}
+
 // --- reader_gate
 
 void reader_gate::enter() {
@@ -514,6 +533,8 @@ void environment::commit(write_transaction& t) {
 }
 
 void environment::write_locked(const std::function<void(write_transaction&)>& body) {
+  // The snapshot of a killed backup would keep all pages from being reused.
+  mdb_reader_check(env_, nullptr);
   for (;;) {
     if (failed_) throw failure{*failed_};
     try {
@@ -628,6 +649,9 @@ result<void> environment::rebuild(const copy_listener& told) {
   return guarded([&] {
     const std::lock_guard one_at_a_time(writing_);
     if (failed_) throw failure{*failed_};
+    const data_file_lock no_snapshot(directory_, LOCK_EX | LOCK_NB);
+    if (!no_snapshot.is_held())
+      fail(errc::overloaded, where() + " cannot be rebuilt until the running backup has ended");
     const auto fresh = directory_ / rebuilt_name;
     std::filesystem::remove_all(fresh);
     check_room_for_copy();

@@ -118,6 +118,18 @@ error describe(const std::filesystem::filesystem_error& x);
 /// Makes the names of its files durable. Fails with storage.
 void sync_directory(const std::filesystem::path& path);
 
+/// `flock` on the data.mdb of a directory: shared for a snapshot, exclusive for a rebuild.
+/// While another process has the store open, lock.mdb keeps the transaction number of the old
+/// file, which would corrupt a rebuilt one. Fails with storage.
+class data_file_lock {
+public:
+  data_file_lock(const std::filesystem::path& directory, int operation);
+  bool is_held() const { return file_ != nullptr; } ///< can be false with LOCK_NB
+
+private:
+  std::shared_ptr<std::FILE> file_;
+};
+
 class environment {
 public:
   struct description {
@@ -169,7 +181,8 @@ public:
   /// Copies all records into a new file, which replaces the old one. LMDB does not overwrite
   /// deleted data, so this is the only way to remove it. Reads and writes wait until it is
   /// done. After an error the old file is still in use; errc::too_large if the disk has no room
-  /// for both. `told` reports the progress; it must not read from the store.
+  /// for both, errc::overloaded during a snapshot. `told` reports the progress; it must not
+  /// read from the store.
   using copy_listener = std::function<void(std::size_t copied_bytes)>;
   result<void> rebuild(const copy_listener& told = {});
   /// True if a rebuild is due: see write_transaction::note_erased.

@@ -24,8 +24,8 @@ using answered_atom = caf::atom_constant<caf::atom("answered")>;
 using continue_atom = caf::atom_constant<caf::atom("continue")>;
 
 constexpr std::size_t looked_at_once = 256;
-/// Pause before a duty is retried that failed because the disk was full.
-constexpr std::int64_t disk_full_pause_ms = 20'000;
+/// Pause before a duty is retried that failed because of a full disk or a running backup.
+constexpr std::int64_t duty_retry_ms = 20'000;
 
 struct actor_state {
   static inline const char* name = "steward";
@@ -128,8 +128,9 @@ void look(self_ptr self) {
     if (!state.due[i]) continue;
     state.due[i] = false;
     const auto owed = state.duties[i].look(context, looked_at_once);
-    if (!owed && owed.error().code == errc::too_large) {
-      state.retry_at_ms = node::now().monotonic_ms + disk_full_pause_ms;
+    if (!owed
+        && (owed.error().code == errc::too_large || owed.error().code == errc::overloaded)) {
+      state.retry_at_ms = node::now().monotonic_ms + duty_retry_ms;
       spdlog::warn("{}: {}; trying again in 20 s", state.duties[i].name, owed.error().context);
       continue;
     }

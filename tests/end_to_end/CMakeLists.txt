@@ -69,6 +69,7 @@ mesh_test(own_exports 120 $<TARGET_FILE:make_workbook>)
 mesh_test(mixed 300 6000) # operations; 200000 by hand
 mesh_test(erasure 240)
 mesh_test(put_back 240)
+mesh_test(backup 240)
 mesh_test(expiries 120)
 mesh_test(wrong_clock 120)
 mesh_test(bench 120)

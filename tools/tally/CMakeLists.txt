@@ -61,7 +61,11 @@ target_link_libraries(tallymesh_shell
 # One file a group of commands.
 add_executable(tally
   main.cpp
+  backup/backup.cpp
+  backup/manifest.cpp
+  backup/restore.cpp
   commands/account.cpp
+  commands/backup.cpp
   commands/call.cpp
   commands/changes.cpp
   commands/certificate.cpp
@@ -90,4 +94,5 @@ add_executable(tally
 )
 tallymesh_cold_target(tally)
 target_compile_definitions(tally PRIVATE TALLYMESH_VERSION="${PROJECT_VERSION}")
-target_link_libraries(tally PRIVATE tallymesh_tally tallymesh_shell tallymesh_contracts tallymesh_gateway_xml)
+target_link_libraries(tally PRIVATE tallymesh_tally tallymesh_shell tallymesh_contracts tallymesh_gateway_xml
+  tallymesh_storage PkgConfig::sodium)

@@ -83,6 +83,7 @@ exit_code report_absence(const error& failure);
 // One function for each file in commands/.
 void add_init(command& program);
 void add_processes(command& program); ///< up, down
+void add_backup(command& program);    ///< backup, restore
 void add_status(command& program);    ///< status, compare
 void add_store(command& program);     ///< store, delete
 void add_reconcile(command& program);

@@ -1,6 +1,7 @@
 // Erasing deletes the content of a row from all records, and a rebuild also from the free pages
 // of the file. Digests and all other data stay.
 #include "storage/batch_store.hpp"
+#include "storage/environment.hpp"
 #include "storage/ledger.hpp"
 
 #include "storage_fixture.hpp"
@@ -8,6 +9,7 @@
 #include <atomic>
 #include <csignal>
 #include <fstream>
+#include <sys/file.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
 #include <thread>
@@ -170,6 +172,17 @@ BOOST_AUTO_TEST_CASE(a_rebuilt_ledger_contains_no_erased_bytes) {
   of.reopen();
   BOOST_TEST((of.store->row(table, raw("k"))->row == raw("later")));
   BOOST_TEST(of.store->head()->height == 5u);
+}
+
+BOOST_AUTO_TEST_CASE(a_rebuild_is_postponed_during_a_snapshot) {
+  filled_ledger of;
+  of.erase();
+  {
+    const data_file_lock snapshot(of.home / "ledger", LOCK_SH);
+    BOOST_TEST(is_error(of.store->rebuild(), errc::overloaded));
+    BOOST_TEST(of.store->holds_erased());
+  }
+  require_ok(of.store->rebuild());
 }
 
 BOOST_AUTO_TEST_CASE(a_rebuild_reports_its_progress) {

@@ -1,0 +1,108 @@
+#include "tools/tally/backup/backup.hpp"
+
+#include "configs/mapping/mapping.hpp"
+#include "storage/snapshot.hpp"
+#include "tools/tally/output.hpp"
+
+namespace tallymesh::tally::backup {
+
+std::string locations::name_of(const fs::path& file) const {
+  return is_inside(file, mesh) ? "mesh" / file.lexically_relative(mesh)
+                               : "external" / file.relative_path();
+}
+
+result<node_files> files_of(const locations& at, const std::string& node,
+                            const configs::file_source& read) {
+  node_files out;
+  const auto read_and_list = [&](const fs::path& file) {
+    return read(*out.needed.insert(normalized(file)).first);
+  };
+  const auto file = at.mesh / node / "node.toml";
+  TALLYMESH_TRY(const auto text, read_and_list(file));
+  TALLYMESH_TRY(out.config, configs::parse_node(text, file, read_and_list));
+  const auto& x = out.config;
+  out.needed.insert({x.link_key_file, x.vote_key_file, x.gateway.tokens_file,
+                     x.gateway.tls_certificate, x.gateway.tls_key});
+  for (const auto& each : x.reconciles) {
+    out.needed.insert({each.token_file, each.database_password_file, each.ca});
+    if (each.map.empty()) continue;
+    TALLYMESH_TRY(const auto map, read_and_list(each.map));
+    TALLYMESH_CHECK(configs::mapping::parse(map, each.map, read_and_list));
+  }
+  out.needed.erase(fs::path());
+  out.vote_key_mark = x.vote_key_file.string() + ".used";
+  out.data = !at.data.empty() ? at.data
+             : at.mesh == "/etc/tallymesh"
+                 ? fs::path("/var/lib/tallymesh") / node // tallyd@.service
+                 : normalized(x.data_directory);
+  return out;
+}
+
+static void copy_small_files(const locations& at, const node_files& node, const fs::path& to) {
+  const auto add = [&](const fs::path& file, const fs::path& name) {
+    fs::create_directories((to / name).parent_path());
+    fs::copy_file(file, to / name);
+  };
+  auto files = node.needed;
+  if (fs::exists(node.vote_key_mark)) files.insert(node.vote_key_mark);
+  for (const auto& each : fs::directory_iterator(node.config.file.parent_path()))
+    if (each.path().extension() == ".token") files.insert(each.path());
+  for (const auto& each : files)
+    add(each, at.name_of(each));
+  for (const auto* each : small_data_files)
+    if (fs::exists(node.data / each)) add(node.data / each, fs::path("data") / each);
+}
+
+static result<block_height> copy_stores(const node_files& node, const fs::path& to) {
+  if (!fs::exists(node.data / "ledger")) {
+    if (!fs::exists(node.vote_key_mark)) return 0; // before the first start
+    return make_error(errc::not_found,
+                      node.config.node + " has run, but " + node.data.string()
+                          + " has no ledger; name its data directory with --data");
+  }
+  progress bar("MiB copied", 0);
+  TALLYMESH_CHECK(storage::take_snapshot(node.data, to,
+                                         [&](std::uint64_t done) { bar.update(done >> 20); }));
+  const auto height = storage::check_snapshot(to, node.config.mesh.domain());
+  fs::remove(to / "ledger/lock.mdb");
+  fs::remove(to / "batches/lock.mdb");
+  return height;
+}
+
+static result<void> list_files(const fs::path& directory, manifest& out) {
+  progress bar("MiB hashed", 0);
+  std::uint64_t done = 0;
+  for (const auto& each : fs::recursive_directory_iterator(directory)) {
+    if (each.is_directory()) continue;
+    fs::permissions(each, fs::perms::owner_read | fs::perms::owner_write);
+    TALLYMESH_TRY(
+        out.files[each.path().lexically_relative(directory)],
+        checksum_of(each, {}, [&](std::size_t more) { bar.update((done += more) >> 20); }));
+  }
+  return {};
+}
+
+result<manifest> create(const locations& at, const std::string& node) {
+  using namespace std::chrono;
+  TALLYMESH_TRY(const auto files, files_of(at, node, configs::read_file));
+  if (fs::exists(at.backup))
+    return make_error(errc::conflict, at.backup.string() + " exists; name a new directory");
+  const auto unfinished = at.backup.string() + ".incomplete";
+  if (!fs::create_directories(unfinished))
+    return make_error(errc::conflict,
+                      unfinished
+                          + " exists; remove it, unless another backup is still running");
+  const work_directory work{unfinished};
+  manifest made{node, files.config.mesh.chain.hex()};
+  made.created_ms = duration_cast<milliseconds>(system_clock::now().time_since_epoch()).count();
+  copy_small_files(at, files, work.path); // first, so that no webhook is ahead of the ledger
+  TALLYMESH_TRY(made.height, copy_stores(files, work.path / "data"));
+  TALLYMESH_CHECK(list_files(work.path, made));
+  TALLYMESH_CHECK(sync_file_system(work.path));
+  TALLYMESH_CHECK(write_manifest(work.path, made));
+  fs::rename(work.path, at.backup);
+  TALLYMESH_CHECK(sync_file_system(at.backup));
+  return made;
+}
+
+} // namespace tallymesh::tally::backup

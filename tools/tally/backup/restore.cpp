@@ -1,0 +1,176 @@
+#include "storage/snapshot.hpp"
+#include "storage/vote_log.hpp"
+#include "tools/tally/backup/backup.hpp"
+#include "tools/tally/output.hpp"
+#include "tools/tally/processes.hpp"
+
+namespace tallymesh::tally::backup {
+
+namespace {
+
+/// Copies the files into `to`, unless that is empty.
+result<void> check_files(const fs::path& from, const manifest& listed, const fs::path& to) {
+  progress bar(to.empty() ? "MiB verified" : "MiB restored", listed.size_bytes() >> 20);
+  std::uint64_t done = 0;
+  const auto advance = [&](std::size_t more) { bar.update((done += more) >> 20); };
+  for (const auto& [name, wanted] : listed.files) {
+    const auto copy = to.empty() ? to : to / name;
+    if (!copy.empty()) fs::create_directories(copy.parent_path());
+    TALLYMESH_TRY(const auto found, checksum_of(from / name, copy, advance));
+    if (found != wanted) return damaged_file(from / name, "has the wrong checksum");
+  }
+  return {};
+}
+
+class restorer {
+public:
+  restorer(const locations& at, const manifest& from)
+      : at_(at), from_(from), home_(at.mesh / from.node) {}
+
+  result<restored> run() {
+    TALLYMESH_CHECK(read_configuration());
+    TALLYMESH_CHECK(check_target());
+    TALLYMESH_CHECK(choose_files());
+    const auto unfinished = node_.data / "restore.incomplete";
+    if (!fs::create_directories(unfinished)) return not_empty();
+    const work_directory work{unfinished};
+    TALLYMESH_CHECK(check_files(at_.backup, from_, work.path));
+    TALLYMESH_TRY(const auto height,
+                  storage::check_snapshot(work.path / "data", node_.config.mesh.domain()));
+    if (height != from_.height)
+      return damaged_file(at_.backup, "has a ledger of another height");
+    // Before the key exists, so that an interrupted restore cannot vote either.
+    TALLYMESH_CHECK(prevent_voting(work.path / "retired"));
+    TALLYMESH_CHECK(install(work.path));
+    return restored{from_, node_.data, notes_};
+  }
+
+private:
+  /// As the node will see it: files that exist take precedence.
+  result<void> read_configuration() {
+    TALLYMESH_TRY(node_, files_of(at_, from_.node, [&](const fs::path& file) {
+                    return configs::read_file(
+                        fs::exists(file) ? file : at_.backup / at_.name_of(file));
+                  }));
+    if (node_.config.mesh.chain.hex() == from_.chain && node_.config.node == from_.node)
+      return {};
+    return make_error(errc::conflict, node_.config.file.string()
+                                          + " would describe another node or chain than the "
+                                            "backup; restore into a new directory with --mesh");
+  }
+
+  error not_empty() const {
+    return {errc::conflict, node_.data.string()
+                                + " is not empty; stop the node and move this directory away, "
+                                  "if you want to replace its data"};
+  }
+
+  result<void> check_target() const {
+    if (node_process::find(home_))
+      return make_error(errc::conflict,
+                        from_.node + " is running; stop it first with `tally down`");
+    if (fs::exists(node_.data) && !fs::is_empty(node_.data)) return not_empty();
+    if (at_.data.empty() && !is_inside(normalized(node_.config.data_directory), home_))
+      return make_error(errc::forbidden, "data_directory in node.toml is outside "
+                                             + home_.string() + "; confirm it with --data "
+                                             + node_.data.string());
+    if (!may_write(node_.vote_key_mark) && !fs::exists(node_.vote_key_mark))
+      return make_error(errc::forbidden, "the vote key is outside " + home_.string()
+                                             + "; create the empty file "
+                                             + node_.vote_key_mark.string() + " and try again");
+    return {};
+  }
+
+  /// The paths come from the backup, so they must not reach other nodes or any vote log.
+  bool may_write(const fs::path& file) const {
+    if (!is_inside(file, at_.mesh) || is_inside(file, node_.data)) return false;
+    return is_inside(file, home_)
+           || !fs::exists(at_.mesh / *file.lexically_relative(at_.mesh).begin() / "node.toml");
+  }
+
+  result<void> choose_files() {
+    auto wanted = node_.needed;
+    for (const auto& each : from_.files)
+      if (const auto file = home_ / fs::path(each.first).filename();
+          file.extension() == ".token" && at_.name_of(file) == each.first)
+        wanted.insert(file);
+    for (const auto& file : wanted) {
+      const auto name = at_.name_of(file);
+      const auto listed = from_.files.find(name);
+      if (fs::exists(file)) {
+        if (listed == from_.files.end() || !fs::is_regular_file(file)) continue;
+        TALLYMESH_TRY(const auto present, checksum_of(file, {}, [](std::size_t) {}));
+        if (present != listed->second)
+          notes_.push_back("Kept " + file.string() + ", which differs from the backup.");
+      } else if (listed == from_.files.end()) {
+        return make_error(errc::not_found, "the node needs " + file.string()
+                                               + ", but the backup has no " + name
+                                               + "; create this file and try again");
+      } else if (may_write(file)) {
+        missing_.push_back(file);
+      } else {
+        notes_.push_back("Not restored: " + file.string() + ". Check this path, then copy "
+                         + (at_.backup / name).string() + " there.");
+      }
+    }
+    return {};
+  }
+
+  /// S16.2. The mark is enough; the retired log also lets the node report the reason.
+  result<void> prevent_voting(const fs::path& new_log) const {
+    if (!fs::exists(node_.vote_key_mark)) {
+      // The count in the backup is out of date. No copy of a vote log reaches this one.
+      fs::create_directories(node_.vote_key_mark.parent_path());
+      TALLYMESH_CHECK(configs::replace_file(
+          node_.vote_key_mark, std::to_string(UINT64_MAX)
+                                   + " starts: restored from a backup. Keep this file, so that "
+                                     "the key never votes again.\n"));
+    }
+    const auto& mesh = node_.config.mesh;
+    TALLYMESH_TRY(const auto votes, storage::vote_log::open(new_log, mesh.domain(), false));
+    TALLYMESH_CHECK(votes->begin(mesh.nodes[node_.config.self].vote_key, 0));
+    TALLYMESH_CHECK(votes->retire("this node was restored from a backup, which has no votes"));
+    fs::rename(new_log, node_.data / "votes");
+    return {};
+  }
+
+  result<void> install(const fs::path& work) const {
+    const auto move_data = [&](const char* name) {
+      if (fs::exists(work / "data" / name)) fs::rename(work / "data" / name, node_.data / name);
+    };
+    TALLYMESH_CHECK(sync_file_system(work));
+    move_data("batches"); // a ledger is never without its batches
+    move_data("ledger");
+    for (const auto* each : small_data_files)
+      move_data(each);
+    for (const auto& file : missing_) {
+      TALLYMESH_TRY(const auto text, configs::read_file(work / at_.name_of(file)));
+      fs::create_directories(file.parent_path());
+      TALLYMESH_CHECK(configs::replace_file(file, text));
+    }
+    TALLYMESH_CHECK(sync_file_system(node_.data));
+    return sync_file_system(home_);
+  }
+
+  const locations& at_;
+  const manifest& from_;
+  const fs::path home_; ///< the node's directory
+  node_files node_;
+  std::vector<fs::path> missing_;
+  std::vector<std::string> notes_;
+};
+
+} // namespace
+
+result<manifest> verify(const fs::path& directory) {
+  TALLYMESH_TRY(auto listed, read_manifest(directory));
+  TALLYMESH_CHECK(check_files(directory, listed, {}));
+  return listed;
+}
+
+result<restored> restore(const locations& at) {
+  TALLYMESH_TRY(const auto listed, verify(at.backup));
+  return restorer(at, listed).run();
+}
+
+} // namespace tallymesh::tally::backup
