@@ -577,8 +577,10 @@ struct copy_target {
 std::size_t environment::used_bytes() const {
   MDB_envinfo info{};
   MDB_stat stat{};
+  gate_.enter(); // these read from the map
   mdb_env_info(env_, &info);
   mdb_env_stat(env_, &stat);
+  gate_.leave();
   return (info.me_last_pgno + 1) * stat.ms_psize;
 }
 

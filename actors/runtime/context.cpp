@@ -193,7 +193,7 @@ static std::filesystem::path vote_key_mark(const configs::node_config& config) {
 /// The number of starts in that file; none if the key has never voted.
 static std::optional<std::uint64_t> starts_of_key(const configs::node_config& config) {
   std::ifstream file(vote_key_mark(config));
-  if (!file) return std::nullopt;
+  if (!file && errno == ENOENT) return std::nullopt;
   std::uint64_t starts = 0;
   file >> starts;
   return file ? starts : 0; // unreadable: the key was used, but the number is unknown
@@ -223,7 +223,7 @@ open_votes(const configs::node_config& config, const public_key& own, bool has_b
 }
 
 /// Removes erased data from the free pages of a store that was too large to rewrite while the
-/// node ran. If this fails, the node runs, but does not confirm its erasures.
+/// node ran. Without room for this, the node runs, but does not confirm its erasures.
 template <class Store>
 static void rebuild_if_due(Store& store, std::string_view name, const start_listener& held_up) {
   using clock = std::chrono::steady_clock;
@@ -242,6 +242,8 @@ static void rebuild_if_due(Store& store, std::string_view name, const start_list
     spdlog::info("{}", line);
     if (held_up) held_up(line);
   });
+  if (!done && done.error().code != errc::too_large && done.error().code != errc::overloaded)
+    end_process(done.error(), name); // the store may be closed
   if (!done)
     return spdlog::error("cannot rewrite the {}, so its file still contains erased data: {}",
                          name, done.error().context);
