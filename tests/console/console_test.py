@@ -106,6 +106,7 @@ class Requests(unittest.TestCase):
         headers = self.log_in() | {"Sec-Fetch-Site": "same-origin"}
         for path in ("/v1/accounts/admin/token", "/v1/session/link", "/v1/webhooks"):
             self.assertEqual(self.status("POST", path, headers), 403, path)
+        self.assertEqual(self.status("GET", "/v1/webhooks", headers), 403)
         self.assertEqual(self.status("POST", "/v1/session", headers), 401)
         for secret in (headers["Cookie"].split("=")[1], mesh.link().split("/")[-1]):
             self.assertEqual(self.status("GET", "/v1/status", {"Authorization": f"Bearer {secret}"}), 401)

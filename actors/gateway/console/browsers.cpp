@@ -105,7 +105,9 @@ std::optional<screened> screen_browser(const backend& node, sessions& known,
   if (logs_in) {
     token = known.links.take(token).value_or(token);
   } else if (!secret.empty()) {
-    if (!reads && !(what && session_may_write(what->what)))
+    // The address of a webhook can contain a secret.
+    if (reads ? what && what->what == resource::webhooks
+              : !(what && session_may_write(what->what)))
       return turned_away(403, "a session cannot do this; send a bearer token");
     // Digests are compared, so the time reveals nothing.
     if (what && what->what == resource::operations
