@@ -174,7 +174,8 @@ result<void> replace_file(const std::filesystem::path& file, std::string_view te
   const auto made = file.string() + ".new";
   struct stat before {};
   const bool exists = ::stat(file.c_str(), &before) == 0;
-  descriptor output{::open(made.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)};
+  ::unlink(made.c_str()); // it could be a link to another file
+  descriptor output{::open(made.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600)};
   const bool written = output.number >= 0
                        && (!exists
                            || (::fchown(output.number, before.st_uid, before.st_gid) == 0

@@ -67,6 +67,7 @@ result<void> take_snapshot(const fs::path& from, const fs::path& to,
     fs::create_directories(to / "batches");
     // A batch of the ledger's cut is in the journal, or has moved from there to data.mdb.
     copy_store("ledger");
+    const data_file_lock no_rebuild(from / "batches", LOCK_SH); // it also wipes the journal
     copy_journal(from / "batches/journal", to / "batches/journal");
     copy_store("batches");
   });

@@ -4,6 +4,10 @@
 #include "storage/snapshot.hpp"
 #include "tools/tally/output.hpp"
 
+#include <pwd.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
 namespace tallymesh::tally::backup {
 
 std::string locations::name_of(const fs::path& file) const {
@@ -11,8 +15,24 @@ std::string locations::name_of(const fs::path& file) const {
                                : "external" / file.relative_path();
 }
 
+/// The owner of a directory could plant links there, and so make root read or write any file.
+static result<void> check_owner(fs::path directory) {
+  struct stat info {};
+  while (::stat(directory.c_str(), &info) != 0 && directory.has_relative_path())
+    directory = directory.parent_path();
+  if (::geteuid() != 0 || info.st_uid == 0) return {};
+  const auto* user = ::getpwuid(info.st_uid);
+  const std::string name = user ? user->pw_name : "'#" + std::to_string(info.st_uid) + "'";
+  return make_error(errc::forbidden,
+                    directory.string() + " belongs to " + name
+                        + ", so root must not use it; run this command with `sudo -u " + name
+                        + "`");
+}
+
 result<node_files> files_of(const locations& at, const std::string& node,
                             const configs::file_source& read) {
+  TALLYMESH_CHECK(check_owner(at.mesh));
+  TALLYMESH_CHECK(check_owner(at.mesh / node));
   node_files out;
   const auto read_and_list = [&](const fs::path& file) {
     return read(*out.needed.insert(normalized(file)).first);
@@ -35,6 +55,7 @@ result<node_files> files_of(const locations& at, const std::string& node,
              : at.mesh == "/etc/tallymesh"
                  ? fs::path("/var/lib/tallymesh") / node // tallyd@.service
                  : normalized(x.data_directory);
+  TALLYMESH_CHECK(check_owner(out.data));
   return out;
 }
 

@@ -76,20 +76,25 @@ private:
                                              + node_.data.string());
     if (!may_write(node_.vote_key_mark) && !fs::exists(node_.vote_key_mark))
       return make_error(errc::forbidden, "the vote key is outside " + home_.string()
-                                             + "; create the empty file "
-                                             + node_.vote_key_mark.string() + " and try again");
+                                             + "; write " + std::to_string(UINT64_MAX)
+                                             + " into " + node_.vote_key_mark.string()
+                                             + " and try again");
     return {};
   }
 
   /// The paths come from the backup, so they must not reach other nodes or any vote log.
   bool may_write(const fs::path& file) const {
     if (!is_inside(file, at_.mesh) || is_inside(file, node_.data)) return false;
-    return is_inside(file, home_)
-           || !fs::exists(at_.mesh / *file.lexically_relative(at_.mesh).begin() / "node.toml");
+    if (is_inside(file, home_)) return true;
+    const auto top = *file.lexically_relative(at_.mesh).begin();
+    return file.filename() != "node.toml" && !fs::exists(at_.mesh / top / "node.toml")
+           && std::ranges::none_of(node_.config.mesh.nodes,
+                                   [&](const auto& x) { return x.name == top.string(); });
   }
 
   result<void> choose_files() {
     auto wanted = node_.needed;
+    wanted.erase(node_.vote_key_mark); // see prevent_voting
     for (const auto& each : from_.files)
       if (const auto file = home_ / fs::path(each.first).filename();
           file.extension() == ".token" && at_.name_of(file) == each.first)
