@@ -13,8 +13,8 @@ list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/tools/cmake)
 
 find_program(TALLYMESH_CCACHE ccache)
 if(TALLYMESH_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
-  # Without this setting, ccache skips all files that use a precompiled header.
-  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_SLOPPINESS=pch_defines,time_macros ${TALLYMESH_CCACHE})
+  # Without these settings, ccache preprocesses each new file twice, and skips those with a precompiled header.
+  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_DEPEND=1 CCACHE_SLOPPINESS=pch_defines,time_macros ${TALLYMESH_CCACHE})
 endif()
 
 include(Dependencies)

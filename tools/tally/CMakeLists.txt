@@ -1,5 +1,21 @@
+# What runs for each row of a large file.
+add_library(tallymesh_tally_rows OBJECT
+  loader.cpp
+  reconcile/cell_encoder.cpp
+  reconcile/own_rows.cpp
+  reconcile/reconciliation.cpp
+  reconcile/table_difference.cpp
+  rows.cpp
+  source/column_form.cpp
+  source/json_rows.cpp
+  source/lines.cpp
+)
+tallymesh_target(tallymesh_tally_rows)
+target_compile_options(tallymesh_tally_rows PRIVATE $<$<CONFIG:Debug>:-O0>) # halves the time with sanitizers
+target_link_libraries(tallymesh_tally_rows PRIVATE tallymesh_configs Boost::json)
+
 # What the commands are made of, apart from them so that tests can drive it.
-add_library(tallymesh_tally STATIC
+add_library(tallymesh_tally STATIC $<TARGET_OBJECTS:tallymesh_tally_rows>
   certificates/consistency.cpp
   certificates/erasure.cpp
   certificates/parts.cpp
@@ -9,33 +25,23 @@ add_library(tallymesh_tally STATIC
   contract_files.cpp
   http_client.cpp
   inbox_file.cpp
-  loader.cpp
   mesh.cpp
   operations.cpp
   output.cpp
   processes.cpp
   proposals.cpp
   reconcile/causes.cpp
-  reconcile/cell_encoder.cpp
   reconcile/corrections.cpp
   reconcile/lost_zeros.cpp
-  reconcile/own_rows.cpp
-  reconcile/reconciliation.cpp
   reconcile/report.cpp
-  reconcile/table_difference.cpp
   reconcile/table_snapshot.cpp
   reconcile/workbook.cpp
   request_signer.cpp
-  rows.cpp
-  source/column_form.cpp
-  source/json_rows.cpp
-  source/lines.cpp
   source/query.cpp
   source/xlsx.cpp
   subscriber.cpp
 )
-tallymesh_target(tallymesh_tally)
-target_compile_options(tallymesh_tally PRIVATE $<$<CONFIG:Debug>:-O0>) # halves the time with sanitizers
+tallymesh_cold_target(tallymesh_tally)
 target_link_libraries(tallymesh_tally
   PUBLIC tallymesh_configs tallymesh_gateway_json tallymesh_text Boost::json
   PRIVATE CLI11::CLI11 PkgConfig::expat PkgConfig::libzip PkgConfig::mariadb PkgConfig::odbc soci::soci PkgConfig::sodium PkgConfig::utf8proc PkgConfig::xlsxwriter tallymesh_http Threads::Threads)

@@ -193,9 +193,9 @@ std::string fields_text(const contracts::table& of, const contracts::field_numbe
   return "{" + text + "}";
 }
 
-using lines = std::vector<std::string>;
+using text_lines = std::vector<std::string>;
 
-void compare_right(lines& out, const std::string& of, const char* right,
+void compare_right(text_lines& out, const std::string& of, const char* right,
                    const std::vector<contracts::grantee>& before,
                    const std::vector<contracts::grantee>& after) {
   const auto was = grantees_text(before), is = grantees_text(after);
@@ -203,7 +203,7 @@ void compare_right(lines& out, const std::string& of, const char* right,
 }
 
 /// Compares fields or parameters by name.
-void compare_fields(lines& out, const std::string& of, const char* word,
+void compare_fields(text_lines& out, const std::string& of, const char* word,
                     const std::vector<contracts::field>& before,
                     const std::vector<contracts::field>& after) {
   const auto named = [](const auto& list, const std::string& name) {
@@ -222,14 +222,15 @@ void compare_fields(lines& out, const std::string& of, const char* word,
   }
 }
 
-void compare_tables(lines& out, const contracts::table& before, const contracts::table& after) {
+void compare_tables(text_lines& out, const contracts::table& before,
+                    const contracts::table& after) {
   const auto of = "table " + after.full_name;
   compare_fields(out, of, "field", before.fields, after.fields);
   if (fields_text(before, before.key) != fields_text(after, after.key))
     out.push_back(of + ": key: " + fields_text(before, before.key) + " -> "
                   + fields_text(after, after.key));
   const auto indexes_of = [](const contracts::table& x) {
-    lines all;
+    text_lines all;
     for (const auto& each : x.indexes)
       all.push_back(fields_text(x, each));
     return all;
@@ -254,7 +255,7 @@ void compare_tables(lines& out, const contracts::table& before, const contracts:
 
 std::vector<std::string> differences_between(const contracts::contract& before,
                                              const contracts::contract& after) {
-  lines out;
+  text_lines out;
   if (before.version != after.version)
     out.push_back("version: " + std::to_string(before.version) + " -> "
                   + std::to_string(after.version));

@@ -12,7 +12,7 @@ struct webhook_options {
   place where;
   std::string id, url, table, contract, record, kinds, after, from;
 };
-using options_ptr = std::shared_ptr<webhook_options>;
+using webhook_options_ptr = std::shared_ptr<webhook_options>;
 
 std::string path_of(const webhook_options& options, const char* below = "") {
   return "/v1/webhooks/" + url_encoded(options.id) + below;
@@ -179,7 +179,7 @@ void add_webhook(command& program) {
     options->where.declare(made, true);
     const auto action = [options, run](const invocation& args) { return run(*options, args); };
     which == "list" ? made.on_listing(action) : made.on_run(action);
-    return std::pair<command&, options_ptr>(made, options);
+    return std::pair<command&, webhook_options_ptr>(made, options);
   };
   auto [add, added] = sub(
       "add",

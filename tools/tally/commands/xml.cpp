@@ -64,7 +64,7 @@ result<std::string> fault_of(const xml_options& options, const std::string& send
   return refused ? refused->detail : std::string();
 }
 
-std::int64_t now_ms() {
+std::int64_t arrival_ms() {
   return std::chrono::duration_cast<std::chrono::milliseconds>(
              std::chrono::system_clock::now().time_since_epoch())
       .count();
@@ -77,7 +77,7 @@ std::string answer_text(const xml::exchange& given, xml::answer_code code,
   made.code = code;
   made.outcome = made.reason = outcome;
   made.height = 1;
-  made.time_ms = now_ms();
+  made.time_ms = arrival_ms();
   return given.answer(made).body;
 }
 
@@ -85,14 +85,14 @@ json::object answers_of(const xml::exchange& given, const std::string& fault) {
   json::object out;
   if (given.refused()) {
     auto why = *given.refused();
-    why.time_ms = now_ms();
+    why.time_ms = arrival_ms();
     out["refused"] = given.answer(why).body;
     return out;
   }
   if (!fault.empty()) {
     xml::verdict made;
     made.code = xml::answer_code::bad_body;
-    made.time_ms = now_ms();
+    made.time_ms = arrival_ms();
     made.outcome = "bad_body";
     made.reason = fault;
     out["refused"] = given.answer(made).body;
