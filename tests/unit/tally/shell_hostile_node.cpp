@@ -142,7 +142,14 @@ caf::behavior random_introspector(caf::event_based_actor* self, std::uint64_t se
   };
 }
 
-/// Never stops answering a question. Sends `at_once` frames every millisecond.
+#ifdef TALLYMESH_SANITIZED
+/// This build is many times slower, and a node disconnects a shell that cannot keep up.
+constexpr std::chrono::milliseconds flood_pause{50};
+#else
+constexpr std::chrono::milliseconds flood_pause{1};
+#endif
+
+/// Never stops answering a question. Sends `at_once` frames, then pauses.
 caf::behavior endless_introspector(caf::event_based_actor* self, int at_once) {
   self->set_default_handler(caf::drop);
   const auto handles = std::make_shared<operator_handles>();
@@ -164,7 +171,7 @@ caf::behavior endless_introspector(caf::event_based_actor* self, int at_once) {
             make_frame(introspection::answer{number, false, {}, std::move(body)}));
         for (int i = 0; i < at_once; ++i)
           self->send(at->second, frame_atom::value, frame);
-        self->delayed_send(self, std::chrono::milliseconds(1), serial, number);
+        self->delayed_send(self, flood_pause, serial, number);
       },
   };
 }
