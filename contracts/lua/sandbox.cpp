@@ -370,8 +370,8 @@ std::size_t number_if_compiling(const char* text, void* into) {
   return compiling ? number_of_text(text, into) : 0;
 }
 
-// Lua compares strings by one strcoll for each zero byte in them, which takes longer than its
-// gas.
+// Lua calls strcoll once for each zero byte in the strings that it compares. Gas does not
+// cover so many calls, so the linker substitutes this faster function.
 extern "C" int __wrap_strcoll(const char* a, const char* b) {
   return (*a | *b) == 0 ? 0 : std::strcmp(a, b);
 }

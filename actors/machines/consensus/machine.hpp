@@ -21,8 +21,8 @@ struct settings {
   validator_set nodes;
   credentials keys;
   std::int64_t delta_ms = 500; ///< Δ: expected upper bound of a message delay
-  std::int64_t gather_ms =
-      20; ///< a leader waits this long for more batches, at most Δ/4 (S11 W1)
+  /// The longest wait of a leader for more batches; also limited to Δ/4 (S11 W1).
+  std::int64_t gather_ms = 20;
   std::int64_t idle_status_ms = 1000;       ///< between status messages without work (S14.1)
   std::int64_t clock_tolerance_ms = 30'000; ///< how far a block's time may be ahead (S7.6)
   std::size_t undelivered_blocks = 64;      ///< passed to the executor, not yet executed

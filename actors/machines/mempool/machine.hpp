@@ -18,9 +18,9 @@ struct settings {
   std::size_t batch_bytes =
       512 * 1024;                   ///< a batch is created when its operations reach this size
   std::int64_t batch_delay_ms = 50; ///< or when its first operation has waited this long
-  bool seal_when_idle = true;       ///< or when all own batches are final,
-  std::int64_t regroup_ms =
-      16; ///< and their clients are back, for which it waits at most this long
+  bool seal_when_idle = true;       ///< or when all own batches are final
+  /// How long an idle lane then waits at most for the clients of its last batch.
+  std::int64_t regroup_ms = 16;
   std::size_t queue_bytes = 64 << 20; ///< operations accepted here and not yet final
   std::size_t queue_operations = 200'000;
   /// Own batches not yet final, and operations in them. Further operations stay queued, where
