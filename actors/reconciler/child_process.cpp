@@ -10,6 +10,7 @@
 #include <spawn.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
+#include <thread>
 #include <unistd.h>
 #include <utility>
 
@@ -129,12 +130,16 @@ child_end run_child(const std::vector<std::string>& command,
   child_end out;
   auto output = make_pipe(), errors = make_pipe();
   pid_t child = -1;
-  const int failed = spawn(child, command, environment, output.to.get(), errors.to.get());
+  int failed = 0;
+  // The child inherits the priority of this thread, so it has it from its first instruction.
+  std::thread([&] {
+    ::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()), 10);
+    failed = spawn(child, command, environment, output.to.get(), errors.to.get());
+  }).join();
   if (failed != 0) {
     out.errors = command[0] + ": " + std::strerror(failed);
     return out;
   }
-  ::setpriority(PRIO_PROCESS, static_cast<id_t>(child), 10);
   output.to.shut();
   errors.to.shut();
   const descriptor child_fd(::pidfd_open(child, 0));
