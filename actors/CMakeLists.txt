@@ -4,6 +4,7 @@ add_library(tallymesh_machines STATIC
   machines/consensus/machine.cpp
   machines/contract_executor/execution_fetch.cpp
   machines/contract_executor/machine.cpp
+  machines/mempool/courier.cpp
   machines/mempool/describe.cpp
   machines/mempool/fetcher.cpp
   machines/mempool/lane.cpp

@@ -35,6 +35,13 @@ const genesis_account* genesis::find_account(std::string_view name,
   return nullptr;
 }
 
+roster genesis::first_roster() const {
+  roster out{epoch, vm, static_cast<std::uint16_t>(nodes.size()), {}};
+  for (node_index i = 0; i < nodes.size(); ++i)
+    out.voters.push_back({i, nodes[i].name, {}, nodes[i].link_key, nodes[i].vote_key});
+  return out;
+}
+
 digest chain_digest(const genesis& x) { return hash(digest_kind::genesis, encode(x)); }
 
 namespace {
@@ -65,7 +72,7 @@ void read_limits(section from, genesis_limits& out) {
                                          + std::to_string(out.batch_bytes));
 }
 
-void read_vm(section from, genesis_vm& out) {
+void read_vm(section from, vm_id& out) {
   std::string prices;
   from.text("version", out.version, presence::required, 64);
   from.text("digest", prices, presence::required, 64);
@@ -175,7 +182,7 @@ result<genesis> parse_genesis(std::string_view text, const std::filesystem::path
                {"mesh", "epoch", "created", "limits", "vm", "node", "account", "contract"});
   genesis out;
   root.name("mesh", out.mesh);
-  root.number("epoch", out.epoch, 1, UINT32_MAX);
+  root.number("epoch", out.epoch, 1, INT32_MAX);
   root.text("created", out.created, presence::optional, 64);
   read_limits(root.table("limits", {"batch_bytes", "block_batches", "block_payload_bytes"}),
               out.limits);

@@ -4,7 +4,7 @@
 #pragma once
 
 #include "configs/document.hpp"
-#include "messages/signed_item.hpp"
+#include "messages/epoch.hpp"
 
 #include <functional>
 
@@ -23,18 +23,6 @@ struct genesis_limits {
   template <class Archive>
   void serialize(Archive& a) {
     a(batch_bytes, block_batches, block_payload_bytes);
-  }
-};
-
-/// The VM that runs contracts. With a different one a node would compute different results, so
-/// contracts::check_vm compares it with the VM of this binary.
-struct genesis_vm {
-  std::string version; ///< "Lua 5.4.4, gas table 3, x86_64"
-  digest prices;       ///< of gas prices and limits
-
-  template <class Archive>
-  void serialize(Archive& a) {
-    a(version, prices);
   }
 };
 
@@ -85,7 +73,7 @@ struct genesis {
   std::uint32_t epoch = 1;
   std::string created;
   genesis_limits limits;
-  genesis_vm vm;
+  vm_id vm;
   std::vector<genesis_node> nodes;         ///< by node_index
   std::vector<genesis_account> accounts;   ///< ascending by node, then name
   std::vector<genesis_contract> contracts; ///< ascending by name
@@ -99,6 +87,7 @@ struct genesis {
   std::optional<node_index> index_of(std::string_view node) const;
   const genesis_account* find_account(std::string_view name, std::string_view node) const;
   signing_domain domain() const { return {chain, epoch}; }
+  roster first_roster() const;
 };
 
 /// Errors: not_found, too_large, bad_config.

@@ -163,12 +163,19 @@ void read_identity(section& root, node_config& out, const file_source& read) {
   }
   out.mesh = std::move(*mesh);
   const auto self = out.mesh.index_of(out.node);
+  if (root.has("number")) {
+    out.has_genesis_keys = false;
+    root.number("number", out.self, self ? *self : out.mesh.nodes.size(),
+                self ? *self : limits::max_members - 1);
+    if (!self) return;
+  }
   if (!self) {
     std::string names;
     for (const auto& each : out.mesh.nodes)
       (names += names.empty() ? "" : ", ") += each.name;
     return root.fail("node", "is " + in_quotes(out.node) + ", expected a node of "
-                                 + out.genesis_file.string() + ": " + names.substr(0, 200));
+                                 + out.genesis_file.string() + ": " + names.substr(0, 200)
+                                 + "; other nodes need a number, see `tally node add --help`");
   }
   out.self = *self;
   out.link.listen = out.mesh.nodes[*self].address;
@@ -181,9 +188,9 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   TALLYMESH_TRY(const auto document, parse_toml(text, file.string()));
   reading state{file.string(), {}};
   section root(state, document, "", 1,
-               {"node", "genesis", "data_directory", "link_key_file", "vote_key_file", "link",
-                "gateway", "mempool", "consensus", "log", "durability", "operator", "reconcile",
-                "xml"});
+               {"node", "number", "genesis", "data_directory", "link_key_file", "vote_key_file",
+                "link", "gateway", "mempool", "consensus", "log", "durability", "operator",
+                "reconcile", "xml"});
   auto link =
       root.table("link", {"listen", "handshake_timeout_ms", "heartbeat_ms", "peer_timeout_ms",
                           "reconnect_min_ms", "reconnect_max_ms", "queue_bytes"});
@@ -192,7 +199,7 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
                                         "max_request_bytes", "webhook_targets", "hosts"});
   auto mempool = root.table(
       "mempool", {"batch_bytes", "batch_delay_ms", "queue_bytes", "queue_operations"});
-  auto consensus = root.table("consensus", {"delta_ms"});
+  auto consensus = root.table("consensus", {"delta_ms", "survivors", "survivors_epoch"});
   auto log = root.table("log", {"level", "format", "file"});
   auto durability = root.table("durability", {"ledger"});
 
@@ -201,9 +208,16 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   read_identity(root, out, read);
   if (state.failure) return std::move(*state.failure);
   read_link(link, out.link);
+  if (out.self >= out.mesh.nodes.size())
+    link.address("listen", out.link.listen, presence::required);
   read_gateway(gateway, out.gateway);
   read_mempool(mempool, out.mempool, out.mesh.limits);
   read_duration(consensus, "delta_ms", out.consensus.delta, 10, 60'000);
+  consensus.texts("survivors", out.consensus.survivors, limits::max_nodes);
+  consensus.number("survivors_epoch", out.consensus.survivors_epoch, 1, UINT32_MAX);
+  if (consensus.has("survivors") && !consensus.has("survivors_epoch"))
+    consensus.fail("survivors",
+                   "needs survivors_epoch, the epoch that `tally node list` shows");
   read_log(log, out.log);
   durability.choice("ledger", out.durability.ledger, presence::optional, durabilities);
   read_operators(root, out);
@@ -343,10 +357,27 @@ static result<signing_key> load_key(const std::filesystem::path& file,
 }
 
 result<node_keys> load_keys(const node_config& node) {
+  if (!node.has_genesis_keys) {
+    TALLYMESH_TRY(auto link, signing_key::load(node.link_key_file));
+    return node_keys{std::move(link), std::nullopt};
+  }
   const auto& self = node.mesh.nodes[node.self];
   TALLYMESH_TRY(auto link, load_key(node.link_key_file, self.link_key, node, "link_key"));
+  if (std::error_code unknown;
+      !exists(node.vote_key_file, unknown) && exists(node.starts_file(), unknown))
+    return node_keys{std::move(link), std::nullopt};
   TALLYMESH_TRY(auto vote, load_key(node.vote_key_file, self.vote_key, node, "vote_key"));
   return node_keys{std::move(link), std::move(vote)};
+}
+
+result<std::vector<handover>> load_epochs(const std::filesystem::path& file,
+                                          const genesis& mesh) {
+  if (std::error_code unknown; !exists(file, unknown)) return std::vector<handover>();
+  TALLYMESH_TRY(const auto text, read_bounded(file, std::size_t{1} << 30));
+  auto all = read_handovers(text, mesh.first_roster(), mesh.chain);
+  if (all) return all;
+  return make_error(errc::bad_config, file.string() + ": " + all.error().context
+                                          + "; remove this file, or copy that of another node");
 }
 
 // --- current values

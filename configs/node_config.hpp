@@ -54,6 +54,9 @@ struct mempool_config {
 
 struct consensus_config {
   milliseconds delta{500};
+  /// S30: voters with which this node continues after the quorum of this epoch was lost.
+  std::vector<std::string> survivors;
+  std::uint32_t survivors_epoch = 0;
 };
 
 enum class log_level { trace, debug, info, warning, error, critical };
@@ -84,7 +87,8 @@ struct node_operator {
 struct node_config {
   std::filesystem::path file;
   std::string node;
-  node_index self = 0; ///< of `node` in `mesh`
+  node_index self = 0;          ///< its number: `number`, or its place in genesis
+  bool has_genesis_keys = true; ///< false with `number`: it has joined or was rekeyed later
   std::filesystem::path genesis_file;
   genesis mesh;
   std::filesystem::path data_directory;
@@ -101,6 +105,12 @@ struct node_config {
   /// The source of each value that is not a default ("node.toml:12", "command line"), by full
   /// key.
   std::map<std::string, std::string> origins;
+
+  // Next to the keys, so that they survive a loss of the data directory.
+  /// Counts the starts of the node (S16.2).
+  std::filesystem::path starts_file() const { return vote_key_file.string() + ".used"; }
+  /// The handovers of all epochs (S29).
+  std::filesystem::path epochs_file() const { return link_key_file.parent_path() / "epochs"; }
 };
 
 /// All current values with their sources, for display. Contains no private keys or tokens.
@@ -128,10 +138,15 @@ result<void> set_ledger_durability(node_config& out, std::string_view text);
 result<void> resolve_listening(node_config& config);
 
 struct node_keys {
-  signing_key link, vote;
+  signing_key link;
+  std::optional<signing_key> vote; ///< that of genesis, until a later epoch has replaced it
 };
-/// Loads both keys and checks that they match genesis.
+/// Loads the keys, and checks those that genesis names.
 /// Errors: those of signing_key::load; bad_config.
 result<node_keys> load_keys(const node_config& node);
+
+/// The verified content of a file of handovers; empty if there is no file. Errors: bad_config.
+result<std::vector<handover>> load_epochs(const std::filesystem::path& file,
+                                          const genesis& mesh);
 
 } // namespace tallymesh::configs

@@ -4,6 +4,7 @@ add_library(tallymesh_messages STATIC
   bytes.cpp
   consistency.cpp
   digest.cpp
+  epoch.cpp
   erasure.cpp
   introspection.cpp
   json_keys.cpp

@@ -11,7 +11,7 @@ account_id author_of(const operation& what, node_index lane) {
   auto name = std::string_view(what.author).substr(0, limits::max_name_bytes);
   while (!is_utf8(name)) // cut inside a character: a receipt must hold valid text
     name.remove_suffix(1);
-  return {std::string(name), what.home.value_or(lane)};
+  return {std::string(name), what.home.value_or(origin_of(what, lane))};
 }
 
 std::size_t id_hash::operator()(const operation_id& id, const account_id& author) const {
@@ -140,7 +140,7 @@ result<batch_ptr> open_batch(bytes body, const signature& signed_by) {
     return std::move(refused.why);
   }
   const auto& content = x.content;
-  if (content.lane >= limits::max_nodes || content.seq == 0
+  if (content.lane >= limits::max_members || content.seq == 0
       || (content.seq == 1) != content.parent.is_zero())
     return make_error(errc::malformed, "a batch with an impossible lane, number or parent");
   if (x.full_bytes > limits::max_batch_bytes)
@@ -163,6 +163,15 @@ batch_ptr erase_arguments(const sealed_batch& from, std::span<const std::uint32_
   TALLYMESH_INVARIANT(x.id == from.id); // because the encoding is canonical
   x.signed_by = from.signed_by;
   return std::make_shared<const sealed_batch>(std::move(x));
+}
+
+std::vector<lane_tip> with_all_lanes(const std::vector<lane_tip>& cut, std::size_t lanes) {
+  std::vector<lane_tip> out(lanes);
+  for (node_index i = 0; i < lanes; ++i)
+    out[i].lane = i;
+  for (const auto& each : cut)
+    out.at(each.lane) = each;
+  return out;
 }
 
 TALLYMESH_ENCODING(batch);

@@ -63,6 +63,9 @@ struct lane_tip {
   auto operator<=>(const lane_tip&) const = default;
 };
 
+/// One tip for each of so many lanes. Those that are not in `cut` are empty.
+std::vector<lane_tip> with_all_lanes(const std::vector<lane_tip>& cut, std::size_t lanes);
+
 /// A batch without its operations.
 struct batch_header {
   lane_tip tip;
@@ -70,6 +73,7 @@ struct batch_header {
   std::size_t size_bytes = 0; ///< encoded, with all arguments
   std::size_t operations = 0;
   signature signed_by; ///< of the lane's owner; needed as evidence (S18)
+  std::uint32_t epoch = 0;
   auto operator<=>(const batch_header&) const = default;
 };
 
@@ -95,7 +99,8 @@ struct sealed_batch {
     return {item_kind::batch, content.lane, content.seq, id, signed_by};
   }
   batch_header header() const {
-    return {tip(), content.parent, full_bytes, content.operations.size(), signed_by};
+    return {tip(),     content.parent, full_bytes, content.operations.size(),
+            signed_by, content.epoch};
   }
 };
 using batch_ptr = std::shared_ptr<const sealed_batch>;

@@ -26,7 +26,7 @@ result<block_ptr> open_block(bytes body, node_index leader, const signature& sig
       || content.contradictions.size() > limits::max_block_evidence)
     return make_error(errc::too_large, "a block with too many lanes or too much evidence");
   for (std::size_t i = 0; i < content.cut.size(); ++i)
-    if (content.cut[i].seq == 0 || content.cut[i].lane >= limits::max_nodes
+    if (content.cut[i].seq == 0 || content.cut[i].lane >= limits::max_members
         || (i > 0 && content.cut[i].lane <= content.cut[i - 1].lane))
       return make_error(errc::malformed, "a block whose cut is not in order of lanes");
   const auto id = hash(digest_kind::block, bytes_view(body));
@@ -44,11 +44,22 @@ block_ptr genesis_block(const signing_domain& domain) {
   return std::make_shared<const sealed_block>(std::move(first));
 }
 
+digest survivors_digest(const std::vector<node_index>& nodes) {
+  return hash(digest_kind::survivors, encode_all(nodes));
+}
+
 validator_set validator_set::make(const digest& chain, std::uint32_t epoch,
                                   std::uint16_t size) {
-  TALLYMESH_INVARIANT(size >= 1 && size <= limits::max_nodes);
-  validator_set nodes{epoch, size, std::vector<node_index>(size)};
-  std::iota(nodes.permutation.begin(), nodes.permutation.end(), node_index{0});
+  std::vector<node_index> voters(size);
+  std::iota(voters.begin(), voters.end(), node_index{0});
+  return make(chain, epoch, std::move(voters), size);
+}
+
+validator_set validator_set::make(const digest& chain, std::uint32_t epoch,
+                                  std::vector<node_index> voters, std::uint16_t lanes) {
+  TALLYMESH_INVARIANT(!voters.empty() && voters.size() <= limits::max_nodes
+                      && voters.back() < lanes);
+  validator_set nodes{epoch, static_cast<std::uint16_t>(voters.size()), voters, voters, lanes};
   const auto rank = [&](node_index i) {
     return hash(digest_kind::genesis, {chain.raw, encode_all(epoch, i)});
   };
@@ -57,22 +68,46 @@ validator_set validator_set::make(const digest& chain, std::uint32_t epoch,
   return nodes;
 }
 
+bool validator_set::votes(node_index node) const {
+  return std::ranges::binary_search(voters, node);
+}
+
+bool validator_set::has_quorum(const std::function<bool(node_index)>& counts) const {
+  return std::ranges::count_if(voters, counts) >= quorum()
+         || (!survivors.empty() && std::ranges::all_of(survivors, counts));
+}
+
+/// S30.
+static result<void> verify_mandates(const certificate& x, const credentials& keys) {
+  std::vector<node_index> signers;
+  for (const auto& each : x.votes)
+    signers.push_back(each.first);
+  if (x.mandates.size() != signers.size())
+    return make_error(errc::malformed, "a certificate without a mandate for each vote");
+  const auto all = survivors_digest(signers);
+  for (std::size_t i = 0; i < signers.size(); ++i)
+    if (!keys.check({item_kind::mandate, signers[i], 0, all, x.mandates[i]}))
+      return make_error(errc::bad_signature, "a certificate with an invalid mandate");
+  return {};
+}
+
 result<void> verify(const certificate& x, const validator_set& nodes, const credentials& keys) {
   const bool null = x.kind == item_kind::nullify;
   if (x.kind != item_kind::notarize && !null && x.kind != item_kind::finalize)
     return make_error(errc::malformed, "a certificate of an invalid kind");
   if (null != x.block.is_zero())
     return make_error(errc::malformed, "a certificate whose digest does not match its kind");
-  if (x.votes.size() < nodes.quorum() || x.votes.size() > nodes.size)
+  const std::size_t least = x.mandates.empty() ? nodes.quorum() : nodes.faulty() + 1;
+  if (x.votes.size() < least || x.votes.size() > nodes.size)
     return make_error(errc::malformed, "a certificate without a quorum of votes");
   for (std::size_t i = 0; i < x.votes.size(); ++i) {
-    if (x.votes[i].first >= nodes.size || (i > 0 && x.votes[i].first <= x.votes[i - 1].first))
+    if (!nodes.votes(x.votes[i].first) || (i > 0 && x.votes[i].first <= x.votes[i - 1].first))
       return make_error(errc::malformed,
                         "a certificate whose signers are unknown, repeated or not in order");
     if (!keys.check({x.kind, x.votes[i].first, x.view, x.block, x.votes[i].second}))
       return make_error(errc::bad_signature, "a certificate with an invalid signature");
   }
-  return {};
+  return x.mandates.empty() ? result<void>() : verify_mandates(x, keys);
 }
 
 TALLYMESH_ENCODING(block);

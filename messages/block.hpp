@@ -18,6 +18,18 @@ struct execution_claim {
   auto operator<=>(const execution_claim&) const = default;
 };
 
+/// In the block that closes an epoch (S22), and in the flush blocks after it (S23).
+struct closing {
+  digest next;  ///< of the next roster
+  digest first; ///< the closing block; zero in that block itself
+
+  template <class Archive>
+  void serialize(Archive& a) {
+    a(next, first);
+  }
+  auto operator<=>(const closing&) const = default;
+};
+
 struct block {
   std::uint32_t epoch = 0;
   view_number view = 0;
@@ -28,10 +40,12 @@ struct block {
   execution_claim executed;
   std::int64_t time_ms = 0; ///< milliseconds since 1970; never below the parent's
   std::vector<evidence> contradictions;
+  std::optional<closing> closes = {};
 
+  bool is_flush() const { return closes && !closes->first.is_zero(); }
   template <class Archive>
   void serialize(Archive& a) {
-    a(epoch, view, height, parent_view, parent, cut, executed, time_ms, contradictions);
+    a(epoch, view, height, parent_view, parent, cut, executed, time_ms, contradictions, closes);
   }
 };
 
@@ -68,22 +82,38 @@ struct certificate {
   view_number view = 0;
   digest block; ///< zero for a nullification
   std::vector<std::pair<node_index, signature>> votes;
+  /// Only without a quorum: each signer's mandate for exactly these signers (S30).
+  std::vector<signature> mandates = {};
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(closed(kind), view, block, votes);
+    a(closed(kind), view, block, votes, mandates);
   }
   auto operator<=>(const certificate&) const = default;
 };
 
-/// The nodes of an epoch: number, quorum and order of leaders (rule S0).
+/// What a mandate signs. `nodes`: ascending.
+digest survivors_digest(const std::vector<node_index>& nodes);
+
+/// The voters of an epoch: number, quorum and order of leaders (rule S0).
 struct validator_set {
   std::uint32_t epoch = 0;
   std::uint16_t size = 0;              ///< n
-  std::vector<node_index> permutation; ///< of 0..n-1: the order in which nodes lead
+  std::vector<node_index> permutation; ///< of `voters`: the order in which they lead
+  std::vector<node_index> voters;      ///< ascending
+  std::uint16_t lanes = 0;             ///< above the number of every node that ever voted
+  /// S30: this node's operator has decided to continue with these voters. Ascending, more than
+  /// f, and with this node; usually none.
+  std::vector<node_index> survivors = {};
 
-  /// Ranks each index by its digest with chain and epoch, so that all nodes get the same order.
+  /// Ranks each voter by its digest with chain and epoch, so that all nodes get the same order.
+  static validator_set make(const digest& chain, std::uint32_t epoch,
+                            std::vector<node_index> voters, std::uint16_t lanes);
+  /// Of the nodes 0 to size-1.
   static validator_set make(const digest& chain, std::uint32_t epoch, std::uint16_t size);
+  bool votes(node_index node) const;
+  /// True if `counts` holds for q voters, or for all survivors.
+  bool has_quorum(const std::function<bool(node_index)>& counts) const;
   std::uint16_t faulty() const { return static_cast<std::uint16_t>((size - 1) / 3); } ///< f
   std::uint16_t quorum() const {
     return static_cast<std::uint16_t>(size - faulty());
@@ -91,8 +121,8 @@ struct validator_set {
   node_index leader(view_number view) const { return permutation[view % size]; }
 };
 
-/// Checks kind, signers (known, distinct, ascending), their number (at least q) and all
-/// signatures. Errors: malformed, bad_signature.
+/// Checks kind, signers (voters, distinct, ascending), their number (at least q, or f+1 with
+/// mandates) and all signatures. Errors: malformed, bad_signature.
 result<void> verify(const certificate& x, const validator_set& nodes, const credentials& keys);
 
 } // namespace tallymesh

@@ -39,7 +39,10 @@ enum class digest_kind {
   erasure,
   event,
   request,
-  consistency
+  consistency,
+  roster,
+  voucher,
+  survivors
 };
 
 digest hash(digest_kind kind, bytes_view raw);

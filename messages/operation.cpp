@@ -33,10 +33,11 @@ operation_summary summarize(const operation& what, bytes_view encoded) {
   const std::size_t signature_bytes =
       what.author_signature ? what.author_signature->raw.size() : 0;
   const std::size_t home_bytes = what.home ? sizeof *what.home : 0;
+  const std::size_t voucher_bytes = what.carried ? sizeof(node_index) + sizeof(signature) : 0;
   // Everything before the arguments and the flag that says whether they are erased.
-  const auto head =
-      encoded.first(what.id.raw.size() + 4 + what.contract.size() + 4 + what.action.size() + 4
-                    + what.author.size() + 8 + 1 + signature_bytes + 1 + home_bytes);
+  const auto head = encoded.first(what.id.raw.size() + 4 + what.contract.size() + 4
+                                  + what.action.size() + 4 + what.author.size() + 8 + 1
+                                  + signature_bytes + 1 + home_bytes + 1 + voucher_bytes);
   const auto arguments =
       what.erased ? *what.erased : size_and_digest(encoded.subspan(head.size() + 1));
   return {head, arguments};
@@ -47,6 +48,11 @@ digest author_signing_digest(const digest& chain, node_index home, const operati
                                     encode_all(what.id, what.contract, what.action, what.author,
                                                what.valid_until_ms, home),
                                     covered(arguments_of(what))});
+}
+
+digest voucher_digest(const digest& chain, node_index node, const operation& what) {
+  return hash(digest_kind::voucher, {author_signing_digest(chain, node, what).raw,
+                                     encode_all(what.author_signature, what.home)});
 }
 
 digest request_digest(const operation& what) {

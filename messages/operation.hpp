@@ -36,6 +36,17 @@ struct erased_arguments {
   auto operator<=>(const erased_arguments&) const = default;
 };
 
+/// A node without a lane vouches for an operation that a voter carries for it (S31).
+struct voucher {
+  node_index node = 0;
+  signature signed_by; ///< of voucher_digest, with the node's link key
+  template <class Archive>
+  void serialize(Archive& a) {
+    a(node, signed_by);
+  }
+  auto operator<=>(const voucher&) const = default;
+};
+
 struct operation {
   operation_id id;
   std::string contract;
@@ -46,18 +57,24 @@ struct operation {
   std::string author;              ///< an account, without its node
   std::int64_t valid_until_ms = 0; ///< last valid block time, milliseconds since 1970
   std::optional<signature> author_signature;
-  /// The author's node, if it is not the one in whose lane the operation is.
+  /// The author's node, if it is not the one at which the operation was submitted.
   std::optional<node_index> home = {};
   /// Set if the arguments were erased: then `arguments` is empty and the operation cannot be
   /// executed again. All digests and signatures that cover it stay valid.
   std::optional<erased_arguments> erased = {};
+  std::optional<voucher> carried = {};
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(id, contract, action, author, valid_until_ms, author_signature, home,
+    a(id, contract, action, author, valid_until_ms, author_signature, home, carried,
       erasable<value_map, erased_arguments>{arguments, erased});
   }
 };
+
+/// The node at which an operation in this lane was submitted.
+inline node_index origin_of(const operation& what, node_index lane) {
+  return what.carried ? what.carried->node : lane;
+}
 
 // All digests cover the digest of the arguments, not the arguments, so that they can still be
 // checked after an erasure.
@@ -66,8 +83,11 @@ struct operation {
 /// signature. It is the same at whichever node the operation is submitted.
 digest author_signing_digest(const digest& chain, node_index home, const operation& what);
 
+/// What `node` signs for a voucher: the chain and the rest of the operation.
+digest voucher_digest(const digest& chain, node_index node, const operation& what);
+
 struct operation_summary {
-  bytes_view head; ///< the encoding from id to home
+  bytes_view head; ///< the encoding from id to carried
   erased_arguments arguments;
 };
 /// What a batch's id covers of an operation. `encoded`: the encoding of `what`.

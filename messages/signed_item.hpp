@@ -12,7 +12,7 @@
 
 namespace tallymesh {
 
-using node_index = std::uint16_t; ///< position of a node in genesis, from 0
+using node_index = std::uint16_t; ///< the number that a node has for life, from 0 (S19)
 using view_number = std::uint64_t;
 using block_height = std::uint64_t;
 
@@ -25,10 +25,9 @@ enum class item_kind : std::uint8_t {
   attestation = 6, ///< position: height; the digest is the execution digest
   erasure = 7,     ///< position: height of the erasure; the digest is that of the erasure
   consistency = 8, ///< position: height; the digest is that of a certified_table
+  mandate = 9,     ///< position: 0; the digest is that of the survivors (S30)
 };
-constexpr bool known(item_kind x) {
-  return x >= item_kind::batch && x <= item_kind::consistency;
-}
+constexpr bool known(item_kind x) { return x >= item_kind::batch && x <= item_kind::mandate; }
 std::string_view to_string(item_kind x);
 
 /// The mesh and the epoch in which a signature is valid.

@@ -1,6 +1,7 @@
 #include "messages/wire.hpp"
 
 #include "messages/encoding_archive.hpp"
+#include "messages/epoch.hpp"
 
 namespace tallymesh {
 
@@ -44,18 +45,26 @@ std::string_view name_of(const wire_message& x) {
 
 std::string_view name_of_kind(std::uint8_t kind) {
   static constexpr std::string_view names[] = {
-      "batch",        "have",          "fetch_batches", "fetched_batches", "proposal",
-      "vote",         "certificate",   "status",        "fetch_block",     "fetched_block",
-      "fetch_range",  "fetched_range", "attestation",   "fetch_execution", "fetched_execution",
-      "fork_evidence"};
+      "batch",         "have",          "fetch_batches", "fetched_batches", "proposal",
+      "vote",          "certificate",   "status",        "fetch_block",     "fetched_block",
+      "fetch_range",   "fetched_range", "attestation",   "fetch_execution", "fetched_execution",
+      "fork_evidence", "carry",         "mandate"};
   static_assert(std::size(names) == std::variant_size_v<wire_message>);
   return kind < std::size(names) ? names[kind] : "unknown";
+}
+
+bool is_about_history(const wire_message& x) {
+  return std::holds_alternative<fetch_batches>(x) || std::holds_alternative<fetched_batches>(x)
+         || std::holds_alternative<fetch_block>(x) || std::holds_alternative<fetched_block>(x)
+         || std::holds_alternative<fetch_range>(x) || std::holds_alternative<fetched_range>(x)
+         || std::holds_alternative<fetch_execution>(x)
+         || std::holds_alternative<fetched_execution>(x);
 }
 
 // These check form only. The machines check signers, views and digests.
 
 static result<void> check_form(const certificate& x) {
-  if (x.votes.size() > limits::max_nodes)
+  if (std::max(x.votes.size(), x.mandates.size()) > limits::max_nodes)
     return make_error(errc::too_large, "a certificate with more than 128 votes");
   return {};
 }
@@ -99,22 +108,36 @@ static result<void> check_form(const fork_evidence& x) {
     return make_error(errc::malformed, "evidence of a fork that is not about batches");
   return {};
 }
+static result<void> check_form(const carry_request& x) {
+  if (x.operations.size() > limits::max_batch_operations)
+    return make_error(errc::too_large, "more than 16384 operations to carry");
+  return {};
+}
 template <class T>
 static result<void> check_form(const T&) {
   return {};
 }
 
-bytes make_frame(const wire_message& x) { return encode(x); }
+static constexpr std::size_t epoch_bytes = 4;
+
+bytes make_frame(const wire_message& x, std::uint32_t epoch) { return encode_all(x, epoch); }
+
+std::uint32_t epoch_of(bytes_view frame) {
+  return read_little_endian<std::uint32_t>(frame.last(epoch_bytes).data());
+}
 
 result<wire_message> open_frame(bytes_view frame) {
   if (frame.size() > limits::max_frame_bytes)
     return make_error(errc::too_large, "a frame of more than 8 MiB");
-  auto message = decode<wire_message>(frame);
+  if (frame.size() < epoch_bytes)
+    return make_error(errc::malformed, "a frame without an epoch");
+  auto message = decode<wire_message>(frame.first(frame.size() - epoch_bytes));
   if (!message) return message;
   TALLYMESH_CHECK(std::visit([](const auto& each) { return check_form(each); }, *message));
   return message;
 }
 
 TALLYMESH_ENCODING(wire_message);
+TALLYMESH_ENCODING(handover);
 
 } // namespace tallymesh

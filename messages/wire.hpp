@@ -1,5 +1,6 @@
-// The messages between nodes. A frame on a link is one encoded `wire_message`. Senders are not
-// trusted: open_frame checks form and limits, the machines check the rest.
+// The messages between nodes. A frame on a link is one encoded `wire_message` and the sender's
+// epoch. Senders are not trusted: open_frame checks form and limits, the machines check the
+// rest.
 #pragma once
 
 #include "messages/block.hpp"
@@ -57,9 +58,10 @@ struct status {
   view_number finalized_view = 0;
   block_height finalized_height = 0;
   bool pending = false;
+  bool votes = true; ///< the sender is a voter and has its vote key; only shown to operators
   template <class Archive>
   void serialize(Archive& a) {
-    a(frontier, finalized_view, finalized_height, pending);
+    a(frontier, finalized_view, finalized_height, pending, votes);
   }
   auto operator<=>(const status&) const = default;
 };
@@ -85,7 +87,8 @@ struct fetch_range {
     a(from);
   }
 };
-/// Blocks of consecutive heights. `finalization` is for the last one.
+/// Blocks of one epoch and consecutive heights; after a closing block, any one of its flush
+/// blocks (S23). `finalization` is for the last one.
 struct fetched_range {
   std::vector<block_ptr> blocks;
   certificate finalization;
@@ -140,27 +143,54 @@ struct fork_evidence {
   }
 };
 
+/// Asks a voter to put operations with vouchers into its lane (S31). For the mempool.
+struct carry_request {
+  std::vector<operation> operations;
+  template <class Archive>
+  void serialize(Archive& a) {
+    a(operations);
+  }
+};
+
+/// The sender agrees to continue with the survivors (item_kind::mandate, S30). For consensus.
+struct mandate {
+  signature signed_by;
+  digest survivors;
+  template <class Archive>
+  void serialize(Archive& a) {
+    a(signed_by, survivors);
+  }
+};
+
 using wire_message =
     std::variant<batch_message, have_message, fetch_batches, fetched_batches, proposal, vote,
                  certificate, status, fetch_block, fetched_block, fetch_range, fetched_range,
-                 attestation, fetch_execution, fetched_execution, fork_evidence>;
+                 attestation, fetch_execution, fetched_execution, fork_evidence, carry_request,
+                 mandate>;
 
-constexpr std::uint8_t fork_evidence_kind = 15;
+constexpr std::uint8_t fork_evidence_kind = 15, carry_kind = 16;
+static_assert(
+    std::is_same_v<std::variant_alternative_t<carry_kind, wire_message>, carry_request>);
 static_assert(std::is_same_v<std::variant_alternative_t<fork_evidence_kind, wire_message>,
                              fork_evidence>);
 /// True if the mempool handles messages of this kind, which is a frame's first byte.
 constexpr bool is_about_lanes(std::uint8_t kind) {
-  return kind < 4 || kind == fork_evidence_kind;
+  return kind < 4 || kind == fork_evidence_kind || kind == carry_kind;
 }
+/// True for the requests for blocks, batches and executions, and their answers. Any two nodes
+/// exchange them, whatever their roles and epochs (S26).
+bool is_about_history(const wire_message& x);
 
 /// The message's name in logs, metrics and the shell: "batch", "have", "vote", …
 std::string_view name_of(const wire_message& x);
 /// `kind`: a frame's first byte. Returns "unknown" if it is invalid.
 std::string_view name_of_kind(std::uint8_t kind);
 
-bytes make_frame(const wire_message& x);
+bytes make_frame(const wire_message& x, std::uint32_t epoch = 1);
 /// Checks encoding, limits and kinds, which needs no knowledge of the mesh. Errors: malformed,
 /// too_large.
 result<wire_message> open_frame(bytes_view frame);
+/// The epoch of the sender. `frame` must be valid.
+std::uint32_t epoch_of(bytes_view frame);
 
 } // namespace tallymesh

@@ -1,5 +1,6 @@
 #include "storage/batch_store.hpp"
 
+#include "messages/little_endian.hpp"
 #include "storage/journaled.hpp"
 
 #include <algorithm>
@@ -89,6 +90,7 @@ batch_ptr undecoded(bytes_view key, bytes_view value) {
   auto x = to_stored(key, value);
   const auto tip = tip_of(key);
   sealed_batch out;
+  out.content.epoch = read_little_endian<std::uint32_t>(x.body.data());
   out.content.lane = tip.lane;
   out.content.seq = tip.seq;
   out.content.parent = x.parent;
@@ -140,6 +142,19 @@ result<void> batch_store::put(std::span<const batch_ptr> added) {
        recent_.pop_front())
     recent_bytes_ -= recent_.front()->body.size();
   return {};
+}
+
+result<void> batch_store::replace(std::span<const lane_tip> removed,
+                                  std::span<const batch_ptr> added) {
+  const std::lock_guard one_at_a_time(writing_);
+  return records_->commit([&](write_transaction& t) {
+    for (const auto& each : removed) {
+      take_recent(each);
+      t.erase(batches, key_of(each));
+    }
+    for (const auto& each : added)
+      t.put(batches, key_of(each->tip()), to_value(key_of(each->tip()), *each));
+  });
 }
 
 /// For functions that go through all batches.

@@ -25,6 +25,9 @@ public:
   /// Atomic and synced. Batches that are stored already are skipped.
   result<void> put(std::span<const batch_ptr> batches);
 
+  /// S25: removes void batches and stores their successors; atomic and synced.
+  result<void> replace(std::span<const lane_tip> removed, std::span<const batch_ptr> added);
+
   result<bool> contains(const lane_tip& tip) const;
   /// Errors: not_found, damaged, storage.
   result<batch_ptr> get(const lane_tip& tip) const;

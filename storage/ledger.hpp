@@ -3,8 +3,8 @@
 // snapshot. An append can have to wait for all current reads, so reads should be short.
 #pragma once
 
+#include "messages/epoch.hpp"
 #include "messages/receipt.hpp"
-#include "messages/wire.hpp"
 
 #include <filesystem>
 #include <functional>
@@ -28,6 +28,7 @@ struct ledger_commit {
   std::shared_ptr<const tallymesh::execution> result;
   digest execution; ///< execution digest of `result`
   std::vector<index_change> indexes;
+  std::optional<tallymesh::handover> handover = {}; ///< for a block that closes its epoch
 };
 
 struct ledger_head {
@@ -171,8 +172,9 @@ public:
                                               durability how = durability::synced);
   ~ledger();
 
-  /// Stores consecutive blocks in one transaction. Errors: conflict (a block that does not
-  /// follow the last one, an operation that was executed before), storage.
+  /// Stores consecutive blocks in one transaction; with a handover it is always synced (S24).
+  /// Errors: conflict (a block that does not follow the last one, an operation that was
+  /// executed before), storage.
   result<void> append(std::span<const ledger_commit> commits);
 
   /// The last block. For a new mesh this is genesis, with an empty cut.
@@ -189,9 +191,12 @@ public:
                                  std::uint32_t from, std::size_t max_bytes) const;
 
   /// Blocks from `from` up to the highest finalization within the limits. If there is none, up
-  /// to the next finalization above them.
+  /// to the next finalization above them. Never beyond the end of an epoch (S26).
   result<fetched_range> range(block_height from, std::size_t max_blocks,
                               std::size_t max_bytes) const;
+
+  /// Of all epochs that have ended, oldest first.
+  result<std::vector<handover>> handovers() const;
 
   /// Each account has its own ids.
   result<tallymesh::receipt> receipt(const operation_id& id, const account_id& author) const;

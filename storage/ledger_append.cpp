@@ -114,17 +114,23 @@ void appender::check(const ledger_commit& x) const {
       && (x.finalization->kind != item_kind::finalize || x.finalization->view != b.view
           || x.finalization->block != x.block->id))
     refuse(x, "has the certificate of another block");
+  if (b.closes.has_value() != x.handover.has_value()
+      || (b.closes && b.closes->next != x.handover->next.id()))
+    refuse(x, "does not name the voters that this node expects for the next epoch");
 }
 
 void appender::put_block(const ledger_commit& x) {
   const auto key = height_key(x.block->content.height);
   auto record = record_of(*x.block);
-  record.full_cut = x.full_cut;
+  // Observers have numbers between those of voters. Their empty lanes are left out.
+  for (const auto& tip : x.full_cut)
+    if (tip.seq > 0 || &tip == &x.full_cut.back()) record.full_cut.push_back(tip);
   record.execution = x.execution;
   cursor(t_, blocks).append(key, seal_record(block_kind, key, encode(record)));
   if (x.finalization)
     cursor(t_, finalizations)
         .append(key, seal_record(finalization_kind, key, encode(*x.finalization)));
+  if (x.handover) t_.put(epochs, key, seal_record(handover_kind, key, encode(*x.handover)));
 }
 
 table_record& appender::table(const std::string& name) {
@@ -322,12 +328,13 @@ result<void> ledger::append(std::span<const ledger_commit> commits) {
     TALLYMESH_INVARIANT(each.block && each.result);
     packed.push_back(pack(*each.result));
   }
-  return env_->write([&](write_transaction& t) {
+  TALLYMESH_CHECK(env_->write([&](write_transaction& t) {
     appender all(t, genesis_);
     for (std::size_t i = 0; i < commits.size(); ++i)
       all.append(commits[i], packed[i]);
     all.finish();
-  });
+  }));
+  return commits.back().handover ? sync() : result<void>();
 }
 
 } // namespace tallymesh::storage

@@ -46,7 +46,8 @@ stored_block to_block(bytes_view key, bytes_view value) {
   auto record =
       decode_record<block_record>(block_kind, key, open_record(block_kind, key, value));
   stored_block x;
-  x.full_cut = std::move(record.full_cut);
+  if (!record.full_cut.empty())
+    x.full_cut = with_all_lanes(record.full_cut, record.full_cut.back().lane + 1);
   x.execution = record.execution;
   x.block = open_block_record(block_kind, key, std::move(record));
   return x;
@@ -89,14 +90,17 @@ execution_view view_execution(const transaction& t, block_height height) {
   return {height, *value};
 }
 
-/// The height of the first finalization at or above `from`.
-block_height next_finalized(const transaction& t, block_height from) {
-  cursor at(t, finalizations);
-  if (!at.seek(height_key(from)))
-    fail(errc::not_found,
-         "ledger: no finalized block from height " + std::to_string(from) + " on");
-  field_reader in{at.key()};
-  return in.integer<std::uint64_t>();
+constexpr block_height no_height = UINT64_MAX;
+
+/// The first height in `of` at or above `from`.
+block_height next_height(const transaction& t, database of, block_height from) {
+  cursor at(t, of);
+  return at.seek(height_key(from)) ? field_reader{at.key()}.integer<std::uint64_t>()
+                                   : no_height;
+}
+
+handover to_handover(bytes_view key, bytes_view value) {
+  return decode_record<handover>(handover_kind, key, open_record(handover_kind, key, value));
 }
 
 /// The last height of a range: see `ledger::range`.
@@ -111,7 +115,12 @@ block_height end_of_range(const transaction& t, block_height from, std::size_t m
     const auto height = from + count++;
     if (t.get(finalizations, height_key(height))) end = height;
   }
-  return end != 0 ? end : next_finalized(t, from);
+  if (end == 0) end = next_height(t, finalizations, from);
+  end = std::min(end, next_height(t, epochs, from));
+  if (end == no_height)
+    fail(errc::not_found,
+         "ledger: no finalized block from height " + std::to_string(from) + " on");
+  return end;
 }
 
 std::size_t bytes_of(const change& x) {
@@ -320,8 +329,8 @@ result<std::unique_ptr<ledger>> ledger::open(const std::filesystem::path& direct
                                              const signing_domain& domain, durability how) {
   environment::description about;
   about.store = "ledger";
-  about.databases = {"blocks",  "finalizations", "executions", "operations", "rows",
-                     "indexes", "tables",        "hidden",     "erasing",    "changed"};
+  about.databases = {"blocks", "finalizations", "executions", "operations", "rows",  "indexes",
+                     "tables", "hidden",        "erasing",    "changed",    "epochs"};
   about.chain = domain.chain;
   about.sync_every_commit = how == durability::synced;
   TALLYMESH_TRY(auto env, environment::open(directory, std::move(about)));
@@ -375,8 +384,24 @@ result<fetched_range> ledger::range(block_height from, std::size_t max_blocks,
     fetched_range found;
     for (auto height = first; height <= end; ++height)
       found.blocks.push_back(read_block(t, height).block);
-    found.finalization = *read_finalization(t, end);
+    if (auto own = read_finalization(t, end)) {
+      found.finalization = std::move(*own);
+      return found;
+    }
+    auto proof = to_handover(height_key(end), *t.get(epochs, height_key(end))).proof; // S23
+    found.blocks.push_back(proof.blocks.back());
+    found.finalization = std::move(proof.finalization);
     return found;
+  });
+}
+
+result<std::vector<handover>> ledger::handovers() const {
+  return env_->read([&](const read_transaction& t) {
+    std::vector<handover> all;
+    cursor at(t, epochs);
+    for (bool more = at.seek({}); more; more = at.next())
+      all.push_back(to_handover(at.key(), at.value()));
+    return all;
   });
 }
 

@@ -8,12 +8,13 @@
 namespace tallymesh::storage::ledger_records {
 
 constexpr database blocks = 0, finalizations = 1, executions = 2, operations = 3, rows = 4,
-                   indexes = 5, tables = 6, hidden = 7, erasing = 8, changed = 9;
+                   indexes = 5, tables = 6, hidden = 7, erasing = 8, changed = 9, epochs = 10;
 /// The one key of `erasing`.
 inline constexpr std::string_view through_key = "through";
 
 inline constexpr record_kind block_kind{"ledger", "block", height_name};
 inline constexpr record_kind finalization_kind{"ledger", "finalization", height_name};
+inline constexpr record_kind handover_kind{"ledger", "handover", height_name};
 inline constexpr record_kind execution_kind{"ledger", "execution", height_name};
 /// The id comes first, so that the operations of all accounts with one id are neighbours.
 inline void put_operation_key(bytes& out, const operation_id& id, const account_id& author) {

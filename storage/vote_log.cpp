@@ -19,6 +19,7 @@ enum class entry_kind : std::uint8_t {
 
 std::string view_name(bytes_view key) {
   field_reader in{key};
+  in.integer<std::uint32_t>();
   return "view " + std::to_string(in.integer<std::uint64_t>());
 }
 
@@ -30,9 +31,8 @@ constexpr record_kind unknown_kind{"vote_log", "unknown", view_name};
 constexpr record_kind owner_kind{"vote_log", "owner", hex_name};
 
 struct owner_record {
-  public_key key;
+  node_index node = 0;
   std::uint64_t starts = 0;
-  std::string retired; ///< why; empty: it votes
 };
 
 std::optional<owner_record> read_owner(const transaction& t) {
@@ -41,19 +41,17 @@ std::optional<owner_record> read_owner(const transaction& t) {
   if (!value) return std::nullopt;
   field_reader in{open_record(owner_kind, key, *value)};
   owner_record x;
-  in.array(x.key.raw);
+  x.node = in.integer<node_index>();
   x.starts = in.integer<std::uint64_t>();
   if (!in.ok) fail_damaged(owner_kind, key, "too short");
-  x.retired = as_text(in.rest);
   return x;
 }
 
 void write_owner(write_transaction& t, const owner_record& x) {
   const auto key = as_bytes(owner_key);
   bytes content;
-  put_bytes(content, x.key.raw);
+  put_integer(content, x.node);
   put_integer(content, x.starts);
-  put_bytes(content, as_bytes(x.retired));
   t.put(owners, key, seal_record(owner_kind, key, content));
 }
 
@@ -63,35 +61,36 @@ struct stored_record {
       only_one; ///< name of the record, if a different one with this key is a conflict
 };
 
-bytes start_key(view_number view, entry_kind kind) {
+bytes start_key(std::uint32_t epoch, view_number view, entry_kind kind = {}) {
   bytes key;
+  put_integer(key, epoch);
   put_integer(key, view);
   put_integer(key, static_cast<std::uint8_t>(kind));
   return key;
 }
 
-stored_record to_stored(const vote& x) {
-  auto key = start_key(x.position, entry_kind::own_vote);
+stored_record to_stored(std::uint32_t epoch, const vote& x) {
+  auto key = start_key(epoch, x.position, entry_kind::own_vote);
   put_integer(key, static_cast<std::uint8_t>(x.kind));
   auto value = seal_record(vote_kind, key, encode(x));
   return {std::move(key), std::move(value), to_string(x.kind)};
 }
 
-stored_record to_stored(const own_proposal& x) {
-  auto key = start_key(x.block->content.view, entry_kind::own_proposal);
+stored_record to_stored(std::uint32_t epoch, const own_proposal& x) {
+  auto key = start_key(epoch, x.block->content.view, entry_kind::own_proposal);
   auto value = seal_record(proposal_kind, key, encode(record_of(*x.block)));
   return {std::move(key), std::move(value), "proposal"};
 }
 
-stored_record to_stored(const kept_block& x) {
-  auto key = start_key(x.block->content.view, entry_kind::block);
+stored_record to_stored(std::uint32_t epoch, const kept_block& x) {
+  auto key = start_key(epoch, x.block->content.view, entry_kind::block);
   put_bytes(key, x.block->id.raw);
   auto value = seal_record(kept_block_kind, key, encode(record_of(*x.block)));
   return {std::move(key), std::move(value), {}};
 }
 
-stored_record to_stored(const certificate& x) {
-  auto key = start_key(x.view, entry_kind::certificate);
+stored_record to_stored(std::uint32_t epoch, const certificate& x) {
+  auto key = start_key(epoch, x.view, entry_kind::certificate);
   put_integer(key, static_cast<std::uint8_t>(x.kind));
   put_bytes(key, x.block.raw);
   auto value = seal_record(certificate_kind, key, encode(x));
@@ -107,6 +106,7 @@ void check_repetition(const stored_record& x, bytes_view held) {
 
 vote_record to_record(bytes_view key, bytes_view value) {
   field_reader in{key};
+  in.integer<std::uint32_t>();
   in.integer<std::uint64_t>();
   switch (static_cast<entry_kind>(in.integer<std::uint8_t>())) {
   case entry_kind::own_vote:
@@ -128,13 +128,10 @@ vote_record to_record(bytes_view key, bytes_view value) {
   fail_damaged(unknown_kind, key, "its key names no kind");
 }
 
-void erase_through(write_transaction& t, view_number through) {
+void erase_before(write_transaction& t, bytes_view end) {
   cursor at(t, records);
-  for (bool found = at.seek({}); found; found = at.seek({})) {
-    field_reader in{at.key()};
-    if (in.integer<std::uint64_t>() > through) return;
+  while (at.seek({}) && order_of(at.key(), end) < 0)
     at.erase();
-  }
 }
 
 } // namespace
@@ -147,8 +144,10 @@ view_number view_of(const vote_record& x) {
                     x);
 }
 
-vote_log::vote_log(std::unique_ptr<environment> env, const std::filesystem::path& directory)
-    : env_(std::move(env)), records_(std::make_unique<journaled>(*env_, directory)) {}
+vote_log::vote_log(std::unique_ptr<environment> env, const std::filesystem::path& directory,
+                   std::uint32_t epoch)
+    : env_(std::move(env)), records_(std::make_unique<journaled>(*env_, directory)),
+      epoch_(epoch) {}
 vote_log::~vote_log() = default;
 
 result<std::unique_ptr<vote_log>> vote_log::open(const std::filesystem::path& directory,
@@ -159,24 +158,20 @@ result<std::unique_ptr<vote_log>> vote_log::open(const std::filesystem::path& di
   about.databases = {"records", "journal", "owner"};
   about.chain = domain.chain;
   about.may_create = !expect_existing;
-  about.if_missing =
-      "This node may have voted before, so it must not vote again with this key. It "
-      "can only observe";
+  about.if_missing = "This node may have voted before";
   TALLYMESH_TRY(auto env, environment::open(directory, std::move(about)));
-  return std::unique_ptr<vote_log>(new vote_log(std::move(env), directory));
+  return std::unique_ptr<vote_log>(new vote_log(std::move(env), directory, domain.epoch));
 }
 
-result<std::uint64_t> vote_log::begin(const public_key& owner, std::uint64_t used) {
+result<std::uint64_t> vote_log::begin(node_index owner, std::uint64_t used) {
   std::uint64_t starts = 0;
   const std::lock_guard lock(writing_);
   const auto done = records_->commit([&](write_transaction& t) {
-    auto known = read_owner(t).value_or(owner_record{owner, 0, {}});
-    if (known.key != owner)
-      fail(errc::conflict,
-           env_->where() + " holds the votes of another vote key, " + known.key.hex()
-               + "; put this node's own votes there, or remove that directory: without its "
-                 "votes a node only observes");
-    if (!known.retired.empty()) fail(errc::not_found, known.retired);
+    auto known = read_owner(t).value_or(owner_record{owner, used});
+    if (known.node != owner)
+      fail(errc::conflict, env_->where() + " holds the votes of another node, number "
+                               + std::to_string(known.node)
+                               + "; put this node's own votes there, or remove that directory");
     if (known.starts < used)
       fail(errc::not_found,
            env_->where() + " is an older copy: this key was last used by start "
@@ -189,14 +184,8 @@ result<std::uint64_t> vote_log::begin(const public_key& owner, std::uint64_t use
   return starts;
 }
 
-result<void> vote_log::retire(const std::string& why) {
-  const std::lock_guard lock(writing_);
-  return records_->commit([&](write_transaction& t) {
-    auto known = read_owner(t);
-    TALLYMESH_INVARIANT(known);
-    known->retired = why;
-    write_owner(t, *known);
-  });
+void vote_log::enter(std::uint32_t epoch) {
+  if (epoch_.exchange(epoch) != epoch) pruned_through_ = 0;
 }
 
 result<void> vote_log::append(std::span<const vote_record> added) {
@@ -205,27 +194,28 @@ result<void> vote_log::append(std::span<const vote_record> added) {
   journaled::record_map fresh;
   TALLYMESH_CHECK(records_->read([&](const journaled::snapshot& now) {
     for (const auto& each : added) {
-      const auto x = std::visit([](const auto& y) { return to_stored(y); }, each);
+      const auto x = std::visit([&](const auto& y) { return to_stored(epoch_, y); }, each);
       const auto held = now.get(x.key);
       check_repetition(x,
                        held ? *held : bytes_view(fresh.emplace(x.key, x.value).first->second));
     }
   }));
   return records_->add(fresh, [&](write_transaction& t) {
-    if (const auto through = pruned_through_.load(); through > 0) erase_through(t, through);
+    if (const auto through = pruned_through_.load(); through > 0)
+      erase_before(t, start_key(epoch_, through + 1));
   });
 }
 
 result<std::vector<vote_record>> vote_log::load() const {
   return records_->read([&](const journaled::snapshot& now) {
-    const auto first = height_key(pruned_through_.load() + 1);
+    const auto first = start_key(epoch_, pruned_through_ + 1), end = start_key(epoch_ + 1, 0);
     journaled::record_map stored(now.newest.lower_bound(first), now.newest.end());
     cursor at(now.committed, records);
     for (bool found = at.seek(first); found; found = at.next())
       stored.emplace(to_bytes(at.key()), at.value());
     std::vector<vote_record> all;
     for (const auto& [key, value] : stored)
-      all.push_back(to_record(key, value));
+      if (key < end) all.push_back(to_record(key, value));
     return all;
   });
 }

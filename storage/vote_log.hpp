@@ -21,7 +21,7 @@ view_number view_of(const vote_record& x);
 class vote_log {
 public:
   /// `expect_existing`: the ledger has blocks, so this node may have voted before. Then a
-  /// missing log is the error not_found, because the key must not vote again. Other errors:
+  /// missing log is the error not_found, because its keys must not vote again. Other errors:
   /// damaged, unsupported, conflict, storage.
   static result<std::unique_ptr<vote_log>> open(const std::filesystem::path& directory,
                                                 const signing_domain& domain,
@@ -30,11 +30,13 @@ public:
 
   /// S16.2: called once after each start, before the first vote. `used` is the number of starts
   /// in the file next to the vote key. Returns the new number, which must be written to this
-  /// file. Errors: conflict (the log belongs to another key); not_found (the log is an old
-  /// copy, or retire() was called): this key must not vote again. Others: damaged, storage.
-  result<std::uint64_t> begin(const public_key& owner, std::uint64_t used);
-  /// S16.4: the log lacks votes. From now on, begin() fails with `why`.
-  result<void> retire(const std::string& why);
+  /// file. Errors: conflict (the log belongs to another node); not_found (the log is an old
+  /// copy, so its keys must not vote again). Others: damaged, storage.
+  result<std::uint64_t> begin(node_index owner, std::uint64_t used);
+
+  /// The functions below are about this epoch from now on; at first about that of `domain`.
+  /// Pruning also forgets all earlier epochs.
+  void enter(std::uint32_t epoch);
 
   /// Atomic and synced. A record can be stored again. A second, different vote for the
   /// same view and kind, or a second proposal for a view, is a conflict, and nothing is
@@ -49,11 +51,13 @@ public:
   void prune(view_number through);
 
 private:
-  vote_log(std::unique_ptr<environment> env, const std::filesystem::path& directory);
+  vote_log(std::unique_ptr<environment> env, const std::filesystem::path& directory,
+           std::uint32_t epoch);
 
   std::unique_ptr<environment> env_;
   std::unique_ptr<journaled> records_;
   std::mutex writing_;
+  std::atomic<std::uint32_t> epoch_;
   std::atomic<view_number> pruned_through_{0};
 };
 

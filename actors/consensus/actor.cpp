@@ -20,20 +20,23 @@ value_map describe(const actor_state& x) {
 }
 using self_ptr = introspector::inspected_actor<actor_state>*;
 
-recovered load(const node::context& context) {
+recovered load(const node::context& context, const node::epoch_state& epoch) {
   recovered from;
   const auto height = node::value_or_end(context.ledger->head(), "consensus").height;
   if (height == 0) {
-    from.tip = {genesis_block(context.keys.domain), std::vector<lane_tip>(context.nodes.size),
-                genesis_execution(context.keys.domain.chain), std::nullopt};
-    for (node_index lane = 0; lane < context.nodes.size; ++lane)
-      from.tip.full_cut[lane].lane = lane;
+    from.tip = {genesis_block(epoch.keys.domain),
+                {},
+                genesis_execution(epoch.keys.domain.chain),
+                std::nullopt};
   } else {
     auto tip = node::value_or_end(context.ledger->block(height), "consensus");
     from.tip = {tip.block, std::move(tip.full_cut), tip.execution, std::move(tip.finalization)};
   }
-  from.observe_only = !context.board.look().observing.empty();
-  if (context.votes) from.records = node::value_or_end(context.votes->load(), "consensus");
+  from.tip.full_cut = with_all_lanes(from.tip.full_cut, epoch.nodes.lanes);
+  from.observe_only = !epoch.has_key;
+  from.sealed = context.sealed();
+  context.votes->enter(epoch.nodes.epoch);
+  from.records = node::value_or_end(context.votes->load(), "consensus");
   return from;
 }
 
@@ -50,19 +53,18 @@ void prune_late(actor_state& state, view_number through) {
   constexpr std::size_t blocks_in_a_transaction = 32;
   state.prunes.push_back(through);
   if (state.prunes.size() <= 2 * blocks_in_a_transaction) return;
-  if (state.context->votes) state.context->votes->prune(state.prunes.front());
+  state.context->votes->prune(state.prunes.front());
   state.prunes.pop_front();
 }
 
 /// S16.4. The disk probably lacks batches, too, so the mempool must follow S16.6.
 void observe_from_now_on(self_ptr self, const std::string& why) {
   const auto& state = self->state;
-  spdlog::error("{}; this node observes only: it follows the chain and never votes with this "
-                "key again",
-                why);
-  if (const auto kept = state.context->votes->retire(why); !kept)
-    node::end_process(kept.error(), "vote log");
-  state.context->board.observes(why);
+  spdlog::error(
+      "{}; this node observes only, until the mesh has accepted a new vote key from it", why);
+  if (const auto done = node::give_up_vote(*state.context, why); !done)
+    node::end_process(done.error(), "vote log");
+  self->send(state.wired->steward, node::epoch_atom::value);
   self->send(state.wired->core.mempool, mempool::own_lane_doubted{});
 }
 
@@ -72,7 +74,6 @@ void flush(self_ptr self) {
   auto& context = *state.context;
   const auto& core = state.wired->core;
   const auto store = [&](const std::vector<record>& records) {
-    if (!context.votes) return;
     if (const auto stored = context.votes->append(records); !stored)
       node::end_process(stored.error(), "vote log");
   };
@@ -96,10 +97,11 @@ void flush(self_ptr self) {
   context.evidence->flush(std::chrono::steady_clock::now());
 }
 
-settings machine_settings(const node::context& context) {
+settings machine_settings(const node::context& context, const node::epoch_state& epoch) {
   settings x;
-  x.nodes = context.nodes;
-  x.keys = context.keys;
+  x.nodes = epoch.nodes;
+  x.keys = epoch.keys;
+  x.retired = epoch.retired;
   x.delta_ms = context.config.consensus.delta.count();
   return x;
 }
@@ -107,8 +109,11 @@ settings machine_settings(const node::context& context) {
 caf::behavior behaviour(self_ptr self, node::context_ptr context) {
   self->state.context = std::move(context);
   node::prepare(self);
-  const auto make_machine = [](actor_state& state) {
-    state.machine.emplace(machine_settings(*state.context), load(*state.context));
+  const auto make_machine = [self](actor_state& state) {
+    if (state.machine) self->send(state.wired->core.mempool, node::epoch_atom::value);
+    state.prunes.clear();
+    state.machine.emplace(machine_settings(*state.context, *state.epoch),
+                          load(*state.context, *state.epoch));
   };
   return node::common_messages(self, make_machine, flush)
       .or_else([=](work_changed& x) { node::apply(self, std::move(x)); },

@@ -58,6 +58,7 @@ struct actor_state {
   static inline const char* name = "contract_executor";
   node::context_ptr context;
   node::wiring_ptr wired;
+  node::epoch_ptr epoch;
   std::deque<consensus::deliver> waiting; ///< bounded by consensus' undelivered_blocks
   contracts::overlay ahead;
   unstored_ids ahead_ids;
@@ -115,6 +116,13 @@ void check_books(const storage::ledger& ledger) {
                       "ledger");
 }
 
+void begin_epoch(actor_state& state) {
+  state.epoch = state.context->epoch();
+  state.cut = with_all_lanes(state.cut, state.epoch->nodes.lanes);
+  // The voters of an old epoch may be gone, so the newest ones vouch for erased blocks.
+  state.fetch.emplace((state.epoch->newest.voters.size() - 1) / 3 + 1);
+}
+
 void begin(actor_state& state) {
   const auto& ledger = *state.context->ledger;
   check_books(ledger);
@@ -122,9 +130,8 @@ void begin(actor_state& state) {
   state.height = state.stored = head.height;
   state.execution = head.execution;
   state.cut = std::move(head.full_cut);
-  state.cut.resize(state.context->nodes.size);
+  begin_epoch(state);
   state.hides_rows = node::value_or_end(ledger.hides_rows(), "ledger");
-  state.fetch.emplace(state.context->nodes.faulty() + 1u);
   state.rules =
       node::value_or_end(contracts::rules_in_force(state.context->executor.base(),
                                                    ledger_tables(ledger, ledger_failed)),
@@ -150,6 +157,8 @@ void commit_block(self_ptr self, consensus::deliver final_block, execution made,
   commit->block = std::move(final_block.block);
   commit->full_cut = final_block.full_cut;
   commit->finalization = std::move(final_block.finalization);
+  if (final_block.proof)
+    commit->handover = {state.rules->mesh().newest, std::move(*final_block.proof)};
   commit->result = outcome;
   commit->execution = execution_digest(*outcome);
   commit->indexes = std::move(indexes);
@@ -211,7 +220,8 @@ void ask(self_ptr self, const std::vector<question>& all) {
     if (each.to)
       state.peers.send(self, *each.to, each.what);
     else
-      state.peers.broadcast(self, each.what);
+      for (const auto& voter : state.epoch->newest.voters)
+        state.peers.send(self, voter.number, each.what);
 }
 
 void ask_later(self_ptr self) {
@@ -291,7 +301,9 @@ void serve(self_ptr self) {
 
 void take_answer(self_ptr self, node_index from, const fetched_execution& x) {
   auto& state = self->state;
-  if (!state.fetch->under_way() || x.height != state.fetch->height()) return;
+  if (!state.fetch->under_way() || x.height != state.fetch->height()
+      || !state.epoch->newest.find(from))
+    return;
   const auto questions = state.fetch->take(from, x);
   if (!questions.empty()) {
     ++state.fetch_steps;
@@ -343,6 +355,7 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
         state.waiting.push_back(std::move(x));
         execute_waiting(self);
       },
+      [=](node::epoch_atom) { begin_epoch(self->state); },
       [=](node::stored_atom, block_height height) { learn_stored(self, height); },
       [=](frame_atom, node_index from, const shared_frame& frame) {
         take_frame(self, from, frame);

@@ -22,6 +22,8 @@ static refusal refusal_of(admission why, const operation_id& id) {
     return refuse_as(errc::unavailable, "this node was restored from an older copy, so the "
                                         "mesh accepts no operations from it; use "
                                         "another node");
+  case admission::retired:
+    return refuse_as(errc::unavailable, "this node has left the mesh; use another node");
   default:
     return refuse_as(errc::overloaded, "the node is busy; try again later");
   }

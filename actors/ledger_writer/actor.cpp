@@ -23,6 +23,22 @@ value_map describe(const actor_state& x) {
 }
 using self_ptr = introspector::inspected_actor<actor_state>*;
 
+/// S24.
+void begin_epoch(self_ptr self) {
+  auto& context = *self->state.context;
+  if (const auto done = node::enter_epoch(context); !done)
+    node::end_process(done.error(), "epoch");
+  const auto now = context.epoch();
+  spdlog::info("epoch {} begins after height {}: {} voters; this node {}", now->nodes.epoch,
+               now->ends.rbegin()->second, now->nodes.size,
+               now->has_key   ? "votes"
+               : now->retired ? "has left the mesh"
+                              : "does not vote");
+  for (const auto& each : {self->state.wired->core.contract_executor,
+                           self->state.wired->core.consensus, self->state.wired->steward})
+    self->send(each, node::epoch_atom::value);
+}
+
 void flush(self_ptr self) {
   auto& state = self->state;
   state.flush_due = false;
@@ -30,14 +46,17 @@ void flush(self_ptr self) {
   if (const auto stored = state.context->ledger->append(commits); !stored)
     node::end_process(stored.error(), "ledger");
   const auto& wired = *state.wired;
-  // Before the others are notified, because they will look up the contracts.
-  state.context->in_force.stored(commits.back().result->height);
+  const auto rules_before = state.context->in_force.look();
   // Before the receipts, so that the next operation of a client finds the lane idle.
   self->send(wired.core.mempool, mempool::cut_finalized{commits.back().full_cut});
   for (const auto& each : commits) {
     const auto height = each.result->height;
+    // Before the others are notified, because they will look up the contracts.
+    state.context->in_force.stored(height);
     state.context->board.executed(height, each.result->time_ms, each.result->receipts.size());
-    self->send(wired.core.consensus, consensus::executed{height, each.execution});
+    if (!each.handover)
+      self->send(wired.core.consensus,
+                 consensus::executed{height, each.execution, state.context->sealed()});
     self->send(wired.gateway, node::execution_ptr(each.result));
     self->send(wired.steward, node::execution_ptr(each.result));
     spdlog::debug("height {}: {} operations, {} changes", height, each.result->receipts.size(),
@@ -45,6 +64,9 @@ void flush(self_ptr self) {
   }
   self->send(wired.core.contract_executor, node::stored_atom::value,
              commits.back().result->height);
+  if (commits.back().handover) begin_epoch(self);
+  if (commits.back().handover || state.context->in_force.look() != rules_before)
+    self->send(caf::actor_cast<caf::actor>(wired.supervisor), node::members_atom::value);
 }
 
 caf::behavior behaviour(self_ptr self, node::context_ptr context) {

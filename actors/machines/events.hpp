@@ -13,9 +13,11 @@ struct started {};
 struct received {
   node_index from = 0;
   wire_message message;
+  std::uint32_t epoch = 1; ///< of the sender (S26)
 };
 struct peer_up {
   node_index peer = 0;
+  bool is_observer = false; ///< it is served, but never asked for blocks or batches (S31)
 };
 struct peer_down {
   node_index peer = 0;
@@ -28,9 +30,16 @@ struct send {
   node_index to = 0;
   wire_message message;
 };
+/// To all connected peers; to those that are no voters only if `concerns_observers`.
 struct broadcast {
   wire_message message;
 };
+/// S31: what a node needs to follow the chain without voting.
+inline bool concerns_observers(const wire_message& x) {
+  const auto* as_vote = std::get_if<vote>(&x);
+  return as_vote ? as_vote->kind == item_kind::finalize
+                 : !std::holds_alternative<have_message>(x);
+}
 /// Replaces the previous alarm.
 struct set_alarm {
   std::int64_t at_monotonic_ms = 0;

@@ -35,29 +35,21 @@ value_map describe(const actor_state& x) {
 }
 using self_ptr = introspector::inspected_actor<actor_state>*;
 
-/// S16.5: peers tell what they have when a link comes up. If only this actor restarts, the
-/// links stay up and peers do not tell it again.
-lane_trust ask_for_own_lane(node::context& context) {
-  using node::lane_doubt;
-  if (context.own_lane == lane_doubt::none) return lane_trust::known;
-  const bool asked = context.own_lane.exchange(lane_doubt::asking) == lane_doubt::asking;
-  if (context.board.look().observing.empty()) return lane_trust::unsure;
-  if (asked)
-    node::end_process(make_error(errc::unavailable,
-                                 "ended before peers had told which batches of this node they "
-                                 "have, and its votes are lost; start the node again"),
-                      "mempool");
-  return lane_trust::doubtful;
-}
-
-recovered load(node::context& context) {
-  recovered from{node::value_or_end(context.ledger->head(), "mempool").full_cut,
+recovered load(const node::context& context, const settings& chosen, bool has_key) {
+  auto& store = *context.batches;
+  recovered from{with_all_lanes(node::value_or_end(context.ledger->head(), "mempool").full_cut,
+                                chosen.nodes.lanes),
                  {},
-                 ask_for_own_lane(context)};
-  from.final_cut.resize(context.nodes.size);
-  for (node_index lane = 0; lane < context.nodes.size; ++lane)
-    from.final_cut[lane].lane = lane;
-  from.stored = node::value_or_end(context.batches->headers_after(from.final_cut), "mempool");
+                 !has_key                    ? lane_trust::lost
+                 : context.own_lane_in_doubt ? lane_trust::unsure
+                                             : lane_trust::known};
+  from.stored = node::value_or_end(store.headers_after(from.final_cut), "mempool");
+  const auto old = replace_void_batches(from, chosen, [&](const lane_tip& x) {
+    return node::value_or_end(store.get(x), "batch store");
+  });
+  if (old.removed.empty()) return from;
+  if (const auto done = store.replace(old.removed, old.resealed); !done)
+    node::end_process(done.error(), "batch store");
   return from;
 }
 
@@ -95,16 +87,18 @@ void flush(self_ptr self) {
                   [&](auto& x) { self->send(state.wired->core.consensus, std::move(x)); },
               });
   auto seen = state.machine->look();
-  if (!seen.own_lane_in_doubt) context.own_lane = node::lane_doubt::none;
+  if (!seen.own_lane_in_doubt) context.own_lane_in_doubt = false;
   context.board.set(std::move(seen));
 }
 
-settings machine_settings(const node::context& context) {
+settings machine_settings(const node::context& context, const node::epoch_state& epoch) {
   const auto& chosen = context.config.mempool;
   const auto& limits = context.genesis().limits;
   settings x;
-  x.nodes = context.nodes;
-  x.keys = context.keys;
+  x.nodes = epoch.nodes;
+  x.keys = epoch.keys;
+  x.retired = epoch.retired;
+  x.sign_voucher = [key = context.link_key](bytes_view what) { return key.sign(what); };
   x.batch_bytes = chosen.batch_bytes != 0 ? chosen.batch_bytes : limits.batch_bytes;
   x.batch_delay_ms = chosen.batch_delay.count();
   x.queue_bytes = chosen.queue_bytes;
@@ -118,7 +112,10 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
   self->state.context = std::move(context);
   node::prepare(self);
   const auto make_machine = [](actor_state& state) {
-    state.machine.emplace(machine_settings(*state.context), load(*state.context));
+    const auto chosen = machine_settings(*state.context, *state.epoch);
+    machine next(chosen, load(*state.context, chosen, state.epoch->has_key));
+    if (state.machine) next.take_over(std::move(*state.machine));
+    state.machine.emplace(std::move(next));
   };
   return node::common_messages(self, make_machine, flush)
       .or_else(
@@ -135,10 +132,7 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
           [=](cut_wanted& x) { node::apply(self, std::move(x)); },
           [=](batches_wanted& x) { node::apply(self, std::move(x)); },
           [=](cut_finalized& x) { node::apply(self, std::move(x)); },
-          [=](own_lane_doubted x) {
-            self->state.context->own_lane = node::lane_doubt::asking;
-            node::apply(self, x);
-          },
+          [=](own_lane_doubted x) { node::apply(self, x); },
           [=](introspector::locate_atom, const operation_id& id) {
             return self->state.machine && self->state.machine->waits(id);
           });

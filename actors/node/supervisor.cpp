@@ -90,6 +90,14 @@ identities(const std::vector<configs::node_operator>& from) {
   return out;
 }
 
+std::vector<peer_link::peer_identity> peers_of(const context& context) {
+  std::vector<peer_link::peer_identity> out;
+  for (const auto& each : linked_nodes(context))
+    out.push_back({each.number, each.name, each.address.host, each.address.port, each.link_key,
+                   each.role == contracts::node_role::retired});
+  return out;
+}
+
 peer_link::link_settings settings_of_links(const context& context) {
   const auto& chosen = context.config.link;
   peer_link::link_settings x{context.self(),
@@ -100,11 +108,7 @@ peer_link::link_settings settings_of_links(const context& context) {
                              {},
                              {},
                              {}};
-  for (node_index i = 0; i < context.nodes.size; ++i) {
-    const auto& each = context.genesis().nodes[i];
-    if (i != context.self())
-      x.peers.push_back({i, each.name, each.address.host, each.address.port, each.link_key});
-  }
+  x.peers = peers_of(context);
   x.timing.handshake_deadline = chosen.handshake_timeout;
   x.timing.ping_after = chosen.heartbeat;
   x.timing.silence = chosen.peer_timeout;
@@ -217,6 +221,7 @@ void child_ended(self_ptr self, const caf::down_msg& down) {
 caf::behavior behaviour(self_ptr self, context_ptr context, link_factory links) {
   self->state.context = std::move(context);
   self->state.make_links = std::move(links);
+  self->state.wired.supervisor = self->address();
   prepare(self);
   self->set_down_handler([self](const caf::down_msg& down) { child_ended(self, down); });
   self->set_exit_handler([self](const caf::exit_msg&) {
@@ -239,6 +244,11 @@ caf::behavior behaviour(self_ptr self, context_ptr context, link_factory links) 
         const auto& wired = self->state.wired;
         if (renewed == family::switchboard)
           self->send(wired.links, sink_atom::value, wired.switchboard);
+      },
+      [=](members_atom) {
+        self->send(self->state.wired.links,
+                   std::make_shared<const std::vector<peer_link::peer_identity>>(
+                       peers_of(*self->state.context)));
       },
       [=](introspect_atom) { return std::make_shared<const wiring>(self->state.wired); },
       [=](reload_atom, const config_ptr& config) {

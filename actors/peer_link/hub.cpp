@@ -30,6 +30,7 @@ constexpr std::size_t record_bytes = 16 * 1024;  ///< longest TLS record
 constexpr std::uint8_t tls_handshake_record = 22;
 /// Busy links are pinged, too, to measure the round trip and the peer's clock.
 constexpr std::chrono::seconds round_trip_every{5};
+constexpr milliseconds retired_backoff = std::chrono::minutes(10);
 
 std::int64_t unix_ms() {
   return std::chrono::duration_cast<milliseconds>(
@@ -47,16 +48,7 @@ hub::hub(caf::actor_config& config, link_settings settings, caf::actor sink)
     : counted_broker(config), settings_(std::move(settings)), sink_(std::move(sink)),
       operators_(std::make_shared<const std::vector<operator_identity>>(settings_.operators)),
       log_(settings_.timing.log_every, [](const std::string& line) { spdlog::warn(line); }),
-      now_(steady_clock::now()), last_tick_(now_), jitter_(std::random_device{}()) {
-  const session_limits bounds{settings_.limits.queue, limits::max_frame_bytes,
-                              settings_.limits.receive_bytes, true};
-  for (const auto& identity : settings_.peers) {
-    auto made = std::make_shared<peer_session>(identity, bounds, sink_);
-    made->backoff = settings_.timing.backoff_first;
-    made->totals.since_ms = unix_ms();
-    peers_.emplace(identity.index, std::move(made));
-  }
-}
+      now_(steady_clock::now()), last_tick_(now_), jitter_(std::random_device{}()) {}
 
 caf::behavior hub::make_behavior() {
   set_default_handler(caf::drop);
@@ -75,9 +67,7 @@ caf::behavior hub::make_behavior() {
     quit(caf::make_error(caf::sec::cannot_open_port, ready.error().context));
     return {[](tick_atom) {}};
   }
-  for (const auto& [index, peer] : peers_)
-    if (settings_.as_operator || settings_.own_index < index) // the lower index dials
-      send(this, dial_atom::value, index);
+  replace_peers(settings_.peers);
   delayed_anon_send(this, settings_.timing.tick, tick_atom::value);
   // Each handler reads the clock once, at its start.
   const auto timely = [this](auto act) {
@@ -165,6 +155,7 @@ caf::behavior hub::make_behavior() {
       [=, this](operators_atom, operator_list list) {
         timely([&] { replace_operators(std::move(list)); });
       },
+      [=, this](const peer_list& all) { timely([&] { replace_peers(*all); }); },
       [=, this](fault_atom, node_index index, std::int64_t for_ms) {
         timely([&] {
           if (auto i = peers_.find(index); i != peers_.end())
@@ -214,6 +205,45 @@ result<void> hub::listen() {
   return {};
 }
 
+void hub::replace_peers(const std::vector<peer_identity>& all) {
+  auto gone = peers_;
+  for (const auto& each : all)
+    if (const auto at = gone.find(each.index);
+        at != gone.end() && at->second->identity.link_key == each.link_key)
+      gone.erase(at);
+  for (const auto& each : gone)
+    remove_peer(each.first);
+  const session_limits bounds{settings_.limits.queue, limits::max_frame_bytes,
+                              settings_.limits.receive_bytes, true};
+  for (const auto& each : all) {
+    auto& peer = peers_[each.index];
+    if (!peer) {
+      peer = std::make_shared<peer_session>(each, bounds, sink_);
+      peer->backoff = settings_.timing.backoff_first;
+      peer->totals.since_ms = unix_ms();
+      if (settings_.as_operator || settings_.own_index < each.index) // the lower index dials
+        send(this, dial_atom::value, each.index);
+    } else if (peer->identity.host != each.host || peer->identity.port != each.port) {
+      // A link that is up stays: the node may not have moved yet.
+      peer->resolved.clear();
+      peer->backoff = settings_.timing.backoff_first;
+      peer->totals.address = each.host + ":" + std::to_string(each.port);
+    }
+    peer->identity = each;
+  }
+}
+
+void hub::remove_peer(node_index index) {
+  const auto peer = std::move(peers_.extract(index).mapped());
+  std::vector<connection*> open;
+  for (const auto& [id, x] : connections_)
+    if (x->with == peer) open.push_back(x.get());
+  for (auto* x : open) {
+    x->dialed = nullptr; // it is not dialed again
+    finish(*x, ending::at_once, "its key is no longer that of a peer");
+  }
+}
+
 void hub::keep_down(peer_session& peer, milliseconds for_ms) {
   peer.kept_down_until = now_ + for_ms;
   if (for_ms.count() <= 0) return; // healed: the next attempt to dial succeeds
@@ -234,9 +264,10 @@ void hub::dial(peer_session& peer) {
   const int fd = ::socket(to.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   if (fd < 0
       || (::connect(fd, reinterpret_cast<sockaddr*>(&to), size) != 0 && errno != EINPROGRESS)) {
-    log_.note(now_, "dial", peer.name(),
-              fmt::format("{} cannot be reached at {}: {}; trying again", peer.name(),
-                          peer.totals.address, std::strerror(errno)));
+    if (!peer.identity.is_retired)
+      log_.note(now_, "dial", peer.name(),
+                fmt::format("{} cannot be reached at {}: {}; trying again", peer.name(),
+                            peer.totals.address, std::strerror(errno)));
     if (fd >= 0) ::close(fd);
     return dial_later(peer);
   }
@@ -254,7 +285,9 @@ void hub::dial(peer_session& peer) {
 
 void hub::dial_later(peer_session& peer) {
   const auto wait = peer.backoff * std::uniform_int_distribution{75, 125}(jitter_) / 100;
-  peer.backoff = std::min(peer.backoff * 2, settings_.timing.backoff_cap);
+  peer.backoff =
+      std::min(peer.backoff * 2,
+               peer.identity.is_retired ? retired_backoff : settings_.timing.backoff_cap);
   delayed_anon_send(this, wait, dial_atom::value, peer.identity.index);
 }
 
@@ -528,9 +561,10 @@ void hub::flush_output(connection& x) {
 
 void hub::refuse(connection& x, const std::string& kind, const std::string& why) {
   if (x.with && x.at == connection::stage::handshake) ++x.with->totals.handshake_failures;
-  log_.note(now_, kind, x.address,
-            fmt::format("{} {} refused: {}", x.dialed ? "link to" : "connection from",
-                        x.with ? x.with->name() + " (" + x.address + ")" : x.address, why));
+  if (!x.dialed || !x.dialed->identity.is_retired)
+    log_.note(now_, kind, x.address,
+              fmt::format("{} {} refused: {}", x.dialed ? "link to" : "connection from",
+                          x.with ? x.with->name() + " (" + x.address + ")" : x.address, why));
   finish(x, ending::let_finish, why);
 }
 
@@ -543,7 +577,7 @@ void hub::fail(connection& x, const error& why) {
 void hub::closed_by_other_side(connection& x) {
   if (x.at == connection::stage::up)
     return finish(x, ending::at_once, "the other side closed it");
-  if (!x.dialed) return finish(x, ending::at_once, "closed");
+  if (!x.dialed || x.dialed->identity.is_retired) return finish(x, ending::at_once, "closed");
   const auto& name = x.dialed->name();
   if (x.has_received) ++x.dialed->totals.handshake_failures;
   log_.note(

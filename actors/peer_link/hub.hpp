@@ -68,6 +68,8 @@ private:
   // Opening
   result<void> make_identity();
   result<void> listen();
+  void replace_peers(const std::vector<peer_identity>& all);
+  void remove_peer(node_index index);
   void dial(peer_session& peer);
   void dial_later(peer_session& peer);
   void keep_down(peer_session& peer, std::chrono::milliseconds for_ms);

@@ -18,7 +18,11 @@ struct peer_identity {
   std::string name, host;
   std::uint16_t port = 0;
   public_key link_key;
+  bool is_retired = false; ///< probably switched off: dialed rarely, and without warnings
 };
+/// As a message to peer links: replaces all peers. Links to the others end, and so do those
+/// with another key.
+using peer_list = std::shared_ptr<const std::vector<peer_identity>>;
 
 /// An operator, whose frames go only to the introspector.
 struct operator_identity {
@@ -84,4 +88,5 @@ std::pair<caf::actor, caf::actor> connect_local(caf::actor_system& system, caf::
 
 } // namespace tallymesh::peer_link
 
+CAF_ALLOW_UNSAFE_MESSAGE_TYPE(tallymesh::peer_link::peer_list)
 CAF_ALLOW_UNSAFE_MESSAGE_TYPE(tallymesh::peer_link::operator_list)

@@ -50,7 +50,7 @@ public:
   const std::shared_ptr<std::atomic<std::uint64_t>> dropped; ///< frames, counted by peer_handle
 };
 
-/// A node of genesis. Exists also while it is not connected.
+/// Another node. Exists also while it is not connected.
 class peer_session : public session {
 public:
   /// `sink` must outlive the session, and may change.
@@ -60,7 +60,7 @@ public:
   void report_clock(std::int64_t ahead_ms) const override;
   void deliver(const connection& x, shared_frame frame) const override;
 
-  const peer_identity identity;
+  peer_identity identity;
   std::string resolved; ///< numeric address of identity.host, once known
   bool dialing = false;
   std::chrono::milliseconds backoff{};

@@ -3,11 +3,13 @@
 add_library(tallymesh_runtime STATIC
   children.cpp
   context.cpp
+  epochs.cpp
   evidence_log.cpp
   log_tap.cpp
   mesh_clock.cpp
   limited_log.cpp
   switchboard.cpp
+  vote_keys.cpp
 )
 tallymesh_cold_target(tallymesh_runtime)
 target_compile_definitions(tallymesh_runtime PUBLIC TALLYMESH_VERSION="${PROJECT_VERSION}")

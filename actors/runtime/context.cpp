@@ -6,8 +6,6 @@
 #include <chrono>
 #include <cstdlib>
 #include <ctime>
-#include <fcntl.h>
-#include <fstream>
 #include <spdlog/spdlog.h>
 #include <unistd.h>
 
@@ -32,12 +30,18 @@ void status_board::executed(block_height height, std::int64_t time_ms, std::size
 
 void status_board::peer(node_index index, bool up, std::int64_t now_ms) {
   const std::lock_guard guard(lock_);
-  if (index < board_.peers.size()) board_.peers[index] = {up, now_ms};
+  board_.peers[index] = {up, now_ms};
+}
+
+void status_board::voters(std::vector<node_index> all) {
+  const std::lock_guard guard(lock_);
+  clock_ = mesh_clock(all.size());
+  voters_ = std::move(all);
 }
 
 void status_board::clock(node_index peer, std::int64_t ahead_ms) {
   const std::lock_guard guard(lock_);
-  clock_.heard(peer, ahead_ms);
+  if (std::ranges::binary_search(voters_, peer)) clock_.heard(peer, ahead_ms);
   board_.clock = clock_.problem();
 }
 
@@ -109,39 +113,66 @@ void end_process(const error& why, std::string_view where) {
   ::_exit(74); // EX_IOERR. No destructors: they would wait for threads that still work
 }
 
+std::optional<digest> context::sealed() const {
+  const auto rules = in_force.look();
+  const auto& newest = rules->mesh().newest;
+  return newest.epoch > epoch()->members.epoch ? std::optional(newest.id()) : std::nullopt;
+}
+
+std::string context::name_of(node_index node) const {
+  const auto rules = in_force.look();
+  if (node < rules->mesh().nodes.size()) return rules->mesh().nodes[node].name;
+  const auto known = epoch();
+  if (const auto* voter = known->newest.find(node)) return voter->name;
+  return node == self() ? config.node : "node " + std::to_string(node);
+}
+
+std::optional<contracts::node_role> context::role_of(node_index node) const {
+  const auto rules = in_force.look();
+  const auto& all = rules->mesh().nodes;
+  return node < all.size() ? std::optional(all[node].role) : std::nullopt;
+}
+
 gateway::node_status context::status() const {
-  const auto board_now = board.look();
+  const auto current = epoch();
+  const auto& nodes = current->nodes;
+  const auto rules = in_force.look();
+  const auto* own =
+      self() < rules->mesh().nodes.size() ? &rules->mesh().nodes[self()] : nullptr;
+  auto board_now = board.look();
   const auto at = now();
   gateway::node_status x;
   x.node = config.node;
-  x.tier = to_string(genesis().nodes[self()].tier);
+  if (own) x.tier = to_string(static_cast<configs::tier>(own->at));
+  x.role = to_string(own ? own->role : contracts::node_role::invited);
+  x.epoch = nodes.epoch;
   x.version = TALLYMESH_VERSION;
   x.chain = genesis().chain;
   using phase = gateway::node_status::phase;
   const auto& c = board_now.consensus;
-  x.state = c.halted        ? phase::halted
-            : c.observing   ? phase::observing
-            : c.catching_up ? phase::catching_up
-                            : phase::running;
+  x.state = c.halted                             ? phase::halted
+            : c.observing && nodes.votes(self()) ? phase::observing
+            : c.catching_up                      ? phase::catching_up
+                                                 : phase::running;
   x.height = board_now.height;
   x.executed_height = board_now.height;
   x.attested_height = c.attested_height;
   x.view = c.frontier;
   x.finalized_view = c.finalized_view;
-  x.leader = genesis().nodes[c.leader].name;
-  for (node_index i = 0; i < board_now.peers.size(); ++i)
-    if (i != self())
-      x.peers.push_back(
-          {genesis().nodes[i].name, board_now.peers[i].first, board_now.peers[i].second});
+  x.leader = name_of(c.leader);
+  for (const auto& each : linked_nodes(*this))
+    if (const auto [up, since_ms] = board_now.peers[each.number];
+        nodes.votes(each.number) || each.role == contracts::node_role::voter
+        || each.role == contracts::node_role::observer)
+      x.peers.push_back({each.name, up, since_ms, each.role != contracts::node_role::observer});
   x.pending_operations = board_now.mempool.queued_operations;
   x.last_block_ms = board_now.last_block_ms;
   x.evidence = c.evidence + board_now.mempool.evidence;
   x.clock = board_now.clock;
   x.uptime_ms = at.wall_ms - started_ms;
-  std::size_t up = 1; // this node
-  for (const auto& peer : board_now.peers)
-    up += peer.first;
-  x.ready = !c.halted && !c.catching_up && up >= nodes.quorum();
+  x.ready = !c.halted && !c.catching_up && own && own->is_present()
+            && nodes.has_quorum(
+                [&](node_index i) { return i == self() || board_now.peers[i].first; });
   x.counters = {
       {"operations_executed_total", "Operations executed since the node started.", false,
        board_now.operations_executed},
@@ -160,7 +191,10 @@ static result<contract_executor::machine> make_executor(const configs::genesis& 
   contract_executor::genesis_facts facts;
   facts.chain = mesh.chain;
   for (const auto& each : mesh.nodes)
-    facts.mesh.nodes.push_back({each.name, static_cast<contracts::tier>(each.tier)});
+    facts.mesh.nodes.push_back({.name = each.name,
+                                .at = static_cast<contracts::tier>(each.tier),
+                                .link_key = each.link_key});
+  facts.mesh.newest = mesh.first_roster();
   for (const auto& each : mesh.accounts) {
     contracts::account made;
     made.key = each.key;
@@ -179,47 +213,8 @@ static result<contract_executor::machine> make_executor(const configs::genesis& 
 }
 
 void keep_evidence(const context& context, const evidence& x) {
-  const auto& culprit = context.genesis().nodes[x.first.signer].name;
+  const auto culprit = context.name_of(x.first.signer);
   context.evidence->keep(std::chrono::steady_clock::now(), culprit, x);
-}
-
-/// Next to the key, not in the data directory: after the data was lost or restored, the node
-/// must still know that its key has signed votes (S16).
-static std::filesystem::path vote_key_mark(const configs::node_config& config) {
-  auto file = config.vote_key_file;
-  return file += ".used";
-}
-
-/// The number of starts in that file; none if the key has never voted.
-static std::optional<std::uint64_t> starts_of_key(const configs::node_config& config) {
-  std::ifstream file(vote_key_mark(config));
-  if (!file && errno == ENOENT) return std::nullopt;
-  std::uint64_t starts = 0;
-  file >> starts;
-  return file ? starts : 0; // unreadable: the key was used, but the number is unknown
-}
-
-/// Errors: not_found and damaged mean that this node must not vote.
-static result<std::unique_ptr<storage::vote_log>>
-open_votes(const configs::node_config& config, const public_key& own, bool has_blocks) {
-  const auto used = starts_of_key(config);
-  auto votes = storage::vote_log::open(config.data_directory / "votes", config.mesh.domain(),
-                                       has_blocks || used);
-  if (!votes) return votes;
-  TALLYMESH_CHECK((*votes)->load());
-  const auto starts = (*votes)->begin(own, used.value_or(0));
-  if (!starts) return starts.error();
-  const auto noted = configs::replace_file(
-      vote_key_mark(config),
-      std::to_string(*starts)
-          + " starts of a node that voted with this key. Keep this file next to the key: "
-            "without "
-            "it, a node whose data was lost or restored may contradict its earlier votes.\n");
-  if (!noted)
-    spdlog::warn(
-        "{}. Back up the key only after this is fixed: a restored node needs this file",
-        noted.error().context);
-  return votes;
 }
 
 /// Removes erased data from the free pages of a store that was too large to rewrite while the
@@ -268,39 +263,19 @@ result<context_ptr> open_context(configs::node_config config, const start_listen
   rebuild_if_due(**batches, "batch store", held_up);
   const auto head = (*ledger)->head();
   if (!head) return head.error();
-  auto votes = open_votes(config, keys.vote.public_part(), head->height > 0);
-  if (!votes && votes.error().code != errc::not_found && votes.error().code != errc::damaged)
-    return votes.error();
-  if (!votes)
-    spdlog::error("{}. This node only observes: it follows the chain, but never votes with "
-                  "this key again",
-                  votes.error().context);
-  std::vector<public_key> vote_keys;
-  for (const auto& each : mesh.nodes)
-    vote_keys.push_back(each.vote_key);
+  TALLYMESH_TRY(const auto ended, (*ledger)->handovers());
+  // S24: the last process may have ended between the commit of a closing block and its sync.
+  if (!ended.empty()) TALLYMESH_CHECK((*ledger)->sync());
+  TALLYMESH_TRY(auto votes,
+                open_votes(config, ended.empty() ? mesh.epoch : ended.back().next.epoch,
+                           keys.vote, head->height > 0));
   auto evidence =
       std::make_unique<evidence_log>(config.data_directory / "evidence.log",
                                      [](const std::string& line) { spdlog::warn(line); });
-  const auto self = config.self; // taken before `config` is moved from
-  auto admitted = config.operators;
-  const auto size = mesh.nodes.size();
-  auto nodes = validator_set::make(mesh.chain, mesh.epoch, static_cast<std::uint16_t>(size));
-  const auto why_no_votes = votes ? std::string() : votes.error().context;
-  auto made = context_ptr(
-      new context{std::move(config),
-                  std::move(nodes),
-                  ed25519_credentials(self, domain, keys.vote, std::move(vote_keys)),
-                  keys.link,
-                  std::move(executor),
-                  std::move(*ledger),
-                  std::move(*batches),
-                  votes ? std::move(*votes) : nullptr,
-                  std::move(evidence),
-                  now().wall_ms,
-                  status_board(size),
-                  {},
-                  operators(std::move(admitted))});
-  made->board.observes(why_no_votes);
+  auto made =
+      context_ptr(new context{config, keys.link, std::move(executor), std::move(*ledger),
+                              std::move(*batches), std::move(votes.log), std::move(evidence),
+                              now().wall_ms, vote_keys(config), operators(config.operators)});
   made->board.executed(head->height, head->time_ms, 0);
   TALLYMESH_TRY(auto rules, contracts::rules_in_force(made->executor.base(),
                                                       contract_executor::ledger_tables(
@@ -308,6 +283,13 @@ result<context_ptr> open_context(configs::node_config config, const start_listen
                                                             end_process(why, "ledger");
                                                           })));
   made->in_force.begin(std::move(rules));
+  TALLYMESH_CHECK(enter_epoch(*made));
+  if (!votes.lost.empty() && made->epoch()->newest.find(config.self)) {
+    spdlog::error(
+        "{}. This node only observes until the mesh has accepted a new vote key from it",
+        votes.lost);
+    made->board.observes(votes.lost);
+  }
   return made;
 }
 

@@ -8,10 +8,12 @@
 #include "actors/machines/mempool/machine.hpp"
 #include "actors/runtime/children.hpp"
 #include "actors/runtime/comparisons.hpp"
+#include "actors/runtime/epochs.hpp"
 #include "actors/runtime/evidence_log.hpp"
 #include "actors/runtime/expiries.hpp"
 #include "actors/runtime/mesh_clock.hpp"
 #include "actors/runtime/status.hpp"
+#include "actors/runtime/vote_keys.hpp"
 #include "configs/node_config.hpp"
 #include "configs/tokens.hpp"
 #include "storage/batch_store.hpp"
@@ -32,6 +34,7 @@ public:
   void set(mempool::snapshot x);
   void executed(block_height height, std::int64_t time_ms, std::size_t operations);
   void peer(node_index index, bool up, std::int64_t now_ms);
+  void voters(std::vector<node_index> all);           ///< only their clocks count
   void clock(node_index peer, std::int64_t ahead_ms); ///< difference to this node's clock
   void stopped(std::string_view why);                 ///< consensus has halted
   void observes(std::string_view why);                ///< the node does not vote (S16)
@@ -42,18 +45,17 @@ public:
     block_height height = 0;
     std::int64_t last_block_ms = 0;
     std::uint64_t operations_executed = 0;
-    std::vector<std::pair<bool, std::int64_t>> peers; ///< whether up, and since when
-    std::string halted, observing;                    ///< the reason; empty if not
+    std::map<node_index, std::pair<bool, std::int64_t>> peers; ///< whether up, and since when
+    std::string halted, observing;                             ///< the reason; empty if not
     std::string clock; ///< what is wrong with this node's clock; empty if nothing
   };
   view look() const;
 
-  explicit status_board(std::size_t nodes) : clock_(nodes) { board_.peers.resize(nodes); }
-
 private:
   mutable std::mutex lock_;
   view board_;
-  mesh_clock clock_;
+  std::vector<node_index> voters_;
+  mesh_clock clock_{1};
 };
 
 /// The contracts in force at the newest stored height, for those who read tables. Any thread.
@@ -100,30 +102,28 @@ private:
   list list_;
 };
 
-/// Whether peers may have batches of this node's lane that its own disk lacks (S16).
-enum class lane_doubt : std::uint8_t { none, unasked, asking };
-
 struct context {
   // Settings and stores: set at the start.
   const configs::node_config config;
-  const validator_set nodes;
-  const credentials keys;
   const signing_key link_key;
   const contract_executor::machine executor;
   const std::unique_ptr<storage::ledger> ledger;
   const std::unique_ptr<storage::batch_store> batches;
-  const std::unique_ptr<storage::vote_log> votes; ///< null: the node does not vote (S16)
+  const std::unique_ptr<storage::vote_log> votes;
   const std::unique_ptr<evidence_log> evidence;
   const std::int64_t started_ms; ///< since 1970
 
   // State that changes while the node runs.
-  status_board board;
-  contract_board in_force;
+  vote_keys keys;
   operators admitted;
+  status_board board{};
+  contract_board in_force{};
+  epoch_board epochs{};
   child_board children{};
   comparison_board comparisons{};
   expiry_board expiries{};
-  std::atomic<lane_doubt> own_lane = lane_doubt::unasked;
+  /// Whether peers may have batches of this node's lane that its own disk lacks (S16.5).
+  std::atomic<bool> own_lane_in_doubt = true;
   /// Restarts that operators have ordered. Used by the introspector only; kept here, because it
   /// must survive a restart of the introspector.
   std::deque<std::int64_t> operators_restarts_ms{};
@@ -132,6 +132,12 @@ struct context {
 
   node_index self() const { return config.self; }
   const configs::genesis& genesis() const { return config.mesh; }
+  epoch_ptr epoch() const { return epochs.look(); }
+  /// The next roster, once the stored tables have it (S21).
+  std::optional<digest> sealed() const;
+  // By the tables. While this node catches up, they can lack a node, even this one.
+  std::string name_of(node_index node) const;
+  std::optional<contracts::node_role> role_of(node_index node) const;
   gateway::node_status status() const;
 };
 using context_ptr = std::shared_ptr<context>;
@@ -140,7 +146,7 @@ using context_ptr = std::shared_ptr<context>;
 using start_listener = std::function<void(const std::string& line)>;
 
 /// Opens the stores and keys of a checked config. If the vote log is missing or damaged, logs
-/// this and leaves `votes` null. Errors: those of stores, keys and contracts.
+/// this and continues without a vote key. Errors: those of stores, keys and contracts.
 result<context_ptr> open_context(configs::node_config config,
                                  const start_listener& held_up = {});
 

@@ -16,6 +16,7 @@ template <class Machine, class Effect>
 struct machine_state {
   context_ptr context;
   wiring_ptr wired;
+  epoch_ptr epoch;                ///< of the machine
   std::optional<Machine> machine; ///< none until the actor is wired
   peer_handles peers;
   class alarm alarm;
@@ -59,29 +60,48 @@ auto common_effects(Self* self) {
   };
 }
 
+template <class Self>
+void report_peer(Self* self, node_index peer) {
+  using enum contracts::node_role;
+  const auto role = self->state.context->role_of(peer);
+  apply(self, machines::peer_up{peer, role == observer || role == invited});
+}
+
 /// Handles the messages that both actors get. `make_machine` creates the machine from what is
 /// stored.
 template <class Self, class MakeMachine, class Flush>
 caf::message_handler common_messages(Self* self, MakeMachine make_machine, Flush flush) {
+  const auto start = [=] {
+    self->state.epoch = self->state.context->epoch();
+    make_machine(self->state);
+    apply(self, machines::started{});
+    for (const auto& each : self->state.peers.all())
+      report_peer(self, each.first);
+  };
   return {
       [=](wired_atom, const wiring_ptr& wired) {
         auto& state = self->state;
         state.wired = wired;
-        if (state.machine) return; // only the gateway is new
-        make_machine(state);
-        apply(self, machines::started{});
+        if (!state.machine) start(); // otherwise only the gateway is new
+      },
+      [=](epoch_atom) {
+        flush(self);
+        start();
       },
       [=](frame_atom, node_index from, const shared_frame& frame) {
+        if (!frame->empty() && frame->front() == carry_kind
+            && self->state.context->role_of(from) == contracts::node_role::retired)
+          return;
         auto message = open_frame(*frame);
         if (message)
-          apply(self, machines::received{from, std::move(*message)});
+          apply(self, machines::received{from, std::move(*message), epoch_of(*frame)});
         else
           spdlog::debug("{}: dropped a frame of node {}: {}", self->name(), from,
                         message.error().context);
       },
       [=](up_atom, node_index peer, const caf::actor& handle) {
         self->state.peers.up(peer, handle);
-        apply(self, machines::peer_up{peer});
+        report_peer(self, peer);
       },
       [=](down_atom, node_index peer) {
         self->state.peers.down(peer);

@@ -13,6 +13,7 @@ struct peer_status {
   std::string node;
   bool up = false;
   std::int64_t since_ms = 0; ///< of the last change of `up`, milliseconds since 1970
+  bool is_voter = true;
 };
 
 /// An additional metric.
@@ -28,6 +29,8 @@ struct node_status {
 
   std::string node, tier, version;
   digest chain;
+  std::uint32_t epoch = 0;
+  std::string role; ///< see contracts::node_role
   phase state = phase::running;
   bool ready = false;      ///< for /readyz: accepts operations, and its tables are up to date
   block_height height = 0; ///< of the last final block

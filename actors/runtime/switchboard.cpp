@@ -16,7 +16,7 @@ value_map describe(const switchboard_state& x) {
   value_map out;
   value_list up;
   for (const auto& [peer, handle] : x.peers)
-    up.emplace_back(x.context->genesis().nodes[peer].name);
+    up.emplace_back(x.context->name_of(peer));
   put(out, "peers_up", std::move(up));
   return out;
 }
@@ -68,7 +68,9 @@ const caf::actor& reader_of(const core_actors& core, const bytes& frame) {
   static const auto first_of_executions = wire_message(fetch_execution()).index();
   if (frame.empty()) return core.consensus; // which drops it
   if (is_about_lanes(frame.front())) return core.mempool;
-  return frame.front() < first_of_executions ? core.consensus : core.contract_executor;
+  return frame.front() >= first_of_executions && frame.front() < fork_evidence_kind
+             ? core.contract_executor
+             : core.consensus;
 }
 
 template <class... Ts>

@@ -4,6 +4,7 @@
 
 #include "actors/machines/consensus/machine.hpp"
 #include "actors/machines/mempool/machine.hpp"
+#include "actors/runtime/context.hpp"
 #include "actors/runtime/inspected.hpp"
 #include "configs/node_config.hpp"
 #include "messages/caf_types.hpp"
@@ -22,6 +23,7 @@ struct core_actors {
 struct wiring {
   core_actors core;
   caf::actor switchboard, links, gateway, steward;
+  caf::actor_addr supervisor;
 };
 using wiring_ptr = std::shared_ptr<const wiring>;
 
@@ -39,6 +41,12 @@ using reload_atom = caf::atom_constant<caf::atom("reload")>;
 using report_atom = caf::atom_constant<caf::atom("report")>;
 /// From the ledger writer to the executor: (stored_atom, height).
 using stored_atom = caf::atom_constant<caf::atom("stored")>;
+
+/// S24: (epoch_atom) goes from the ledger writer to consensus, and from there to the mempool.
+/// So the new mempool never gets a request of the old consensus.
+using epoch_atom = caf::atom_constant<caf::atom("epoch")>;
+/// To the supervisor: (members_atom): nodes, their keys or their addresses may have changed.
+using members_atom = caf::atom_constant<caf::atom("members")>;
 
 /// Operations for the mempool. `answer` is called once, on the mempool's thread; it must be
 /// fast.
@@ -99,27 +107,37 @@ private:
   std::optional<std::int64_t> wanted_ms_, scheduled_ms_;
 };
 
-/// Handles of the peers that are up.
+/// Handles of the peers that are up. For actors whose state has `context` and `epoch`.
 class peer_handles {
 public:
   void up(node_index peer, caf::actor handle) { handles_[peer] = std::move(handle); }
   void down(node_index peer) { handles_.erase(peer); }
+  const auto& all() const { return handles_; }
   template <class Self>
   void send(Self* self, node_index to, const wire_message& message) const {
-    if (const auto at = handles_.find(to); at != handles_.end())
-      self->send(at->second, frame_atom::value, frame_of(message));
+    if (const auto at = handles_.find(to);
+        at != handles_.end() && allows(self->state, to, message))
+      self->send(at->second, frame_atom::value, frame_of(self->state, message));
   }
   template <class Self>
   void broadcast(Self* self, const wire_message& message) const {
     if (handles_.empty()) return;
-    const auto frame = frame_of(message);
+    const auto& state = self->state;
+    const auto frame = frame_of(state, message);
     for (const auto& [peer, handle] : handles_)
-      self->send(handle, frame_atom::value, frame);
+      if (state.epoch->nodes.votes(peer)
+          || (machines::concerns_observers(message) && allows(state, peer, message)))
+        self->send(handle, frame_atom::value, frame);
   }
 
 private:
-  static shared_frame frame_of(const wire_message& message) {
-    return std::make_shared<const bytes>(make_frame(message));
+  static bool allows(const auto& state, node_index to, const wire_message& message) {
+    const auto rules = state.context->in_force.look();
+    const auto& nodes = rules->mesh().nodes;
+    return to >= nodes.size() || may_receive(nodes[to], message, *state.epoch);
+  }
+  static shared_frame frame_of(const auto& state, const wire_message& message) {
+    return std::make_shared<const bytes>(make_frame(message, state.epoch->members.epoch));
   }
   std::map<node_index, caf::actor> handles_;
 };

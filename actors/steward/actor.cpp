@@ -182,6 +182,10 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
         now_state.due.assign(now_state.duties.size(), true);
         look_soon(self);
       },
+      [=](node::epoch_atom) { // or the vote key is lost
+        self->state.due.assign(self->state.due.size(), true);
+        look_soon(self);
+      },
       [=](node::flush_atom) { look(self); },
       [=](continue_atom) { continue_unfinished(self); },
   };

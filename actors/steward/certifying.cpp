@@ -110,7 +110,7 @@ private:
                        {{"id", x.id},
                         {"records", static_cast<std::int64_t>(what.records)},
                         {"content", raw(what.content.raw)},
-                        {"signature", raw(attest(context.keys, what).signed_by.raw)}}),
+                        {"signature", raw(attest(context.epoch()->keys, what).signed_by.raw)}}),
                    .purpose = "certificate " + x.id};
     statements_.emplace(x.id, std::move(statement));
     begun_.reset();

@@ -20,7 +20,7 @@ static result<std::vector<std::int64_t>> unconfirmed(const node::context& contex
   const auto rules = context.in_force.look();
   const auto* inbox = rules->find_table(deliveries);
   TALLYMESH_INVARIANT(inbox != nullptr && inbox->indexes.size() > by_state);
-  const auto& own_name = context.genesis().nodes[context.self()].name;
+  const auto& own_name = context.config.node;
   const auto prefix =
       contracts::encode_key(*inbox, inbox->indexes[by_state], value_list{own_name, "pending"});
   TALLYMESH_TRY(const auto page, context.ledger->index_scan(deliveries, by_state, prefix, {},

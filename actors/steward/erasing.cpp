@@ -111,8 +111,7 @@ class eraser {
 public:
   explicit eraser(const node::context& context)
       : context_(context), ledger_(*context.ledger), rules_(context.in_force.look()),
-        self_(context.genesis().nodes[context.self()].name),
-        orders_(*rules_->find_table(chain::orders_table)),
+        self_(context.config.node), orders_(*rules_->find_table(chain::orders_table)),
         attestations_(*rules_->find_table(chain::attestations_table)) {}
 
   result<std::vector<owed>> run(std::size_t limit) {
@@ -256,7 +255,7 @@ private:
   }
 
   owed attestation_of(const order& x) const {
-    const auto signed_by = attest(context_.keys, x.what).signed_by;
+    const auto signed_by = attest(context_.epoch()->keys, x.what).signed_by;
     const auto key = identity(x);
     owed said{.contract = "erasure",
               .action = "attest",

@@ -22,6 +22,7 @@ struct call_facts {
   std::uint32_t position = 0;
   block_height height = 0;
   std::int64_t time_ms = 0;
+  std::uint32_t epoch = 1; ///< of the block
 };
 
 class transaction;

@@ -4,6 +4,50 @@
 
 namespace tallymesh::contracts {
 
+std::string_view to_string(node_role x) {
+  static constexpr std::string_view names[] = {"voter",   "leaving",  "candidate",
+                                               "invited", "observer", "retired"};
+  return names[static_cast<std::size_t>(x)];
+}
+
+std::size_t mesh_facts::voters() const { return std::ranges::count_if(nodes, &node::votes); }
+
+bool mesh_facts::needs_epoch() const {
+  return next_vm || std::ranges::any_of(nodes, [](const node& x) {
+           return x.offered || x.role == node_role::leaving;
+         });
+}
+
+bool mesh_facts::seal_if_ready() {
+  roster next{newest.epoch + 1, next_vm.value_or(newest.vm), newest.lanes, {}};
+  std::size_t absent = 0;
+  for (node_index i = 0; i < nodes.size(); ++i) {
+    const auto& x = nodes[i];
+    const bool joins = x.role == node_role::candidate && x.offered; // S21.2
+    if (x.role != node_role::voter && !joins) continue;
+    if (!x.offered) ++absent;
+    next.voters.push_back(
+        {i, x.name, x.address, x.link_key, x.offered ? *x.offered : newest.find(i)->vote_key});
+    next.lanes = std::max<std::uint16_t>(next.lanes, i + 1);
+  }
+  const auto size = next.voters.size();
+  const bool stays_alone = size == 1 && voters() == 1;
+  if ((size < 4 && !stays_alone) || size > limits::max_nodes) return false;
+  if (absent > std::min(faulty(), (size - 1) / 3)) return false; // S21.3
+  for (node_index i = 0; i < nodes.size(); ++i) {
+    auto& x = nodes[i];
+    if (x.role == node_role::leaving) {
+      x.role = node_role::retired;
+      x.last_epoch = newest.epoch;
+    }
+    if (next.find(i)) x.role = node_role::voter;
+    x.offered.reset();
+  }
+  newest = std::move(next);
+  next_vm.reset();
+  return true;
+}
+
 std::optional<node_index> mesh_facts::index_of(std::string_view node_name) const {
   const auto at = std::find_if(nodes.begin(), nodes.end(),
                                [&](const auto& each) { return each.name == node_name; });

@@ -2,8 +2,7 @@
 #pragma once
 
 #include "contracts/model/contract.hpp"
-#include "messages/keys.hpp"
-#include "messages/signed_item.hpp"
+#include "messages/epoch.hpp"
 
 #include <map>
 #include <memory>
@@ -26,17 +25,50 @@ struct account {
 };
 using account_map = std::map<std::string, account, std::less<>>;
 
+/// S19. Candidates and invited nodes can connect and read the chain, but nothing waits for
+/// them.
+enum class node_role : std::uint8_t {
+  voter,
+  leaving,   ///< a voter that will not be in the next roster
+  candidate, ///< will be in the next roster after it has offered a vote key
+  invited,   ///< becomes an observer when it reports that it has started
+  observer,
+  retired,
+};
+std::string_view to_string(node_role x);
+
 struct mesh_facts {
   struct node {
     std::string name;
     tier at{};
     /// Without `node_account`. Shared, because every change of an account copies the facts.
     std::shared_ptr<const account_map> accounts = std::make_shared<const account_map>();
-  };
-  std::vector<node> nodes; ///< by node_index
+    node_role role = node_role::voter;
+    /// "host:port". Empty: the one in the genesis file, on which no result may depend.
+    std::string address = {};
+    public_key link_key = {};
+    std::optional<public_key> offered = {}; ///< its vote key for the next roster (S21)
+    std::uint32_t last_epoch = 0; ///< in which a retired node voted; 0 if it never did
 
-  std::size_t faulty() const { return nodes.empty() ? 0 : (nodes.size() - 1) / 3; }
-  std::size_t quorum() const { return nodes.size() - faulty(); }
+    bool votes() const { return role == node_role::voter || role == node_role::leaving; }
+    /// Its accounts can act, and it confirms deliveries and erasures.
+    bool is_present() const { return votes() || role == node_role::observer; }
+  };
+  std::vector<node> nodes; ///< by node_index; none is ever removed
+  /// The roster of genesis, or the last one that was sealed. Roles change when it is sealed,
+  /// consensus follows a few blocks later (S22).
+  roster newest = {};
+  std::optional<vm_id> next_vm = {}; ///< decided, and in no roster yet
+
+  std::size_t voters() const;
+  std::size_t faulty() const { return nodes.empty() ? 0 : (voters() - 1) / 3; }
+  std::size_t quorum() const { return voters() - faulty(); }
+
+  /// S21: true if all voters that stay should offer a new vote key.
+  bool needs_epoch() const;
+  /// S21: if enough nodes have offered keys, replaces `newest` and updates the nodes. Call it
+  /// only while `newest` is in force.
+  bool seal_if_ready();
 
   std::optional<node_index> index_of(std::string_view node_name) const;
   /// Null if there is none, also for an unknown node.

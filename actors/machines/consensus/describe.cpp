@@ -22,6 +22,10 @@ value_list signers(const std::map<node_index, vote>& votes) {
 value_map machine::describe(std::int64_t now_ms) const {
   value_map out;
   const auto seen = look();
+  put(out, "epoch", number(seen.epoch));
+  put(out, "closing", sealed_.has_value());
+  put(out, "voter", settings_.nodes.votes(self()));
+  put(out, "survivors", number(settings_.nodes.survivors.size()));
   put(out, "view", number(seen.frontier));
   put(out, "leader", number(seen.leader));
   put(out, "finalized_view", number(seen.finalized_view));
@@ -75,11 +79,14 @@ value_list machine::describe_views() const {
 value_list machine::describe_peers(std::int64_t now_ms) const {
   value_list out;
   for (node_index i = 0; i < peers_.size(); ++i) {
-    if (i == self()) continue;
+    if (i == self() || !(peers_[i].up || settings_.nodes.votes(i))) continue;
     const auto& peer = peers_[i];
     value_map each;
     put(each, "node", number(i));
     put(each, "up", peer.up);
+    put(each, "voter", settings_.nodes.votes(i));
+    put(each, "votes", peer.last.votes);
+    put(each, "epoch", number(peer.epoch));
     put(each, "heard_ms", peer.heard_ms > 0 ? number(now_ms - peer.heard_ms) : value());
     put(each, "view", number(peer.last.frontier));
     put(each, "finalized_view", number(peer.last.finalized_view));

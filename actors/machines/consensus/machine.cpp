@@ -44,13 +44,25 @@ auto& certificate_of(Record& at, item_kind kind) {
                                       : at.finalization;
 }
 
+/// In a range. A flush block names the closing block, however many lie between (S23).
+bool follows(const block& x, const sealed_block& before) {
+  if (x.is_flush()) return x.closes->first == before.id;
+  return x.parent == before.id && x.height == before.content.height + 1;
+}
+
 } // namespace
 
 machine::machine(settings chosen, recovered from_storage)
     : settings_(std::move(chosen)), executed_(std::move(from_storage.tip)),
-      peers_(settings_.nodes.size), available_(settings_.nodes.size),
-      observe_only_(from_storage.observe_only) {
-  TALLYMESH_INVARIANT(executed_.block && executed_.full_cut.size() == settings_.nodes.size);
+      peers_(std::max<std::size_t>(settings_.nodes.lanes, self() + 1)),
+      available_(settings_.nodes.lanes), greeted_(settings_.nodes.size == 1),
+      sealed_(from_storage.sealed),
+      observe_only_(from_storage.observe_only || !settings_.nodes.votes(self())) {
+  TALLYMESH_INVARIANT(executed_.block && executed_.full_cut.size() == settings_.nodes.lanes);
+  if (executed_.block->content.closes) executed_.finalization.reset(); // S24: of the old voters
+  if (const auto& survivors = settings_.nodes.survivors; !survivors.empty() && !observe_only_)
+    peers_[self()].mandate =
+        settings_.keys.make(item_kind::mandate, 0, survivors_digest(survivors)).signed_by;
   auto& tip = hold(executed_.block);
   tip.full_cut = executed_.full_cut;
   tip.batches = batches_state::ready;
@@ -116,9 +128,17 @@ void machine::on(const started&) {
   for (auto& peer : peers_)
     peer.heard_ms = now_.monotonic_ms;
   entered_ms_ = now_.monotonic_ms;
-  next_status_ms_ = now_.monotonic_ms; // S14.1
-  if (stopped_) emit(*stopped_);       // found while loading the vote log
+  next_status_ms_ = now_.monotonic_ms;                          // S14.1
+  if (const auto& tip = executed_.block->content; tip.closes) { // the old machine has not
+    peers_[self()].attested = tip.height;
+    attest_ms_ = now_.monotonic_ms + settings_.delta_ms;
+  }
+  if (stopped_) emit(*stopped_); // found while loading the vote log
   // S16.1: a single node must count its stored votes itself, because no peer repeats them.
+  count_own_votes();
+}
+
+void machine::count_own_votes() {
   std::vector<vote> own;
   for (const auto& [view, at] : views_)
     for (const auto* votes : {&at.notarize, &at.nullify, &at.finalize})
@@ -128,27 +148,56 @@ void machine::on(const started&) {
     add_vote(each);
 }
 
+machine::peer_record* machine::find_peer(node_index index) {
+  if (index >= limits::max_members || index == self()) return nullptr;
+  if (index >= peers_.size()) peers_.resize(index + 1);
+  return &peers_[index];
+}
+
 void machine::on(const received& x) {
-  if (x.from >= peers_.size() || x.from == self() || ignored(x.from)) return; // S3.2
-  peers_[x.from].heard_ms = now_.monotonic_ms;
+  auto* peer = find_peer(x.from);
+  if (!peer || ignored(x.from)) return; // S3.2
+  const auto epoch = settings_.nodes.epoch, before = std::exchange(peer->epoch, x.epoch);
+  if (x.epoch == epoch) {
+    peer->heard_ms = now_.monotonic_ms;
+    // S26.4: it has ignored what this node sent while it was in the old epoch.
+    if (before < epoch && (before > 0 || executed_.block->content.closes)) greet(x.from);
+  }
+  if (!is_about_history(x.message)) {
+    if (x.epoch != epoch) return read_other_epoch(x); // S26.1
+    if (!settings_.nodes.votes(x.from) && !std::holds_alternative<status>(x.message)) return;
+  }
   std::visit([&](const auto& message) { read(x.from, message); }, x.message);
 }
 
+/// S26.2: views are numbered in each epoch, so only the height has a meaning here.
+void machine::read_other_epoch(const received& x) {
+  if (const auto* theirs = std::get_if<status>(&x.message))
+    peers_[x.from].last = {.finalized_height = theirs->finalized_height,
+                           .votes = theirs->votes};
+}
+
 void machine::on(const peer_up& x) {
-  if (x.peer >= peers_.size() || x.peer == self()) return;
-  peers_[x.peer].up = true;
-  peers_[x.peer].bad_signatures = 0;
-  peers_[x.peer].heard_ms = now_.monotonic_ms;
-  // S16.3: the peer's vote log may be an older copy. So it first learns what is final and how
-  // it has voted since.
-  if (last_finalization_) emit(send{x.peer, *last_finalization_});
+  auto* peer = find_peer(x.peer);
+  if (!peer) return;
+  peer->up = true;
+  peer->is_observer = x.is_observer;
+  peer->bad_signatures = 0;
+  peer->heard_ms = now_.monotonic_ms;
+  greet(x.peer);
+}
+
+/// S16.3: the peer's vote log may be an older copy. So it first learns what is final and how it
+/// has voted since.
+void machine::greet(node_index peer) {
+  if (last_finalization_) emit(send{peer, *last_finalization_});
   std::size_t sent = 0;
   for (auto at = views_.upper_bound(finalized_view_);
        at != views_.end() && sent < max_pushed_votes; ++at)
     for (const auto* votes : {&at->second.notarize, &at->second.nullify, &at->second.finalize})
-      if (const auto theirs = votes->find(x.peer); theirs != votes->end())
-        emit(send{x.peer, theirs->second}), ++sent;
-  emit(send{x.peer, own_status()}); // S14.1
+      if (const auto theirs = votes->find(peer); theirs != votes->end())
+        emit(send{peer, theirs->second}), ++sent;
+  emit(send{peer, own_status()}); // S14.1
 }
 
 void machine::on(const peer_down& x) {
@@ -173,7 +222,7 @@ void machine::on(const cut_built& x) {
     cut_asked_ = false; // there is a better parent now: ask again
     return;
   }
-  if (!x.cut.empty()) propose(parent, x.cut);
+  if (!x.cut.empty() && !sealed_) propose(parent, x.cut);
   // If the cut is empty, cut_asked_ stays set until the mempool reports new work.
 }
 
@@ -191,7 +240,10 @@ void machine::on(const batches_invalid& x) {
   held->batches = batches_state::invalid;
 }
 
-void machine::on(const evidence_found& x) { keep_for_the_chain(x.what); }
+void machine::on(const evidence_found& x) {
+  // S25.4: the mempool may have found it in the last epoch.
+  if (settings_.keys.check(x.what.first)) keep_for_the_chain(x.what);
+}
 
 void machine::on(const executed& x) {
   TALLYMESH_INVARIANT(x.height > executed_.block->content.height);
@@ -205,6 +257,7 @@ void machine::on(const executed& x) {
     --delivered_;
   }
   executed_.execution = x.execution;
+  sealed_ = x.sealed;
   const auto& moved = executed_.block->content.cut;
   busy_lanes_ = moved.size() + lanes_beyond(executed_.full_cut) - lanes_beyond(moved);
   attest(x.height, x.execution, executed_.block->content.time_ms - before_ms);
@@ -262,7 +315,7 @@ void machine::read(node_index from, const proposal& x) {
 void machine::read(node_index from, const vote& x) {
   const bool known_kind = x.kind == item_kind::notarize || x.kind == item_kind::nullify
                           || x.kind == item_kind::finalize;
-  if (!known_kind || x.signer >= settings_.nodes.size) return;
+  if (!known_kind || !settings_.nodes.votes(x.signer)) return; // S24.3
   if ((x.kind == item_kind::nullify) != x.what.is_zero()) return;
   // S16.4 applies to views beyond the window of S4.3, too.
   if (x.signer == self() && x.position > finalized_view_ && !in_window(x.position) && !silent()
@@ -291,7 +344,9 @@ void machine::read(node_index from, const certificate& x) {
 void machine::read(node_index from, const status& x) {
   auto& peer = peers_[from];
   // S16.3: a peer with a higher finalized view knows votes of this node that it has not sent.
-  if (x.finalized_view <= finalized_view_ && !std::exchange(peer.greeted, true)) ++greeted_by_;
+  if (x.finalized_view <= finalized_view_ && !std::exchange(peer.greeted, true))
+    greeted_ = settings_.nodes.has_quorum(
+        [&](node_index i) { return i == self() || peers_[i].greeted; });
   peer.last = x;
   push_to(from, x);
 }
@@ -303,7 +358,8 @@ void machine::read(node_index from, const fetch_block& x) {
 
 void machine::read(node_index from, const fetched_block& x) {
   // The digest does not cover leader and signature, so they are checked here.
-  if (wanted_.contains(x.block->id) && note_signature(from, is_by_its_leader(*x.block)))
+  if (wanted_.contains(x.block->id) && x.block->content.epoch == settings_.nodes.epoch
+      && note_signature(from, is_by_its_leader(*x.block)))
     hold(x.block);
 }
 
@@ -319,6 +375,7 @@ void machine::read(node_index from, const fetch_range& x) {
 void machine::read(node_index from, const fetched_range& x) {
   if (x.blocks.empty() || x.blocks.size() > max_range_blocks) return;
   const auto& last = *x.blocks.back();
+  if (last.content.epoch != settings_.nodes.epoch) return; // S26.1
   if (x.finalization.kind != item_kind::finalize || x.finalization.block != last.id
       || x.finalization.view != last.content.view
       || last.content.view <= executed_.block->content.view)
@@ -331,9 +388,7 @@ void machine::read(node_index from, const fetched_range& x) {
                       verify(x.finalization, settings_.nodes, settings_.keys).has_value()))
     return;
   for (std::size_t i = x.blocks.size(); i-- > 1;)
-    if (x.blocks[i]->content.parent != x.blocks[i - 1]->id
-        || x.blocks[i]->content.height != x.blocks[i - 1]->content.height + 1)
-      return;
+    if (!follows(x.blocks[i]->content, *x.blocks[i - 1])) return;
   for (const auto& each : x.blocks)
     if (each->content.height > final_height() && !note_signature(from, is_by_its_leader(*each)))
       return;
@@ -346,7 +401,7 @@ void machine::read(node_index from, const fetched_range& x) {
 }
 
 void machine::read(node_index from, const attestation& x) {
-  if (x.item.kind != item_kind::attestation || x.item.signer >= peers_.size()
+  if (x.item.kind != item_kind::attestation || !settings_.nodes.votes(x.item.signer)
       || x.item.signer == self())
     return;
   auto& peer = peers_[x.item.signer];
@@ -358,6 +413,15 @@ void machine::read(node_index from, const attestation& x) {
     return compare_attestation(x.item.signer, x.item.position, x.item.what);
   peer.early.emplace(x.item.position, x.item.what);
   if (peer.early.size() > early_attestations) peer.early.erase(peer.early.begin());
+}
+
+void machine::read(node_index from, const mandate& x) {
+  if (peers_[from].mandate || x.survivors != survivors_digest(settings_.nodes.survivors)
+      || !note_signature(
+          from, settings_.keys.check({item_kind::mandate, from, 0, x.survivors, x.signed_by})))
+    return;
+  peers_[from].mandate = x.signed_by;
+  count_own_votes();
 }
 
 /// S3.2: counts bad signatures. Honest nodes forward only what they have verified, so a link
@@ -446,7 +510,7 @@ void machine::settle_evidence(const block& final_one) {
 /// Whether `x` may still be observed here. Bounds `told_`, whatever evidence leaders put into
 /// blocks.
 bool machine::may_be_observed(const offence& x) const {
-  if (x.signer >= settings_.nodes.size) return false;
+  if (!settings_.nodes.votes(x.signer)) return false;
   if (!x.of_lane)
     return x.position > executed_.block->content.view
            && x.position <= std::max(frontier_, finalized_view_) + 8u * settings_.nodes.size;
@@ -462,7 +526,22 @@ void machine::add_vote(const vote& x) {
   certificate made{x.kind, x.position, x.what, {}};
   for (const auto& [signer, each] : votes_of(at, x.kind))
     if (each.what == x.what) made.votes.emplace_back(signer, each.signed_by);
-  if (made.votes.size() >= settings_.nodes.quorum()) add_certificate(made, true);
+  if (made.votes.size() >= settings_.nodes.quorum())
+    add_certificate(made, true);
+  else if (!settings_.nodes.survivors.empty())
+    certify_by_survivors(std::move(made));
+}
+
+/// S30: the votes of all survivors count as a quorum.
+void machine::certify_by_survivors(certificate x) {
+  const auto& survivors = settings_.nodes.survivors;
+  std::erase_if(x.votes, [&](const auto& each) {
+    return !peers_[each.first].mandate || !std::ranges::binary_search(survivors, each.first);
+  });
+  if (x.votes.size() < survivors.size()) return;
+  for (const auto each : survivors)
+    x.mandates.push_back(*peers_[each].mandate);
+  add_certificate(x, true);
 }
 
 bool machine::add_certificate(const certificate& x, bool verified) {
@@ -631,6 +710,10 @@ bool machine::try_propose() {
     return false;
   }
   if (!resolve_cut(*parent)) return false;
+  if (must_close(choice)) { // S22.1
+    propose(choice, {});
+    return true;
+  }
   if (has_new_batches(choice) && !cut_asked_) { // S11 W1
     if (gathers(*parent)) return false;
     cut_asked_ = true;
@@ -660,7 +743,9 @@ void machine::propose(const parent_choice& choice, std::vector<lane_tip> cut) {
                 std::move(cut),
                 {executed_.block->content.height, executed_.execution},
                 std::max(before.time_ms, now_.wall_ms),
-                untold_evidence(*parent)};
+                {},
+                closing_after(*parent->block)};
+  if (!content.is_flush()) content.contradictions = untold_evidence(*parent);
   const auto made = seal(settings_.keys, std::move(content));
   auto& held = hold(made);
   held.persisted = true;
@@ -670,6 +755,23 @@ void machine::propose(const parent_choice& choice, std::vector<lane_tip> cut) {
   at.proposed_here = true;
   emit(persist{{own_proposal{made}}}); // S15, S6.3
   emit(broadcast{with_justification(made)});
+}
+
+/// What an honest leader puts into the child of `parent` (S22, S23).
+std::optional<closing> machine::closing_after(const sealed_block& parent) const {
+  const auto& before = parent.content;
+  if (!ends_epoch(before)) return sealed_ ? std::optional(closing{*sealed_, {}}) : std::nullopt;
+  return before.is_flush() ? before.closes : closing{before.closes->next, parent.id};
+}
+
+machine::validity machine::judge_closing(const block& x, const sealed_block& parent) const {
+  if (!x.closes) return ends_epoch(parent.content) ? validity::never : validity::valid; // S23.1
+  if (!x.cut.empty()) return validity::never;                                           // S22.1
+  const auto expected = closing_after(parent);
+  if (!expected) // S22.2
+    return x.executed.height > executed_.block->content.height ? validity::wait
+                                                               : validity::never;
+  return x.closes == expected ? validity::valid : validity::never; // S22.2, S23.1
 }
 
 /// S7.4: the parent is the highest finalized block, or notarized in a later view.
@@ -700,7 +802,7 @@ machine::validity machine::judge(const sealed_block& block, const held_block& pa
   if (x.time_ms < before.time_ms || x.time_ms > latest) return validity::never;
   std::uint64_t batches = 0;
   for (const auto& tip : x.cut) {
-    if (tip.lane >= settings_.nodes.size || tip.seq <= parent.full_cut[tip.lane].seq)
+    if (!settings_.nodes.votes(tip.lane) || tip.seq <= parent.full_cut[tip.lane].seq)
       return validity::never;
     const auto added = tip.seq - parent.full_cut[tip.lane].seq;
     if (added > limits::max_block_batches) return validity::never;
@@ -735,6 +837,8 @@ machine::validity machine::examine_proposal(view_number view) {
   }
   if (!resolve_cut(*parent)) return validity::wait;
   if (judge(*proposed, *parent) == validity::never) return validity::never; // S7.6
+  if (const auto found = judge_closing(content, *parent->block); found != validity::valid)
+    return found;
   auto& valid_evidence = view_at(view).valid_evidence;
   if (!valid_evidence) valid_evidence = evidence_is_valid(content);
   if (!*valid_evidence) return validity::never;
@@ -827,10 +931,15 @@ bool machine::try_deliver() {
     auto* held = find_block(final_chain_[delivered_]);
     if (held->full_cut.empty() || held->batches != batches_state::ready) break;
     const auto* at = find_view(held->block->content.view);
-    emit(deliver{held->block, held->full_cut,
+    deliver next{held->block, held->full_cut,
                  at && at->finalization && at->finalization->block == held->block->id
                      ? at->finalization
-                     : std::nullopt});
+                     : std::nullopt};
+    if (held->block->content.closes) { // S23.3
+      auto& blocks = next.proof.emplace(*closed_).blocks;
+      if (blocks.front()->id != held->block->id) blocks.insert(blocks.begin(), held->block);
+    }
+    emit(std::move(next));
     ++delivered_;
     moved = true;
   }
@@ -849,10 +958,20 @@ void machine::follow_finalization() {
   if (finalized_view_ > executed_.block->content.view) extend_final_chain(finalized_block_);
 }
 
+/// S23.2: flush blocks are never delivered. Their finalization is the closing block's proof.
+digest machine::last_to_deliver(const digest& final_block) {
+  const auto* held = find_block(final_block);
+  if (!held || !ends_epoch(held->block->content)) return final_block;
+  const auto& content = held->block->content;
+  const auto* at = find_view(content.view);
+  if (!closed_ && at && at->finalization) closed_ = {{held->block}, *at->finalization};
+  return content.is_flush() ? content.closes->first : final_block;
+}
+
 /// S10.1: appends `final_block` and its ancestors to the chain of final blocks.
 void machine::extend_final_chain(const digest& final_block) {
   std::vector<digest> path;
-  for (auto id = final_block; id != final_tip();) {
+  for (auto id = last_to_deliver(final_block); id != final_tip();) {
     const auto* held = find_block(id);
     if (!held) {
       // Further behind, ranges bring the blocks (S17). Fetching them one by one from the top
@@ -868,6 +987,8 @@ void machine::extend_final_chain(const digest& final_block) {
       return halt("the final block at height " + std::to_string(below)
                   + " conflicts with one that was final before; more than f nodes are faulty");
     }
+    if (held->block->content.closes && (!closed_ || !path.empty()))
+      return halt("a final block follows the end of its epoch; more than f nodes are faulty");
     path.push_back(id);
     id = held->block->content.parent;
   }
@@ -959,15 +1080,16 @@ void machine::retry_wanted_blocks() {
     for (std::size_t i = 0; i < peers_.size(); ++i) {
       const auto peer = want.next_peer;
       want.next_peer = static_cast<node_index>((want.next_peer + 1) % peers_.size());
-      if (peer == self() || !peers_[peer].up) continue;
+      if (!is_source(peer)) continue;
       emit(send{peer, fetch_block{id}});
       break;
     }
   }
   // Give up after two rounds: a faulty leader may have named a block that does not exist.
   // Blocks that are still needed are requested again.
-  std::erase_if(wanted_,
-                [&](const auto& each) { return each.second.attempts > 2 * peers_.size(); });
+  std::erase_if(wanted_, [&](const auto& each) {
+    return each.second.attempts > 2u * settings_.nodes.size;
+  });
 }
 
 // --- work and time
@@ -997,13 +1119,21 @@ machine::parent_choice machine::best_parent() const {
 
 bool machine::has_new_batches(const parent_choice& choice) const {
   const auto parent = blocks_.find(choice.block);
-  return parent != blocks_.end() && lanes_beyond(parent->second.full_cut) > 0;
+  return parent != blocks_.end() && !ends_epoch(parent->second.block->content)
+         && lanes_beyond(parent->second.full_cut) > 0;
+}
+
+/// S22.3.
+bool machine::must_close(const parent_choice& choice) const {
+  const auto parent = blocks_.find(choice.block);
+  return sealed_ && parent != blocks_.end() && !ends_epoch(parent->second.block->content);
 }
 
 bool machine::has_open_suffix(const parent_choice& choice) const {
   for (auto at = choice; at.view > finalized_view_;) {
     const auto held = blocks_.find(at.block);
     if (held == blocks_.end() || !held->second.block->content.cut.empty()) return true;
+    if (held->second.block->content.closes) return !closed_; // S22.3
     at = {held->second.block->content.parent_view, held->second.block->content.parent};
   }
   return false;
@@ -1016,7 +1146,7 @@ void machine::measure_work() { // S11
     resolve_cut(*held);
   else
     want_block(parent.block, settings_.nodes.leader(parent.view));
-  if (!has_new_batches(parent) && !has_open_suffix(parent))
+  if (!has_new_batches(parent) && !has_open_suffix(parent) && !must_close(parent))
     work_since_ms_.reset();
   else if (!work_since_ms_) {
     work_since_ms_ = now_.monotonic_ms;
@@ -1030,10 +1160,7 @@ bool machine::heard_lately(node_index peer) const {
 
 bool machine::leader_is_silent(view_number view) const { // S13
   if (heard_lately(settings_.nodes.leader(view))) return false;
-  std::uint16_t heard = 0;
-  for (node_index i = 0; i < peers_.size(); ++i)
-    heard = static_cast<std::uint16_t>(heard + heard_lately(i));
-  return heard >= settings_.nodes.quorum();
+  return settings_.nodes.has_quorum([this](node_index i) { return heard_lately(i); });
 }
 
 std::int64_t machine::backoff(std::int64_t base_ms) const { // S12.2
@@ -1080,11 +1207,13 @@ void machine::schedule() {
 
 status machine::own_status() const {
   return {frontier_, finalized_view_, executed_.block->content.height,
-          work_since_ms_.has_value()};
+          work_since_ms_.has_value(), !observe_only_};
 }
 
 void machine::send_status() { // S14.1
   if (peers_.size() > 1) emit(broadcast{own_status()});
+  if (const auto& own = peers_[self()].mandate) // S30
+    emit(broadcast{mandate{*own, survivors_digest(settings_.nodes.survivors)}});
   next_status_ms_ =
       now_.monotonic_ms + (work_since_ms_ ? settings_.delta_ms : settings_.idle_status_ms);
 }
@@ -1092,6 +1221,7 @@ void machine::send_status() { // S14.1
 /// S14.2: sends a peer what it lacks, at most once per Δ.
 void machine::push_to(node_index index, const status& theirs) {
   auto& peer = peers_[index];
+  if (!settings_.nodes.votes(self())) return;
   if (peer.pushed_ms != 0 && now_.monotonic_ms < peer.pushed_ms + settings_.delta_ms) return;
   const auto before = out_.size();
   if (theirs.finalized_view < finalized_view_ && last_finalization_)
@@ -1141,11 +1271,16 @@ proposal machine::with_justification(const block_ptr& block) const {
   return x;
 }
 
+/// Whether blocks can be requested from it. It may be a voter of a later epoch only (S26.3).
+bool machine::is_source(node_index peer) const {
+  return peers_[peer].up && !peers_[peer].is_observer && !settings_.retired;
+}
+
 /// A height that at least one honest node has executed: the highest f claims may be false.
 block_height machine::claimed_height() const {
   std::vector<block_height> claims;
-  for (const auto& peer : peers_)
-    claims.push_back(peer.up ? peer.last.finalized_height : 0);
+  for (node_index i = 0; i < peers_.size(); ++i)
+    claims.push_back(is_source(i) ? peers_[i].last.finalized_height : 0);
   std::sort(claims.rbegin(), claims.rend());
   return claims[settings_.nodes.faulty()];
 }
@@ -1158,7 +1293,7 @@ machine::range_source machine::next_range_source() const {
     for (std::size_t i = 1; i <= peers_.size(); ++i) {
       const auto index = static_cast<node_index>((range_peer_ + i) % peers_.size());
       const auto& peer = peers_[index];
-      if (index == self() || !peer.up || peer.last.finalized_height <= final_height()) continue;
+      if (!is_source(index) || peer.last.finalized_height <= final_height()) continue;
       const bool failed = peer.range_failed_ms != 0
                           && now_.monotonic_ms < peer.range_failed_ms + 60 * settings_.delta_ms;
       if (failed && !also_failed) continue;
@@ -1179,16 +1314,20 @@ void machine::catch_up() {
     peers_[range_peer_].range_failed_ms = now_.monotonic_ms;
     range_asked_ms_.reset();
   }
-  block_height target = 0; // the highest claim: maybe only one node has these blocks
-  for (const auto& peer : peers_)
-    if (peer.up) target = std::max(target, peer.last.finalized_height);
-  if (target <= final_height()) {
+  block_height target = 0;  // the highest claim: maybe only one node has these blocks
+  bool epoch_ended = false; // then peers no longer repeat their votes
+  for (node_index i = 0; i < peers_.size(); ++i) {
+    if (!is_source(i)) continue;
+    target = std::max(target, peers_[i].last.finalized_height);
+    epoch_ended |= peers_[i].epoch > settings_.nodes.epoch;
+  }
+  if (target <= final_height() || ends_epoch(find_block(final_tip())->block->content)) {
     behind_since_ms_.reset();
     range_asked_ms_.reset();
     return;
   }
   if (!behind_since_ms_) behind_since_ms_ = now_.monotonic_ms;
-  const bool far = target > final_height() + near_gap;
+  const bool far = epoch_ended || target > final_height() + near_gap;
   if (!far && now_.monotonic_ms < *behind_since_ms_ + settings_.delta_ms) return;
   if (range_asked_ms_) return;
   if (final_chain_.size() >= 2 * settings_.undelivered_blocks)
@@ -1255,13 +1394,14 @@ void machine::compare_attestation(node_index index, block_height height,
 
 snapshot machine::look() const {
   snapshot x;
+  x.epoch = settings_.nodes.epoch;
   x.frontier = frontier_;
   x.finalized_view = finalized_view_;
   x.finalized_height = final_height();
   x.executed_height = executed_.block->content.height;
   std::vector<block_height> attested;
-  for (const auto& peer : peers_)
-    attested.push_back(peer.attested);
+  for (const auto voter : settings_.nodes.voters)
+    attested.push_back(peers_[voter].attested);
   std::sort(attested.rbegin(), attested.rend());
   x.attested_height = attested[settings_.nodes.quorum() - 1];
   x.leader = settings_.nodes.leader(frontier_);

@@ -1,5 +1,5 @@
-// Consensus. The rules S0 to S18 are in actors/consensus/PROTOCOL.md, and the source names the
-// rule at each check. Pure: events in, effects out. The owner (the consensus actor, or the
+// Consensus in one epoch. The rules are in actors/consensus/PROTOCOL.md, and the source names
+// the rule at each check. Pure: events in, effects out. The owner (the consensus actor, or the
 // simulator) must carry out the effects in order, because each `persist` comes before the sends
 // that depend on it (S15).
 #pragma once
@@ -27,6 +27,7 @@ struct settings {
   std::int64_t clock_tolerance_ms = 30'000; ///< how far a block's time may be ahead (S7.6)
   std::size_t undelivered_blocks = 64;      ///< passed to the executor, not yet executed
   bool trusts_every_vote = false;           ///< ignores S16.4; for attackers in the simulator
+  bool retired = false; ///< this node has left the mesh, so it asks for no more blocks (S28)
 };
 
 using tallymesh::kept_block;
@@ -36,7 +37,7 @@ using record = vote_record;
 /// The last block that was executed and stored; genesis for a new mesh.
 struct ledger_tip {
   block_ptr block;
-  std::vector<lane_tip> full_cut; ///< one tip a lane, n of them
+  std::vector<lane_tip> full_cut; ///< one tip for each of nodes.lanes
   digest execution;
   std::optional<certificate> finalization; ///< of this block itself, if there is one
 };
@@ -46,18 +47,21 @@ struct recovered {
   std::vector<record> records;
   /// The vote log is missing, damaged or old: never vote or propose with this key (S16.2).
   bool observe_only = false;
+  std::optional<digest> sealed = {}; ///< as in `executed`
 };
 
 // --- events
 
-/// A delivered block was executed and is stored in the ledger (S10.3).
+/// A delivered block was executed and is stored in the ledger (S10.3). After a closing block,
+/// the owner replaces the machine instead (S24).
 struct executed {
   block_height height = 0;
   digest execution;
+  std::optional<digest> sealed = {}; ///< the next roster, once the tables have it (S21)
 };
 
 /// `received` is a proposal, vote, certificate, status, fetch_block, fetched_block,
-/// fetch_range, fetched_range or attestation. Other messages are ignored.
+/// fetch_range, fetched_range, attestation or mandate. Other messages are ignored.
 struct event {
   instant at;
   std::variant<started, received, peer_up, peer_down, work_changed, cut_built, batches_ready,
@@ -76,6 +80,7 @@ struct deliver {
   block_ptr block;
   std::vector<lane_tip> full_cut;
   std::optional<certificate> finalization;
+  std::optional<fetched_range> proof = {}; ///< of a closing block, for its handover
 };
 /// S17.2: the actor reads a fetched_range from the ledger, starting at height `from`, and sends
 /// it.
@@ -89,8 +94,8 @@ struct prune {
 struct observed {
   evidence what;
 }; ///< S18
-/// S16.4: votes of this node are missing in its vote log, or contradict each other. It only
-/// observes from now on, also after a restart.
+/// S16.4: votes of this node are missing in its vote log, or contradict each other. It never
+/// signs with this key again, also after a restart.
 struct stop_voting {
   std::string reason;
 };
@@ -104,6 +109,7 @@ using effect = std::variant<persist, send, broadcast, set_alarm, cut_wanted, bat
 
 /// The most important values, for status, shell and simulator.
 struct snapshot {
+  std::uint32_t epoch = 0;
   view_number frontier = 0, finalized_view = 0;
   block_height finalized_height = 0, executed_height = 0, attested_height = 0;
   node_index leader = 0;
@@ -126,6 +132,7 @@ public:
 private:
   value_list describe_views() const;
   value_list describe_peers(std::int64_t now_ms) const;
+  enum class validity : std::uint8_t { valid, wait, never };
   enum class batches_state : std::uint8_t { unknown, asked, asked_certified, ready, invalid };
 
   /// A block that is not yet executed, or the last executed one.
@@ -150,6 +157,9 @@ private:
 
   struct peer_record {
     bool up = false;
+    bool is_observer = false;
+    std::uint32_t epoch = 0;          ///< of its last message; 0: none yet
+    std::optional<signature> mandate; ///< for this node's survivors (S30)
     bool greeted = false; ///< S16.3: its status has come, and before it this node's votes
     std::int64_t heard_ms = 0;
     std::int64_t pushed_ms = 0;
@@ -211,6 +221,7 @@ private:
   void read(node_index from, const fetch_range&);
   void read(node_index from, const fetched_range&);
   void read(node_index from, const attestation&);
+  void read(node_index from, const mandate&);
   template <class Other>
   void read(node_index, const Other&) {}
 
@@ -228,6 +239,7 @@ private:
   bool try_finalize();
   bool try_deliver();
   void cast(item_kind kind, view_number view, const digest& block, const held_block* keep);
+  void count_own_votes();
   void add_vote(const vote& x);
   bool add_certificate(const certificate& x, bool verified);
   void note_vote(view_record& at, const vote& x);
@@ -237,6 +249,19 @@ private:
   void halt(std::string reason);
   void check_own_log(const signed_item& item);
   void observe_from_now_on(std::string reason);
+
+  // epochs
+  peer_record* find_peer(node_index index);
+  void greet(node_index peer);
+  void read_other_epoch(const received& x);
+  std::optional<closing> closing_after(const sealed_block& parent) const;
+  validity judge_closing(const block& content, const sealed_block& parent) const;
+  /// False for the block from which this epoch started.
+  bool ends_epoch(const block& x) const { return x.closes && x.epoch == settings_.nodes.epoch; }
+  bool must_close(const parent_choice& parent) const;
+  digest last_to_deliver(const digest& final_block);
+  bool is_source(node_index peer) const;
+  void certify_by_survivors(certificate votes);
 
   // evidence (S18)
   void observe(const evidence& what);
@@ -250,7 +275,6 @@ private:
   held_block* find_block(const digest& id);
   held_block& hold(const block_ptr& block);
   bool resolve_cut(held_block& held); ///< if an ancestor is missing, requests it
-  enum class validity : std::uint8_t { valid, wait, never };
   validity judge(const sealed_block& block, const held_block& parent) const;
   bool evidence_is_valid(const block& content) const;
   validity examine_proposal(view_number view);
@@ -296,9 +320,7 @@ private:
   bool in_window(view_number view) const;
   node_index self() const { return settings_.keys.self; }
   /// True while the node must not vote or propose: S10.6, S16.2, S16.3.
-  bool silent() const {
-    return observe_only_ || halted_ || greeted_by_ < settings_.nodes.quorum();
-  }
+  bool silent() const { return observe_only_ || halted_ || !greeted_; }
 
   settings settings_;
   instant now_;
@@ -315,7 +337,7 @@ private:
   std::map<view_number, view_record> views_;
   std::map<digest, held_block> blocks_;
   std::map<digest, wanted_block> wanted_;
-  std::vector<peer_record> peers_;
+  std::vector<peer_record> peers_; ///< by number; grows with peers that are no voters
 
   view_number frontier_ = 1;
   std::int64_t entered_ms_ = 0;               ///< when the frontier was reached
@@ -334,7 +356,10 @@ private:
       range_due_ms_; ///< S17: all peers that can help are paused until then
   node_index range_peer_ = 0;
   std::optional<std::int64_t> behind_since_ms_;
-  std::uint16_t greeted_by_ = 1; ///< S16.3: peers that did since the start, plus this node
+  bool greeted_ = false;         ///< S16.3: by a quorum, since the start
+  std::optional<digest> sealed_; ///< the next roster (S22)
+  std::optional<fetched_range>
+      closed_; ///< the last block of the closing proof, and its finalization
   std::size_t evidence_ = 0;
   std::map<offence, evidence>
       untold_; ///< S18.3: not yet in a final block; bounded for each node

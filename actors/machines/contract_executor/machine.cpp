@@ -36,7 +36,7 @@ class block_run {
 public:
   block_run(const machine& rules, const sealed_block& block, const digest& previous,
             const tables& on, const std::vector<batch_ptr>& in_order)
-      : rules_(rules), on_(on), in_force_(on.rules) {
+      : rules_(rules), on_(on), epoch_(block.content.epoch), in_force_(on.rules) {
     made_.height = block.content.height;
     made_.block = block.id;
     made_.time_ms = block.content.time_ms;
@@ -95,7 +95,8 @@ private:
                                  .lane = answer.lane,
                                  .position = answer.position,
                                  .height = made_.height,
-                                 .time_ms = made_.time_ms},
+                                 .time_ms = made_.time_ms,
+                                 .epoch = epoch_},
                                 gas_of_one());
     if (on_.purse != nullptr) work.limit_activation(*on_.purse);
     work.set_code_runner(&on_.runs);
@@ -168,6 +169,7 @@ private:
 
   const machine& rules_;
   const tables& on_;
+  const std::uint32_t epoch_;
   contracts::contract_set_ptr in_force_;
   execution made_;
   std::uint32_t position_ = 0;

@@ -14,7 +14,7 @@ value_map machine::describe(std::int64_t now_ms) const {
   put(out, "most_queued_operations", number(settings_.queue_operations));
   put(out, "most_queued_bytes", number(settings_.queue_bytes));
   put(out, "oldest_queued_ms",
-      number(seen.queued_operations == 0 ? 0 : now_ms - submitted_.oldest_since_ms()));
+      number(submitted_.queued().operations == 0 ? 0 : now_ms - submitted_.oldest_since_ms()));
   put(out, "own_unfinal_batches", number(seen.own_unfinal_batches));
   put(out, "lane_window", number(settings_.lane_window));
   put(out, "missing", number(seen.missing));
@@ -24,9 +24,11 @@ value_map machine::describe(std::int64_t now_ms) const {
   put(out, "dropped", number(seen.dropped));
   put(out, "evidence", number(seen.evidence));
   put(out, "own_lane_in_doubt", seen.own_lane_in_doubt);
+  put(out, "has_lane", has_lane());
+  put(out, "carried_operations", number(courier_.size()));
   put(out, "self", number(settings_.keys.self));
   value_list lanes;
-  for (std::size_t i = 0; i < seen.lanes.size(); ++i) {
+  for (const auto i : settings_.nodes.voters) {
     value_map lane;
     put(lane, "node", number(i));
     put(lane, "stored", number(seen.lanes[i].stored.seq));

@@ -25,15 +25,14 @@ void fetcher::request::resume(std::int64_t now_ms) {
   if (due_ms == never) *this = {after_seq, certified, {}, now_ms, 0};
 }
 
-fetcher::fetcher(const options& chosen)
-    : options_(chosen), lanes_(chosen.nodes), sent_(chosen.nodes), unanswered_(chosen.nodes) {
-  for (auto& each : lanes_)
-    each.peers.resize(chosen.nodes);
+fetcher::fetcher(const options& chosen) : options_(chosen), lanes_(chosen.nodes.lanes) {
+  for (const auto voter : chosen.nodes.voters)
+    lanes_[voter].peers.resize(chosen.nodes.lanes);
 }
 
 void fetcher::peer_up(node_index peer, std::int64_t now_ms) {
   for (auto& each : lanes_)
-    each.peers[peer] = {};
+    if (peer < each.peers.size()) each.peers[peer] = {};
   resume_all(now_ms);
 }
 
@@ -127,6 +126,7 @@ fetcher::needs fetcher::missing_batches(const view& now) const {
   add_for_cuts(now, out);
   for (const auto& lane : now.lanes)
     add_for_buffered(lane, out);
+  if (!options_.nodes.votes(options_.self)) return out;
   const auto& own = now.lanes[options_.self];
   if (own.tip().seq < own.highest_stored && !own.off_chain.empty())
     out.try_emplace(parent_of(own.off_chain.begin()->second.front()),
@@ -193,15 +193,16 @@ std::optional<node_index> fetcher::choose_peer(const view& now, const lane_tip& 
   };
   if (why.only) return free(*why.only) ? why.only : std::nullopt;
   const auto& lane = now.lanes[newest.lane];
-  const std::size_t n = now.lanes.size(), first = (options_.self + newest.seq) % n;
+  const std::size_t n = now.up.size(), first = (options_.self + newest.seq) % n;
   std::vector<node_index> order;
   for (const bool known : {true, false})
     for (std::size_t k = 0; k < n; ++k) {
       const auto i = static_cast<node_index>((first + k) % n);
       if (!now.up[i] || i == options_.self) continue;
-      const auto& peer = lane.peers[i];
       const bool has =
-          i == newest.lane || peer.supports >= newest.seq || peer.latest.seq >= newest.seq;
+          i == newest.lane
+          || (i < lane.peers.size()
+              && std::max(lane.peers[i].supports, lane.peers[i].latest.seq) >= newest.seq);
       if (has == known) order.push_back(i);
     }
   for (std::size_t k = 0; k < order.size(); ++k)
@@ -240,14 +241,15 @@ fetcher::result fetcher::run(const view& now) {
   std::vector<bool> catching_up(lanes_.size());
   for (const auto& each : now.gaps)
     if (each.certified) catching_up[each.newest.lane] = true;
-  for (std::size_t i = 0; i < lanes_.size(); ++i)
+  for (const auto i : options_.nodes.voters)
     if (catching_up[i])
       lanes_[i].requested.reset(); // the requests for the cut are enough
     else
-      choose_announced(now, static_cast<node_index>(i), wanted);
+      choose_announced(now, i, wanted);
   std::erase_if(requests_, [&](const auto& each) { return !wanted.contains(each.first); });
 
-  std::fill(unanswered_.begin(), unanswered_.end(), 0);
+  sent_.resize(now.up.size());
+  unanswered_.assign(now.up.size(), 0);
   for (const auto& [newest, each] : requests_)
     if (each.unanswered(now.now_ms)) ++unanswered_[*each.to];
   peers_busy_ = false;
@@ -268,7 +270,7 @@ fetcher::result fetcher::run(const view& now) {
 void fetcher::send(const view& now, const lane_tip& newest, request& x, const need& why,
                    result& out) {
   // Probably nobody has it: without a certificate, it may not even exist.
-  if (!why.certified && x.attempts > 2 * lanes_.size()) {
+  if (!why.certified && x.attempts > 2u * options_.nodes.size) {
     x.due_ms = never;
     if (why.for_buffered) out.given_up.push_back(newest.lane);
     return;

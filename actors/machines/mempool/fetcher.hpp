@@ -28,7 +28,7 @@ class fetcher {
 public:
   struct options {
     node_index self = 0;
-    std::size_t nodes = 0;
+    validator_set nodes;
     std::int64_t retry_ms = 0;    ///< an unanswered request goes to another peer
     std::int64_t announce_ms = 0; ///< between repeated announcements of a peer
   };
@@ -41,7 +41,7 @@ public:
   struct view {
     std::int64_t now_ms = 0;
     const std::vector<lane>& lanes;
-    const std::vector<bool>& up; ///< connected peers
+    const std::vector<bool>& up; ///< by number: connected, and no observer
     std::vector<gap> gaps;
   };
   struct result {

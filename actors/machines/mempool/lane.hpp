@@ -82,7 +82,7 @@ struct lane {
   /// It is in `chain`.
   void add_support(node_index peer, const lane_tip& x);
   /// S1: a tip is available when a quorum, including this node, has announced a chain with it.
-  void update_available(node_index self, std::size_t quorum);
+  void update_available(node_index self, const validator_set& nodes);
 
   lane_tip final_tip, available;
   std::deque<batch_header> chain; ///< stored and linked, from final_tip.seq + 1 to the tip

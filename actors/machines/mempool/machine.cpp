@@ -36,32 +36,74 @@ settings with_possible_batches(settings x) {
 
 } // namespace
 
+void_batches replace_void_batches(recovered& from, const settings& chosen,
+                                  const std::function<batch_ptr(const lane_tip&)>& read) {
+  const auto self = chosen.keys.self;
+  const auto is_void = [&](const batch_header& x) { return x.epoch < chosen.nodes.epoch; };
+  void_batches out;
+  for (const auto& each : from.stored)
+    if (is_void(each)) out.removed.push_back(each.tip);
+  // Those of later epochs are there if the ledger is an older copy than the batch store.
+  std::erase_if(from.stored,
+                [&](const auto& x) { return x.epoch != chosen.nodes.epoch; }); // S25.1
+  if (from.own_lane == lane_trust::lost || !chosen.nodes.votes(self)) return out;
+  std::ranges::sort(out.removed);
+  auto tip = from.final_cut[self];
+  for (const auto& each : out.removed) { // S25.2
+    if (each.lane != self) continue;
+    const auto old = read(each);
+    if (old->erased > 0) continue;
+    const auto& made =
+        out.resealed.emplace_back(seal(chosen.keys, batch{chosen.nodes.epoch, self, tip.seq + 1,
+                                                          tip.batch, old->content.operations}));
+    from.stored.push_back(made->header());
+    tip = made->tip();
+  }
+  return out;
+}
+
 machine::machine(settings chosen, recovered from_storage)
-    : settings_(with_possible_batches(std::move(chosen))), up_(settings_.nodes.size),
-      served_(settings_.nodes.size), bad_signatures_(settings_.nodes.size),
-      fetcher_({.self = settings_.keys.self,
-                .nodes = settings_.nodes.size,
-                .retry_ms = settings_.fetch_retry_ms,
-                .announce_ms = settings_.announce_ms}),
+    : settings_(with_possible_batches(std::move(chosen))), up_(settings_.nodes.lanes),
+      peers_(settings_.nodes.lanes), fetcher_({.self = settings_.keys.self,
+                                               .nodes = settings_.nodes,
+                                               .retry_ms = settings_.fetch_retry_ms,
+                                               .announce_ms = settings_.announce_ms}),
       submitted_(settings_.keys.self, {settings_.queue_operations, settings_.queue_bytes},
                  std::min(limits::max_operation_bytes, settings_.batch_bytes)),
-      own_lane_(settings_.nodes.size > 1 ? from_storage.own_lane : lane_trust::known),
-      told_ms_(settings_.nodes.size, never) {
-  const std::size_t n = settings_.nodes.size;
-  TALLYMESH_INVARIANT(n > 0 && settings_.keys.self < n && full_cut(from_storage.final_cut, n));
+      courier_(settings_.keys.self), own_lane_(from_storage.own_lane),
+      told_ms_(settings_.nodes.lanes, never) {
+  if (!settings_.nodes.votes(settings_.keys.self)) own_lane_ = lane_trust::lost;
+  if (has_lane() && settings_.nodes.size == 1) own_lane_ = lane_trust::known;
+  const std::size_t n = settings_.nodes.lanes;
+  TALLYMESH_INVARIANT(n > 0 && full_cut(from_storage.final_cut, n));
   for (const auto& each : from_storage.final_cut)
-    lanes_.emplace_back(each, n, settings_.peer_lane_window);
+    lanes_.emplace_back(each, settings_.nodes.votes(each.lane) ? n : 0,
+                        settings_.peer_lane_window);
   auto& stored = from_storage.stored;
   std::sort(stored.begin(), stored.end(),
             [](const auto& a, const auto& b) { return a.tip < b.tip; });
   for (const auto& each : stored) {
-    TALLYMESH_INVARIANT(each.tip.lane < n);
+    TALLYMESH_INVARIANT(settings_.nodes.votes(each.tip.lane));
     lanes_[each.tip.lane].recover(each);
   }
   for (auto& lane : lanes_) {
     lane.extend(to_persist_);
     lane.recover_forks();
   }
+}
+
+void machine::take_over(machine&& old) {
+  submitted_ = std::move(old.submitted_);
+  courier_ = std::move(old.courier_);
+  courier_.epoch_began();
+  // Resealed batches can have other numbers. If a client repeats one of their operations, it is
+  // ordered twice and executed once.
+  submitted_.finalize(UINT64_MAX);
+  for (auto& each : peers_)
+    each.is_behind = true;
+  if (!settings_.retired) return;
+  courier_.give_up();
+  submitted_.refuse_queued(admission::retired);
 }
 
 std::vector<effect> machine::handle(event happened) {
@@ -73,6 +115,7 @@ std::vector<effect> machine::handle(event happened) {
   announce();
   check_own_lane();
   fetch_missing();
+  send_parcels();
   schedule();
   std::vector<effect> effects;
   // S15: a batch is stored before it is sent, announced or reported as ready.
@@ -86,45 +129,66 @@ std::vector<effect> machine::handle(event happened) {
 
 void machine::on(const started&) {
   report_work_ = true;
-  told_ms_[settings_.keys.self] = now_ms_ + long_pause_ms();
+  if (has_lane()) told_ms_[settings_.keys.self] = now_ms_ + long_pause_ms();
+}
+
+/// False if no peer can have this number.
+bool machine::make_room_for(node_index peer) {
+  if (peer >= limits::max_members || peer == settings_.keys.self) return false;
+  peers_.resize(std::max<std::size_t>(peers_.size(), peer + 1));
+  up_.resize(peers_.size());
+  return true;
 }
 
 void machine::on(const received& x) {
-  if (x.from >= settings_.nodes.size || x.from == settings_.keys.self) {
+  const bool votes = settings_.nodes.votes(x.from),
+             same_epoch = x.epoch == settings_.nodes.epoch;
+  if (!make_room_for(x.from)) {
     ++dropped_;
     return;
   }
-  up_[x.from] = true;
-  std::visit([&](const auto& message) { read(x.from, message); }, x.message);
+  if (votes) up_[x.from] = true;
+  if (votes && std::exchange(peers_[x.from].is_behind, !same_epoch) && same_epoch)
+    greet(x.from); // S26.4
+  if ((votes && same_epoch) || is_about_history(x.message) || x.message.index() == carry_kind)
+    std::visit([&](const auto& message) { read(x.from, message); }, x.message);
+  else
+    ++dropped_; // S26.1
 }
 
 void machine::on(const peer_up& x) {
-  if (x.peer >= settings_.nodes.size || x.peer == settings_.keys.self) return;
+  if (!make_room_for(x.peer) || x.is_observer) return;
   up_[x.peer] = true;
+  if (settings_.nodes.votes(x.peer)) greet(x.peer);
+  fetcher_.peer_up(x.peer, now_ms_);
+}
+
+void machine::greet(node_index index) {
+  if (!settings_.nodes.votes(settings_.keys.self)) return;
   // It may have restarted and forgotten the evidence that it was sent.
-  for (auto& lane : lanes_) {
-    auto& peer = lane.peers[x.peer];
+  for (const auto voter : settings_.nodes.voters) {
+    auto& peer = lanes_[voter].peers[index];
     peer.evidence_sent_ms.reset();
     peer.branch_sent_ms.reset();
   }
   // A peer that has no batch of this node's lane does not mention the lane.
-  told_ms_[x.peer] = now_ms_ + long_pause_ms();
+  told_ms_[index] = now_ms_ + long_pause_ms();
   auto have = all_tips();
   // S16.5: it may have lost its own batches, and waits until it knows what its peers have.
-  if (lanes_[x.peer].announced_tip().seq == 0) have.tips.push_back({x.peer, 0, {}});
-  out_.emplace_back(send{x.peer, std::move(have)});
-  fetcher_.peer_up(x.peer, now_ms_);
+  if (lanes_[index].announced_tip().seq == 0) have.tips.push_back({index, 0, {}});
+  out_.emplace_back(send{index, std::move(have)});
 }
 
 void machine::on(const peer_down& x) {
-  if (x.peer >= settings_.nodes.size) return;
+  if (!make_room_for(x.peer)) return;
   up_[x.peer] = false;
-  told_ms_[x.peer] = never;
+  if (settings_.nodes.votes(x.peer)) told_ms_[x.peer] = never;
   fetcher_.peer_down(x.peer, now_ms_);
 }
 
 void machine::on(const own_lane_doubted&) {
-  if (settings_.nodes.size > 1) own_lane_ = lane_trust::doubtful;
+  own_lane_ = lane_trust::lost; // S16.6
+  submitted_.finalize(UINT64_MAX);
 }
 
 void machine::on(const alarm_rang&) { alarm_ms_.reset(); }
@@ -134,43 +198,74 @@ void machine::on(const alarm_rang&) { alarm_ms_.reset(); }
 /// Also batches of an earlier process.
 amount machine::in_own_lane() const {
   amount out;
+  if (!has_lane()) return out;
   for (const auto& each : lanes_[settings_.keys.self].chain)
     out += {each.operations, each.size_bytes};
   return out;
 }
 
 void machine::on(operations_submitted& x) {
-  if (lanes_[settings_.keys.self].forks.empty())
+  if (settings_.retired)
+    out_.emplace_back(admitted{x.ticket, std::vector(x.operations.size(), admission::retired)});
+  else if (!has_lane() || lanes_[settings_.keys.self].forks.empty())
     submitted_.submit(std::move(x), in_own_lane(), now_ms_);
   else
     out_.emplace_back(admitted{x.ticket, std::vector(x.operations.size(), admission::forked)});
 }
 
+/// S31.3. The link has authenticated the sender; the executor verifies the vouchers.
+void machine::read(node_index from, const carry_request& x) {
+  const bool are_its_own = std::ranges::all_of(x.operations, [&](const operation& each) {
+    return each.carried && each.carried->node == from;
+  });
+  if (!has_lane() || !are_its_own || x.operations.size() > courier::most_operations
+      || !submitted_.carry(x.operations, in_own_lane(), now_ms_))
+    ++dropped_;
+}
+
+/// S31.2.
+void machine::send_parcels() {
+  const auto answer = [this](std::vector<admitted> all) {
+    std::ranges::move(all, std::back_inserter(out_));
+  };
+  for (const auto& each : to_persist_)
+    courier_.stored(*each);
+  if (courier_.is_overdue(now_ms_)) {
+    courier_.give_up();
+    submitted_.refuse_queued(admission::overloaded);
+  }
+  answer(courier_.take_answers());
+  while (!has_lane() && !courier_.is_busy() && submitted_.queued().operations > 0) {
+    answer(submitted_.take_answers());
+    auto parcel =
+        submitted_.next_parcel({courier::most_operations, limits::max_operation_bytes / 2});
+    const auto& keys = settings_.keys;
+    for (auto& each : parcel)
+      each.carried = {keys.self, settings_.sign_voucher(
+                                     voucher_digest(keys.domain.chain, keys.self, each).raw)};
+    courier_.begin(std::move(parcel), submitted_.take_answers(), now_ms_);
+  }
+  if (auto next = courier_.run(now_ms_, settings_.nodes, up_))
+    out_.emplace_back(send{next->first, std::move(next->second)});
+}
+
 /// Decides whether this disk has all own batches. Only peers know, and they tell when a link
 /// comes up. Until then no batch is created.
 void machine::check_own_lane() {
-  if (own_lane_ == lane_trust::known) return;
+  if (own_lane_ != lane_trust::unsure) return;
   const auto self = settings_.keys.self;
   const auto& own = lanes_[self];
-  std::size_t told = 1, ahead = 0;
-  for (node_index i = 0; i < own.peers.size(); ++i) {
-    const bool has_more = own.peers[i].latest.seq > own.tip().seq;
-    if (has_more) ++ahead;
-    if (!up_[i]) continue;
-    if (told_ms_[i] <= now_ms_) ++told;
-    if (has_more) fetcher_.forgive(self, i, now_ms_); // the claim may be true
+  std::size_t ahead = 0;
+  for (const auto i : settings_.nodes.voters) {
+    if (own.peers[i].latest.seq <= own.tip().seq) continue;
+    ++ahead;
+    if (up_[i]) fetcher_.forgive(self, i, now_ms_); // the claim may be true
   }
-  const auto overdue_ms = now_ms_ - told_ms_[self];
-  if (own_lane_ == lane_trust::unsure) { // S16.5
-    const bool complete = ahead == 0 && told >= settings_.nodes.quorum();
-    if (complete || (overdue_ms >= 0 && ahead <= settings_.nodes.faulty()))
-      own_lane_ = lane_trust::known;
-    return;
-  }
-  // S16.6: this node counts as faulty, so at most f-1 others can make false claims.
-  if (told < (overdue_ms >= 0 ? settings_.nodes.quorum() : settings_.nodes.size)) return;
-  const bool may_be_false = ahead < std::max<std::size_t>(settings_.nodes.faulty(), 1);
-  if (ahead == 0 || (may_be_false && overdue_ms >= 4 * long_pause_ms()))
+  const auto has_told = [&](node_index i) {
+    return i == self || (up_[i] && told_ms_[i] <= now_ms_);
+  };
+  const bool complete = ahead == 0 && settings_.nodes.has_quorum(has_told); // S16.5
+  if (complete || (now_ms_ >= told_ms_[self] && ahead <= settings_.nodes.faulty()))
     own_lane_ = lane_trust::known;
 }
 
@@ -184,7 +279,6 @@ std::int64_t machine::next_own_lane_check_ms() const {
   };
   for (const auto told_ms : told_ms_)
     consider(told_ms);
-  consider(told_ms_[self] + 4 * long_pause_ms());
   const auto& own = lanes_[self];
   for (node_index i = 0; i < own.peers.size(); ++i)
     if (own.peers[i].latest.seq > own.tip().seq) consider(fetcher_.ignored_until_ms(self, i));
@@ -192,6 +286,7 @@ std::int64_t machine::next_own_lane_check_ms() const {
 }
 
 bool machine::may_create_batch() const {
+  if (!has_lane() || courier_.is_busy()) return false;
   const auto& own = lanes_[settings_.keys.self];
   // S1: while batches of this node are missing here, the next free number is unknown.
   return submitted_.queued().operations > 0 && own.chain.size() < settings_.lane_window
@@ -224,7 +319,7 @@ void machine::create_batch() {
   const auto sealed =
       submitted_.next_batch(std::move(next), settings_.batch_bytes, settings_.keys);
   own.append(sealed, to_persist_);
-  if (settings_.nodes.size > 1) out_.emplace_back(broadcast{batch_message{sealed}});
+  if (peers_.size() > 1) out_.emplace_back(broadcast{batch_message{sealed}});
 }
 
 // --- batches of all lanes
@@ -233,14 +328,14 @@ void machine::create_batch() {
 /// another part. If a quorum has certified the batch, f+1 honest nodes had all of it, so
 /// arguments can only have been erased since.
 bool machine::is_acceptable(const batch_ptr& x, bool certified) const {
-  return x && x->content.lane < settings_.nodes.size
+  return x && settings_.nodes.votes(x->content.lane)
          && x->content.epoch == settings_.nodes.epoch && x->content.seq > 0
          && x->full_bytes <= settings_.block_payload_bytes && (certified || x->erased == 0);
 }
 
 /// S3.2. Verifying is expensive, so a peer that sends bad signatures is ignored for a while.
 bool machine::verify(node_index from, const signed_item& x) {
-  auto& bad = bad_signatures_[from];
+  auto& bad = peers_[from].bad_signatures;
   bad.restart_if_over(now_ms_);
   if (bad.requests >= tolerated_bad_signatures) return false;
   const bool good = settings_.keys.check(x);
@@ -262,7 +357,8 @@ void machine::report_fork(lane& lane, const evidence& what) {
   if (!lane.add_fork(what)) return;
   ++evidence_;
   out_.emplace_back(evidence_found{what});
-  if (what.first.signer == settings_.keys.self) submitted_.refuse_queued();
+  if (what.first.signer == settings_.keys.self && has_lane())
+    submitted_.refuse_queued(admission::forked);
 }
 
 /// The signature of `x` is verified.
@@ -336,7 +432,7 @@ void machine::read(node_index from, const batch_message& message) {
 
 void machine::read(node_index from, const fork_evidence& x) {
   const auto& [one, other] = x.what;
-  const bool of_a_lane = one.kind == item_kind::batch && one.signer < settings_.nodes.size;
+  const bool of_a_lane = one.kind == item_kind::batch && settings_.nodes.votes(one.signer);
   if (!of_a_lane || !contradicts(one, other)) {
     ++dropped_;
     return;
@@ -360,7 +456,7 @@ void machine::read(node_index from, const have_message& x) {
   for (const auto& each : x.tips) {
     if (each.lane == settings_.keys.self) told_ms_[from] = std::min(told_ms_[from], now_ms_);
     if (each.lane == settings_.keys.self && each.seq == 0) continue; // it has none of them
-    if (each.lane >= settings_.nodes.size || each.seq == 0)
+    if (!settings_.nodes.votes(each.lane) || each.seq == 0)
       ++dropped_;
     else
       read_claim(from, each);
@@ -407,7 +503,7 @@ void machine::update_work() {
   for (auto& lane : lanes_) {
     if (!std::exchange(lane.availability_changed, false)) continue;
     news_ = true;
-    lane.update_available(settings_.keys.self, settings_.nodes.quorum());
+    lane.update_available(settings_.keys.self, settings_.nodes);
   }
   if (!news_ && !report_work_) return;
   std::vector<lane_tip> work;
@@ -426,8 +522,8 @@ bool machine::has_work() const {
 
 have_message machine::all_tips() const {
   have_message have;
-  for (const auto& lane : lanes_)
-    if (const auto tip = lane.announced_tip(); tip.seq > 0) have.tips.push_back(tip);
+  for (const auto voter : settings_.nodes.voters)
+    if (const auto tip = lanes_[voter].announced_tip(); tip.seq > 0) have.tips.push_back(tip);
   return have;
 }
 
@@ -437,7 +533,7 @@ void machine::announce() {
   for (auto& lane : lanes_)
     if (std::exchange(lane.announce, false) && !lane.chain.empty())
       if (const auto tip = lane.announced_tip(); tip.seq > 0) have.tips.push_back(tip);
-  if (settings_.nodes.size == 1) return;
+  if (settings_.nodes.size == 1 || !settings_.nodes.votes(settings_.keys.self)) return;
   if (!have.tips.empty()) out_.emplace_back(broadcast{std::move(have)});
   if (!has_work()) {
     announce_ms_.reset();
@@ -458,7 +554,7 @@ void machine::announce() {
 
 void machine::on(const cut_wanted& x) {
   cut_built answer{x.parent, {}};
-  const std::size_t n = settings_.nodes.size;
+  const std::size_t n = settings_.nodes.lanes;
   if (full_cut(x.parent_cut, n)) {
     auto tips = x.parent_cut;
     std::vector<bool> open(n);
@@ -466,13 +562,14 @@ void machine::on(const cut_wanted& x) {
     // branch.
     for (std::size_t i = 0; i < n; ++i)
       open[i] = lanes_[i].links(tips[i]) && lanes_[i].available.seq > tips[i].seq;
+    const auto& voters = settings_.nodes.voters;
     std::size_t batches = 0, size = 0;
     // If a limit is reached, another lane comes first in the next block.
-    const std::size_t first = (x.parent.raw[0] + 256u * x.parent.raw[1]) % n;
+    const std::size_t first = (x.parent.raw[0] + 256u * x.parent.raw[1]) % voters.size();
     for (bool moved = true; moved;) {
       moved = false;
-      for (std::size_t k = 0; k < n; ++k) {
-        const auto i = (first + k) % n;
+      for (std::size_t k = 0; k < voters.size(); ++k) {
+        const auto i = voters[(first + k) % voters.size()];
         if (!open[i]) continue;
         const auto* next = lanes_[i].at(tips[i].seq + 1);
         open[i] = next && tips[i].seq < lanes_[i].available.seq
@@ -493,11 +590,12 @@ void machine::on(const cut_wanted& x) {
 
 /// What can be checked without the batches (S2, S7.6).
 bool machine::is_possible(const batches_wanted& x) const {
-  const std::size_t n = settings_.nodes.size;
+  const std::size_t n = settings_.nodes.lanes;
   if (!full_cut(x.parent_cut, n) || !full_cut(x.cut, n)) return false;
   std::uint64_t batches = 0;
   for (std::size_t i = 0; i < n; ++i) {
     if (x.cut[i] == x.parent_cut[i]) continue;
+    if (!settings_.nodes.votes(x.cut[i].lane)) return false; // S25.3
     if (x.cut[i].seq <= x.parent_cut[i].seq) return false;
     const auto added = x.cut[i].seq - x.parent_cut[i].seq;
     if (added > settings_.block_batches) return false;
@@ -628,8 +726,12 @@ void machine::check_cuts() {
 
 void machine::on(const cut_finalized& x) {
   const auto unfinal = in_own_lane().operations;
-  for (const auto& each : x.cut)
-    if (each.lane < settings_.nodes.size) lanes_[each.lane].finalize(each, to_persist_);
+  for (const auto& each : x.cut) {
+    if (!settings_.nodes.votes(each.lane)) continue;
+    courier_.finalized(lanes_[each.lane], each);
+    lanes_[each.lane].finalize(each, to_persist_);
+  }
+  if (!has_lane()) return;
   submitted_.finalize(lanes_[settings_.keys.self].final_tip.seq);
   if (in_own_lane().operations >= unfinal) return;
   expected_operations_ = unfinal + submitted_.queued().operations;
@@ -642,7 +744,7 @@ void machine::on(const cut_finalized& x) {
 // --- fetching
 
 void machine::read(node_index from, const fetch_batches& x) {
-  if (x.tip.lane >= settings_.nodes.size || x.tip.seq == 0 || x.after_seq >= x.tip.seq) {
+  if (x.tip.lane >= lanes_.size() || x.tip.seq == 0 || x.after_seq >= x.tip.seq) {
     ++dropped_;
     return;
   }
@@ -658,7 +760,7 @@ void machine::read(node_index from, const fetch_batches& x) {
 
 /// Reading and sending batches costs much more than requesting them, so both are limited.
 bool machine::may_serve(node_index to, fetch_batches& x) {
-  auto& served = served_[to];
+  auto& served = peers_[to].served;
   served.restart_if_over(now_ms_);
   if (served.requests >= served_requests || served.batches >= served_batches) return false;
   const auto count = std::min(x.tip.seq - x.after_seq, batches_per_request);
@@ -677,9 +779,9 @@ void machine::read(node_index from, const fetched_batches& x) {
   auto expected = x.batches.front()->tip();
   auto& lane = lanes_[expected.lane];
   const auto* requested = fetcher_.find(expected);
-  const auto& ahead = lane.peers[from].ahead;
   // A late answer is still useful: its request is gone, but the peer has announced the batch.
-  const bool announced = std::find(ahead.begin(), ahead.end(), expected) != ahead.end();
+  const bool announced =
+      settings_.nodes.votes(from) && std::ranges::count(lane.peers[from].ahead, expected) > 0;
   if (!requested && !announced) {
     for (const auto& each : x.batches)
       if (is_acceptable(each, false) && each->content.lane == expected.lane)
@@ -740,9 +842,10 @@ void machine::fetch_missing() {
 // --- time
 
 void machine::schedule() {
-  auto next = std::min(announce_ms_.value_or(never), fetcher_.next_ms(now_ms_));
+  auto next =
+      std::min({announce_ms_.value_or(never), fetcher_.next_ms(now_ms_), courier_.next_ms()});
   if (may_create_batch()) next = std::min(next, std::max(batch_due_ms(), now_ms_ + 1));
-  if (own_lane_ != lane_trust::known && submitted_.queued().operations > 0)
+  if (own_lane_ == lane_trust::unsure && submitted_.queued().operations > 0)
     next = std::min(next, next_own_lane_check_ms());
   if (next == never || (alarm_ms_ && *alarm_ms_ <= next)) return;
   alarm_ms_ = next;
@@ -751,12 +854,13 @@ void machine::schedule() {
 
 snapshot machine::look() const {
   snapshot out;
-  const auto& own = lanes_[settings_.keys.self];
-  out.queued_operations = submitted_.queued().operations;
+  out.queued_operations = submitted_.queued().operations + courier_.size();
   out.queued_bytes = submitted_.queued().bytes;
-  out.own_tip = own.tip();
-  out.own_lane_in_doubt = own_lane_ != lane_trust::known;
-  out.own_unfinal_batches = own.chain.size();
+  out.own_lane_in_doubt = own_lane_ == lane_trust::unsure;
+  if (has_lane()) {
+    out.own_tip = lanes_[settings_.keys.self].tip();
+    out.own_unfinal_batches = lanes_[settings_.keys.self].chain.size();
+  }
   out.missing = fetcher_.size();
   out.wants = cuts_.size();
   out.held_bytes = buffered_bytes();

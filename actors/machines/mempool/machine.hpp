@@ -5,8 +5,7 @@
 #pragma once
 
 #include "actors/machines/events.hpp"
-#include "actors/machines/mempool/fetcher.hpp"
-#include "actors/machines/mempool/submissions.hpp"
+#include "actors/machines/mempool/courier.hpp"
 
 namespace tallymesh::mempool {
 
@@ -31,13 +30,15 @@ struct settings {
   std::size_t peer_lane_window = 1024; ///< batches above the final cut kept of a peer's lane
   std::int64_t announce_ms = 1000;     ///< between repeated `have` messages
   std::int64_t fetch_retry_ms = 300;   ///< an unanswered request goes to another peer
+  std::function<signature(bytes_view)> sign_voucher = {}; ///< with the link key (S31)
+  bool retired = false; ///< this node has left the mesh and accepts no operations
 };
 
 /// Whether peers may have batches of this node's lane that its disk lacks (S16.5, S16.6).
 enum class lane_trust : std::uint8_t {
-  known,    ///< no: this process has written them all
-  unsure,   ///< just started: the disk could be an older copy, but nothing indicates it
-  doubtful, ///< votes are lost: the disk is new or an older copy
+  known,  ///< no: this process has written them all
+  unsure, ///< just started: the disk could be an older copy, but nothing indicates it
+  lost,   ///< it has no vote key that it may use, so voters carry its operations
 };
 
 /// What is on disk after a restart.
@@ -46,6 +47,16 @@ struct recovered {
   std::vector<batch_header> stored; ///< above the final cut, in any order
   lane_trust own_lane = lane_trust::known;
 };
+
+/// S25: batches of earlier epochs above the final cut.
+struct void_batches {
+  std::vector<lane_tip> removed;
+  std::vector<batch_ptr> resealed; ///< the operations of this node's own
+};
+/// Updates `from.stored`. The owner must store the result in one transaction before it creates
+/// a machine. `read`: a stored batch.
+void_batches replace_void_batches(recovered& from, const settings& chosen,
+                                  const std::function<batch_ptr(const lane_tip&)>& read);
 
 // --- events
 
@@ -57,8 +68,8 @@ struct cut_finalized {
 /// too.
 struct own_lane_doubted {};
 
-/// `received` is about lanes: batch_message, have_message, fetch_batches, fetched_batches or
-/// fork_evidence. Other messages are ignored.
+/// `received` is about lanes: batch_message, have_message, fetch_batches, fetched_batches,
+/// fork_evidence or carry_request. Other messages are ignored.
 struct event {
   instant at;
   std::variant<started, operations_submitted, received, peer_up, peer_down, cut_wanted,
@@ -102,6 +113,8 @@ struct snapshot {
 class machine {
 public:
   machine(settings chosen, recovered from_storage);
+  /// Takes over the waiting operations from the machine of the last epoch. Before any event.
+  void take_over(machine&& old);
 
   std::vector<effect> handle(event happened);
   snapshot look() const;
@@ -137,10 +150,16 @@ private:
   void read(node_index from, const fetch_batches& x);
   void read(node_index from, const fetched_batches& x);
   void read(node_index from, const fork_evidence& x);
+  void read(node_index from, const carry_request& x);
   template <class Other>
   void read(node_index, const Other&) {}
 
+  bool make_room_for(node_index peer);
+  void greet(node_index peer);
+
   // own lane
+  bool has_lane() const { return own_lane_ != lane_trust::lost; }
+  void send_parcels();
   void check_own_lane();
   std::int64_t next_own_lane_check_ms() const;
   amount in_own_lane() const;
@@ -191,13 +210,18 @@ private:
   std::vector<effect> out_;
 
   std::vector<lane> lanes_;
-  std::vector<bool> up_; ///< connected peers
-  std::vector<rate_window> served_, bad_signatures_;
+  std::vector<bool> up_; ///< by number: connected, and no observer
+  struct peer_record {
+    rate_window served, bad_signatures;
+    bool is_behind = false; ///< may have ignored this epoch's messages (S26.4)
+  };
+  std::vector<peer_record> peers_;
   fetcher fetcher_;
   std::vector<pending_cut> cuts_; ///< oldest first
   bool cuts_changed_ = false;
 
   submissions submitted_;
+  courier courier_;
   /// When an own batch became final: how many operations were pending, and until when to expect
   /// as many again.
   std::size_t expected_operations_ = 0;

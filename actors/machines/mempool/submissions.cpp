@@ -4,6 +4,11 @@
 
 namespace tallymesh::mempool {
 
+void admitted::refuse(admission why) {
+  for (auto& each : verdicts)
+    if (each == admission::accepted || each == admission::known) each = why;
+}
+
 submissions::submissions(node_index self, amount most, std::size_t most_bytes)
     : self_(self), most_(most), most_bytes_(most_bytes) {}
 
@@ -12,29 +17,43 @@ void submissions::submit(operations_submitted x, const amount& in_lane, std::int
   request.answer.ticket = x.ticket;
   request.answer.verdicts.reserve(x.operations.size());
   for (auto& each : x.operations)
-    request.answer.verdicts.push_back(admit(each, request, in_lane, now_ms));
+    request.answer.verdicts.push_back(admit(each, &request, in_lane, now_ms));
   unanswered_operations_ += x.operations.size();
   if (request.open == 0) answer(x.ticket);
 }
 
-admission submissions::admit(operation& x, unanswered& request, const amount& in_lane,
+bool submissions::carry(std::vector<operation> all, const amount& in_lane,
+                        std::int64_t now_ms) {
+  // Most of the room stays free for this node's own clients.
+  if (queued_.operations + in_lane.operations > most_.operations / 4
+      || queued_.bytes + in_lane.bytes > most_.bytes / 4)
+    return false;
+  for (auto& each : all)
+    if (admit(each, nullptr, in_lane, now_ms) == admission::overloaded) return false;
+  return true;
+}
+
+/// `request`: null for an operation that this node carries.
+admission submissions::admit(operation& x, unanswered* request, const amount& in_lane,
                              std::int64_t now_ms) {
   if (x.erased) return admission::erased;
   const auto size = encode(x).size();
-  if (size > most_bytes_) return admission::too_large;
-  auto& author = accounts_[author_of(x, self_)];
+  // Any operation may need a voucher later.
+  if (size + (x.carried ? 0 : sizeof(voucher)) > most_bytes_) return admission::too_large;
+  auto& author = accounts_[x.carried ? account_id{{}, x.carried->node} : author_of(x, self_)];
   for (auto [at, end] = pending_.equal_range(x.id); at != end; ++at) {
     auto& before = at->second;
     if (before.author != &author) continue;
     const auto& first = *before.what;
+    if (first.carried != x.carried) continue;
     if (first.contract != x.contract || first.action != x.action
         || first.arguments != x.arguments)
       return admission::conflict;
-    if (before.tickets.empty()) return admission::known;
+    if (!request || before.tickets.empty()) return admission::known;
     // While no batch can be created, repeated operations must not fill the memory.
     if (unanswered_operations_ >= 2 * most_.operations) return admission::overloaded;
-    before.tickets.push_back(request.answer.ticket);
-    ++request.open;
+    before.tickets.push_back(request->answer.ticket);
+    ++request->open;
     return admission::known;
   }
   // Counting the author's share twice leaves room for others: one account gets at most half.
@@ -44,9 +63,11 @@ admission submissions::admit(operation& x, unanswered& request, const amount& in
     return admission::overloaded;
   author.pending += {1, size};
   queued_ += {1, size};
-  auto& entry =
-      pending_.emplace(x.id, pending{&author, nullptr, size, {request.answer.ticket}})->second;
-  ++request.open;
+  auto& entry = pending_.emplace(x.id, pending{&author, nullptr, size, {}})->second;
+  if (request) {
+    entry.tickets = {request->answer.ticket};
+    ++request->open;
+  }
   if (author.queue.empty()) turns_.push_back(&author);
   author.queue.push_back({std::move(x), &entry, now_ms});
   entry.what = &author.queue.back().what;
@@ -66,8 +87,7 @@ batch_ptr submissions::next_batch(batch empty, std::size_t most_bytes,
     size += entry.size_bytes;
     entries.push_back(next.entry);
     out.push_back(std::move(next.what));
-    for (const auto ticket : std::exchange(entry.tickets, {}))
-      if (--unanswered_.at(ticket).open == 0) answer(ticket);
+    release(entry);
     remove_next();
   }
   auto sealed = seal(signer, std::move(empty));
@@ -75,6 +95,28 @@ batch_ptr submissions::next_batch(batch empty, std::size_t most_bytes,
     entries[i]->what = &sealed->content.operations[i];
   batches_.emplace(sealed->content.seq, sealed);
   return sealed;
+}
+
+std::vector<operation> submissions::next_parcel(amount most) {
+  std::vector<operation> out;
+  for (std::size_t size = 0;
+       !turns_.empty() && out.size() < most.operations && size < most.bytes;) {
+    auto& next = turns_.front()->queue.front();
+    auto& entry = *next.entry;
+    size += entry.size_bytes;
+    entry.what = &out.emplace_back(std::move(next.what));
+    release(entry);
+    remove_next();
+    forget(out.back());
+    if (out.back().carried) out.pop_back(); // its own node sends it to another voter
+  }
+  return out;
+}
+
+/// The operation leaves the queue, so requests no longer wait for it.
+void submissions::release(pending& entry) {
+  for (const auto ticket : std::exchange(entry.tickets, {}))
+    if (--unanswered_.at(ticket).open == 0) answer(ticket);
 }
 
 void submissions::remove_next() {
@@ -93,7 +135,7 @@ void submissions::finalize(std::uint64_t seq) {
   }
 }
 
-void submissions::refuse_queued() {
+void submissions::refuse_queued(admission why) {
   for (auto* author : std::exchange(turns_, {})) {
     for (const auto& each : author->queue)
       forget(each.what);
@@ -101,9 +143,7 @@ void submissions::refuse_queued() {
   }
   queued_ = {};
   for (auto& [ticket, each] : unanswered_) {
-    for (auto& verdict : each.answer.verdicts)
-      if (verdict == admission::accepted || verdict == admission::known)
-        verdict = admission::forked;
+    each.answer.refuse(why);
     answers_.push_back(std::move(each.answer));
   }
   unanswered_.clear();

@@ -20,6 +20,8 @@ struct operations_submitted {
 struct admitted {
   std::uint64_t ticket = 0;
   std::vector<admission> verdicts; ///< one for each operation, in order
+  /// Replaces the verdicts that accept.
+  void refuse(admission why);
 };
 
 struct amount {
@@ -39,16 +41,22 @@ public:
   /// `most`: operations that are not final. `most_bytes`: of one operation.
   submissions(node_index self, amount most, std::size_t most_bytes);
   submissions(submissions&&) = default; // a copy's pointers would belong to the original
+  submissions& operator=(submissions&&) = default;
 
   /// `in_lane`: operations in own batches that are not final, including those of an earlier
   /// process.
   void submit(operations_submitted x, const amount& in_lane, std::int64_t now_ms);
+  /// S31: queues another node's operations, which take turns as one account. False if there was
+  /// no room for the last ones.
+  bool carry(std::vector<operation> all, const amount& in_lane, std::int64_t now_ms);
+  /// Takes operations out of the queue, to be carried by a voter.
+  std::vector<operation> next_parcel(amount most);
   /// Fills `empty` with operations and seals it. Something must be queued.
   batch_ptr next_batch(batch empty, std::size_t most_bytes, const credentials& signer);
   /// Own batches up to this number are final.
   void finalize(std::uint64_t seq);
   /// No operation of the queue will ever be in a batch.
-  void refuse_queued();
+  void refuse_queued(admission why);
   /// What became answerable since the last call.
   std::vector<admitted> take_answers() { return std::exchange(answers_, {}); }
 
@@ -81,8 +89,9 @@ private:
     std::size_t open = 0; ///< operations that are in no batch yet
   };
 
-  admission admit(operation& x, unanswered& request, const amount& in_lane,
+  admission admit(operation& x, unanswered* request, const amount& in_lane,
                   std::int64_t now_ms);
+  void release(pending& entry);
   void remove_next();
   void answer(std::uint64_t ticket);
   void forget(const operation& x);

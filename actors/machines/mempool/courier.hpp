@@ -1,0 +1,56 @@
+// Gets the operations of a node without a lane onto the chain (S31). One parcel is under way at
+// a time, so operations keep their order. It has no effects of its own: the mempool machine
+// sends what `run` returns.
+#pragma once
+
+#include "actors/machines/mempool/fetcher.hpp"
+#include "actors/machines/mempool/submissions.hpp"
+
+namespace tallymesh::mempool {
+
+class courier {
+public:
+  static constexpr std::size_t most_operations = 1024; ///< in a parcel; each is signed
+  static constexpr std::int64_t first_retry_ms = 1000, patience_ms = 30'000;
+
+  /// Nodes start at different voters.
+  explicit courier(node_index self) : turn_(self) {}
+
+  /// `parcel`: with vouchers. `answers` wait until all of it is final.
+  void begin(std::vector<operation> parcel, std::vector<admitted> answers, std::int64_t now_ms);
+  bool is_busy() const { return !parcel_.empty(); }
+  std::size_t size() const { return parcel_.size(); }
+
+  /// Looks for the parcel in a batch.
+  void stored(const sealed_batch& x);
+  /// Called before `of` moves its final tip to `to`.
+  void finalized(const lane& of, const lane_tip& to);
+  /// Batches that are not final are void now.
+  void epoch_began();
+
+  /// What to send to which voter now, if anything.
+  std::optional<std::pair<node_index, carry_request>>
+  run(std::int64_t now_ms, const validator_set& nodes, const std::vector<bool>& up);
+  /// When `run` must be called next.
+  std::int64_t next_ms() const { return is_busy() ? due_ms_ : never; }
+  bool is_overdue(std::int64_t now_ms) const {
+    return is_busy() && now_ms >= begun_ms_ + patience_ms;
+  }
+  /// Clients are told to try again. The parcel may still be executed.
+  void give_up();
+  /// None while the parcel is under way.
+  std::vector<admitted> take_answers();
+
+private:
+  struct item {
+    operation what;
+    std::map<node_index, lane_tip> found_in; ///< by lane
+  };
+  std::vector<item> parcel_;
+  std::vector<admitted> answers_;
+  std::size_t turn_; ///< selects the voter
+  std::int64_t begun_ms_ = 0, due_ms_ = 0;
+  std::int64_t attempts_ = 0;
+};
+
+} // namespace tallymesh::mempool

@@ -1,0 +1,147 @@
+#include "actors/runtime/epochs.hpp"
+
+#include "actors/runtime/context.hpp"
+#include "messages/overload.hpp"
+
+#include <spdlog/spdlog.h>
+
+namespace tallymesh::node {
+
+using contracts::node_role;
+
+/// S30.
+static result<void> set_survivors(epoch_state& x, const configs::node_config& config) {
+  const auto& names = config.consensus.survivors;
+  if (names.empty() || config.consensus.survivors_epoch != x.members.epoch) return {};
+  auto& found = x.nodes.survivors;
+  for (const auto& each : x.members.voters)
+    if (std::ranges::count(names, each.name) > 0) found.push_back(each.number);
+  if (found.size() != names.size() || found.size() <= x.nodes.faulty()
+      || std::ranges::count(found, config.self) == 0 || !x.has_key)
+    return make_error(
+        errc::bad_config,
+        fmt::format("{}: consensus.survivors: expected at least {} different voters of epoch "
+                    "{} that still have their votes, with this node among them",
+                    config.file.string(), x.nodes.faulty() + 1, x.members.epoch));
+  spdlog::warn("continuing without a quorum, with only {}; until epoch {} begins, none of them "
+               "may be faulty",
+               fmt::join(names, ", "), x.members.epoch + 1);
+  return {};
+}
+
+/// S27.
+static result<void> take_key(epoch_state& x, context& node) {
+  const auto* own = x.members.find(node.self());
+  TALLYMESH_TRY(
+      const auto key,
+      node.keys.keep_only(own ? std::optional(own->vote_key) : std::nullopt, x.members.epoch));
+  x.has_key = key.has_value();
+  if (key) x.keys.sign = [secret = *key](bytes_view message) { return secret.sign(message); };
+  const auto& config = node.config;
+  const auto& founders = config.mesh.nodes;
+  std::error_code failed;
+  if (config.self < founders.size() && (!own || own->vote_key != founders[config.self].vote_key)
+      && exists(config.starts_file(), failed))
+    std::filesystem::remove(config.vote_key_file, failed);
+  if (failed)
+    spdlog::warn("cannot remove {}, which is no longer used: {}", config.vote_key_file.string(),
+                 failed.message());
+  node.board.observes(own && !key ? "its vote key was lost together with its votes" : "");
+  return {};
+}
+
+result<void> enter_epoch(context& node) {
+  const std::lock_guard guard(node.epochs.changing);
+  const auto& mesh = node.genesis();
+  TALLYMESH_TRY(const auto ended, node.ledger->handovers());
+  epoch_state x;
+  x.members = ended.empty() ? mesh.first_roster() : ended.back().next;
+  for (const auto& each : ended)
+    x.ends[each.next.epoch - 1] = each.height();
+  x.nodes = x.members.validators(mesh.chain);
+  x.keys = x.members.verifier(mesh.chain);
+  x.keys.self = node.self();
+  x.retired = !x.nodes.votes(node.self()) && node.role_of(node.self()) == node_role::retired;
+  TALLYMESH_CHECK(take_key(x, node));
+  TALLYMESH_CHECK(set_survivors(x, node.config));
+  if (const auto before = node.epoch()) {
+    x.newest = before->newest;
+  } else {
+    TALLYMESH_TRY(const auto known, configs::load_epochs(node.config.epochs_file(), mesh));
+    x.newest = known.empty() ? mesh.first_roster() : known.back().next;
+  }
+  if (x.newest.epoch == x.members.epoch && x.newest != x.members)
+    return make_error(errc::conflict, node.config.epochs_file().string()
+                                          + " names other voters than this node's chain; "
+                                            "compare both with those of other nodes");
+  if (x.newest.epoch < x.members.epoch) {
+    x.newest = x.members;
+    if (const auto kept =
+            configs::replace_file(node.config.epochs_file(), write_handovers(ended));
+        !kept)
+      spdlog::warn("{}. A node that has lost its data needs this file to find its peers",
+                   kept.error().context);
+  }
+  node.board.voters(x.nodes.voters);
+  node.epochs.set(std::move(x));
+  return {};
+}
+
+result<void> give_up_vote(context& node, const std::string& why) {
+  const std::lock_guard guard(node.epochs.changing);
+  TALLYMESH_CHECK(node.keys.destroy_all());
+  auto x = *node.epoch();
+  x.has_key = false;
+  x.keys.sign = nullptr;
+  node.epochs.set(std::move(x));
+  node.board.observes(why);
+  return {};
+}
+
+std::vector<linked_node> linked_nodes(const context& node) {
+  std::vector<linked_node> out;
+  const auto add = [&](node_index number, const auto& x, node_role role) {
+    const auto& founders = node.genesis().nodes;
+    const auto address =
+        x.address.empty() && number < founders.size()
+            ? founders[number].address
+            : configs::endpoint::from_text(x.address).value_or(configs::endpoint());
+    if (number != node.self()) out.push_back({number, x.name, address, x.link_key, role});
+  };
+  const auto epoch = node.epoch();
+  const auto rules = node.in_force.look();
+  const auto& mesh = rules->mesh();
+  if (epoch->newest.epoch > mesh.newest.epoch) { // the tables name former keys and addresses
+    for (const auto& each : epoch->newest.voters)
+      add(each.number, each, node_role::voter);
+    return out;
+  }
+  for (node_index i = 0; i < mesh.nodes.size(); ++i) {
+    const auto& each = mesh.nodes[i];
+    const bool votes = each.votes() || epoch->nodes.votes(i);
+    if (!votes && each.role == node_role::retired && each.last_epoch == 0) continue;
+    // A candidate is linked like a voter, so that its links are up when it begins to vote.
+    const auto own = node.role_of(node.self());
+    if (votes || each.role == node_role::candidate || own == node_role::candidate
+        || own == node_role::voter || epoch->nodes.votes(node.self()))
+      add(i, each, each.role);
+  }
+  return out;
+}
+
+bool may_receive(const contracts::mesh_facts::node& peer, const wire_message& x,
+                 const epoch_state& now) {
+  const auto last = peer.last_epoch;
+  if (peer.role != node_role::retired || last >= now.members.epoch) return true;
+  const auto is_old = [&](const auto& each) { return each->content.epoch <= last; };
+  return std::visit(
+      overload{
+          [](const status&) { return true; },
+          [&](const fetched_range& y) { return std::ranges::all_of(y.blocks, is_old); },
+          [&](const fetched_batches& y) { return std::ranges::all_of(y.batches, is_old); },
+          [&](const fetched_execution& y) { return last > 0 && y.height <= now.ends.at(last); },
+          [](const auto&) { return false; }},
+      x);
+}
+
+} // namespace tallymesh::node

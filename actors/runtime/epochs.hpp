@@ -1,0 +1,65 @@
+// The epoch that a node is in, and the nodes that it is linked with (S24, S28, S29). The ledger
+// writer starts each epoch; any thread can read.
+#pragma once
+
+#include "configs/document.hpp"
+#include "contracts/model/mesh_facts.hpp"
+
+#include <mutex>
+
+namespace tallymesh::node {
+
+struct context;
+
+struct epoch_state {
+  roster members;
+  validator_set nodes;
+  credentials keys;     ///< can sign only with `has_key`
+  bool has_key = false; ///< this node is a voter and may use the vote key that `members` names
+  bool retired = false; ///< this node has left the mesh
+  /// The last height of each earlier epoch.
+  std::map<std::uint32_t, block_height> ends;
+  /// The newest roster with a proof: `members`, or a later one from the file of epochs.
+  roster newest;
+};
+using epoch_ptr = std::shared_ptr<const epoch_state>;
+
+class epoch_board {
+public:
+  epoch_ptr look() const {
+    const std::lock_guard guard(lock_);
+    return now_;
+  }
+  void set(epoch_state x) {
+    const std::lock_guard guard(lock_);
+    now_ = std::make_shared<const epoch_state>(std::move(x));
+  }
+  /// Held while the epoch or the vote keys change.
+  std::mutex changing;
+
+private:
+  mutable std::mutex lock_;
+  epoch_ptr now_;
+};
+
+/// Starts the epoch of the ledger's head, and destroys the vote keys that are no longer needed.
+/// Errors: those of ledger and keys; bad_config.
+result<void> enter_epoch(context& node);
+/// S16.4: this node never signs with its present vote keys again. Errors: storage.
+result<void> give_up_vote(context& node, const std::string& why);
+
+struct linked_node {
+  node_index number = 0;
+  std::string name;
+  configs::endpoint address;
+  public_key link_key;
+  contracts::node_role role{};
+  bool operator==(const linked_node&) const = default;
+};
+/// S28: the peers of this node, ascending.
+std::vector<linked_node> linked_nodes(const context& node);
+/// S28: false if the peer has left the mesh, and `x` is about a later epoch than its last one.
+bool may_receive(const contracts::mesh_facts::node& peer, const wire_message& x,
+                 const epoch_state& now);
+
+} // namespace tallymesh::node

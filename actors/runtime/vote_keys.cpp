@@ -1,0 +1,109 @@
+#include "actors/runtime/vote_keys.hpp"
+
+#include <fcntl.h>
+#include <fstream>
+#include <spdlog/spdlog.h>
+#include <unistd.h>
+
+namespace tallymesh::node {
+
+std::filesystem::path vote_keys::file_of(std::uint32_t epoch) const {
+  return directory_ / (std::to_string(epoch) + ".key");
+}
+
+result<void> vote_keys::add(std::uint32_t epoch, const signing_key& key) {
+  return configs::replace_file(file_of(epoch), to_hex(key.seed()) + "\n");
+}
+
+result<public_key> vote_keys::offer(std::uint32_t epoch) {
+  const std::lock_guard guard(lock_);
+  if (const auto known = signing_key::load(file_of(epoch))) return known->public_part();
+  std::error_code missing;
+  std::filesystem::remove(file_of(epoch), missing); // otherwise a wrong mode would stay
+  const auto made = signing_key::generate();
+  TALLYMESH_CHECK(add(epoch, made));
+  return made.public_part();
+}
+
+result<std::optional<signing_key>> vote_keys::keep_only(const std::optional<public_key>& named,
+                                                        std::uint32_t epoch) {
+  const std::lock_guard guard(lock_);
+  std::optional<signing_key> found;
+  bool removed = false;
+  std::error_code failed;
+  for (const auto& each : std::filesystem::directory_iterator(directory_, failed)) {
+    const auto& file = each.path();
+    if (file.extension() != ".key" || std::atoll(file.stem().c_str()) > epoch) continue;
+    auto key = signing_key::load(file);
+    if (!key && named && key.error().code != errc::malformed) return key.error();
+    if (key && key->public_part() == named)
+      found = std::move(*key);
+    else
+      removed = std::filesystem::remove(file, failed);
+    if (failed) break;
+  }
+  if (removed) {
+    const int opened = ::open(directory_.c_str(), O_RDONLY | O_CLOEXEC);
+    if (::fsync(opened) != 0) failed.assign(errno, std::generic_category());
+    ::close(opened);
+  }
+  if (!failed || failed == std::errc::no_such_file_or_directory) return found;
+  return make_error(errc::storage, "cannot remove old vote keys from " + directory_.string()
+                                       + ": " + failed.message());
+}
+
+result<void> vote_keys::destroy_all() {
+  TALLYMESH_CHECK(keep_only(std::nullopt, UINT32_MAX));
+  return {};
+}
+
+/// None if the node has never started.
+static std::optional<std::uint64_t> starts_of(const configs::node_config& config) {
+  std::ifstream file(config.starts_file());
+  if (!file && errno == ENOENT) return std::nullopt;
+  std::uint64_t starts = 0;
+  file >> starts;
+  return file ? starts : 0; // unreadable: it has started, but the number is unknown
+}
+
+result<opened_votes> open_votes(const configs::node_config& config, std::uint32_t epoch,
+                                const std::optional<signing_key>& first, bool has_blocks) {
+  const auto directory = config.data_directory / "votes";
+  const auto used = starts_of(config);
+  const bool has_run = has_blocks || used;
+  vote_keys keys(config);
+  opened_votes out;
+  const auto begin = [&](bool expect_existing) -> result<std::uint64_t> {
+    TALLYMESH_TRY(out.log, storage::vote_log::open(directory, {config.mesh.chain, epoch},
+                                                   expect_existing));
+    TALLYMESH_CHECK(out.log->load());
+    return out.log->begin(config.self, used.value_or(0));
+  };
+  // A key without its log must not get a new one.
+  std::error_code unknown;
+  if (!exists(directory / "data.mdb", unknown)) TALLYMESH_CHECK(keys.destroy_all());
+  auto starts = begin(has_run);
+  if (!starts
+      && (starts.error().code == errc::not_found || starts.error().code == errc::damaged)) {
+    out = {nullptr, starts.error().context};
+    TALLYMESH_CHECK(keys.destroy_all());
+    for (const auto& each : std::filesystem::directory_iterator(directory, unknown))
+      std::filesystem::remove(each, unknown);
+    starts = begin(false);
+  } else if (starts && !has_run && first) {
+    TALLYMESH_CHECK(keys.add(config.mesh.epoch, *first));
+  }
+  if (!starts) return starts.error();
+  const auto noted = configs::replace_file(
+      config.starts_file(),
+      std::to_string(*starts)
+          + " starts of this node. Keep this file next to its keys: without it, a node whose "
+            "data was lost or restored may contradict its earlier votes.\n");
+  if (!noted)
+    spdlog::warn(
+        "{}. Back up the key only after this is fixed: a restored node needs this file",
+        noted.error().context);
+  return out;
+}
+
+} // namespace tallymesh::node

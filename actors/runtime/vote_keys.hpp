@@ -1,0 +1,42 @@
+// The vote keys of a node (S27). They are files in the directory of the vote log, so that a key
+// is lost together with its votes. Any thread.
+#pragma once
+
+#include "configs/node_config.hpp"
+#include "storage/vote_log.hpp"
+
+namespace tallymesh::node {
+
+class vote_keys {
+public:
+  explicit vote_keys(const configs::node_config& config)
+      : directory_(config.data_directory / "votes") {}
+
+  /// The key that this node offers for an epoch. Created and synced on first use. Errors of all
+  /// functions: storage.
+  result<public_key> offer(std::uint32_t epoch);
+  result<void> add(std::uint32_t epoch, const signing_key& key);
+  /// Destroys all keys that were made for this epoch or earlier ones, except `named`. Returns
+  /// that one, if it is here.
+  result<std::optional<signing_key>> keep_only(const std::optional<public_key>& named,
+                                               std::uint32_t epoch);
+  /// S16: votes are lost.
+  result<void> destroy_all();
+
+private:
+  std::filesystem::path file_of(std::uint32_t epoch) const;
+  const std::filesystem::path directory_;
+  std::mutex lock_;
+};
+
+struct opened_votes {
+  std::unique_ptr<storage::vote_log> log;
+  std::string
+      lost; ///< why the log was replaced by an empty one without keys; empty if it was not
+};
+/// S16.2. Only a node that has never run gets `first`, the key of genesis. Errors: those of
+/// vote_log, except not_found and damaged.
+result<opened_votes> open_votes(const configs::node_config& config, std::uint32_t epoch,
+                                const std::optional<signing_key>& first, bool has_blocks);
+
+} // namespace tallymesh::node
