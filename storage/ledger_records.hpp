@@ -5,6 +5,12 @@
 #include "storage/environment.hpp"
 #include "storage/ledger.hpp"
 
+namespace tallymesh {
+// In messages/wire.cpp, which encodes blocks.
+extern template bytes encode(const handover&);
+extern template result<handover> decode<handover>(bytes_view);
+} // namespace tallymesh
+
 namespace tallymesh::storage::ledger_records {
 
 constexpr database blocks = 0, finalizations = 1, executions = 2, operations = 3, rows = 4,

@@ -48,6 +48,11 @@ recovered load(const node::context& context, const settings& chosen, bool has_ke
     return node::value_or_end(store.get(x), "batch store");
   });
   if (old.removed.empty()) return from;
+  if (const auto own = std::ranges::count(old.removed, context.self(), &lane_tip::lane);
+      own > 0 && !has_key)
+    spdlog::warn("{} batches of this node were not ordered before it lost its lane; clients "
+                 "without a receipt must send their operations again",
+                 own);
   if (const auto done = store.replace(old.removed, old.resealed); !done)
     node::end_process(done.error(), "batch store");
   return from;
@@ -113,6 +118,8 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
   node::prepare(self);
   const auto make_machine = [](actor_state& state) {
     const auto chosen = machine_settings(*state.context, *state.epoch);
+    // S16.5: a node that catches up may have been in this epoch before.
+    if (state.machine) state.context->own_lane_in_doubt = true;
     machine next(chosen, load(*state.context, chosen, state.epoch->has_key));
     if (state.machine) next.take_over(std::move(*state.machine));
     state.machine.emplace(std::move(next));

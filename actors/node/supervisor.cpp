@@ -94,7 +94,8 @@ std::vector<peer_link::peer_identity> peers_of(const context& context) {
   std::vector<peer_link::peer_identity> out;
   for (const auto& each : linked_nodes(context))
     out.push_back({each.number, each.name, each.address.host, each.address.port, each.link_key,
-                   each.role == contracts::node_role::retired});
+                   each.role == contracts::node_role::retired
+                       && !context.epoch()->nodes.votes(each.number)});
   return out;
 }
 

@@ -13,11 +13,16 @@ using contracts::node_role;
 static result<void> set_survivors(epoch_state& x, const configs::node_config& config) {
   const auto& names = config.consensus.survivors;
   if (names.empty() || config.consensus.survivors_epoch != x.members.epoch) return {};
+  if (!x.has_key) {
+    spdlog::warn("consensus.survivors is ignored: this node has no vote in epoch {}",
+                 x.members.epoch);
+    return {};
+  }
   auto& found = x.nodes.survivors;
   for (const auto& each : x.members.voters)
     if (std::ranges::count(names, each.name) > 0) found.push_back(each.number);
   if (found.size() != names.size() || found.size() <= x.nodes.faulty()
-      || std::ranges::count(found, config.self) == 0 || !x.has_key)
+      || std::ranges::count(found, config.self) == 0)
     return make_error(
         errc::bad_config,
         fmt::format("{}: consensus.survivors: expected at least {} different voters of epoch "

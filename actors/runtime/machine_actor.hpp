@@ -64,7 +64,9 @@ template <class Self>
 void report_peer(Self* self, node_index peer) {
   using enum contracts::node_role;
   const auto role = self->state.context->role_of(peer);
-  apply(self, machines::peer_up{peer, role == observer || role == invited});
+  apply(self, machines::peer_up{
+                  peer, role == observer || role == invited
+                            || (role == retired && !self->state.epoch->nodes.votes(peer))});
 }
 
 /// Handles the messages that both actors get. `make_machine` creates the machine from what is

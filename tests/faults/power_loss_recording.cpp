@@ -145,7 +145,7 @@ result<void> add_keys(const real_mesh& mesh, power_recording& to) {
     for (const auto& each : config->mesh.nodes)
       vote_keys.push_back(each.vote_key);
     to.keys.push_back(
-        ed25519_credentials(i, config->mesh.domain(), keys->vote, std::move(vote_keys)));
+        ed25519_credentials(i, config->mesh.domain(), *keys->vote, std::move(vote_keys)));
     to.nodes = validator_set::make(config->mesh.chain, config->mesh.epoch, node_count);
   }
   return {};

@@ -9,7 +9,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   if (const auto opened = open_batch(bytes(data, data + size), {})) {
     const auto& batch = (*opened)->content;
     fuzzing::require_same(encode(batch), {data, size});
-    TALLYMESH_INVARIANT(batch.seq > 0 && batch.lane < limits::max_nodes);
+    TALLYMESH_INVARIANT(batch.seq > 0 && batch.lane < limits::max_members);
     TALLYMESH_INVARIANT(!batch.operations.empty());
     // The signed bytes must not depend on the signature.
     auto first = batch.operations.front();

@@ -1,5 +1,6 @@
 // Decoding stored records with invalid content but a valid checksum. The first byte selects the
 // kind.
+#include "messages/epoch.hpp"
 #include "tests/fuzz/fuzz_input.hpp"
 
 using namespace tallymesh;
@@ -7,7 +8,7 @@ using namespace tallymesh;
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   if (size == 0) return 0;
   const bytes_view input(data + 1, size - 1);
-  switch (data[0] % 7) {
+  switch (data[0] % 8) {
   case 0:
     fuzzing::require_canonical<execution>(input);
     if (auto whole = decode<execution>(input)) {
@@ -31,6 +32,10 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     break;
   case 5:
     fuzzing::require_canonical<evidence>(input);
+    break;
+  case 7:
+    fuzzing::require_canonical<handover>(input);
+    TALLYMESH_INVARIANT(!read_handovers(to_hex(input) + "\n", {1, {}, 1, {{}}}, {}));
     break;
   default:
     fuzzing::require_canonical<erasure_certificate>(input);

@@ -62,6 +62,8 @@ void write_all(const std::filesystem::path& directory) {
     stored.add(2, encode(random.some_change()));
     stored.add(3, encode(random.some_certificate()));
     stored.add(4, encode(random.some_item()));
+    stored.add(7, encode(handover{{2, {}, 1, {{}}},
+                                  {{random.some_sealed_block()}, random.some_certificate()}}));
     stored.add(5, encode(random.some_evidence()));
     stored.add(6, encode(random.some_erasure_certificate()));
   }

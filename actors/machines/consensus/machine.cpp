@@ -128,12 +128,8 @@ void machine::on(const started&) {
   for (auto& peer : peers_)
     peer.heard_ms = now_.monotonic_ms;
   entered_ms_ = now_.monotonic_ms;
-  next_status_ms_ = now_.monotonic_ms;                          // S14.1
-  if (const auto& tip = executed_.block->content; tip.closes) { // the old machine has not
-    peers_[self()].attested = tip.height;
-    attest_ms_ = now_.monotonic_ms + settings_.delta_ms;
-  }
-  if (stopped_) emit(*stopped_); // found while loading the vote log
+  next_status_ms_ = now_.monotonic_ms; // S14.1
+  if (stopped_) emit(*stopped_);       // found while loading the vote log
   // S16.1: a single node must count its stored votes itself, because no peer repeats them.
   count_own_votes();
 }
@@ -161,7 +157,9 @@ void machine::on(const received& x) {
   if (x.epoch == epoch) {
     peer->heard_ms = now_.monotonic_ms;
     // S26.4: it has ignored what this node sent while it was in the old epoch.
-    if (before < epoch && (before > 0 || executed_.block->content.closes)) greet(x.from);
+    if (before < epoch && (before > 0 || executed_.block->content.closes)
+        && settings_.nodes.votes(x.from))
+      greet(x.from);
   }
   if (!is_about_history(x.message)) {
     if (x.epoch != epoch) return read_other_epoch(x); // S26.1
@@ -197,7 +195,11 @@ void machine::greet(node_index peer) {
     for (const auto* votes : {&at->second.notarize, &at->second.nullify, &at->second.finalize})
       if (const auto theirs = votes->find(peer); theirs != votes->end())
         emit(send{peer, theirs->second}), ++sent;
-  emit(send{peer, own_status()}); // S14.1
+  emit(send{peer, own_status()});                               // S14.1
+  if (const auto& tip = executed_.block->content; tip.closes) { // the new voters attest it
+    peers_[self()].attested = tip.height;
+    attest_ms_ = now_.monotonic_ms + settings_.delta_ms;
+  }
 }
 
 void machine::on(const peer_down& x) {

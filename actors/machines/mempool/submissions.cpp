@@ -24,10 +24,16 @@ void submissions::submit(operations_submitted x, const amount& in_lane, std::int
 
 bool submissions::carry(std::vector<operation> all, const amount& in_lane,
                         std::int64_t now_ms) {
-  // Most of the room stays free for this node's own clients.
-  if (queued_.operations + in_lane.operations > most_.operations / 4
-      || queued_.bytes + in_lane.bytes > most_.bytes / 4)
-    return false;
+  if (all.empty()) return true;
+  // Room for two parcels: the sender may learn before this node that the first one is final.
+  auto used = accounts_[{{}, all.front().carried->node}].pending;
+  for (const auto& each : all)
+    used += {1, encode(each).size()};
+  if (used.operations > 2048 || used.bytes > 4 * limits::max_operation_bytes) return false;
+  // Most of the room stays free for this node's own clients. The offer of a key always fits.
+  const bool is_crowded = queued_.operations + in_lane.operations > most_.operations / 4
+                          || queued_.bytes + in_lane.bytes > most_.bytes / 4;
+  if (is_crowded && used.bytes > 4096) return false;
   for (auto& each : all)
     if (admit(each, nullptr, in_lane, now_ms) == admission::overloaded) return false;
   return true;
@@ -83,6 +89,8 @@ batch_ptr submissions::next_batch(batch empty, std::size_t most_bytes,
   while (!turns_.empty() && out.size() < limits::max_batch_operations) {
     auto& next = turns_.front()->queue.front();
     auto& entry = *next.entry;
+    // Its sender chooses the values, of which a batch can have only so many.
+    if (next.what.carried) most_bytes = std::min(most_bytes, limits::max_decoded_values);
     if (size + entry.size_bytes > most_bytes) break;
     size += entry.size_bytes;
     entries.push_back(next.entry);

@@ -77,6 +77,8 @@ struct subject {
   std::vector<record> disk;
   std::vector<effect> last; ///< effects of the last event
   std::size_t verified = 0; ///< signatures
+  std::optional<digest> sealed;
+  std::vector<node_index> survivors;
   std::optional<machine> it;
   const block_ptr genesis = genesis_block(domain);
 
@@ -95,6 +97,7 @@ struct subject {
   void boot(bool observe_only = false) {
     settings chosen;
     chosen.nodes = nodes;
+    chosen.nodes.survivors = survivors;
     chosen.keys = keyed(self);
     chosen.keys.verify = [this, by = chosen.keys.verify](node_index who, bytes_view what,
                                                          const signature& x) {
@@ -105,7 +108,7 @@ struct subject {
     // certificate.
     std::stable_sort(disk.begin(), disk.end(),
                      [](const auto& a, const auto& b) { return a.index() < b.index(); });
-    it.emplace(chosen, recovered{tip(), disk, observe_only});
+    it.emplace(chosen, recovered{tip(), disk, observe_only, sealed});
     tell(started{});
     constexpr view_number far = 1'000'000; // so that no peer needs anything
     for (node_index i = 0; i < 4; ++i)
@@ -1000,7 +1003,9 @@ void hear_both(subject& node, const evidence& x) {
 
 /// The block that the leader proposes on `parent` when it has work.
 block_ptr proposed_on(subject& leader, const block_ptr& parent, std::vector<lane_tip> cut) {
-  leader.tell(work_changed{cut}).after_ms(settings{}.gather_ms).tell(cut_built{parent->id, cut});
+  leader.tell(work_changed{cut})
+      .after_ms(settings{}.gather_ms)
+      .tell(cut_built{parent->id, cut});
   const auto proposals = leader.broadcasts<proposal>();
   return proposals.empty() ? nullptr : proposals.front().block;
 }
@@ -1136,6 +1141,117 @@ BOOST_AUTO_TEST_CASE(a_node_halts_when_f_plus_1_others_attest_a_different_execut
   node.hear(node.other(1),
             attestation{keyed(node.other(1)).make(item_kind::attestation, 1, theirs)});
   BOOST_TEST(node.effects<halted>().size() == 1u);
+}
+
+// --- epochs: actors/consensus/MEMBERSHIP.md
+
+static const digest next_roster = hash(digest_kind::roster, as_bytes("next"));
+
+static block_ptr closing_block(const block_ptr& parent, view_number view,
+                               closing closes = {next_roster, {}},
+                               std::vector<lane_tip> cut = {}) {
+  auto x = block_after(parent, view, std::move(cut))->content;
+  x.closes = closes;
+  x.executed.height = parent->content.closes ? 0 : parent->content.height;
+  return seal(keyed(nodes.leader(view)), x);
+}
+
+BOOST_AUTO_TEST_CASE(s22_a_sealed_roster_is_work_and_the_leader_closes) {
+  subject leader(first_leader);
+  leader.sealed = next_roster;
+  leader.boot();
+  BOOST_TEST((std::get<own_proposal>(leader.disk.at(0)).block->content.closes
+              == closing{next_roster, {}}));
+}
+
+BOOST_AUTO_TEST_CASE(s22_only_the_sealed_roster_without_batches_is_notarized) {
+  const auto notarizes = [](std::optional<digest> sealed, std::vector<lane_tip> cut) {
+    subject node(not_first_leader);
+    node.sealed = sealed;
+    node.boot();
+    node.propose(closing_block(node.genesis, 1, {next_roster, {}}, std::move(cut)));
+    BOOST_TEST(node.voted(item_kind::notarize) != node.voted(item_kind::nullify));
+    return node.voted(item_kind::notarize);
+  };
+  BOOST_TEST(notarizes(next_roster, {}));
+  BOOST_TEST(!notarizes(std::nullopt, {}));
+  BOOST_TEST(!notarizes(domain.chain, {}));
+  BOOST_TEST(!notarizes(next_roster, {tip_of(0, 1)}));
+}
+
+BOOST_AUTO_TEST_CASE(s22_a_node_that_is_behind_waits_for_its_own_execution) {
+  subject node(nodes.leader(4));
+  const auto sealing = block_after(node.genesis, 1, {tip_of(0, 1)});
+  node.propose(sealing).hear(node.other(), certified(item_kind::finalize, 1, sealing->id));
+  BOOST_TEST(node.propose(closing_block(sealing, 2)).broadcasts<vote>().empty());
+  BOOST_TEST(node.tell(executed{1, genesis_execution(domain.chain), next_roster})
+                 .voted(item_kind::notarize));
+}
+
+BOOST_AUTO_TEST_CASE(s23_only_flush_blocks_follow_the_closing_block) {
+  const auto last = closing_block(genesis_block(domain), 1);
+  const auto notarizes = [&](const block_ptr& child) {
+    subject node(nodes.leader(4));
+    return node.propose(last)
+        .propose(child, {certified(item_kind::notarize, 1, last->id)})
+        .voted(item_kind::notarize);
+  };
+  BOOST_TEST(notarizes(closing_block(last, 2, {next_roster, last->id})));
+  BOOST_TEST(!notarizes(closing_block(last, 2)));
+  BOOST_TEST(!notarizes(block_after(last, 2, {tip_of(0, 1)})));
+}
+
+BOOST_AUTO_TEST_CASE(s23_a_final_flush_block_proves_the_closing_block_and_is_not_delivered) {
+  subject node(nodes.leader(4));
+  const auto last = closing_block(node.genesis, 1);
+  const closing flushes{next_roster, last->id};
+  const auto flush = closing_block(closing_block(last, 2, flushes), 3, flushes);
+  node.tell(received{
+      7, fetched_range{{last, flush}, certified(item_kind::finalize, 3, flush->id)}, 2});
+  const auto delivered = node.effects<deliver>();
+  BOOST_TEST_REQUIRE(delivered.size() == 1u);
+  BOOST_TEST((delivered[0].proof.value().blocks == std::vector{last, flush}));
+  BOOST_TEST(!node.it->look().pending);
+}
+
+BOOST_AUTO_TEST_CASE(s24_signatures_of_nodes_that_do_not_vote_never_count) {
+  subject node(3);
+  auto with_stranger = certified(item_kind::nullify, 1);
+  with_stranger.votes.back() = {7, vote_of(7, item_kind::nullify, 1).signed_by};
+  node.hear(0, with_stranger);
+  for (const node_index each : {5, 6, 7})
+    node.hear(0, vote_of(each, item_kind::nullify, 1));
+  BOOST_TEST(node.it->look().frontier == 1u);
+}
+
+BOOST_AUTO_TEST_CASE(s26_a_peer_in_a_later_epoch_is_asked_for_blocks_and_not_muted) {
+  subject node(3);
+  auto later = keyed(0);
+  later.domain.epoch = 2;
+  for (view_number view = 1; view < 12; ++view)
+    node.tell(received{0, later.make(item_kind::nullify, view, {}), 2});
+  node.tell(received{0, status{5, 4, 1, false}, 2});
+  BOOST_TEST(std::holds_alternative<fetch_range>(node.effects<send>().at(0).message));
+}
+
+BOOST_AUTO_TEST_CASE(s30_all_survivors_with_their_mandates_are_a_quorum) {
+  subject node(not_first_leader);
+  const auto peer = first_leader;
+  node.survivors = {std::min(node.self, peer), std::max(node.self, peer)};
+  node.boot();
+  node.hear(peer, vote_of(peer, item_kind::nullify, 1));
+  BOOST_TEST(node.it->look().frontier == 1u);
+  const auto both = survivors_digest(node.survivors);
+  node.hear(peer, mandate{vote_of(peer, item_kind::mandate, 0, both).signed_by, both});
+  BOOST_TEST_REQUIRE(node.it->look().frontier == 2u);
+  auto made = std::get<certificate>(node.disk.back());
+  BOOST_TEST(verify(made, nodes, keyed(0)).has_value());
+  made.mandates[1] = made.votes[1].second;
+  BOOST_TEST(!verify(made, nodes, keyed(0)), "an ordinary vote is no mandate");
+  const auto alone = made.votes[0].first;
+  made.votes.pop_back();
+  made.mandates = {vote_of(alone, item_kind::mandate, 0, survivors_digest({alone})).signed_by};
+  BOOST_TEST(!verify(made, nodes, keyed(0)), "f nodes are too few");
 }
 
 BOOST_AUTO_TEST_SUITE_END()

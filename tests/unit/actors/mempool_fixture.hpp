@@ -29,7 +29,7 @@ inline signature stamp(node_index signer, bytes_view message) {
 
 inline credentials keys_of(node_index self) {
   return {self,
-          {chain_id(), 0},
+          {chain_id(), 1},
           [self](bytes_view message) { return stamp(self, message); },
           [](node_index signer, bytes_view message, const signature& by) {
             return by == stamp(signer, message);
@@ -38,8 +38,9 @@ inline credentials keys_of(node_index self) {
 
 inline settings settings_of(node_index self, std::uint16_t n) {
   settings x;
-  x.nodes = validator_set::make(chain_id(), 0, n);
+  x.nodes = validator_set::make(chain_id(), 1, n);
   x.keys = keys_of(self);
+  x.sign_voucher = x.keys.sign;
   x.batch_delay_ms = 5;
   x.seal_when_idle = false; // so that tests decide when a batch is made
   return x;
@@ -67,7 +68,7 @@ inline operation operation_of(std::uint32_t number, std::size_t text_bytes = 10)
 /// `seq`.
 inline batch_ptr batch_of(node_index lane, std::uint64_t seq, const digest& parent,
                           std::uint32_t number = 0, std::size_t text_bytes = 10) {
-  return seal(keys_of(lane), {0, lane, seq, parent, {operation_of(number, text_bytes)}});
+  return seal(keys_of(lane), {1, lane, seq, parent, {operation_of(number, text_bytes)}});
 }
 
 /// Batches `from`.. of a lane, each the parent of the next.
@@ -296,7 +297,7 @@ inline std::ostream& operator<<(std::ostream& out, const lane_tip& x) {
 namespace mempool {
 inline std::ostream& operator<<(std::ostream& out, admission x) {
   static constexpr const char* names[] = {"accepted",  "known",  "conflict", "overloaded",
-                                          "too_large", "erased", "forked"};
+                                          "too_large", "erased", "forked",   "retired"};
   return out << names[static_cast<int>(x)];
 }
 } // namespace mempool

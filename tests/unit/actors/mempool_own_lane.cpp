@@ -321,11 +321,9 @@ BOOST_AUTO_TEST_CASE(a_node_with_an_old_copy_of_its_disk_fetches_its_lane_from_p
 /// operation.
 static subject restarted_node(const std::vector<node_index>& up,
                               const std::vector<batch_ptr>& stored,
-                              const std::function<void(settings&)>& change = {},
-                              std::uint16_t nodes = 4,
-                              lane_trust trust = lane_trust::doubtful) {
-  subject node(nodes, 0, change);
-  recovered from{empty_cut(nodes), {}, trust};
+                              const std::function<void(settings&)>& change = {}) {
+  subject node(4, 0, change);
+  recovered from{empty_cut(4), {}, lane_trust::unsure};
   for (const auto& each : stored)
     from.stored.push_back(each->header());
   node.here = std::make_unique<machine>(node.chosen, from);
@@ -336,39 +334,22 @@ static subject restarted_node(const std::vector<node_index>& up,
   return node;
 }
 
-BOOST_AUTO_TEST_CASE(without_its_votes_a_node_waits_for_all_peers_before_it_seals_a_batch) {
-  const auto lane = lane_of(0, 2);
-  auto node = restarted_node({1, 2, 3}, {lane[0]});
-  node.hear(1, have_message{{lane[0]->tip()}});
-  node.hear(2, have_message{{lane[0]->tip()}});
-  BOOST_TEST(broadcasts<batch_message>(node.wait(100)).empty()); // the third peer may have more
-  node.hear(3, have_message{{lane[1]->tip()}});
-  const auto asked = sent<fetch_batches>(node.wait(node.chosen.fetch_retry_ms));
-  BOOST_TEST_REQUIRE(asked.size() == 1u);
-  BOOST_TEST(asked[0].second.tip == lane[1]->tip());
-  node.hear(3, fetched_batches{{lane[1]}});
-  const auto batches = broadcasts<batch_message>(node.wait(1));
-  BOOST_TEST_REQUIRE(batches.size() == 1u);
-  BOOST_TEST(batches[0].batch->content.seq == 3u);
-  BOOST_TEST((batches[0].batch->content.parent == lane[1]->id));
-}
-
 /// With its votes, the disk is most likely current. But a restored snapshot of the whole
 /// machine looks the same.
 BOOST_AUTO_TEST_CASE(after_a_start_a_quorum_confirms_the_tip_of_the_own_lane) {
   const auto lane = lane_of(0, 2);
-  auto good = restarted_node({1, 2, 3}, {lane[0]}, {}, 4, lane_trust::unsure);
+  auto good = restarted_node({1, 2, 3}, {lane[0]});
   BOOST_TEST(broadcasts<batch_message>(good.wait(100)).empty());
   good.hear(1, have_message{{lane[0]->tip()}});
   good.hear(2, have_message{{lane[0]->tip()}});
   BOOST_TEST(broadcasts<batch_message>(good.wait(1)).size() == 1u);
 
-  auto fresh = restarted_node({1, 2, 3}, {}, {}, 4, lane_trust::unsure);
+  auto fresh = restarted_node({1, 2, 3}, {});
   fresh.hear(1, have_message{{lane_tip{0, 0, {}}}}); // the peer has no batch of this lane
   fresh.hear(2, have_message{{lane_tip{0, 0, {}}}});
   BOOST_TEST(broadcasts<batch_message>(fresh.wait(5)).size() == 1u);
 
-  auto old = restarted_node({1, 2, 3}, {lane[0]}, {}, 4, lane_trust::unsure);
+  auto old = restarted_node({1, 2, 3}, {lane[0]});
   for (const node_index each : {1, 2})
     old.hear(each, have_message{{lane[1]->tip()}});
   BOOST_TEST(broadcasts<batch_message>(old.wait(60'000)).empty());
@@ -380,8 +361,8 @@ BOOST_AUTO_TEST_CASE(after_a_start_a_quorum_confirms_the_tip_of_the_own_lane) {
 
 BOOST_AUTO_TEST_CASE(after_a_start_neither_missing_peers_nor_one_false_claim_block_for_long) {
   const auto lane = lane_of(0, 2);
-  auto alone = restarted_node({}, {lane[0]}, {}, 4, lane_trust::unsure);
-  auto misinformed = restarted_node({1, 2, 3}, {lane[0]}, {}, 4, lane_trust::unsure);
+  auto alone = restarted_node({}, {lane[0]});
+  auto misinformed = restarted_node({1, 2, 3}, {lane[0]});
   misinformed.hear(1, have_message{{lane[1]->tip()}});
   for (auto* each : {&alone, &misinformed}) {
     BOOST_TEST(broadcasts<batch_message>(each->wait(4 * each->chosen.announce_ms - 1)).empty());
@@ -396,63 +377,10 @@ BOOST_AUTO_TEST_CASE(announcements_of_other_lanes_do_not_confirm_the_own_lane) {
   BOOST_TEST(broadcasts<batch_message>(node.wait(4 * node.chosen.announce_ms - 1)).empty());
 }
 
-BOOST_AUTO_TEST_CASE(without_its_votes_a_node_waits_for_a_quorum_but_not_for_every_peer) {
-  const auto lane = lane_of(0, 1);
-  auto node = restarted_node({1, 2}, {lane[0]});
-  node.hear(1, have_message{{lane[0]->tip()}});
-  node.hear(2, have_message{{lane[0]->tip()}});
-  BOOST_TEST(broadcasts<batch_message>(node.wait(4 * node.chosen.announce_ms - 1)).empty());
-  BOOST_TEST(broadcasts<batch_message>(node.wait(2)).size() == 1u);
-  auto alone = restarted_node({1}, {lane[0]});
-  alone.hear(1, have_message{{lane[0]->tip()}});
-  BOOST_TEST(broadcasts<batch_message>(alone.wait(60'000)).empty());
-}
-
 BOOST_AUTO_TEST_CASE(peers_that_announce_nothing_are_waited_for_a_limited_time) {
   auto node = restarted_node({1, 2, 3}, {});
   BOOST_TEST(broadcasts<batch_message>(node.wait(4 * node.chosen.announce_ms - 1)).empty());
   BOOST_TEST(broadcasts<batch_message>(node.wait(2)).size() == 1u);
-}
-
-BOOST_AUTO_TEST_CASE(a_node_waits_for_announced_batches_of_its_own_lane) {
-  const auto lane = lane_of(0, 2);
-  auto node = restarted_node({1, 2, 3}, {lane[0]});
-  node.hear(1, have_message{{lane[0]->tip()}});
-  node.hear(2, have_message{{lane[0]->tip()}});
-  node.hear(3, have_message{{lane[1]->tip()}});
-  auto effects = node.wait(60'000);
-  BOOST_TEST(broadcasts<batch_message>(effects).empty());
-  BOOST_TEST(sent<fetch_batches>(effects).size() > 8u, "the batch is requested repeatedly");
-  node.handle(peer_down{3});
-  BOOST_TEST(broadcasts<batch_message>(node.wait(60'000)).empty(), "its announcement is kept");
-  node.handle(peer_up{3});
-  node.hear(3, fetched_batches{{lane[1]}});
-  const auto batches = broadcasts<batch_message>(node.wait(1));
-  BOOST_TEST_REQUIRE(batches.size() == 1u);
-  BOOST_TEST(batches[0].batch->content.seq == 3u);
-}
-
-BOOST_AUTO_TEST_CASE(claims_of_fewer_than_f_peers_about_the_own_lane_expire) {
-  const auto lane = lane_of(0, 2);
-  const std::vector<node_index> all{1, 2, 3, 4, 5, 6};
-  const auto hear_from = [&](subject& node, int ahead) {
-    for (const auto each : all)
-      node.hear(each, have_message{{lane[each <= ahead ? 1 : 0]->tip()}});
-  };
-  auto one = restarted_node(all, {lane[0]}, {}, 7);
-  hear_from(one, 1);
-  BOOST_TEST(broadcasts<batch_message>(one.wait(15'000)).empty());
-  // Reconnecting does not extend the time.
-  for (int i = 0; i < 10; ++i) {
-    one.handle(peer_down{1});
-    one.handle(peer_up{1});
-    one.hear(1, have_message{{lane[1]->tip()}});
-  }
-  BOOST_TEST(broadcasts<batch_message>(one.wait(6'000)).size() == 1u);
-  // This node counts as faulty, so one of f peers is honest.
-  auto two = restarted_node(all, {lane[0]}, {}, 7);
-  hear_from(two, 2);
-  BOOST_TEST(broadcasts<batch_message>(two.wait(60'000)).empty());
 }
 
 BOOST_AUTO_TEST_CASE(a_node_far_behind_in_its_own_lane_waits_before_it_seals_a_batch) {
@@ -486,6 +414,61 @@ BOOST_AUTO_TEST_CASE(a_gap_in_the_own_lane_is_filled_before_a_batch_is_sealed) {
   BOOST_TEST_REQUIRE(batches.size() == 1u);
   BOOST_TEST(batches[0].batch->content.seq == 4u);
   BOOST_TEST((batches[0].batch->content.parent == lane[2]->id));
+}
+
+BOOST_AUTO_TEST_CASE(s25_void_batches_are_removed_and_own_operations_sealed_again) {
+  const auto own = lane_of(0, 3);
+  auto chosen = settings_of(0, 4);
+  chosen.nodes.epoch = chosen.keys.domain.epoch = 2;
+  recovered from{with_all_lanes({own[0]->tip()}, 4),
+                 {own[2]->header(), own[1]->header(), batch_of(1, 1, {})->header()}};
+  const auto made =
+      replace_void_batches(from, chosen, [&](const lane_tip& x) { return own.at(x.seq - 1); });
+  BOOST_TEST(made.removed.size() == 3u);
+  BOOST_TEST_REQUIRE(made.resealed.size() == 2u);
+  BOOST_TEST(made.resealed[0]->content.epoch == 2u);
+  const auto seen = machine(chosen, from).look();
+  BOOST_TEST(seen.own_tip == made.resealed[1]->tip());
+  BOOST_TEST(!seen.lanes[0].forked);
+  BOOST_TEST(seen.lanes[1].stored.seq == 0u);
+}
+
+BOOST_AUTO_TEST_CASE(s16_6_without_its_votes_a_node_signs_no_batch) {
+  subject node(4);
+  node.handle(own_lane_doubted{});
+  BOOST_TEST(sent<carry_request>(node.submit({operation_of(1)})).size() == 1u);
+  const auto later = node.wait(2 * courier::patience_ms);
+  BOOST_TEST(broadcasts<batch_message>(later).empty());
+  BOOST_TEST(node.verdicts(later).at(0) == admission::overloaded);
+}
+
+BOOST_AUTO_TEST_CASE(s31_a_parcel_is_accepted_only_when_it_is_final_and_unchanged) {
+  subject observer(4, 9);
+  const auto finalize = [&](const std::pair<node_index, carry_request>& x) {
+    const auto carried = seal(keys_of(x.first), batch{1, x.first, 1, {}, x.second.operations});
+    BOOST_TEST(all<admitted>(observer.hear_batch(carried)).empty());
+    return observer.handle(cut_finalized{{carried->tip()}});
+  };
+  auto first = sent<carry_request>(observer.submit({operation_of(1)})).at(0);
+  BOOST_TEST(silent(observer.submit({operation_of(2)})), "one parcel at a time");
+  first.second.operations[0].action = "delete";
+  BOOST_TEST(all<admitted>(finalize(first)).empty());
+  const auto second = sent<carry_request>(observer.wait(courier::first_retry_ms)).at(0);
+  BOOST_TEST(second.first != first.first);
+  const auto done = finalize(second);
+  BOOST_TEST(observer.verdicts(done).at(0) == admission::accepted);
+  BOOST_TEST(sent<carry_request>(done).size() == 1u);
+}
+
+BOOST_AUTO_TEST_CASE(s31_a_voter_carries_only_what_the_sender_vouches_for) {
+  subject voter(4);
+  auto what = operation_of(1);
+  voter.hear(9, carry_request{{what}}); // would be executed in the voter's name
+  what.carried = {8, {}};
+  voter.hear(9, carry_request{{what}});
+  BOOST_TEST(broadcasts<batch_message>(voter.wait(100)).empty());
+  voter.hear(8, carry_request{{what}});
+  BOOST_TEST(broadcasts<batch_message>(voter.wait(100)).size() == 1u);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -167,7 +167,7 @@ BOOST_AUTO_TEST_CASE(kinds_that_do_not_exist_are_refused) {
   auto receipt_bytes = encode(some);
   for (int kind = 0; kind < 256; ++kind) {
     item[0] = static_cast<std::uint8_t>(kind);
-    BOOST_TEST(decode<signed_item>(item).has_value() == (kind >= 1 && kind <= 8));
+    BOOST_TEST(decode<signed_item>(item).has_value() == (kind >= 1 && kind <= 9));
     receipt_bytes[16 + 8 + 4 + 2 + 8 + (4 + 5 + 2) + 32] = static_cast<std::uint8_t>(kind);
     BOOST_TEST(decode<receipt>(receipt_bytes).has_value()
                == (kind <= static_cast<int>(last_outcome)));
@@ -246,18 +246,19 @@ BOOST_AUTO_TEST_CASE(the_encoding_of_a_batch_is_fixed) {
       "04000000 746f776e 04 02000000 c3a9", "05000000 7461626c65 04 06000000 6f7264657273");
   BOOST_TEST(to_hex(encode(x))
              == packed("07000000 0300 0100000000000000", repeated("00", 32), "01000000",
-                       unsigned_operation, "00", "00", "00",
-                       arguments)); // no signature, no home
+                       unsigned_operation, "00", "00", "00", "00",
+                       arguments)); // no signature, home or voucher
   x.operations[0].author_signature = signature_of(0x55);
   x.operations[0].home = 2;
-  BOOST_TEST(
-      to_hex(encode(x.operations[0]))
-      == packed(unsigned_operation, "01", repeated("55", 64), "01 0200", "00", arguments));
+  BOOST_TEST(to_hex(encode(x.operations[0]))
+             == packed(unsigned_operation, "01", repeated("55", 64), "01 0200", "00", "00",
+                       arguments));
+  x.operations[0].carried = {5, signature_of(0x77)};
   x.operations[0].arguments.clear();
   x.operations[0].erased = {0x0102, digest_of(0x66)};
   BOOST_TEST(to_hex(encode(x.operations[0]))
-             == packed(unsigned_operation, "01", repeated("55", 64), "01 0200", "01",
-                       "02010000", repeated("66", 32)));
+             == packed(unsigned_operation, "01", repeated("55", 64), "01 0200", "01 0500",
+                       repeated("77", 64), "01", "02010000", repeated("66", 32)));
 }
 
 /// The expected values are from Python's hashlib.
@@ -284,7 +285,7 @@ BOOST_AUTO_TEST_CASE(the_digests_in_the_id_of_a_batch_are_fixed) {
   const auto header = bytes_view(sealed->body).first(4 + 2 + 8 + 32);
   BOOST_TEST((sealed->id == hash(digest_kind::batch, {header, covered})));
   BOOST_TEST(sealed->id.hex()
-             == "913394eddbbbeb3fbd19725346939d14382e45ce695ced4b6cd6fd6cb00e6722");
+             == "3c456c98f3ece5fa6425707e27881012ac6e7404cbbd3d9b8f9c1768515aa88d");
 }
 
 BOOST_AUTO_TEST_CASE(the_encoding_of_a_block_is_fixed) {
@@ -297,6 +298,7 @@ BOOST_AUTO_TEST_CASE(the_encoding_of_a_block_is_fixed) {
   x.cut = {{0, 5, digest_of(0x22)}, {44, 6, digest_of(0x33)}};
   x.executed = {2, digest_of(0x44)};
   x.time_ms = -2;
+  x.closes = {digest_of(0x99), digest_of(0xaa)};
   x.contradictions = {{{item_kind::nullify, 2, 7, {}, signature_of(0x66)},
                        {item_kind::finalize, 2, 7, digest_of(0x77), signature_of(0x88)}}};
   BOOST_TEST(to_hex(encode(x))
@@ -308,7 +310,8 @@ BOOST_AUTO_TEST_CASE(the_encoding_of_a_block_is_fixed) {
                        "feffffffffffffff",                          // time
                        "01000000",                                  // evidence
                        "04 0200 0700000000000000", repeated("00", 32), repeated("66", 64),
-                       "05 0200 0700000000000000", repeated("77", 32), repeated("88", 64)));
+                       "05 0200 0700000000000000", repeated("77", 32), repeated("88", 64), "01",
+                       repeated("99", 32), repeated("aa", 32)));
 }
 
 BOOST_AUTO_TEST_CASE(the_encoding_of_a_vote_and_its_frame_is_fixed) {
@@ -316,7 +319,7 @@ BOOST_AUTO_TEST_CASE(the_encoding_of_a_vote_and_its_frame_is_fixed) {
   const auto expected =
       packed("03 0201 0900000000000000", repeated("11", 32), repeated("22", 64));
   BOOST_TEST(to_hex(encode(x)) == expected);
-  BOOST_TEST(to_hex(make_frame(x)) == "05" + expected);
+  BOOST_TEST(to_hex(make_frame(x, 7)) == "05" + expected + "07000000");
 }
 
 BOOST_AUTO_TEST_CASE(the_encoding_of_a_certificate_is_fixed) {
@@ -326,7 +329,7 @@ BOOST_AUTO_TEST_CASE(the_encoding_of_a_certificate_is_fixed) {
                       {{0, signature_of(0x22)}, {2, signature_of(0x33)}}};
   BOOST_TEST(to_hex(encode(x))
              == packed("05 0900000000000000", repeated("11", 32), "02000000", "0000",
-                       repeated("22", 64), "0200", repeated("33", 64)));
+                       repeated("22", 64), "0200", repeated("33", 64), "00000000"));
 }
 
 BOOST_AUTO_TEST_CASE(the_encoding_of_an_execution_is_fixed) {

@@ -158,7 +158,7 @@ BOOST_AUTO_TEST_CASE(a_false_length_in_any_type_allocates_almost_nothing) {
     check_every_length_replaced<certificate>(encode(random.some_certificate()));
     check_every_length_replaced<execution>(encode(random.some_execution()));
     for (std::size_t kind = 0; kind < std::variant_size_v<wire_message>; ++kind)
-      check_every_length_replaced<wire_message>(make_frame(random.some_message(kind)));
+      check_every_length_replaced<wire_message>(encode(random.some_message(kind)));
   }
 }
 
@@ -178,7 +178,7 @@ BOOST_AUTO_TEST_CASE(memory_for_a_batch_full_of_nulls_is_limited_even_inside_a_f
   x.operations[0].arguments = {{"list", value_list(200000)}};
   const auto frame =
       joined({{0}, u32(static_cast<std::uint32_t>(encode(x).size())), encode(x), zeros(64)});
-  BOOST_TEST(open_frame(frame).has_value());
+  BOOST_TEST(decode<wire_message>(frame).has_value());
   check_bounded<wire_message>(frame);
 }
 

@@ -2,6 +2,7 @@
 // inputs. The same seed gives the same values. Value type; any thread.
 #pragma once
 
+#include "messages/epoch.hpp"
 #include "messages/erasure.hpp"
 #include "messages/receipt.hpp"
 #include "messages/wire.hpp"
@@ -105,6 +106,7 @@ public:
     operation x{some_id(), some_text(6), some_text(6), some_map(), some_text(6), some_integer(),
                 {}};
     if (flip()) x.author_signature = some_signature();
+    if (below(4) == 0) x.carried = {static_cast<node_index>(any()), some_signature()};
     if (below(4) == 0) {
       x.arguments.clear();
       x.erased = {4 + static_cast<std::uint32_t>(below(1000)), some_digest()};
@@ -152,6 +154,7 @@ public:
     x.height = 1 + below(x.view);
     x.parent = some_digest();
     x.cut = some_cut();
+    if (flip()) x.closes = {some_digest(), some_digest()};
     x.executed = {below(1000), some_digest()};
     x.time_ms = some_integer();
     for (auto i = below(3); i > 0; --i)
@@ -284,6 +287,10 @@ public:
       x.total_bytes = x.offset + x.part.size() + below(100);
       return x;
     }
+    case carry_kind:
+      return carry_request{some_batch().operations};
+    case 17:
+      return mandate{some_signature(), some_digest()};
     default:
       return fork_evidence{{some_item(item_kind::batch), some_item(item_kind::batch)}};
     }

@@ -3,6 +3,7 @@
 #include "tests/unit/messages/messages_samples.hpp"
 
 #include <boost/test/unit_test.hpp>
+#include <chrono>
 #include <filesystem>
 #include <fstream>
 #include <set>
@@ -701,8 +702,8 @@ BOOST_AUTO_TEST_CASE(a_batch_with_an_impossible_position_is_refused) {
     return refusal_of(x);
   };
   BOOST_TEST(refusal([](auto&) {}) == "accepted");
-  BOOST_TEST(refusal([](auto& x) { x.lane = limits::max_nodes - 1; }) == "accepted");
-  BOOST_TEST(refusal([](auto& x) { x.lane = limits::max_nodes; }) == "malformed");
+  BOOST_TEST(refusal([](auto& x) { x.lane = limits::max_members - 1; }) == "accepted");
+  BOOST_TEST(refusal([](auto& x) { x.lane = limits::max_members; }) == "malformed");
   BOOST_TEST(refusal([](auto& x) { x.seq = 0; }) == "malformed");
   BOOST_TEST(refusal([](auto& x) { x.parent = some_block; }) == "malformed");
   BOOST_TEST(refusal([](auto& x) { x.seq = 2; }) == "malformed");
@@ -750,7 +751,7 @@ BOOST_AUTO_TEST_CASE(a_block_with_an_impossible_position_or_cut_is_refused) {
   BOOST_TEST(refusal([](auto& x) { x.cut[0].seq = 0; }) == "malformed");
   BOOST_TEST(refusal([](auto& x) { x.cut[1].lane = 0; }) == "malformed");
   BOOST_TEST(refusal([](auto& x) { std::swap(x.cut[0], x.cut[1]); }) == "malformed");
-  BOOST_TEST(refusal([](auto& x) { x.cut[1].lane = limits::max_nodes; }) == "malformed");
+  BOOST_TEST(refusal([](auto& x) { x.cut[1].lane = limits::max_members; }) == "malformed");
 }
 
 BOOST_AUTO_TEST_CASE(a_block_over_a_limit_is_refused) {
@@ -870,6 +871,77 @@ BOOST_AUTO_TEST_CASE(every_kind_of_message_has_its_own_name) {
   for (std::size_t kind = 0; kind < std::variant_size_v<wire_message>; ++kind)
     names.insert(name_of(random.some_message(kind)));
   BOOST_TEST(names.size() == std::variant_size_v<wire_message>);
+}
+
+namespace {
+
+/// A mesh whose voters all get new keys in each epoch.
+struct epoch_history {
+  const digest chain = hash(digest_kind::genesis, as_bytes("epochs"));
+  std::vector<signing_key> secrets;
+  roster first;
+  std::vector<handover> all;
+
+  epoch_history(node_index voters, int epochs)
+      : secrets(voters, signing_key::generate()), first(renew(1)) {
+    for (std::uint32_t epoch = 1; epochs-- > 0; ++epoch) {
+      const auto old = secrets;
+      const auto signer = [&](node_index i) {
+        return ed25519_credentials(i, {chain, epoch}, old[i], {});
+      };
+      auto& [next, proof] = all.emplace_back(handover{renew(epoch + 1), {}});
+      proof.blocks = {seal(signer(0), block{.epoch = epoch,
+                                            .view = epoch,
+                                            .height = epoch,
+                                            .closes = closing{next.id(), {}}})};
+      proof.finalization = {item_kind::finalize, epoch, proof.blocks[0]->id, {}};
+      for (node_index i = 0; i < voters - (voters - 1) / 3; ++i)
+        proof.finalization.votes.emplace_back(
+            i, signer(i).make(item_kind::finalize, epoch, proof.blocks[0]->id).signed_by);
+    }
+  }
+  roster renew(std::uint32_t epoch) {
+    roster out{epoch, {}, static_cast<std::uint16_t>(secrets.size()), {}};
+    for (node_index i = 0; i < secrets.size(); ++i) {
+      secrets[i] = signing_key::generate();
+      out.voters.push_back({i, "province", "10.0.0.1:7700", {}, secrets[i].public_part()});
+    }
+    return out;
+  }
+};
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(s29_a_year_of_weekly_epochs_verifies_from_genesis) {
+  const epoch_history mesh(31, 52);
+  const auto text = write_handovers(mesh.all);
+  const auto begun = std::chrono::steady_clock::now();
+  BOOST_TEST((read_handovers(text, mesh.first, mesh.chain).value().back().next
+              == mesh.all.back().next));
+  BOOST_TEST_MESSAGE(
+      text.size()
+      << " bytes in "
+      << std::chrono::duration<double>(std::chrono::steady_clock::now() - begun).count()
+      << " s");
+}
+
+BOOST_AUTO_TEST_CASE(s29_a_changed_or_missing_handover_is_refused) {
+  const epoch_history mesh(4, 3), thief(4, 3);
+  const auto refused = [&](const std::function<void(handover&)>& change) {
+    auto all = mesh.all;
+    change(all[1]);
+    const auto read = read_handovers(write_handovers(all), mesh.first, mesh.chain);
+    return !read && read.error().context.starts_with("line 2: ");
+  };
+  BOOST_TEST(!refused([](handover&) {}));
+  BOOST_TEST(refused([&](handover& x) { x = mesh.all[2]; }));
+  BOOST_TEST(refused([&](handover& x) { x = thief.all[1]; }));
+  BOOST_TEST(refused([&](handover& x) { x.next = thief.all[1].next; }));
+  BOOST_TEST(refused([&](handover& x) {
+    x = {thief.all[1].next, {thief.all[1].proof.blocks, x.proof.finalization}};
+  }));
+  BOOST_TEST(refused([](handover& x) { x.proof.finalization.votes.pop_back(); }));
+  BOOST_TEST(refused([](handover& x) { x.proof.blocks.clear(); }));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

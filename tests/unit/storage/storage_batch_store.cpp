@@ -170,4 +170,18 @@ BOOST_AUTO_TEST_CASE(batches_in_the_journal_are_found_after_a_restart) {
   BOOST_TEST(store->headers_after({}).value().size() == 40u);
 }
 
+BOOST_AUTO_TEST_CASE(void_batches_stay_replaced_after_a_restart) {
+  const temporary_directory home;
+  const auto old = lane_of(0, 2);
+  const auto resealed = make_batch(0, 1, {}, 10, "again");
+  {
+    const auto store = open_store(home / "batches");
+    for (const auto& each : old) // the second one is in the journal
+      require_ok(store->put({&each, 1}));
+    require_ok(store->replace(std::vector{old[0]->tip(), old[1]->tip()}, {&resealed, 1}));
+  }
+  BOOST_TEST((open_store(home / "batches")->headers_after({}).value()
+              == std::vector{resealed->header()}));
+}
+
 BOOST_AUTO_TEST_SUITE_END()

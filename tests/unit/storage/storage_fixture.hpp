@@ -104,8 +104,10 @@ public:
   }
 
   /// The next block, with one operation for each step.
-  ledger_commit next(const std::vector<step>& steps, bool finalized = true) {
+  ledger_commit next(const std::vector<step>& steps, bool finalized = true,
+                     std::optional<closing> closes = {}) {
     block content;
+    content.closes = closes;
     content.height = head_.height + 1;
     content.view = head_.view + 1;
     content.parent = head_.block;

@@ -687,4 +687,22 @@ BOOST_AUTO_TEST_CASE(a_flipped_byte_in_the_last_block_keeps_the_ledger_from_open
   BOOST_TEST(is_error(ledger::open(home / "ledger", test_domain()), errc::damaged));
 }
 
+BOOST_AUTO_TEST_CASE(a_range_ends_with_the_closing_block_and_its_proof) {
+  const temporary_directory home;
+  const auto store = open_ledger(home / "ledger");
+  ledger_script script;
+  const roster next{1, {}, 1, {{}}};
+  std::vector commits{script.next({}), script.next({}, false, closing{next.id(), {}})};
+  BOOST_TEST(is_error(store->append(commits), errc::conflict), "without its handover");
+  const auto flush = make_block(5);
+  commits[1].handover = {
+      next, {{commits[1].block, flush}, make_certificate(item_kind::finalize, 5, flush->id)}};
+  require_ok(store->append(commits));
+  require_ok(store->append(std::vector{script.next({})}));
+  const auto range = store->range(1, 100, SIZE_MAX).value();
+  BOOST_TEST((range.blocks.at(2)->id == flush->id && range.finalization.block == flush->id));
+  BOOST_TEST(store->range(3, 100, SIZE_MAX).value().finalization.view == 3u);
+  BOOST_TEST((store->handovers().value().at(0).next == next));
+}
+
 BOOST_AUTO_TEST_SUITE_END()

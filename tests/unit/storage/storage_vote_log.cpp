@@ -93,45 +93,26 @@ BOOST_AUTO_TEST_CASE(a_missing_log_is_reported_and_not_created) {
   BOOST_TEST(!fs::exists(home / "votes" / "data.mdb"));
 }
 
-static public_key key_number(std::uint8_t number) {
-  public_key x;
-  x.raw.fill(number);
-  return x;
-}
-
 BOOST_AUTO_TEST_CASE(a_log_counts_its_starts_and_an_older_copy_of_it_is_refused) {
   const temporary_directory home;
-  const auto key = key_number(1);
-  BOOST_TEST(open_log(home / "votes")->begin(key, 0).value() == 1u);
+  BOOST_TEST(open_log(home / "votes")->begin(1, 0).value() == 1u);
   fs::copy(home / "votes", home / "copy", fs::copy_options::recursive);
-  BOOST_TEST(open_log(home / "votes", true)->begin(key, 1).value() == 2u);
-  const auto old = open_log(home / "copy", true)->begin(key, 2);
+  BOOST_TEST(open_log(home / "votes", true)->begin(1, 1).value() == 2u);
+  const auto old = open_log(home / "copy", true)->begin(1, 2);
   BOOST_TEST(is_error(old, errc::not_found));
   BOOST_TEST(says(old, "is an older copy"));
-  BOOST_TEST(is_error(open_log(home / "copy", true)->begin(key, 2), errc::not_found));
+  BOOST_TEST(is_error(open_log(home / "copy", true)->begin(1, 2), errc::not_found));
   // The count next to the key can be lower, after a crash between the two writes or from a
   // backup.
-  BOOST_TEST(open_log(home / "votes", true)->begin(key, 1).value() == 3u);
+  BOOST_TEST(open_log(home / "votes", true)->begin(1, 1).value() == 3u);
 }
 
-BOOST_AUTO_TEST_CASE(the_votes_of_another_key_are_refused) {
+BOOST_AUTO_TEST_CASE(the_votes_of_another_node_are_refused) {
   const temporary_directory home;
-  require_ok(open_log(home / "votes")->begin(key_number(1), 0));
-  const auto other = open_log(home / "votes", true)->begin(key_number(2), 0);
+  require_ok(open_log(home / "votes")->begin(1, 0));
+  const auto other = open_log(home / "votes", true)->begin(2, 0);
   BOOST_TEST(is_error(other, errc::conflict));
-  BOOST_TEST(says(other, "holds the votes of another vote key, 0101"));
-}
-
-BOOST_AUTO_TEST_CASE(a_retired_log_stays_retired_and_keeps_the_reason) {
-  const temporary_directory home;
-  {
-    const auto log = open_log(home / "votes");
-    require_ok(log->begin(key_number(1), 0));
-    require_ok(log->retire("its peers hold newer votes"));
-  }
-  const auto again = open_log(home / "votes", true)->begin(key_number(1), 1);
-  BOOST_TEST(is_error(again, errc::not_found));
-  BOOST_TEST(says(again, "its peers hold newer votes"));
+  BOOST_TEST(says(other, "holds the votes of another node, number 1"));
 }
 
 BOOST_AUTO_TEST_CASE(a_flipped_byte_in_any_kind_of_record_is_found_and_named) {
@@ -202,6 +183,18 @@ BOOST_AUTO_TEST_CASE(an_interrupted_entry_is_dropped_but_a_damaged_one_is_report
   BOOST_TEST(is_error(load_with(std::string(after.size(), 0)), errc::damaged));
   fs::remove(file);
   BOOST_TEST(is_error(open_log(home / "votes", true)->load(), errc::damaged));
+}
+
+BOOST_AUTO_TEST_CASE(each_epoch_has_its_own_views) {
+  const temporary_directory home;
+  const auto log = open_log(home / "votes");
+  require_ok(log->append(std::vector<vote_record>{vote_in(7), vote_in(8)}));
+  log->prune(7);
+  log->enter(1);
+  BOOST_TEST(log->load().value().empty());
+  const auto again = vote_in(7, item_kind::notarize, "b");
+  require_ok(log->append(std::vector<vote_record>{again}));
+  BOOST_TEST((std::get<vote>(log->load().value().at(0)) == again));
 }
 
 BOOST_AUTO_TEST_SUITE_END()
