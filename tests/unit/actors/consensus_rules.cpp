@@ -1016,8 +1016,8 @@ BOOST_AUTO_TEST_CASE(s18_a_leader_puts_evidence_into_its_next_block) {
   const auto faulty = leader.other();
   const auto votes = two_votes(faulty, 2);
   hear_both(leader, votes);
-  const evidence batches{{item_kind::batch, faulty, 1, tip_of(faulty, 1).batch, {}},
-                         {item_kind::batch, faulty, 1, tip_of(faulty, 2).batch, {}}};
+  const evidence batches{vote_of(faulty, item_kind::batch, 1, tip_of(faulty, 1).batch),
+                         vote_of(faulty, item_kind::batch, 1, tip_of(faulty, 2).batch)};
   leader.tell(evidence_found{batches});
   leader.tell(evidence_found{batches});
   BOOST_TEST(leader.it->look().untold_evidence == 2u);
@@ -1030,8 +1030,9 @@ BOOST_AUTO_TEST_CASE(s18_evidence_against_one_node_leaves_room_for_evidence_agai
   subject leader(first_leader);
   const auto faulty = leader.other(0), another = leader.other(1);
   for (std::uint64_t seq = 1; seq < 300; ++seq)
-    leader.tell(evidence_found{{{item_kind::batch, faulty, seq, tip_of(faulty, 1).batch, {}},
-                                {item_kind::batch, faulty, seq, tip_of(faulty, 2).batch, {}}}});
+    leader.tell(
+        evidence_found{{vote_of(faulty, item_kind::batch, seq, tip_of(faulty, 1).batch),
+                        vote_of(faulty, item_kind::batch, seq, tip_of(faulty, 2).batch)}});
   BOOST_TEST(leader.it->look().untold_evidence == 256u);
   hear_both(leader, two_votes(another, 2));
   BOOST_TEST(leader.it->look().untold_evidence == 257u);
@@ -1252,6 +1253,15 @@ BOOST_AUTO_TEST_CASE(s30_all_survivors_with_their_mandates_are_a_quorum) {
   made.votes.pop_back();
   made.mandates = {vote_of(alone, item_kind::mandate, 0, survivors_digest({alone})).signed_by};
   BOOST_TEST(!verify(made, nodes, keyed(0)), "f nodes are too few");
+}
+
+BOOST_AUTO_TEST_CASE(s25_4_evidence_of_another_epoch_is_not_kept) {
+  subject node(3);
+  auto old = keyed(0);
+  old.domain.epoch = 0;
+  node.tell(evidence_found{{old.make(item_kind::batch, 1, next_roster),
+                            old.make(item_kind::batch, 1, domain.chain)}});
+  BOOST_TEST(node.it->look().untold_evidence == 0u);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

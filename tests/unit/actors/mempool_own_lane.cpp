@@ -471,4 +471,14 @@ BOOST_AUTO_TEST_CASE(s31_a_voter_carries_only_what_the_sender_vouches_for) {
   BOOST_TEST(broadcasts<batch_message>(voter.wait(100)).size() == 1u);
 }
 
+BOOST_AUTO_TEST_CASE(s31_one_observer_cannot_fill_the_queue_of_a_voter) {
+  subject voter(4);
+  for (std::uint32_t i = 0; i < 3000; ++i) {
+    auto what = operation_of(i);
+    what.carried = {8, {}};
+    voter.hear(8, carry_request{{what}});
+  }
+  BOOST_TEST(voter.here->look().queued_operations == 2 * courier::most_operations);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
