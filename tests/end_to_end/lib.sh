@@ -80,6 +80,9 @@ link_address_of() { grep -A 3 "^name = \"$1\"" "$mesh/genesis.toml" | sed -n 's/
 status_of() { "$tally" status --url "$(url_of "$1")" --token "$(token_of "$1")" -o json 2> /dev/null; }
 status_has() { status_of "$1" | grep -qF -e "$2"; }
 
+# has_new_vote_key NODE: since it has lost its votes.
+has_new_vote_key() { sed -n '/only observes/,$p' "$(log_of "$1")" | grep 'this node votes' > /dev/null; }
+
 # street_rows FIRST LAST: CSV rows with a header.
 street_header=code,name,areaCode,provinceCode,cityCode
 street_rows() {

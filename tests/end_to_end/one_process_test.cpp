@@ -220,27 +220,15 @@ BOOST_AUTO_TEST_CASE(more_than_five_restarts_in_thirty_seconds_end_the_process) 
              == 74);
 }
 
-BOOST_AUTO_TEST_CASE(a_mempool_crash_before_the_lane_is_known_ends_a_node_without_votes) {
-  const made_mesh files{four_names};
-  open_node(files, "hq"); // marks the key as used
-  std::filesystem::remove_all(files.directory / "mesh" / "hq" / "data");
-  BOOST_TEST(exit_code_of([&] {
-               system_config config;
-               caf::actor_system system{config};
-               caf::scoped_actor self{system};
-               local_links links{system};
-               const auto context = open_node(files, "hq");
-               const auto node = node::spawn_node(system, context, links.factory());
-               if (!tally::poll_until(
-                       20s, 5ms, [&] { return context->own_lane == node::lane_doubt::asking; }))
-                 ::_exit(1);
-               const auto ended = wiring_of(self, node)->core.mempool;
-               self->send_exit(ended, caf::exit_reason::kill);
-               tally::poll_until(20s, 5ms,
-                                 [] { return false; }); // the next one ends the process
-               ::_exit(0);
-             })
-             == 74);
+BOOST_AUTO_TEST_CASE(the_key_of_genesis_never_gets_a_second_vote_log) {
+  for (const auto* lost : {"data", "data/votes/data.mdb"}) {
+    const made_mesh files{four_names};
+    BOOST_TEST(open_node(files, "hq")->epoch()->has_key);
+    BOOST_TEST(open_node(files, "hq")->epoch()->has_key);
+    std::filesystem::remove_all(files.directory / "mesh" / "hq" / lost);
+    BOOST_TEST(!open_node(files, "hq")->epoch()->has_key);
+    BOOST_TEST(!open_node(files, "hq")->epoch()->has_key, "although it has a log again");
+  }
 }
 
 BOOST_AUTO_TEST_CASE(a_node_with_a_damaged_vote_log_opens_without_votes) {
@@ -248,7 +236,7 @@ BOOST_AUTO_TEST_CASE(a_node_with_a_damaged_vote_log_opens_without_votes) {
   std::string signature;
   {
     const auto context = open_node(files, "hq");
-    const vote_record own = context->keys.make(item_kind::notarize, 9, {});
+    const vote_record own = context->epoch()->keys.make(item_kind::notarize, 9, {});
     signature = as_text(std::get<signed_item>(own).signed_by.raw);
     BOOST_REQUIRE(context->votes->append({&own, 1}));
   }
@@ -261,7 +249,7 @@ BOOST_AUTO_TEST_CASE(a_node_with_a_damaged_vote_log_opens_without_votes) {
   damaged[at] ^= 1;
   std::ofstream(file, std::ios::binary) << damaged;
   const auto context = open_node(files, "hq");
-  BOOST_TEST(!context->votes);
+  BOOST_TEST(!context->epoch()->has_key);
 }
 
 BOOST_AUTO_TEST_CASE(four_nodes_connected_by_handles_execute_the_same) {

@@ -84,7 +84,7 @@ BOOST_AUTO_TEST_CASE(a_missing_log_is_reported_and_not_created) {
   const temporary_directory home;
   const auto gone = vote_log::open(home / "votes", test_domain(), true);
   BOOST_TEST(is_error(gone, errc::not_found));
-  BOOST_TEST(says(gone, "can only observe"));
+  BOOST_TEST(says(gone, "may have voted before"));
   BOOST_TEST(!fs::exists(home / "votes"));
   open_log(home / "votes");
   open_log(home / "votes", true); // an empty log is not a missing one
