@@ -221,10 +221,7 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   read_log(log, out.log);
   durability.choice("ledger", out.durability.ledger, presence::optional, durabilities);
   read_operators(root, out);
-  std::vector<std::string> nodes;
-  for (const auto& each : out.mesh.nodes)
-    nodes.push_back(each.name);
-  out.reconciles = read_reconciles(root, out.node, nodes, out.gateway.uses_tls());
+  out.reconciles = read_reconciles(root, out.node, out.gateway.uses_tls());
   out.xml = read_xml(root, read);
   if (state.failure) return std::move(*state.failure);
   for (const auto& [key, line] : state.lines)

@@ -74,20 +74,17 @@ void read_source(section& from, reconcile_config& out) {
     from.fail("query", "expected both database and query or neither");
 }
 
-void read_party(section& from, reconcile_config& out, const std::string& own_node,
-                const std::vector<std::string>& nodes) {
+void read_party(section& from, reconcile_config& out, const std::string& own_node) {
   from.text("open_to", out.open_to, presence::optional);
   from.number("days", out.days, 1, 3650);
   if (from.state().failure || out.open_to.empty()) return;
-  if (out.open_to == own_node
-      || std::find(nodes.begin(), nodes.end(), out.open_to) == nodes.end())
+  if (out.open_to == own_node || !is_name(out.open_to))
     from.fail("open_to", "is " + in_quotes(out.open_to) + ", expected another node");
 }
 
 } // namespace
 
 std::vector<reconcile_config> read_reconciles(const section& root, const std::string& own_node,
-                                              const std::vector<std::string>& nodes,
                                               bool gateway_uses_tls) {
   std::vector<reconcile_config> all;
   for (auto& each : root.tables("reconcile", most_reconciles,
@@ -103,7 +100,7 @@ std::vector<reconcile_config> read_reconciles(const section& root, const std::st
     each.path("ca", x.ca, presence::optional);
     read_source(each, x);
     read_schedule(each, x);
-    read_party(each, x, own_node, nodes);
+    read_party(each, x, own_node);
     if (root.state().failure) return all;
     const auto dot = x.table.find('.');
     if (dot == 0 || dot == x.table.npos || dot + 1 == x.table.size())

@@ -31,7 +31,6 @@ constexpr std::size_t most_reconciles = 32;
 
 /// After a failure, the result is incomplete, and `root.state()` has the failure.
 std::vector<reconcile_config> read_reconciles(const section& root, const std::string& own_node,
-                                              const std::vector<std::string>& nodes,
                                               bool gateway_uses_tls);
 
 } // namespace tallymesh::configs

@@ -63,7 +63,10 @@ backend backend_of(self_ptr self) {
             mesh.chain,
             context->config.node,
             context->self(),
-            {},
+            [context] {
+              const auto rules = context->in_force.look();
+              return std::shared_ptr<const contracts::mesh_facts>(rules, &rules->mesh());
+            },
             [context, tokens = self->state.tokens](std::string_view token) {
               return authenticate(*context, *tokens, token, configs::credential::token);
             },
@@ -90,7 +93,7 @@ backend backend_of(self_ptr self) {
   x.hosts.push_back(context->config.gateway.listen.host);
   x.xml = context->config.xml;
   for (const auto& each : mesh.nodes)
-    x.nodes.push_back(each.name);
+    x.first_addresses.push_back(each.address.to_text());
   x.cursors = hash(digest_kind::record, {as_bytes("cursors"), context->link_key.seed()}).raw;
   return x;
 }

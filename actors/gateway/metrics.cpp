@@ -176,7 +176,8 @@ response service::metrics() const {
   for (const auto& peer : now.peers)
     up += peer.up ? 1 : 0;
   out.gauge("peers_up", up, "Connected peers.");
-  out.gauge("peers", now.peers.size(), "Peers in genesis.");
+  out.gauge("peers", now.peers.size(), "Voters and observers that should be connected.");
+  out.gauge("epoch", now.epoch, "Grows when the voters or their keys change.");
   out.gauge("pending_operations", now.pending_operations,
             "Operations that wait in this node's mempool.");
   out.gauge("evidence", now.evidence, "Proofs found that a node misbehaved.");

@@ -44,6 +44,22 @@ std::string_view media_type(std::string_view header) {
   return header;
 }
 
+/// S25: a node that leaves could lose what it accepts. It can still vote on nodes.
+std::optional<refusal> check_role(const backend& node, const std::vector<operation>& all) {
+  using contracts::node_role;
+  const auto role = node.nodes()->nodes.at(node.lane).role;
+  if (role == node_role::voter || role == node_role::observer) return std::nullopt;
+  if (role == node_role::retired)
+    return refuse_as(errc::unavailable, "this node has left the mesh; use another node");
+  if (role != node_role::leaving)
+    return refuse_as(errc::unavailable, "this node is still joining the mesh; try again later");
+  const auto is_vote = [](const operation& x) {
+    return x.contract == "mesh" && x.action.ends_with("_node");
+  };
+  if (std::ranges::all_of(all, is_vote)) return std::nullopt;
+  return refuse_as(errc::unavailable, "this node is leaving the mesh; use another node");
+}
+
 void write_state(json_out& out, const operation_id& id, std::string_view status) {
   out.begin_object().field("id", id.hex()).field("status", status).end_object();
 }
@@ -83,6 +99,7 @@ void service::submit(const admitted& what, const request& from, const answer_fun
   submission handed_in;
   if (auto refused = read_operations(what, from, *who, handed_in))
     return answer(std::move(*refused));
+  if (auto refused = check_role(node_, handed_in.operations)) return answer(problem(*refused));
   who->answer = answer;
   who->account = what.who.full_name();
   if (handed_in.operations.empty()) return finish(*who, ending::complete);

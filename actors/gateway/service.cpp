@@ -97,6 +97,14 @@ screened service::admit(const std::string& token, const request& head,
               {},
               {},
               {}};
+    if (node_.lane >= node_.nodes()->nodes.size())
+      return {problem(refuse_as(
+                  errc::unavailable,
+                  "this node is still fetching the blocks from before it joined, and has "
+                      + std::to_string(node_.status().height) + " of them; try again later")),
+              {},
+              {},
+              {}};
     if (!known->barred.empty())
       return {problem(refuse_as(errc::forbidden, known->barred)), {}, {}, {}};
     if (!found) return {wrong_path(std::get<misrouted>(routed)), {}, {}, {}};
@@ -180,6 +188,7 @@ void service::perform(const admitted& what, const request& from,
   case resource::log_in_link:
     return answer(console::log_in_link(*sessions_, what.who, what.token));
   case resource::mesh:
+  case resource::nodes:
   case resource::why:
     return read_health(what, answer);
   case resource::events: {
@@ -260,6 +269,8 @@ response service::read(const admitted& what) {
     return read_changes(from);
   case resource::access:
     return read_access(from);
+  case resource::epochs:
+    return read_epochs(from);
   case resource::blocks:
     return read_blocks(from);
   case resource::block:
@@ -288,6 +299,7 @@ response service::read(const admitted& what) {
   case resource::log_out:
   case resource::log_in_link:
   case resource::mesh:
+  case resource::nodes:
   case resource::why:
   case resource::operations:
   case resource::operation:

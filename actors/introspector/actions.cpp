@@ -107,7 +107,7 @@ static void make_fault(const requester& from, const value_map& arguments) {
   if (what != "cut" && what != "heal")
     return from.refuse("is " + configs::in_quotes(what)
                        + ", expected: cut PEER [for 10s], or heal PEER");
-  const auto index = state.context->genesis().index_of(peer);
+  const auto index = state.context->in_force.look()->mesh().index_of(peer);
   if (!index || *index == state.context->self())
     return from.refuse("there is no peer " + configs::in_quotes(peer));
   if (!state.wired) return from.refuse("the node is still starting");

@@ -91,8 +91,16 @@ value_map hello(const node::context& context, const configs::node_operator& who)
   put(out, "operator", who.name);
   put(out, "role", std::string(to_string(who.role)));
   value_list nodes;
-  for (const auto& each : context.genesis().nodes)
-    nodes.emplace_back(each.name);
+  const auto rules = context.in_force.look();
+  for (const auto& each : rules->mesh().nodes) {
+    value_map one;
+    put(one, "name", each.name);
+    put(one, "role", std::string(to_string(each.role)));
+    put(one, "address", each.address);
+    put(one, "link_key", each.link_key.hex());
+    nodes.emplace_back(std::move(one));
+  }
+  put(out, "height", number(context.board.look().height));
   put(out, "nodes", std::move(nodes));
   return out;
 }
@@ -118,7 +126,8 @@ value_map tree(const node::context& context) {
   put(out, "now_ms", number(node::now().wall_ms));
   put(out, "started_ms", number(context.started_ms));
   put(out, "halted", board.halted);
-  put(out, "observing", board.consensus.observing);
+  put(out, "observing",
+      board.consensus.observing && context.epoch()->nodes.votes(context.self()));
   put(out, "observing_why", board.observing);
   put(out, "clock", board.clock);
   put(out, "expiring", expiring(context));

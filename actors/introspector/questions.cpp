@@ -41,11 +41,15 @@ void ask_links(const requester& from) {
                                              introspect_atom::value)
       .then(
           [=](const std::vector<link_info>& all) {
-            const auto& mesh = self->state.context->genesis();
+            const auto known = node::linked_nodes(*self->state.context);
             value_list peers;
             for (const auto& each : all) {
+              const auto peer = std::ranges::find(known, each.peer, &node::linked_node::number);
+              if (peer == known.end()
+                  || (peer->role == contracts::node_role::retired && !each.up))
+                continue;
               auto one = describe_link(each);
-              put(one, "key", mesh.nodes[each.peer].link_key.hex());
+              put(one, "key", peer->link_key.hex());
               peers.emplace_back(std::move(one));
             }
             value_map body;

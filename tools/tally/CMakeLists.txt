@@ -54,6 +54,7 @@ add_library(tallymesh_shell STATIC
   shell/editor.cpp
   shell/explain.cpp
   shell/live.cpp
+  shell/members.cpp
   shell/screen.cpp
   shell/shell.cpp
   shell/show.cpp
@@ -63,6 +64,17 @@ tallymesh_cold_target(tallymesh_shell)
 target_link_libraries(tallymesh_shell
   PUBLIC tallymesh_tally tallymesh_health tallymesh_peer_link
   PRIVATE PkgConfig::libedit spdlog::spdlog)
+
+# `tally node`.
+add_library(tallymesh_tally_membership STATIC
+  membership/change.cpp
+  membership/commands.cpp
+  membership/directory.cpp
+  membership/invitation.cpp
+  membership/overview.cpp
+)
+tallymesh_cold_target(tallymesh_tally_membership)
+target_link_libraries(tallymesh_tally_membership PUBLIC tallymesh_tally PRIVATE spdlog::spdlog)
 
 # One file a group of commands.
 add_executable(tally
@@ -101,4 +113,4 @@ add_executable(tally
 tallymesh_cold_target(tally)
 target_compile_definitions(tally PRIVATE TALLYMESH_VERSION="${PROJECT_VERSION}")
 target_link_libraries(tally PRIVATE tallymesh_tally tallymesh_shell tallymesh_contracts tallymesh_gateway_xml
-  tallymesh_storage PkgConfig::sodium)
+  tallymesh_tally_membership tallymesh_storage PkgConfig::sodium)

@@ -97,9 +97,8 @@ void place::declare(command& to, bool with_node) {
   to.option("--ca", ca, "CA certificate file for https");
 }
 
-/// The nodes whose directories are on this machine, in the order of genesis. In production,
-/// this is one.
-static result<std::vector<std::string>> nodes_here(const std::filesystem::path& directory) {
+result<std::vector<std::string>> nodes_here(const std::filesystem::path& directory,
+                                            with_retired all) {
   const auto mesh = configs::load_genesis(directory / "genesis.toml");
   if (!mesh && mesh.error().code == errc::not_found)
     return make_error(errc::not_found, "there is no mesh in " + directory.string()
@@ -110,8 +109,22 @@ static result<std::vector<std::string>> nodes_here(const std::filesystem::path& 
   std::vector<std::string> names;
   std::error_code ignored;
   for (const auto& each : mesh->nodes)
-    if (std::filesystem::exists(directory / each.name / "node.toml", ignored))
-      names.push_back(each.name);
+    names.push_back(each.name);
+  for (const auto& each : std::filesystem::directory_iterator(directory, ignored))
+    if (const std::string name = each.path().filename();
+        is_name(name) && !mesh->index_of(name)) {
+      // A copy of a node's directory is not another node.
+      const auto config = configs::load_node(each.path() / "node.toml");
+      if (!config || config->node == name) names.push_back(name);
+    }
+  std::sort(names.begin() + std::ssize(mesh->nodes), names.end());
+  std::erase_if(names,
+                [&](const auto& x) { return !exists(directory / x / "node.toml", ignored); });
+  const auto has_left = [&](const auto& x) {
+    return exists(retired_file(directory / x), ignored);
+  };
+  if (all == with_retired::no && !std::ranges::all_of(names, has_left))
+    std::erase_if(names, has_left);
   if (!names.empty()) return names;
   return make_error(errc::not_found,
                     directory.string() + " has no subdirectory with a node.toml");
@@ -128,14 +141,14 @@ static result<gateway> gateway_at_url(const place& where) {
   return gateway{where.url, std::move(target), {}};
 }
 
-result<std::vector<gateway>> find_gateways(const place& where) {
+result<std::vector<gateway>> find_gateways(const place& where, with_retired all) {
   std::vector<gateway> out;
   if (!where.url.empty()) {
     TALLYMESH_TRY(auto found, gateway_at_url(where));
     out.push_back(std::move(found));
     return out;
   }
-  TALLYMESH_TRY(const auto names, nodes_here(where.mesh));
+  TALLYMESH_TRY(const auto names, nodes_here(where.mesh, all));
   for (const auto& each : names) {
     TALLYMESH_TRY(auto found, gateway_of(std::filesystem::path(where.mesh) / each, where));
     out.push_back(std::move(found));
@@ -146,7 +159,8 @@ result<std::vector<gateway>> find_gateways(const place& where) {
 result<gateway> find_gateway(const place& where) {
   if (!where.url.empty()) return gateway_at_url(where);
   const std::filesystem::path mesh = where.mesh;
-  TALLYMESH_TRY(const auto names, nodes_here(mesh));
+  TALLYMESH_TRY(const auto names,
+                nodes_here(mesh, where.node.empty() ? with_retired::no : with_retired::yes));
   const auto has_token = [&](const std::string& node) {
     std::error_code ignored;
     return std::filesystem::exists(token_file(mesh / node, where.account), ignored);
@@ -162,6 +176,10 @@ result<gateway> find_gateway(const place& where) {
 std::filesystem::path token_file(const std::filesystem::path& node_directory,
                                  std::string_view account) {
   return node_directory / (std::string(account) + ".token");
+}
+
+std::filesystem::path retired_file(const std::filesystem::path& node_directory) {
+  return node_directory / "retired";
 }
 
 std::filesystem::path pid_file(const std::filesystem::path& node_directory) {

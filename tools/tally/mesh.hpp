@@ -29,14 +29,22 @@ struct gateway {
   std::filesystem::path directory; ///< of the node; empty if only the URL is known
 };
 
-/// All gateways in the order of genesis, or the one of --url.
-result<std::vector<gateway>> find_gateways(const place& where);
+enum class with_retired : bool { no, yes };
+/// The nodes that have a directory in a mesh directory: those of genesis in its order, then the
+/// others by name. In production, this is one. Errors: not_found, bad_config.
+result<std::vector<std::string>> nodes_here(const std::filesystem::path& directory,
+                                            with_retired all = with_retired::no);
+/// The gateways of these nodes, or the one of --url.
+result<std::vector<gateway>> find_gateways(const place& where,
+                                           with_retired all = with_retired::no);
 /// The gateway of --node, or the first one where the account has a token.
 result<gateway> find_gateway(const place& where);
 
 /// Where a mesh directory keeps the token of an account, for --as.
 std::filesystem::path token_file(const std::filesystem::path& node_directory,
                                  std::string_view account);
+/// Exists if `tally node remove` has seen the node leave.
+std::filesystem::path retired_file(const std::filesystem::path& node_directory);
 /// The pid file and the log of a node.
 std::filesystem::path pid_file(const std::filesystem::path& node_directory);
 std::filesystem::path log_file(const std::filesystem::path& node_directory);

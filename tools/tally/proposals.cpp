@@ -16,7 +16,7 @@ constexpr std::size_t most_versions = 10'000;
 result<void> add_progress(http_client& client, json::value& details) {
   const auto status = get_json(client, "/v1/status");
   if (!status) return status.error();
-  const auto nodes = number_at(*status, "peers_total") + 1, faulty = (nodes - 1) / 3;
+  const auto nodes = number_at(*status, "voters"), faulty = (nodes - 1) / 3;
   std::optional<json::value> rules;
   for (const auto& name : {text_at(details, "contract"), std::string("*")}) {
     if (rules) break;

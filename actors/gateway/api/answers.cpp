@@ -41,23 +41,24 @@ void write_receipt(json_out& out, const receipt& x, std::string_view lane_name,
   out.end_object();
 }
 
-std::string_view name_of(const std::vector<std::string>& nodes, node_index which) {
-  return which < nodes.size() ? std::string_view(nodes[which]) : "unknown";
+std::string name_of(const node_source& nodes, node_index which) {
+  const auto mesh = nodes();
+  return which < mesh->nodes.size() ? mesh->nodes[which].name : "unknown";
 }
 
-std::string account_text(const std::vector<std::string>& nodes, const account_id& x) {
+std::string account_text(const node_source& nodes, const account_id& x) {
   return (x.name + '@').append(name_of(nodes, x.home));
 }
 
-std::variant<account_id, refusal>
-author_asked_about(const call& from, const std::vector<std::string>& nodes, account_id self) {
+std::variant<account_id, refusal> author_asked_about(const call& from, const node_source& nodes,
+                                                     account_id self) {
   const auto* text = from.find("author");
   if (text == nullptr) return self;
   const auto at = std::min(text->find('@'), text->size());
-  const auto home = std::find(nodes.begin(), nodes.end(), text->substr(at).erase(0, 1));
-  if (at == 0 || home == nodes.end())
+  const auto home = nodes()->index_of(text->substr(at).erase(0, 1));
+  if (at == 0 || !home)
     return refuse_as(errc::malformed, "author must be an account, written account@node");
-  return account_id{text->substr(0, at), static_cast<node_index>(home - nodes.begin())};
+  return account_id{text->substr(0, at), *home};
 }
 
 static constexpr int base64_variant = sodium_base64_VARIANT_URLSAFE_NO_PADDING;

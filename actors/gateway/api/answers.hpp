@@ -2,6 +2,7 @@
 // accounts. Pure functions; any thread.
 #pragma once
 
+#include "actors/gateway/api/backend.hpp"
 #include "actors/gateway/api/router.hpp"
 #include "actors/gateway/http/http.hpp"
 #include "actors/gateway/json/json_in.hpp"
@@ -21,12 +22,12 @@ response json_answer(std::string body, unsigned status = 200);
 /// `x`.
 void write_receipt(json_out& out, const receipt& x, std::string_view lane_name,
                    std::size_t events_left_out = 0);
-std::string_view name_of(const std::vector<std::string>& nodes, node_index which);
+std::string name_of(const node_source& nodes, node_index which);
 /// Returns account@node.
-std::string account_text(const std::vector<std::string>& nodes, const account_id& x);
+std::string account_text(const node_source& nodes, const account_id& x);
 /// Reads the query key `author`, written account@node. Returns `self` if there is none.
-std::variant<account_id, refusal>
-author_asked_about(const call& from, const std::vector<std::string>& nodes, account_id self);
+std::variant<account_id, refusal> author_asked_about(const call& from, const node_source& nodes,
+                                                     account_id self);
 
 /// RFC 4648 base64url without padding. Each byte string has exactly one valid encoding.
 std::string to_base64url(bytes_view raw);

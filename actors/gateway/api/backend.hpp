@@ -28,15 +28,18 @@ using mempool::admission;
 /// or null if it does not answer.
 using report_function = std::function<void(std::shared_ptr<const value_map>)>;
 
+/// The nodes as the tables have them now. A new node is not among them until it has caught up.
+using node_source = std::function<std::shared_ptr<const contracts::mesh_facts>()>;
+
 struct backend {
   const storage::ledger& ledger;
   /// The contracts in force. Called once for each request, because they can change.
   std::function<std::shared_ptr<const std::vector<contracts::contract>>()> contracts;
 
   digest chain;
-  std::string node;               ///< name of this node
-  node_index lane = 0;            ///< index of this node
-  std::vector<std::string> nodes; ///< names of all nodes, by index
+  std::string node;    ///< name of this node
+  node_index lane = 0; ///< index of this node
+  node_source nodes;
 
   /// Returns the account of a token. Its running time must not depend on how much of a wrong
   /// token is right.
@@ -75,6 +78,9 @@ struct backend {
 
   /// Names and addresses that browsers may use for this node, besides loopback ones.
   std::vector<std::string> hosts = {};
+
+  /// The addresses in the genesis file, by index.
+  std::vector<std::string> first_addresses = {};
 
   /// XML messages of other systems.
   std::vector<configs::xml_config> xml = {};

@@ -67,6 +67,8 @@ const std::vector<entry>& entries() {
       {"/v1/session/link", "POST", resource::log_in_link, {}},
       {"/v1/mesh", "GET", resource::mesh, {}},
       {"/v1/why", "GET", resource::why, {}},
+      {"/v1/nodes", "GET", resource::nodes, {}},
+      {"/v1/epochs", "GET", resource::epochs, {"after", "limit"}},
       {"/v1/search", "GET", resource::search, {"q"}},
       {"/v1/lateness", "GET", resource::lateness, {"node"}},
       {"/v1/tables/{}/rows/{key}/deliveries", "GET", resource::row_deliveries, {}},

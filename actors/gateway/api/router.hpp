@@ -40,6 +40,8 @@ enum class resource : std::uint8_t {
   log_in_link,
   mesh,
   why,
+  nodes,
+  epochs,
   search,
   lateness,
   row_deliveries,

@@ -22,14 +22,17 @@ constexpr std::int64_t recent_ms = 3000;
 struct partner {
   peer_status link;
   std::optional<std::int64_t> height, lag, differs_at;
-  std::int64_t silent_ms = 0;
+  std::int64_t silent_ms = 0, epoch = 0;
+  bool is_expected = false; ///< this node, or one that should be connected to it
+  bool lacks_key = false;   ///< S27.3
 };
 
 class examination {
 public:
   examination(const backend& node, const value_map& report)
       : node_(node), report_(report), tree_(map_at(report, "tree")),
-        now_ms_(number_at(tree_, "now_ms")), partners_(node.nodes.size()) {
+        now_ms_(number_at(tree_, "now_ms")), mesh_(node.nodes()), status_(node.status()),
+        partners_(mesh_->nodes.size()) {
     read_links();
     read_consensus();
     if (is_listening()) measure_lag();
@@ -44,14 +47,31 @@ public:
     out.field("height", number_at(tree_, "height"));
     out.field("last_block_ms", number_at(tree_, "last_block_ms")).key("nodes").begin_array();
     for (const auto& each : partners_) {
+      if (!each.is_expected) continue;
       out.begin_object().field("node", each.link.node).field("state", state_of(each));
-      out.field("up", each.link.up);
+      out.field("up", each.link.up).field("voter", each.link.is_voter);
       if (each.link.since_ms > 0) out.field("since_ms", each.link.since_ms);
       if (each.height) out.field("height", *each.height);
       if (each.lag) out.field("lag", *each.lag);
       if (each.differs_at) out.field("differs_at", *each.differs_at);
       out.end_object();
     }
+    out.end_array().end_object();
+    return made;
+  }
+
+  response nodes() const {
+    response made;
+    json_out out(made.body);
+    begin(out);
+    out.field("chain", node_.chain.hex()).field("height", number_at(tree_, "height"));
+    out.field("epoch", status_.epoch).field("sealed", mesh_->newest.epoch > status_.epoch);
+    out.field("survivors", number_at(map_at(report_, "consensus"), "survivors"));
+    out.field("vm", mesh_->newest.vm.version);
+    if (mesh_->next_vm) out.field("next_vm", mesh_->next_vm->version);
+    out.key("nodes").begin_array();
+    for (node_index i = 0; i < partners_.size(); ++i)
+      write_member(out, i);
     out.end_array().end_object();
     return made;
   }
@@ -74,13 +94,41 @@ public:
   }
 
 private:
+  void write_member(json_out& out, node_index number) const {
+    const auto& x = mesh_->nodes[number];
+    const auto& seen = partners_[number];
+    const auto& first = node_.first_addresses;
+    const auto* voter = mesh_->newest.find(number);
+    out.begin_object().field("node", x.name).field("number", number);
+    out.field("tier", to_string(x.at)).field("role", to_string(x.role));
+    out.field("address",
+              x.address.empty() && number < first.size() ? first[number] : x.address);
+    out.field("link_key", x.link_key.hex());
+    out.field("rekeying", voter && voter->link_key != x.link_key);
+    if (x.last_epoch > 0) out.field("last_epoch", x.last_epoch);
+    const auto state = state_of(seen);
+    if (seen.is_expected) out.field("state", state);
+    out.field("up", seen.link.up);
+    out.field("votes", x.votes() && seen.link.up && seen.height && seen.epoch == status_.epoch
+                           && !seen.lacks_key && state != "silent" && state != "halted"
+                           && state != "differs");
+    if (seen.epoch > 0) out.field("epoch", seen.epoch);
+    if (seen.height) out.field("height", *seen.height);
+    if (seen.lag) out.field("lag", *seen.lag);
+    out.end_object();
+  }
+
   void read_links() {
-    const auto peers = node_.status().peers;
     for (std::size_t i = 0; i < partners_.size(); ++i) {
-      const auto peer = std::ranges::find(peers, node_.nodes[i], &peer_status::node);
-      partners_[i].link = peer != peers.end()
-                              ? *peer
-                              : peer_status{node_.node, true, number_at(tree_, "started_ms")};
+      const auto& member = mesh_->nodes[i];
+      const auto peer = std::ranges::find(status_.peers, member.name, &peer_status::node);
+      auto& x = partners_[i];
+      x.link.node = member.name;
+      if (peer != status_.peers.end()) x.link = *peer;
+      if (i == node_.lane) x.link = {member.name, true, number_at(tree_, "started_ms")};
+      x.link.is_voter = member.votes();
+      x.is_expected = i == node_.lane || member.votes()
+                      || (member.is_present() && peer != status_.peers.end());
     }
   }
 
@@ -88,11 +136,19 @@ private:
     const auto& consensus = map_at(report_, "consensus");
     partners_[node_.lane].height =
         number_at(consensus, "finalized_height", number_at(tree_, "height"));
+    partners_[node_.lane].epoch = status_.epoch;
+    partners_[node_.lane].lacks_key = introspection::flag_at(tree_, "observing");
     for (const auto* peer : introspection::maps_at(consensus, "peers")) {
-      auto& x = partners_.at(static_cast<std::size_t>(number_at(*peer, "node")));
+      const auto number = static_cast<std::size_t>(number_at(*peer, "node"));
+      if (number >= partners_.size()) continue; // this node is catching up
+      auto& x = partners_[number];
+      if (!x.is_expected) x.link.up = introspection::flag_at(*peer, "up");
       if (find(*peer, "differs_at")) x.differs_at = number_at(*peer, "differs_at");
       if (!is_listening()) continue;
-      if (number_at(*peer, "view") > 0)
+      x.epoch = number_at(*peer, "epoch");
+      x.lacks_key = introspection::flag_at(*peer, "voter") && x.epoch == status_.epoch
+                    && number_at(*peer, "view") > 0 && !introspection::flag_at(*peer, "votes");
+      if (number_at(*peer, "view") > 0 || number_at(*peer, "finalized_height") > 0)
         x.height = std::max<std::int64_t>(number_at(*peer, "finalized_height"), 0);
       x.silent_ms = number_at(*peer, "heard_ms");
     }
@@ -113,7 +169,7 @@ private:
   void measure_lag() {
     std::vector<std::int64_t> claims;
     for (const auto& each : partners_)
-      claims.push_back(each.height.value_or(0));
+      if (each.link.is_voter) claims.push_back(each.height.value_or(0));
     // Faulty nodes can claim any height, so f + 1 nodes must have reached it.
     std::ranges::sort(claims, std::greater());
     highest_ = std::max(claims[(claims.size() - 1) / 3], *partners_[node_.lane].height);
@@ -134,11 +190,18 @@ private:
     own.mempool = map_at(report_, "mempool");
     own.ledger = map_at(report_, "ledger");
     for (std::size_t i = 0; i < all.size(); ++i) {
-      all[i].name = node_.nodes[i];
+      all[i].name = partners_[i].link.node;
+      all[i].number = static_cast<std::int64_t>(i);
+      all[i].is_voter = partners_[i].link.is_voter;
+      if (i != node_.lane && partners_[i].lacks_key) {
+        put(all[i].tree, "observing", true);
+        put(all[i].tree, "observing_why", "it reports that it has no vote key");
+      }
       all[i].reachable = partners_[i].link.up;
       all[i].silent_ms = partners_[i].silent_ms;
       put(all[i].tree, "height", highest_ - partners_[i].lag.value_or(0));
     }
+    std::erase_if(all, [&](const auto& x) { return !partners_[*x.number].is_expected; });
     return all;
   }
 
@@ -166,7 +229,9 @@ private:
   const backend& node_;
   const value_map &report_, &tree_;
   const std::int64_t now_ms_;
-  std::vector<partner> partners_; ///< in the order of genesis
+  const std::shared_ptr<const contracts::mesh_facts> mesh_;
+  const node_status status_;
+  std::vector<partner> partners_; ///< by number
   std::int64_t highest_ = 0;
   health::diagnosis found_;
 };
@@ -179,7 +244,7 @@ bool health_requests::enter(resource what, const answer_function& answer) {
     waiting_.emplace_back(what, answer);
     return waiting_.size() == 1;
   }
-  auto last = what == resource::why ? why_ : mesh_;
+  auto last = last_.to(what);
   lock.unlock();
   answer(std::move(last));
   return false;
@@ -187,20 +252,19 @@ bool health_requests::enter(resource what, const answer_function& answer) {
 
 void health_requests::answer_all(const backend& node, const value_map& report) {
   const examination made(node, report);
-  finish(made.mesh(), made.why());
+  finish({made.mesh(), made.nodes(), made.why()});
 }
 
-void health_requests::refuse_all(const response& why) { finish(why, why); }
+void health_requests::refuse_all(const response& why) { finish({why, why, why}); }
 
-void health_requests::finish(const response& mesh, const response& why) {
+void health_requests::finish(const responses& made) {
   std::unique_lock lock(mutex_);
-  mesh_ = mesh;
-  why_ = why;
+  last_ = made;
   valid_until_ = std::chrono::steady_clock::now() + report_lifetime;
   const auto all = std::exchange(waiting_, {});
   lock.unlock();
   for (const auto& [what, answer] : all)
-    answer(what == resource::why ? why : mesh);
+    answer(made.to(what));
 }
 
 } // namespace tallymesh::gateway::console

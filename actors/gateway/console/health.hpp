@@ -1,5 +1,5 @@
-// /v1/mesh and /v1/why: what this node knows of itself and its links. The actors are asked at
-// most twice a second, however many clients there are. Owned by `service`; any thread.
+// /v1/mesh, /v1/nodes and /v1/why: what this node knows of itself and its links. The actors are
+// asked at most twice a second, however many clients there are. Owned by `service`; any thread.
 #pragma once
 
 #include "actors/gateway/api/backend.hpp"
@@ -19,12 +19,18 @@ public:
   void refuse_all(const response& why);
 
 private:
-  void finish(const response& mesh, const response& why);
+  struct responses {
+    response mesh, nodes, why;
+    const response& to(resource x) const {
+      return x == resource::why ? why : x == resource::nodes ? nodes : mesh;
+    }
+  };
+  void finish(const responses& made);
 
   std::mutex mutex_; // guards all below
   std::vector<std::pair<resource, answer_function>>
       waiting_; ///< at most the requests in flight
-  response mesh_, why_;
+  responses last_;
   std::chrono::steady_clock::time_point valid_until_;
 };
 

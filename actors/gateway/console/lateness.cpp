@@ -65,7 +65,10 @@ struct lateness_count {
 response read_lateness(const reading_call& from) {
   const auto found = readable_table(from, deliveries_table);
   if (const auto* refused = std::get_if<response>(&found)) return *refused;
-  auto names = from.node.nodes;
+  const auto mesh = from.node.nodes();
+  std::vector<std::string> names;
+  for (const auto& each : mesh->nodes)
+    if (each.is_present()) names.push_back(each.name);
   if (const auto* only = from.what.find("node"))
     std::erase_if(names, [&](const auto& each) { return each != *only; });
   if (names.empty()) return problem(refuse_as(errc::not_found, "there is no such node"));

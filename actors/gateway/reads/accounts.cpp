@@ -22,6 +22,8 @@ account account_named(const contracts::mesh_facts& mesh, const std::string& here
   who.is_admin = known->is_admin;
   if (!known->is_active)
     who.barred = full_name + " is disabled";
+  else if (who.node != here && !mesh.nodes[*home].is_present())
+    who.barred = who.node + " has left the mesh";
   else if (who.node != here && !known->admitted.contains(here))
     who.barred = full_name + " is not admitted at " + here;
   return who;

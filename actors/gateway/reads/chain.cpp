@@ -133,6 +133,9 @@ response read_status(const reading_call& from) {
     out.field("since_ms", peer.since_ms).end_object();
   }
   out.end_array().field("peers_up", up).field("peers_total", now.peers.size());
+  const auto mesh = from.node.nodes();
+  out.field("role", to_string(mesh->nodes.at(from.node.lane).role));
+  out.field("epoch", now.epoch).field("voters", mesh->voters());
   out.field("pending_operations", now.pending_operations);
   out.key("last_block_ms");
   if (now.last_block_ms == 0)
@@ -144,6 +147,33 @@ response read_status(const reading_call& from) {
   out.field("executed_height", now.executed_height)
       .field("attested_height", now.attested_height);
   out.field("evidence", now.evidence).field("uptime_ms", now.uptime_ms).end_object();
+  return json_answer(std::move(body));
+}
+
+response read_epochs(const reading_call& from) {
+  const auto after = number_in(from.what, "after", 0, 0, UINT32_MAX);
+  const auto limit = number_in(from.what, "limit", most_blocks, 1, most_blocks);
+  for (const auto* each : {&after, &limit})
+    if (const auto* bad = std::get_if<refusal>(each)) return problem(*bad);
+  const auto all = from.node.ledger.handovers();
+  if (!all) return problem(all.error());
+  auto at = std::ranges::find_if(
+      *all, [&](const handover& x) { return x.next.epoch > std::get<0>(after); });
+  std::string body;
+  json_out out(body);
+  out.begin_object().key("epochs").begin_array();
+  for (auto left = std::get<0>(limit); at != all->end() && left > 0; ++at, --left) {
+    auto line = write_handovers({&*at, 1});
+    line.pop_back();
+    out.begin_object().field("epoch", at->next.epoch).field("height", at->height());
+    out.field("handover", line).end_object();
+  }
+  out.end_array().key("next");
+  if (at == all->end())
+    out.null();
+  else
+    out.number(at->next.epoch - 1);
+  out.end_object();
   return json_answer(std::move(body));
 }
 

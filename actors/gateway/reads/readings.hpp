@@ -103,6 +103,7 @@ response read_description(const reading_call& from);
 
 // chain.cpp
 response read_status(const reading_call& from);
+response read_epochs(const reading_call& from);
 response read_blocks(const reading_call& from);
 response read_block(const reading_call& from);
 response read_trace(const reading_call& from);

@@ -33,7 +33,7 @@ public:
 
   diagnosis examine() {
     for (const auto& each : nodes_)
-      look_at(each);
+      each.is_voter ? look_at(each) : look_at_observer(each);
     look_at_links();
     look_at_tables();
     look_at_heights();
@@ -71,6 +71,14 @@ private:
       add(weight::harms, x.name, "wrong_clock", {{"reason", clock}});
     look_at_evidence(x);
     look_at_expiries(x);
+  }
+
+  /// Nothing that happens to it stops the mesh.
+  void look_at_observer(const node_facts& x) {
+    look_at(x);
+    std::erase_if(lost_, [&](const auto& each) { return each.first == x.name; });
+    for (auto& each : out_.findings)
+      if (each.node == x.name) each.how = std::max(each.how, weight::harms);
   }
 
   void look_at_expiries(const node_facts& x) {
@@ -250,19 +258,20 @@ private:
   }
 
   std::string name_of(std::int64_t index) const {
-    const auto at = static_cast<std::size_t>(index);
-    return at < nodes_.size() ? nodes_[at].name : "node " + std::to_string(index);
+    for (std::int64_t i = 0; i < std::ssize(nodes_); ++i)
+      if (nodes_[i].number.value_or(i) == index) return nodes_[i].name;
+    return "node " + std::to_string(index);
   }
 
   /// The largest number of participating nodes that are connected with each other.
   std::size_t largest_side(const std::set<std::string>& missing) const {
     std::size_t most = 0;
     for (const auto& each : nodes_) {
-      if (missing.contains(each.name)) continue;
+      if (!each.is_voter || missing.contains(each.name)) continue;
       std::size_t sees = 1;
       const auto cuts = cut_.find(each.name);
       for (const auto& other : nodes_)
-        if (other.name != each.name && !missing.contains(other.name)
+        if (other.is_voter && other.name != each.name && !missing.contains(other.name)
             && (cuts == cut_.end() || !cuts->second.contains(other.name)))
           ++sees;
       most = std::max(most, sees);
@@ -282,9 +291,21 @@ private:
     out_.verdict = std::move(verdict);
   }
 
+  /// S30: fewer than usual if so many nodes continue as survivors.
+  std::size_t quorum_of(std::int64_t voters) const {
+    const auto faulty = (voters - 1) / 3;
+    auto needed = voters - faulty;
+    for (const auto& each : nodes_)
+      if (const auto survivors = number_at(each.consensus, "survivors"); survivors > faulty)
+        needed = std::min(needed, survivors);
+    return needed;
+  }
+
   void judge() {
-    const auto n = nodes_.size();
-    const auto quorum = n - (n - 1) / 3;
+    const std::size_t n = std::ranges::count_if(nodes_, &node_facts::is_voter);
+    const auto quorum = quorum_of(n);
+    if (quorum + std::ranges::count(out_.findings, "observing", &finding::code) > n)
+      add(weight::stops, "", "quorum_lost");
     std::set<std::string> missing;
     for (const auto& [node, why] : lost_)
       missing.insert(node);

@@ -14,6 +14,8 @@ enum class process_state { unknown, running, stopped, absent };
 
 struct node_facts {
   std::string name;
+  std::optional<std::int64_t> number; ///< default: its place in the list
+  bool is_voter = true;
   bool reachable = false;
   std::string trouble; ///< the error of the link, if the node is not reachable
   process_state process = process_state::unknown;
@@ -33,13 +35,13 @@ struct table_difference {
 struct diagnosis {
   /// "finalizes", "idle", "no_progress", "no_quorum" or "links_cut"
   std::string_view code;
-  std::size_t taking_part = 0, quorum = 0; ///< nodes
+  std::size_t taking_part = 0, quorum = 0; ///< voters
   std::string verdict; ///< whether the mesh finalizes blocks, and if not, why
   bool healthy = false;
   std::vector<finding> findings; ///< most serious first
 };
 
-/// `nodes` in the order of genesis; `moved`: a height has increased while collecting the facts.
+/// `moved`: a height has increased while collecting the facts.
 diagnosis diagnose(const std::vector<node_facts>& nodes, bool moved,
                    const std::vector<table_difference>& differences);
 

@@ -26,7 +26,10 @@ constexpr wording wordings[] = {
      "check `tally compare`; then stop the node, move its data directory away and start it "
      "again"},
     {"observing", "only observes, because its key can no longer vote: {reason}",
-     "it still serves clients; give it a new vote key in the next genesis"},
+     "it still serves clients, and gets a new vote key within an hour if the mesh has a "
+     "quorum"},
+    {"quorum_lost", "too many nodes have lost their votes, so it cannot continue by itself",
+     "`tally node list` shows how the others can continue"},
     {"wrong_clock", "{reason}, so operations expire and its blocks get no votes",
      "set the clock and use NTP"},
     {"contradicts", "has signed contradicting statements; see `evidence` on {witness}",

@@ -82,7 +82,9 @@ public:
     backend out{*ledger, [this] { return contract_list; }};
     out.chain = storage::testing::test_domain().chain;
     out.node = "hq";
-    out.nodes = {"hq", "coop"};
+    out.nodes = [this] {
+      return std::shared_ptr<const contracts::mesh_facts>(rules, &rules->mesh());
+    };
     out.authenticate = [](std::string_view token) -> std::optional<account> {
       const auto level1 = contracts::tier::level1;
       if (token == operator_token) return account{"operator", "hq", 0, level1, {}, true};

@@ -41,8 +41,8 @@ result<node_files> files_of(const locations& at, const std::string& node,
   TALLYMESH_TRY(const auto text, read_and_list(file));
   TALLYMESH_TRY(out.config, configs::parse_node(text, file, read_and_list));
   const auto& x = out.config;
-  out.needed.insert({x.link_key_file, x.vote_key_file, x.gateway.tokens_file,
-                     x.gateway.tls_certificate, x.gateway.tls_key});
+  out.needed.insert(
+      {x.link_key_file, x.gateway.tokens_file, x.gateway.tls_certificate, x.gateway.tls_key});
   for (const auto& each : x.reconciles) {
     out.needed.insert({each.token_file, each.database_password_file, each.ca});
     if (each.map.empty()) continue;
@@ -50,7 +50,7 @@ result<node_files> files_of(const locations& at, const std::string& node,
     TALLYMESH_CHECK(configs::mapping::parse(map, each.map, read_and_list));
   }
   out.needed.erase(fs::path());
-  out.vote_key_mark = x.vote_key_file.string() + ".used";
+  out.vote_key_mark = x.starts_file();
   out.data = !at.data.empty() ? at.data
              : at.mesh == "/etc/tallymesh"
                  ? fs::path("/var/lib/tallymesh") / node // tallyd@.service
@@ -66,6 +66,7 @@ static void copy_small_files(const locations& at, const node_files& node, const 
   };
   auto files = node.needed;
   if (fs::exists(node.vote_key_mark)) files.insert(node.vote_key_mark);
+  if (fs::exists(node.config.epochs_file())) files.insert(node.config.epochs_file());
   for (const auto& each : fs::directory_iterator(node.config.file.parent_path()))
     if (each.path().extension() == ".token") files.insert(each.path());
   for (const auto& each : files)

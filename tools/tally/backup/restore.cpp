@@ -1,6 +1,6 @@
 #include "storage/snapshot.hpp"
-#include "storage/vote_log.hpp"
 #include "tools/tally/backup/backup.hpp"
+#include "tools/tally/membership/directory.hpp"
 #include "tools/tally/output.hpp"
 #include "tools/tally/processes.hpp"
 
@@ -39,8 +39,11 @@ public:
                   storage::check_snapshot(work.path / "data", node_.config.mesh.domain()));
     if (height != from_.height)
       return damaged_file(at_.backup, "has a ledger of another height");
-    // Before the key exists, so that an interrupted restore cannot vote either.
-    TALLYMESH_CHECK(prevent_voting(work.path / "retired"));
+    // First, so that an interrupted restore cannot use old votes either.
+    if (!fs::exists(node_.vote_key_mark)) {
+      fs::create_directories(node_.vote_key_mark.parent_path());
+      TALLYMESH_CHECK(membership::reject_old_votes(node_.vote_key_mark));
+    }
     TALLYMESH_CHECK(install(work.path));
     return restored{from_, node_.data, notes_};
   }
@@ -76,7 +79,7 @@ private:
                                              + node_.data.string());
     if (!may_write(node_.vote_key_mark) && !fs::exists(node_.vote_key_mark))
       return make_error(errc::forbidden, "the vote key is outside " + home_.string()
-                                             + "; write " + std::to_string(UINT64_MAX)
+                                             + "; write " + std::to_string(from_.created_ms)
                                              + " into " + node_.vote_key_mark.string()
                                              + " and try again");
     return {};
@@ -94,7 +97,10 @@ private:
 
   result<void> choose_files() {
     auto wanted = node_.needed;
-    wanted.erase(node_.vote_key_mark); // see prevent_voting
+    wanted.erase(node_.vote_key_mark); // its count is out of date
+    if (const auto epochs = node_.config.epochs_file();
+        from_.files.contains(at_.name_of(epochs)))
+      wanted.insert(epochs);
     for (const auto& each : from_.files)
       if (const auto file = home_ / fs::path(each.first).filename();
           file.extension() == ".token" && at_.name_of(file) == each.first)
@@ -118,24 +124,6 @@ private:
                          + (at_.backup / name).string() + " there.");
       }
     }
-    return {};
-  }
-
-  /// S16.2. The mark is enough; the retired log also lets the node report the reason.
-  result<void> prevent_voting(const fs::path& new_log) const {
-    if (!fs::exists(node_.vote_key_mark)) {
-      // The count in the backup is out of date. No copy of a vote log reaches this one.
-      fs::create_directories(node_.vote_key_mark.parent_path());
-      TALLYMESH_CHECK(configs::replace_file(
-          node_.vote_key_mark, std::to_string(UINT64_MAX)
-                                   + " starts: restored from a backup. Keep this file, so that "
-                                     "the key never votes again.\n"));
-    }
-    const auto& mesh = node_.config.mesh;
-    TALLYMESH_TRY(const auto votes, storage::vote_log::open(new_log, mesh.domain(), false));
-    TALLYMESH_CHECK(votes->begin(mesh.nodes[node_.config.self].vote_key, 0));
-    TALLYMESH_CHECK(votes->retire("this node was restored from a backup, which has no votes"));
-    fs::rename(new_log, node_.data / "votes");
     return {};
   }
 

@@ -28,18 +28,11 @@ struct backup_options {
 };
 
 result<std::string> node_to_back_up(const backup_options& given) {
-  const std::filesystem::path directory = given.mesh;
-  const auto mesh = configs::load_genesis(directory / "genesis.toml");
-  if (!mesh) return make_error(mesh.error().code, mesh.error().context + "; check --mesh");
-  std::vector<std::string> here;
-  for (const auto& each : mesh->nodes) {
-    if (each.name == given.node) return each.name;
-    if (std::filesystem::exists(directory / each.name)) here.push_back(each.name);
-  }
+  if (is_name(given.node) && exists(std::filesystem::path(given.mesh) / given.node))
+    return given.node;
+  TALLYMESH_TRY(const auto here, nodes_here(given.mesh));
   if (here.size() == 1 && given.node.empty()) return here.front();
-  return make_error(errc::not_found, here.empty()
-                                         ? given.mesh + " has no node; check --mesh"
-                                         : "choose a node with --node: " + joined(here));
+  return make_error(errc::not_found, "choose a node with --node: " + joined(here));
 }
 
 exit_code print_backup(const invocation& args, std::string_view verb, const backup::manifest& x,
@@ -82,9 +75,8 @@ exit_code run_restore(const invocation& args, const backup_options& given) {
   if (!done) return report(done.error());
   auto& notes = done->notes;
   notes.push_back(done->from.node
-                  + " will never vote again in this mesh, because its votes are lost.");
-  notes.push_back(
-      "It follows the chain and serves clients, but counts as one of the nodes that may fail.");
+                  + " will catch up and serve clients. A voter gets a new vote key by itself, "
+                    "within an hour.");
   notes.push_back("Make sure that the old node is off, and that the user of tallyd owns "
                   + given.mesh + " and " + done->data.string() + ". Then start the node.");
   return print_backup(args, "Restored", done->from, notes);
@@ -105,8 +97,8 @@ void add_backup(command& program) {
   create.on_run([given](const invocation& args) { return run_backup(args, *given); });
 
   auto& restore = program.add("restore",
-                              "Restore a node from a backup; it never votes again.\n"
-                              "The node follows the chain and serves clients. Nothing is "
+                              "Restore a node from a backup.\n"
+                              "The node then catches up, and votes with a new key. Nothing is "
                               "overwritten: its data directory must be missing or empty.",
                               {"tally restore hq-monday --check",
                                "tally restore /srv/backup/hq-monday --mesh /etc/tallymesh"});

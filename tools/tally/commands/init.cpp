@@ -1,20 +1,14 @@
 // `tally init`: creates genesis, keys, tokens and configs of a mesh in a new directory.
-#include "configs/tokens.hpp"
 #include "contracts/lua/program.hpp"
 #include "contracts/model/contract.hpp"
+#include "tools/tally/membership/directory.hpp"
 #include "tools/tally/mesh.hpp"
 #include "tools/tally/output.hpp"
 
-#include <arpa/inet.h>
 #include <cerrno>
-#include <cstring>
 #include <ctime>
-#include <fcntl.h>
-#include <fstream>
 #include <iostream>
 #include <set>
-#include <sys/socket.h>
-#include <unistd.h>
 
 namespace tallymesh::tally {
 
@@ -22,7 +16,7 @@ namespace fs = std::filesystem;
 
 namespace {
 
-constexpr const char* account_name = "admin";
+using membership::toml_quoted;
 
 struct init_options {
   std::string directory;
@@ -38,11 +32,6 @@ struct planned_node {
   configs::tier tier{};
   std::uint16_t link_port = 0, gateway_port = 0;
 };
-
-error failed_to(std::string_view what, const fs::path& file) {
-  return make_error(errc::storage, "cannot " + std::string(what) + " " + file.string() + ": "
-                                       + std::strerror(errno));
-}
 
 result<std::vector<planned_node>> parsed_nodes(std::string_view text) {
   std::vector<planned_node> out;
@@ -69,97 +58,6 @@ result<std::vector<planned_node>> parsed_nodes(std::string_view text) {
                                           + std::to_string(limits::max_nodes));
 }
 
-/// Finds free ports and keeps them bound until all are found. Avoids the range that the kernel
-/// uses for outgoing connections. There, a connection to a stopped node can connect to itself,
-/// or another connection can occupy the port of the node.
-class free_ports {
-public:
-  free_ports() {
-    std::ifstream in("/proc/sys/net/ipv4/ip_local_port_range");
-    int first = 0;
-    if (in >> first && first > least_ + 1000 && first <= 65'536) end_ = first;
-  }
-  ~free_ports() {
-    for (const auto each : sockets_)
-      ::close(each);
-  }
-  free_ports(const free_ports&) = delete;
-  free_ports& operator=(const free_ports&) = delete;
-
-  result<std::uint16_t> take() {
-    constexpr int tries = 1000;
-    for (int i = 0; i < tries; ++i)
-      if (const auto port = bound(random_port())) return *port;
-    // Nearly all are in use: let the kernel choose.
-    if (const auto port = bound(0)) return *port;
-    return make_error(errc::unavailable,
-                      std::string("there is no free port: ") + std::strerror(errno));
-  }
-
-private:
-  std::uint16_t random_port() const {
-    std::array<std::uint8_t, 4> raw{};
-    random_bytes(raw);
-    std::uint32_t number = 0;
-    std::memcpy(&number, raw.data(), raw.size());
-    return static_cast<std::uint16_t>(
-        least_ + static_cast<int>(number % static_cast<std::uint32_t>(end_ - least_)));
-  }
-  std::optional<std::uint16_t> bound(std::uint16_t port) {
-    const int number = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (number < 0) return std::nullopt;
-    sockaddr_in address{};
-    address.sin_family = AF_INET;
-    address.sin_port = htons(port);
-    address.sin_addr.s_addr = htonl(INADDR_ANY);
-    socklen_t size = sizeof address;
-    auto* const raw = reinterpret_cast<sockaddr*>(&address);
-    if (::bind(number, raw, size) != 0 || ::getsockname(number, raw, &size) != 0) {
-      ::close(number);
-      return std::nullopt;
-    }
-    sockets_.push_back(number);
-    return ntohs(address.sin_port);
-  }
-
-  static constexpr int least_ = 10'000;
-  int end_ = 32'768; ///< first port that the kernel uses for outgoing connections
-  std::vector<int> sockets_;
-};
-
-result<void> write_file(const fs::path& file, std::string_view text, mode_t mode) {
-  const int number = ::open(file.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
-  if (number < 0) return failed_to("create", file);
-  bool written = true;
-  while (written && !text.empty()) {
-    const auto count = ::write(number, text.data(), text.size());
-    written = count > 0 || (count < 0 && errno == EINTR);
-    text.remove_prefix(count > 0 ? static_cast<std::size_t>(count) : 0);
-  }
-  // These files may be the only copy of keys and genesis, so sync them.
-  written = written && ::fsync(number) == 0;
-  const auto outcome = written ? result<void>{} : result<void>{failed_to("write", file)};
-  ::close(number);
-  return outcome;
-}
-
-result<void> make_directory(const fs::path& directory, fs::perms mode) {
-  std::error_code code;
-  fs::create_directories(directory, code);
-  if (!code) fs::permissions(directory, mode, code);
-  if (code)
-    return make_error(errc::storage, "cannot create the directory " + directory.string() + ": "
-                                         + code.message());
-  return {};
-}
-
-std::string toml_quoted(std::string_view text) {
-  std::string out = "\"";
-  for (const char c : text)
-    (out += c == '"' || c == '\\' ? "\\" : "") += c;
-  return out += '"';
-}
-
 std::string now_text() {
   const auto now = std::time(nullptr);
   std::tm parts{};
@@ -178,7 +76,7 @@ result<contract_entry> add_contract(const fs::path& directory, const std::string
   TALLYMESH_TRY(const auto parsed, contracts::parse(source, file));
   contract_entry out{parsed.name, "contracts/" + parsed.name + ".lua",
                      hash(digest_kind::contract, as_bytes(source))};
-  if (auto written = write_file(directory / out.file, source, 0644); !written) {
+  if (auto written = membership::write_file(directory / out.file, source, 0644); !written) {
     if (errno == EEXIST)
       return make_error(errc::conflict,
                         file + ": the contract " + parsed.name + " is given twice");
@@ -193,52 +91,24 @@ std::string genesis_entry(const init_options& options, const planned_node& node,
   return "\n[[node]]\nname = " + toml_quoted(node.name) + "\ntier = "
          + toml_quoted(to_string(node.tier)) + "\naddress = " + toml_quoted(address.to_text())
          + "\nlink_key = " + toml_quoted(link.hex()) + "\nvote_key = " + toml_quoted(vote.hex())
-         + "\n\n[[account]]\nname = " + toml_quoted(account_name)
+         + "\n\n[[account]]\nname = " + toml_quoted(membership::first_account)
          + "\nnode = " + toml_quoted(node.name) + "\nrole = \"admin\"\n";
-}
-
-std::string node_toml(const planned_node& node, const public_key& operator_key, bool may_act) {
-  return "# The node " + node.name
-         + ". configs/README.md describes every key; paths are relative to this file.\n"
-           "node = "
-         + toml_quoted(node.name)
-         + "\n"
-           "genesis = \"../genesis.toml\"\n"
-           "data_directory = \"data\"\n"
-           "link_key_file = \"link.key\"\n"
-           "vote_key_file = \"vote.key\"\n"
-           "\n[gateway]\n"
-           "listen = \"127.0.0.1:"
-         + std::to_string(node.gateway_port)
-         + "\"\ntokens_file = \"tokens\"\n\n[log]\nlevel = \"info\"\n\n# Operators can inspect "
-           "this node with `tally shell` (role read), or also restart actors and cut links "
-           "(role control).\n[[operator]]\nname = \"operator\"\nkey = \""
-         + operator_key.hex()
-         + "\"\n"
-           "role = \""
-         + (may_act ? "control" : "read") + "\"\n";
-}
-
-/// Only the token's hash is in the node's file. `tally` finds the token itself beside it.
-result<void> make_token(const fs::path& directory) {
-  TALLYMESH_CHECK(write_file(directory / "tokens",
-                             "# account, hash of its token, perhaps the last day\n", 0600));
-  TALLYMESH_TRY(const auto token,
-                configs::renew_token(directory / "tokens", account_name, std::nullopt));
-  return write_file(token_file(directory, account_name), token + "\n", 0600);
 }
 
 /// Creates the directory of a node. Returns its part of genesis.
 result<std::string> make_node(const init_options& options, const planned_node& node,
                               const public_key& operator_key) {
   const auto directory = fs::path(options.directory) / node.name;
-  TALLYMESH_CHECK(make_directory(directory, fs::perms::owner_all));
+  TALLYMESH_CHECK(membership::make_directory(directory, fs::perms::owner_all));
   const auto link = signing_key::generate(), vote = signing_key::generate();
   TALLYMESH_CHECK(link.save(directory / "link.key"));
   TALLYMESH_CHECK(vote.save(directory / "vote.key"));
-  TALLYMESH_CHECK(make_token(directory));
-  if (auto saved = write_file(directory / "node.toml",
-                              node_toml(node, operator_key, options.operator_may_act), 0644);
+  TALLYMESH_CHECK(membership::make_token(directory));
+  if (auto saved =
+          membership::write_file(directory / "node.toml",
+                                 membership::node_toml(node.name, node.gateway_port,
+                                                       operator_key, options.operator_may_act),
+                                 0644);
       !saved)
     return saved.error();
   return genesis_entry(options, node, link.public_part(), vote.public_part());
@@ -267,16 +137,16 @@ result<std::vector<planned_node>> make_mesh(const init_options& options) {
                       "--name is " + configs::in_quotes(options.name)
                           + ", expected a-z, 0-9 and -, starting with a letter");
   if (auto free = refuse_existing(directory); !free) return free.error();
-  free_ports ports;
+  TALLYMESH_TRY(auto ports, membership::find_free_ports(2 * nodes->size()));
   for (auto& each : *nodes)
     for (auto* port : {&each.link_port, &each.gateway_port}) {
-      TALLYMESH_TRY(const auto taken, ports.take());
-      *port = taken;
+      *port = ports.back();
+      ports.pop_back();
     }
-  if (auto made =
-          make_directory(directory / "contracts",
-                         fs::perms::owner_all | fs::perms::group_read | fs::perms::group_exec
-                             | fs::perms::others_read | fs::perms::others_exec);
+  if (auto made = membership::make_directory(
+          directory / "contracts", fs::perms::owner_all | fs::perms::group_read
+                                       | fs::perms::group_exec | fs::perms::others_read
+                                       | fs::perms::others_exec);
       !made)
     return made.error();
 
@@ -299,7 +169,7 @@ result<std::vector<planned_node>> make_mesh(const init_options& options) {
                + "\ndigest = " + toml_quoted(entry.source.hex()) + "\n";
   }
   // Written last, so that a directory with a genesis.toml is complete.
-  TALLYMESH_CHECK(write_file(directory / "genesis.toml", genesis, 0644));
+  TALLYMESH_CHECK(membership::write_file(directory / "genesis.toml", genesis, 0644));
   return nodes;
 }
 

@@ -37,7 +37,7 @@ std::vector<cell> status_line(const std::string& node, const result<json::value>
                               const result<json::value>& tables) {
   if (!status) return {node, {"unreachable", colour::red}};
   const auto& x = *status;
-  const auto state = text_at(x, "state", "?");
+  const auto state = text_at(x, "state", "?"), role = text_at(x, "role", "voter");
   const auto up = number_at(x, "peers_up"), total = number_at(x, "peers_total");
   // There is no block yet.
   const auto age = number_at(x, "height") == 0
@@ -46,7 +46,7 @@ std::vector<cell> status_line(const std::string& node, const result<json::value>
   return {
       text_at(x, "node", node),
       text_at(x, "tier", "-"),
-      {state, colour_of(state)},
+      {role == "voter" ? state : state + " (" + role + ")", colour_of(state)},
       grouped(static_cast<std::uint64_t>(std::max<std::int64_t>(0, number_at(x, "height")))),
       std::to_string(number_at(x, "view")),
       {std::to_string(up) + "/" + std::to_string(total),
@@ -215,9 +215,9 @@ std::vector<std::string> false_books(const std::string& node, http_client& clien
   if (!currencies) return unreadable(currencies.error());
   for (const auto& each : *currencies) {
     const auto name = text_at(each, "currency");
-    // A single page, so that all balances have the same height.
+    // Up to 1,000 rows are one page, so that all balances have the same height.
     const auto accounts = list_table(client, "settlement.accounts",
-                                     where_text({{"currency", name}}), limits::max_nodes);
+                                     where_text({{"currency", name}}), limits::max_members);
     if (!accounts) return unreadable(accounts.error());
     const auto sum = sum_of_balances(*accounts);
     if (sum != "0.0000")

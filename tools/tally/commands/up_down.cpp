@@ -20,10 +20,10 @@ struct process_options {
   bool force = false;
 };
 
-result<std::vector<gateway>> chosen(const process_options& options) {
+result<std::vector<gateway>> chosen(const process_options& options, with_retired which) {
   place where;
   where.mesh = options.directory.empty() ? options.mesh : options.directory;
-  auto all = find_gateways(where);
+  auto all = find_gateways(where, which);
   if (!all || options.node.empty()) return all;
   where.node = options.node;
   TALLYMESH_TRY(auto one, find_gateway(where));
@@ -77,7 +77,7 @@ result<void> wait_ready(starting& x, std::chrono::steady_clock::time_point end) 
 }
 
 exit_code run_up(const process_options& options, const invocation& args) {
-  auto gateways = chosen(options);
+  auto gateways = chosen(options, with_retired::no);
   if (!gateways) return report(gateways.error());
   std::vector<starting> all;
   for (auto& each : *gateways) {
@@ -119,7 +119,7 @@ exit_code run_up(const process_options& options, const invocation& args) {
 }
 
 exit_code run_down(const process_options& options, const invocation& args) {
-  auto gateways = chosen(options);
+  auto gateways = chosen(options, with_retired::yes);
   if (!gateways) return report(gateways.error());
   std::vector<std::pair<gateway, std::optional<node_process>>> all;
   for (auto& each : *gateways) {

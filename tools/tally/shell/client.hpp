@@ -14,7 +14,7 @@ using std::chrono::milliseconds;
 
 class mesh_client {
 public:
-  /// Starts connecting to `nodes` (indexes in genesis).
+  /// Starts connecting to `nodes` (indexes in `mesh.nodes`).
   mesh_client(const configs::genesis& mesh, const signing_key& key,
               const std::vector<node_index>& nodes);
   ~mesh_client();

@@ -62,7 +62,9 @@ std::int64_t highest(const std::vector<node_facts>& nodes) {
 std::vector<node_facts> gather(shell_session& session) {
   std::vector<node_facts> out;
   for (const auto each : session.everyone)
-    out.emplace_back().name = session.name_of(each);
+    out.push_back({.name = session.name_of(each),
+                   .number = each,
+                   .is_voter = !session.without_vote.contains(each)});
   const std::pair<topic, value_map node_facts::*> asked[] = {
       {topic::tree, &node_facts::tree},
       {topic::consensus, &node_facts::consensus},

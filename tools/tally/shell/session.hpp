@@ -21,7 +21,7 @@ using introspection::number_at;
 using introspection::text_at;
 
 struct shell_session {
-  const configs::genesis& mesh;
+  const configs::genesis& mesh; ///< with the nodes of today
   mesh_client& client;
   std::filesystem::path directory;  ///< mesh directory, if it is on this machine
   std::vector<node_index> everyone; ///< all nodes to connect to
@@ -31,6 +31,8 @@ struct shell_session {
   std::set<std::string> actors = {
       "node",    "consensus",  "mempool", "contract_executor", "ledger_writer", "switchboard",
       "gateway", "peer_links", "steward", "introspector"}; ///< known actors, for completion
+
+  std::set<node_index> without_vote = {};
 
   /// Limits number and length, because names come from a node.
   void remember_actor(const std::string& name) {

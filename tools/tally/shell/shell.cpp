@@ -1,5 +1,6 @@
 // `tally shell` and `tally operator`.
 #include "tools/tally/shell/editor.hpp"
+#include "tools/tally/shell/members.hpp"
 
 #include <algorithm>
 #include <cstdlib>
@@ -46,15 +47,16 @@ result<signing_key> key_of(const shell_options& options) {
 }
 
 result<std::vector<node_index>> chosen_of(const shell_options& options,
-                                          const configs::genesis& mesh) {
+                                          const shell_members& members) {
+  const auto& mesh = members.mesh;
   std::vector<node_index> out;
   std::string names;
-  for (node_index i = 0; i < mesh.nodes.size(); ++i) {
+  for (const auto i : members.present) {
     (names += names.empty() ? "" : ", ") += mesh.nodes[i].name;
     if (options.all || options.node == mesh.nodes[i].name) out.push_back(i);
   }
   if (!out.empty()) return out;
-  if (options.node.empty()) return std::vector<node_index>{0};
+  if (options.node.empty()) return std::vector<node_index>{*members.present.begin()};
   return make_error(errc::not_found, "there is no node " + configs::in_quotes(options.node)
                                          + " in this mesh; known nodes: " + names);
 }
@@ -113,19 +115,26 @@ exit_code run_shell(const shell_options& options, const invocation& args) {
   if (!mesh) return report(mesh.error());
   const auto key = key_of(options);
   if (!key) return report(key.error());
-  auto chosen = chosen_of(options, *mesh);
-  if (!chosen) return report(chosen.error());
-  std::vector<node_index> everyone;
-  for (node_index i = 0; i < mesh->nodes.size(); ++i)
-    everyone.push_back(i);
-  mesh_client client(*mesh, *key, everyone);
-  shell_session session{*mesh, client, {}, everyone, std::move(*chosen)};
   std::error_code failed;
-  if (fs::is_directory(options.mesh, failed)) session.directory = options.mesh;
+  const fs::path where = options.mesh;
+  const bool is_directory = fs::is_directory(where, failed);
+  shell_members members{*mesh};
+  members.read_files(is_directory ? where : where.parent_path());
+  std::optional<mesh_client> client;
+  // `why` and `mesh` need all nodes. Nodes that do not answer in time are reported.
+  const auto connect = [&] {
+    client.emplace(members.mesh, *key, members.everyone());
+    client->wait_for(members.everyone(), std::chrono::seconds(options.wait_s));
+  };
+  connect();
+  if (members.ask_nodes(*client, options.node)) connect();
+  auto chosen = chosen_of(options, members);
+  if (!chosen) return report(chosen.error());
+  shell_session session{members.mesh, *client, {}, members.everyone(), std::move(*chosen)};
+  session.without_vote = members.without_vote;
+  if (is_directory) session.directory = where;
   session.json = args.json();
   session.terminal = ::isatty(STDOUT_FILENO) == 1;
-  // `why` and `mesh` need all nodes. Nodes that do not answer in time are reported.
-  client.wait_for(everyone, std::chrono::seconds(options.wait_s));
   if (!options.commands.empty())
     return run_line(session, options.commands) ? exit_code::ok : exit_code::failed;
   if (::isatty(STDIN_FILENO) == 1 && session.terminal) return converse(session);

@@ -36,7 +36,7 @@ export function Verdict({ withAdvice }) {
   const known = mesh && !stale;
   const sick = known ? sickFirst(mesh.nodes).filter((each) => each.state !== 'ok') : [];
   const [tone, sentence] = known ? verdictOf(mesh, sick) : ['plain', t(stale ? 'verdict.stale' : 'loading')];
-  const counts = known && t('verdict.counts', { ...mesh, n: mesh.nodes.length });
+  const counts = known && t('verdict.counts', { ...mesh, n: mesh.nodes.filter((each) => each.voter).length });
   const more = known && (mesh.taking_part === mesh.quorum && sick.length ? 'verdict.no_spare' : mesh.verdict === 'idle' && 'verdict.idle');
   return html`
     <section class="verdict ${tone}" aria-busy=${!mesh && !stale}>

@@ -8,7 +8,7 @@ import { html } from '../ui.js';
 
 const mostLargeTiles = 8;
 
-const State = ({ of }) => (live.stale ? html`<${Unknown} />` : html`<${Badge} tone=${toneOf(of)}>${t(`state.${of.state}`)}<//>`);
+const State = ({ of }) => (live.stale ? html`<${Unknown} />` : html`<${Badge} tone=${toneOf(of)}>${t(of.state === 'ok' && !of.voter ? 'state.observer' : `state.${of.state}`)}<//>`);
 const lagOf = ({ lag }) => (lag === undefined || live.stale ? html`<${Unknown} />` : lag ? t('lag.blocks', { n: lag }) : t('lag.none'));
 
 function linkOf(node, mesh) {

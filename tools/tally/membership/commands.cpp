@@ -1,0 +1,446 @@
+// `tally node`: adds, removes, rekeys and moves the nodes of a running mesh (README.md).
+#include "tools/tally/membership/change.hpp"
+#include "tools/tally/membership/invitation.hpp"
+#include "tools/tally/processes.hpp"
+
+#include <csignal>
+#include <iostream>
+#include <spdlog/fmt/fmt.h>
+
+namespace tallymesh::tally::membership {
+
+using namespace std::chrono_literals;
+
+namespace {
+
+constexpr std::int64_t fewest_voters = 4;
+
+class node_command : public node_change {
+public:
+  node_command(const change_options& given, const invocation& args)
+      : node_change(given, args), options_(given), name_(given.name), mesh_(given.where.mesh),
+        directory_(mesh_ / name_) {}
+
+  result<bool> add() {
+    TALLYMESH_TRY(auto x, invitation_for(options_.observer ? "observer" : "voter"));
+    const bool is_new = subject().is_null();
+    const bool votes = x.purpose == "voter";
+    const auto make_plan = [&] {
+      const int more = votes && !is_voter(subject());
+      plan out{fmt::format("add the {} {} ({}) at {}", x.purpose, name_, x.tier, x.address),
+               now().voters() + more, now().alive() + more};
+      if (!is_new && (!has_key_of(x) || role() == "retired" || role() == "leaving"))
+        out.refusal = "the name " + name_ + " is taken; names are never used again";
+      return out;
+    };
+    if (!show_plan(make_plan)) return false;
+    if (const auto done = admit(x, "add_node", {{"tier", x.tier}, {"observer", !votes}});
+        !done || !*done)
+      return done;
+    return wait([&] { return obstacle_to_work(); })
+           && end("in_force", name_ + (votes ? " votes" : " observes"));
+  }
+
+  result<bool> rekey() {
+    if (!is_member()) return false;
+    TALLYMESH_TRY(auto x, invitation_for("rekey"));
+    const auto make_plan = [&] {
+      plan out{"replace the keys of " + name_
+                   + (x.address.empty() ? "" : ", and move it to " + x.address),
+               now().voters(), others_alive() + is_voter(subject())};
+      if (const auto quorum = number_at(now().answer, "quorum"); others_alive() < quorum)
+        out.refusal = fmt::format("{} cannot vote during the change, so {} other voters must "
+                                  "be alive, but only {} are",
+                                  name_, quorum, others_alive());
+      return out;
+    };
+    if (!show_plan(make_plan)) return false;
+    if (const auto done = admit(x, "rekey_node", {}); !done || !*done) return done;
+    return wait([&] { return obstacle_to_work(); })
+           && end("in_force",
+                  name_ + " works with new keys, and its old keys are no longer valid");
+  }
+
+  result<bool> remove() {
+    if (role() != "retired" && !is_member()) return false;
+    if (!show_plan([&] { return plan_removal(); })) return false;
+    if (role() != "retired" && role() != "leaving")
+      if (const auto done = vote("remove_node", {{"name", name_}}); !done || !*done)
+        return done;
+    if (!wait([&] { return obstacle_to_leaving(); })) return false;
+    if (role() != "retired") return end("refused", "the voters have taken the removal back");
+    if (is_here())
+      TALLYMESH_CHECK(configs::replace_file(
+          retired_file(directory_),
+          "This node has left the mesh. `tally` uses it only with --node.\n"));
+    return end("in_force", name_ + " has left the mesh and may be switched off now");
+  }
+
+  result<bool> keep() {
+    if (!is_member()) return false;
+    const auto make_plan = [&] {
+      return plan{"take back the removal of " + name_, now().voters(), now().alive(),
+                  role() == "leaving" ? "" : name_ + " is not leaving"};
+    };
+    if (!show_plan(make_plan)) return false;
+    TALLYMESH_TRY(const bool decided, vote("keep_node", {{"name", name_}}));
+    return decided && end("in_force", name_ + " stays a voter");
+  }
+
+  result<bool> move() {
+    const auto address = configs::endpoint::from_text(options_.address);
+    if (!address)
+      return make_error(errc::malformed, "the address is "
+                                             + configs::in_quotes(options_.address)
+                                             + ", expected HOST:PORT");
+    if (!is_member()) return false;
+    const auto from = text_at(subject(), "address"), to = address->to_text();
+    const auto make_plan = [&] {
+      plan out{fmt::format("move {} from {} to {}", name_, from, to), now().voters(),
+               now().alive()};
+      if (now().voters() > 1 && !now().has_survivors()
+          && others_alive() < number_at(now().answer, "quorum"))
+        out.refusal = "the mesh would have no quorum while " + name_
+                      + " moves; start the missing voters first";
+      return out;
+    };
+    if (!show_plan(make_plan)) return false;
+    if (from != to)
+      if (const auto done = vote("move_node", {{"name", name_}, {"address", to}});
+          !done || !*done)
+        return done;
+    if (is_here()) TALLYMESH_CHECK(listen_at(directory_, *address));
+    const auto moved = "all nodes look for " + name_ + " at " + to;
+    if (!is_here() || options_.no_start || !node_process::find(directory_))
+      return end("in_force",
+                 moved
+                     + (is_here() ? ". Restart it there"
+                                  : ". Restart it there, with this address as link.listen"));
+    TALLYMESH_CHECK(stop());
+    TALLYMESH_CHECK(start());
+    return wait([&] { return obstacle_to_work(); }) && end("in_force", moved);
+  }
+
+private:
+  std::string role() const { return text_at(subject(), "role"); }
+  std::int64_t others_alive() const { return now().alive() - flag_at(subject(), "votes"); }
+  bool has_key_of(const invitation& x) const {
+    return text_at(subject(), "link_key") == x.link_key.hex();
+  }
+  bool is_here() const {
+    return options_.where.url.empty() && exists(directory_ / "node.toml");
+  }
+
+  bool is_member() {
+    if (subject().is_null())
+      return end("refused", "there is no node " + name_ + "; see `tally node list`");
+    return role() != "retired" || end("refused", name_ + " has left the mesh");
+  }
+
+  plan plan_removal() const {
+    plan out{"remove " + name_};
+    for (const auto& each : now().nodes())
+      if (text_at(each, "role") == "voter" && text_at(each, "node") != name_) {
+        ++out.voters;
+        out.alive += flag_at(each, "votes");
+      }
+    if (role() != "voter") return out;
+    const auto needed = out.voters - faulty_of(out.voters);
+    if (out.voters < fewest_voters)
+      out.refusal = "a mesh needs at least 4 voters; add one first, or replace a lost host "
+                    "with `tally node rekey`";
+    else if (out.alive < needed && !now().has_survivors())
+      out.refusal = fmt::format("{} of the remaining voters must be alive, but only {} are; "
+                                "start or remove the missing ones first",
+                                needed, out.alive);
+    return out;
+  }
+
+  /// Has no key yet if this command is to create it.
+  result<invitation> invitation_for(const std::string& purpose) {
+    if (!options_.invitation.empty()) return given_invitation(purpose == "rekey");
+    if (!options_.fingerprint.empty())
+      return make_error(errc::bad_config, "--fingerprint needs --invitation");
+    // An earlier run may have been interrupted after the decision.
+    if (auto earlier = read_invitation(invitation_file(mesh_, name_));
+        earlier && has_key_of(*earlier) && earlier->purpose == purpose
+        && (purpose != "rekey" || is_prepared(directory_) || flag_at(subject(), "rekeying")))
+      return earlier;
+    invitation x{"", purpose, name_, options_.tier, options_.address};
+    if (x.address.empty() && !is_here()) x.address = text_at(subject(), "address");
+    if (x.address.empty() && purpose != "rekey") {
+      TALLYMESH_TRY(const auto ports, find_free_ports(1));
+      const auto neighbor = text_at(now().node(text_at(now().answer, "node")), "address");
+      x.address = neighbor.substr(0, neighbor.rfind(':') + 1) + std::to_string(ports[0]);
+    }
+    TALLYMESH_CHECK(x.check());
+    return x;
+  }
+
+  result<invitation> given_invitation(bool is_rekey) {
+    const auto& file = options_.invitation;
+    TALLYMESH_TRY(auto x, read_invitation(file));
+    if (x.chain != text_at(now().answer, "chain"))
+      return make_error(errc::conflict, file + " is for another mesh");
+    if (x.node != name_ || is_rekey != (x.purpose == "rekey"))
+      return make_error(errc::conflict,
+                        fmt::format("{} is for `tally node {} {}`", file,
+                                    x.purpose == "rekey" ? "rekey" : "add", x.node));
+    if (options_.observer || !options_.address.empty()
+        || options_.tier != change_options().tier)
+      return make_error(errc::bad_config,
+                        "the invitation names role, tier and address; leave these options out");
+    // Anyone can sign an invitation, so only the fingerprint shows who has made it.
+    if (options_.fingerprint.empty() && !options_.dry_run)
+      return make_error(
+          errc::bad_config,
+          "ask the operator of " + name_
+              + " for the fingerprint, for example by phone, and give it with --fingerprint");
+    if (!options_.fingerprint.empty() && options_.fingerprint != x.fingerprint())
+      return make_error(errc::conflict, file
+                                            + " has another fingerprint; check it for typing "
+                                              "errors, or ask for the file again");
+    return x;
+  }
+
+  /// Lets the voters accept the key, and gives the node what it needs to start.
+  result<bool> admit(invitation& x, std::string_view action, json::object arguments) {
+    const bool is_local = options_.invitation.empty();
+    if (is_local && !has_key_of(x)) {
+      if (!can_decide())
+        return end("refused", "too few voters run in this mesh directory to decide; use `tally "
+                              "node prepare` and --invitation");
+      TALLYMESH_TRY(x, prepare(mesh_, x));
+    }
+    arguments["name"] = name_;
+    arguments["link_key"] = x.link_key.hex();
+    if (!x.address.empty()) arguments["address"] = x.address;
+    if (!has_key_of(x))
+      if (const auto done = vote(action, arguments); !done || !*done) return done;
+    TALLYMESH_TRY(const auto epochs, read_epochs(client()));
+    const auto welcome = welcome_for(x, number_at(subject(), "number"), epochs);
+    if (!is_local) {
+      const auto file = name_ + ".welcome";
+      TALLYMESH_CHECK(configs::replace_file(file, json::serialize(welcome) + "\n"));
+      note("welcome", file,
+           fmt::format(
+               "Decided. Send {0} to the operator of {1}, who runs `tally node join {0}`.",
+               file, name_));
+      return true;
+    }
+    if (is_prepared(directory_)) {
+      TALLYMESH_CHECK(stop());
+      TALLYMESH_CHECK(join(mesh_, welcome));
+    }
+    if (options_.no_start)
+      return end("waiting", "Decided, but not in force until " + name_ + " is started");
+    TALLYMESH_CHECK(start());
+    return true;
+  }
+
+  result<void> stop() const {
+    const auto running = node_process::find(directory_);
+    if (running) running->send(SIGTERM);
+    if (!running || running->wait_for_end(60s)) return {};
+    return make_error(
+        errc::unavailable,
+        name_ + " did not stop; use `tally down --force`, then repeat this command");
+  }
+
+  result<void> start() {
+    if (!node_process::find(directory_)) TALLYMESH_CHECK(node_process::start(directory_));
+    auto where = options_.where;
+    where.node = name_;
+    TALLYMESH_TRY(const auto at, find_gateway(where));
+    started_.emplace(at.target);
+    note("gateway", at.target.url(),
+         "Started " + name_ + " with the gateway " + at.target.url() + ".");
+    return {};
+  }
+
+  std::string obstacle_to_work() {
+    const auto x = subject();
+    if (started_ && !node_process::find(directory_))
+      return name_ + ", which has stopped; see " + log_file(directory_).string();
+    if (!flag_at(x, "up")) return name_ + " to start at " + text_at(x, "address");
+    if (role() != "observer"
+        && (!flag_at(x, "votes") || flag_at(x, "rekeying") || flag_at(now().answer, "sealed")))
+      return number_at(x, "lag") > 0
+                 ? fmt::format("{} to catch up, {} blocks", name_, grouped(number_at(x, "lag")))
+             : role() == "invited" ? name_ + " to report its start"
+                                   : "an epoch with the new vote key of " + name_;
+    if (!started_) return "";
+    const auto ready = started_->send({http_method::get, "/readyz"});
+    return ready && ready->status == 200 ? "" : name_ + " to be ready";
+  }
+
+  /// S28.4.
+  std::string obstacle_to_leaving() const {
+    if (role() == "leaving")
+      return "the other voters to offer new keys; keep " + name_ + " running";
+    const auto last = number_at(subject(), "last_epoch");
+    const auto arrived = std::ranges::count_if(now().nodes(), [&](const auto& x) {
+      return is_voter(x) && number_at(x, "epoch") > last;
+    });
+    const auto needed = now().voters() - faulty_of(now().voters());
+    if (last == 0 || arrived >= needed) return "";
+    return fmt::format("{} more voters to begin epoch {}; keep {} running", needed - arrived,
+                       last + 1, name_);
+  }
+
+  const change_options& options_;
+  const std::string name_;
+  const fs::path mesh_, directory_;
+  std::optional<http_client> started_; ///< of the node, if this command has started it
+};
+
+using options_ptr = std::shared_ptr<change_options>;
+
+command& declare_change(command& to, const options_ptr& given,
+                        result<bool> (node_command::*run)()) {
+  to.argument("NAME", given->name, "Name of the node");
+  to.flag("--dry-run", given->dry_run, "Only print the plan");
+  to.option("--within", given->within_s, "Seconds to wait until the change is in force", 1,
+            86'400);
+  given->where.declare(to, false);
+  to.option("--node", given->where.node,
+            "Vote only for this node (default: all in the mesh directory)");
+  to.on_run([given, run](const invocation& args) {
+    node_command change(*given, args);
+    if (const auto connected = change.connect(); !connected) return report(connected.error());
+    const auto done = (change.*run)();
+    return done ? change.code() : report(done.error());
+  });
+  return to;
+}
+
+exit_code run_prepare(const change_options& given, const invocation& args) {
+  const auto made = prepare(given.where.mesh, {"",
+                                               given.rekey      ? "rekey"
+                                               : given.observer ? "observer"
+                                                                : "voter",
+                                               given.name, given.tier, given.address});
+  if (!made) return report(made.error());
+  const auto file = invitation_file(given.where.mesh, given.name).string();
+  if (args.json())
+    print_json(
+        {{"node", given.name}, {"invitation", file}, {"fingerprint", made->fingerprint()}});
+  else
+    std::cout << fmt::format(
+        "Invitation:  {0} (contains no secrets)\nFingerprint: {1}\n\nNext:\n"
+        "  1. Send the file to the administrators of the voters. Tell them the fingerprint by "
+        "phone.\n"
+        "  2. Each runs: tally node {2} {3} --invitation {3}.invitation --fingerprint ...\n"
+        "  3. One sends you a file. Then run: tally node join {3}.welcome --mesh {4}\n",
+        file, made->fingerprint(), given.rekey ? "rekey" : "add", given.name, given.where.mesh);
+  return exit_code::ok;
+}
+
+exit_code run_join(const std::string& mesh, const std::string& file, const invocation& args) {
+  const auto text = configs::read_bounded(file, std::size_t{1} << 30);
+  if (!text) return report(text.error());
+  const auto welcome = parse_json(*text);
+  const auto done = welcome ? join(mesh, *welcome) : result<void>(welcome.error());
+  if (!done) return report(make_error(done.error().code, file + ": " + done.error().context));
+  const auto name = text_at(*welcome, "node");
+  if (args.json())
+    print_json({{"node", name}});
+  else
+    std::cout << fmt::format("{0} is configured. Start it with `tally up {1} {0}` or "
+                             "`systemctl restart tallyd@{0}`.\n",
+                             name, mesh);
+  return exit_code::ok;
+}
+
+} // namespace
+
+} // namespace tallymesh::tally::membership
+
+void tallymesh::tally::add_node(command& program) {
+  using namespace membership;
+  const auto given = std::make_shared<change_options>();
+  auto& node =
+      program.add("node",
+                  "Add, remove, rekey and move the nodes of a running mesh.\nA quorum of "
+                  "voters decides. The exit code is 0 when the change is in force, and 1 if it "
+                  "is\nrefused or not in force yet. Repeat a command to continue it.",
+                  {"tally node list", "tally node add east", "tally node remove hq --dry-run"});
+
+  auto& list =
+      node.add("list",
+               "Show who votes, observes or lags, and how many may fail.\nVerifies all changes "
+               "of voters since genesis. The exit code is 1 without a quorum.",
+               {"tally node list", "tally node list --node coop -o json"});
+  given->where.declare(list, true);
+  list.on_run([given](const invocation& args) {
+    const auto code = list_nodes(given->where, args);
+    return code ? *code : report(code.error());
+  });
+
+  auto& add = declare_change(
+      node.add("add",
+               "Vote for a new node.\nWithout --invitation, creates and starts the node in "
+               "this mesh directory.",
+               {"tally node add east --tier level2", "tally node add shop --observer",
+                "tally node add east --invitation east.invitation --fingerprint 3f2a-..."}),
+      given, &node_command::add);
+  declare_change(node.add("remove",
+                          "Vote to remove a node for good.\nKeep it running until this command "
+                          "says that it may be switched off.",
+                          {"tally node remove hq --dry-run", "tally node remove hq"}),
+                 given, &node_command::remove);
+  declare_change(node.add("keep", "Vote to take back a removal that is not in force yet.",
+                          {"tally node keep hq"}),
+                 given, &node_command::keep);
+  auto& rekey = declare_change(
+      node.add("rekey",
+               "Vote to replace the keys of a node, if they are stolen or lost.\nWithout "
+               "--invitation, creates them and restarts the node in this mesh directory.\nA "
+               "node that has only lost its data needs no command.",
+               {"tally node rekey coop",
+                "tally node rekey coop --invitation coop.invitation --fingerprint 3f2a-..."}),
+      given, &node_command::rekey);
+  auto& moving = declare_change(
+      node.add("move",
+               "Change the address of a node.\nIts own administrator decides alone; a quorum "
+               "can, too. Also sets link.listen if the node is in\nthis mesh directory, and "
+               "restarts it if `tally up` has started it.",
+               {"tally node move coop 10.0.0.7:7400"}),
+      given, &node_command::move);
+  moving.argument("ADDRESS", given->address, "HOST:PORT where the other nodes will reach it");
+
+  auto& preparing =
+      node.add("prepare",
+               "On the host of a node: create its keys and an invitation file.\nThe mesh "
+               "directory needs copies of genesis.toml and `contracts`.",
+               {"tally node prepare east --address east.example:7400 --tier level2",
+                "tally node prepare coop --rekey"});
+  preparing.argument("NAME", given->name, "Name of the node");
+  preparing.flag("--rekey", given->rekey, "New keys for a node of the mesh");
+  preparing.on_run([given](const invocation& args) { return run_prepare(*given, args); });
+
+  const auto file = std::make_shared<std::string>();
+  auto& joining =
+      node.add("join", "On the host of a prepared node: read the answer of the voters.",
+               {"tally node join east.welcome"});
+  joining.argument("FILE", *file, "Welcome file from `tally node add` or `tally node rekey`");
+  joining.on_run([given, file](const invocation& args) {
+    return run_join(given->where.mesh, *file, args);
+  });
+
+  for (auto* each : {&add, &rekey}) {
+    each->option("--invitation", given->invitation, "File from `tally node prepare`");
+    each->option("--fingerprint", given->fingerprint,
+                 "Its fingerprint, as the node's operator tells it");
+  }
+  for (auto* each : {&add, &rekey, &preparing})
+    each->option("--address", given->address, "HOST:PORT where the other nodes will reach it");
+  for (auto* each : {&add, &preparing}) {
+    each->option("--tier", given->tier, "level1, level2, level3 or service");
+    each->flag("--observer", given->observer, "A full copy without a vote");
+  }
+  for (auto* each : {&add, &rekey, &moving})
+    each->flag("--no-start", given->no_start, "Do not start the node");
+  for (auto* each : {&preparing, &joining})
+    each->option("--mesh", given->where.mesh, "Mesh directory", "TALLYMESH_MESH");
+}

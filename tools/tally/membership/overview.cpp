@@ -1,0 +1,231 @@
+#include "tools/tally/membership/overview.hpp"
+
+#include "tools/tally/operations.hpp"
+
+#include <iostream>
+#include <spdlog/fmt/fmt.h>
+
+namespace tallymesh::tally::membership {
+
+using namespace std::chrono_literals;
+
+bool is_voter(const json::value& node) {
+  const auto role = text_at(node, "role");
+  return role == "voter" || role == "leaving";
+}
+
+static cell state_of(const json::value& node) {
+  const auto state = text_at(node, "state"), role = text_at(node, "role");
+  if (role == "retired") return flag_at(node, "up") ? "still running" : "-";
+  if (role == "observer" && state.empty()) return "unknown here";
+  if (!flag_at(node, "up")) return {"not connected", colour::red};
+  if (state.empty()) return {"joining", colour::yellow};
+  if (state == "observing") return {"has no vote key", colour::yellow};
+  if (state != "ok") return {state == "catching_up" ? "catching up" : state, colour::yellow};
+  if (!is_voter(node)) return {"observes", colour::green};
+  return flag_at(node, "votes") ? cell("votes", colour::green)
+                                : cell("catching up", colour::yellow);
+}
+
+json::value overview::node(const std::string& name) const {
+  for (const auto& each : nodes())
+    if (text_at(each, "node") == name) return each;
+  return nullptr;
+}
+
+std::int64_t overview::voters() const { return std::ranges::count_if(nodes(), is_voter); }
+
+std::int64_t overview::alive() const { return voters() - std::ssize(missing()); }
+
+std::vector<std::string> overview::missing() const {
+  std::vector<std::string> out;
+  for (const auto& each : nodes())
+    if (is_voter(each) && !flag_at(each, "votes"))
+      out.push_back(text_at(each, "node") + " (" + state_of(each).text + ")");
+  return out;
+}
+
+result<overview> read_overview(http_client& client) {
+  TALLYMESH_TRY(const auto status, get_json(client, "/v1/status"));
+  result<json::value> answer = json::value();
+  poll_until(5s, 100ms, [&] { // the node repeats an answer for half a second
+    answer = get_json(client, "/v1/nodes");
+    return answer && number_at(*answer, "height") >= number_at(status, "height");
+  });
+  if (!answer) return answer.error();
+  return overview{std::move(*answer)};
+}
+
+result<std::string> read_epochs(http_client& client) {
+  std::string out;
+  for (std::int64_t after = 0; out.size() < std::size_t{1} << 30;) {
+    TALLYMESH_TRY(const auto page,
+                  get_json(client, "/v1/epochs?after=" + std::to_string(after)));
+    for (const auto& each : list_at(page, "epochs"))
+      out += text_at(each, "handover") + "\n";
+    if (number_at(page, "next") <= after || list_at(page, "epochs").empty()) return out;
+    after = number_at(page, "next");
+  }
+  return make_error(errc::too_large, client.target().url() + " reports too many epochs");
+}
+
+result<std::vector<gateway>> answering_gateways(const place& where,
+                                                const std::string& subject) {
+  std::vector<gateway> all(1), out;
+  if (where.node.empty() && where.token.empty() && where.account == place().account) {
+    TALLYMESH_TRY(all, find_gateways(where));
+  } else {
+    TALLYMESH_TRY(all[0], find_gateway(where));
+  }
+  auto clients = clients_of(all);
+  const auto statuses = ask_all(clients, "/v1/status");
+  std::multimap<std::tuple<bool, bool, bool, std::int64_t>, gateway> ranked;
+  for (std::size_t i = 0; i < all.size(); ++i) {
+    if (!statuses[i]) continue;
+    const auto& x = *statuses[i];
+    all[i].node = text_at(x, "node");
+    ranked.emplace(std::tuple(!is_voter(x), all[i].node == subject,
+                              text_at(x, "state") != "running", ~number_at(x, "height")),
+                   all[i]);
+  }
+  if (ranked.empty()) return statuses.front().error();
+  for (const auto& each : ranked)
+    out.push_back(each.second);
+  return out;
+}
+
+std::string tolerance_text(std::int64_t voters, std::int64_t alive) {
+  const auto quorum = voters - faulty_of(voters);
+  return fmt::format("voters n = {}, faults tolerated f = {}, quorum {}; {} alive, {}", voters,
+                     faulty_of(voters), quorum, alive,
+                     alive < quorum    ? "too few"
+                     : alive == quorum ? "none may fail"
+                                       : std::to_string(alive - quorum) + " may fail");
+}
+
+json::value tolerance_json(std::int64_t voters, std::int64_t alive) {
+  const auto quorum = voters - faulty_of(voters);
+  return {{"voters", voters},
+          {"faulty", faulty_of(voters)},
+          {"quorum", quorum},
+          {"alive", alive},
+          {"may_fail", alive - quorum}};
+}
+
+/// False if there is no genesis file to start from. Errors: those of read_handovers; conflict.
+static result<bool> verify_epochs(const place& where, http_client& client,
+                                  const overview& now) {
+  const auto genesis =
+      configs::load_genesis(std::filesystem::path(where.mesh) / "genesis.toml");
+  if (!genesis || genesis->chain.hex() != text_at(now.answer, "chain")) return false;
+  TALLYMESH_TRY(const auto text, read_epochs(client));
+  const auto all = read_handovers(text, genesis->first_roster(), genesis->chain);
+  const auto wrong = client.target().url() + " reports voters that do not follow from genesis";
+  if (!all) return make_error(all.error().code, wrong + ": " + all.error().context);
+  const auto epoch = number_at(now.answer, "epoch");
+  auto proven = genesis->first_roster();
+  for (const auto& each : *all)
+    if (each.next.epoch == epoch) proven = each.next;
+  const bool same = std::ssize(proven.voters) == now.voters()
+                    && std::ranges::all_of(proven.voters, [&](const auto& x) {
+                         return is_voter(now.node(x.name));
+                       });
+  if (proven.epoch == epoch && (same || flag_at(now.answer, "sealed"))) return true;
+  return make_error(errc::conflict, wrong + "; ask another node");
+}
+
+/// One entry for each change that has votes, with the nodes that have voted.
+static result<json::array> open_votes(http_client& client, const overview& now) {
+  constexpr std::int64_t lifetime_ms = std::chrono::days(7) / 1ms;
+  TALLYMESH_TRY(const auto rows, list_table(client, "mesh.node_votes"));
+  std::map<std::array<std::string, 3>, json::array> motions;
+  for (const auto& x : rows)
+    if (number_at(x, "time_ms") > number_at(now.answer, "now_ms") - lifetime_ms
+        && is_voter(now.node(text_at(x, "node"))))
+      motions[{text_at(x, "action"), text_at(x, "subject"), text_at(x, "motion")}].emplace_back(
+          text_at(x, "node"));
+  json::array out;
+  for (const auto& [what, by] : motions)
+    out.push_back({{"action", what[0]}, {"subject", what[1]}, {"nodes", by}});
+  return out;
+}
+
+static void print_members(const overview& now) {
+  std::vector<std::vector<cell>> lines;
+  for (const auto& x : now.nodes()) {
+    const auto if_known = [&](const char* key) {
+      return member(x, key) && text_at(x, "role") != "retired"
+                 ? cell(grouped(number_at(x, key)))
+                 : cell::missing();
+    };
+    lines.push_back({text_at(x, "node"), text_at(x, "tier"), text_at(x, "role"), state_of(x),
+                     if_known("height"), if_known("lag"), text_at(x, "address"),
+                     text_at(x, "link_key").substr(0, 12)});
+  }
+  print_table(std::cout,
+              {{"node"},
+               {"tier"},
+               {"role"},
+               {"state"},
+               {"height", true},
+               {"lag", true},
+               {"address"},
+               {"link key"}},
+              lines);
+}
+
+static void print_lost_quorum(const overview& now) {
+  json::array names;
+  for (const auto& each : now.nodes())
+    if (flag_at(each, "votes")) names.emplace_back(text_at(each, "node"));
+  std::cout << "\nThis node sees no quorum. Start the missing nodes, or repair the network.\n";
+  if (now.alive() <= faulty_of(now.voters())) return;
+  std::cout << "Only if their votes are lost for good, the others can continue as survivors. "
+               "All operators must\nagree on one list; two lists can split the chain. Each "
+               "survivor restarts with this in node.toml:\n\n"
+            << "  [consensus]\n  survivors = " << harmless_json(json::serialize(names))
+            << "\n  survivors_epoch = " << number_at(now.answer, "epoch") << '\n';
+}
+
+result<exit_code> list_nodes(const place& where, const invocation& args) {
+  TALLYMESH_TRY(const auto gateways, answering_gateways(where, ""));
+  http_client client(gateways.front().target);
+  TALLYMESH_TRY(auto now, read_overview(client));
+  TALLYMESH_TRY(const bool verified, verify_epochs(where, client, now));
+  TALLYMESH_TRY(const auto votes, open_votes(client, now));
+  const auto quorum = number_at(now.answer, "quorum");
+  const auto code = now.alive() < quorum ? exit_code::differs : exit_code::ok;
+  if (args.json()) {
+    auto& out = now.answer.as_object();
+    out["tolerance"] = tolerance_json(now.voters(), now.alive());
+    out["verified"] = verified;
+    out["open_votes"] = votes;
+    print_json(now.answer);
+    return code;
+  }
+  print_members(now);
+  std::cout << "\nEpoch " << number_at(now.answer, "epoch")
+            << (verified ? ", verified from genesis"
+                         : ", not verified (--mesh has no genesis file of it)")
+            << (flag_at(now.answer, "sealed") ? ". The roles are those of the next one" : "")
+            << ".\nAs " << printable(gateways.front().node)
+            << " sees it: " << tolerance_text(now.voters(), now.alive()) << ".\n";
+  for (const auto& each : votes) {
+    std::vector<std::string> by;
+    for (const auto& name : list_at(each, "nodes"))
+      by.push_back(shown(name));
+    std::cout << printable(fmt::format("Open: {} {} has {} of {} votes ({}).",
+                                       text_at(each, "action"), text_at(each, "subject"),
+                                       by.size(), quorum, joined(by)))
+              << '\n';
+  }
+  if (now.has_survivors())
+    std::cout
+        << "The mesh continues with " << quorum
+        << " survivors. Start the other voters, or replace them with `tally node rekey`.\n";
+  else if (code != exit_code::ok)
+    print_lost_quorum(now);
+  return code;
+}
+
+} // namespace tallymesh::tally::membership

@@ -1,0 +1,89 @@
+#include "tools/tally/shell/members.hpp"
+
+#include "tools/tally/shell/session.hpp"
+
+namespace tallymesh::tally {
+
+bool shell_members::set(node_index number, const std::string& name, std::string_view address,
+                        const public_key& key) {
+  while (mesh.nodes.size() <= number)
+    mesh.nodes.push_back({"#" + std::to_string(mesh.nodes.size())});
+  auto& x = mesh.nodes[number];
+  const auto before = x;
+  x.name = name;
+  x.address = configs::endpoint::from_text(address).value_or(x.address);
+  x.link_key = key;
+  return x.address != before.address || x.link_key != before.link_key;
+}
+
+void shell_members::read_files(const std::filesystem::path& directory) {
+  std::vector<configs::node_config> local;
+  if (const auto names = nodes_here(directory))
+    for (const auto& name : *names)
+      if (auto config = configs::load_node(directory / name / "node.toml"))
+        local.push_back(std::move(*config));
+  auto longest = directory / "epochs";
+  const auto size_of = [](const std::filesystem::path& file) {
+    std::error_code missing;
+    const auto size = file_size(file, missing);
+    return missing ? 0 : size;
+  };
+  for (const auto& each : local)
+    if (size_of(each.epochs_file()) > size_of(longest)) longest = each.epochs_file();
+  const auto epochs = configs::load_epochs(longest, mesh);
+  const auto newest = epochs && !epochs->empty() ? epochs->back().next : mesh.first_roster();
+  for (const auto& each : newest.voters) {
+    set(each.number, each.name, each.address, each.link_key);
+    present.insert(each.number);
+  }
+  for (const auto& each : local) {
+    const auto key = signing_key::load(each.link_key_file);
+    if (!key) continue;
+    set(each.self, each.node, each.link.listen.to_text(), key->public_part());
+    if (present.insert(each.self).second) without_vote.insert(each.self);
+  }
+}
+
+bool shell_members::ask_nodes(mesh_client& client, const std::string& wanted) {
+  const auto answers = client.ask_all(everyone(), introspection::topic::hello);
+  std::vector<const value_map*> listed;
+  std::pair<std::ptrdiff_t, std::int64_t> best;
+  for (const auto& each : answers) {
+    if (!each) continue;
+    const auto agrees = [&](const auto& x) {
+      return x && list_at(*x, "nodes") == list_at(*each, "nodes");
+    };
+    const std::pair support{std::ranges::count_if(answers, agrees), number_at(*each, "height")};
+    const auto all = maps_at(*each, "nodes");
+    const auto is_valid = [](const value_map* x) {
+      return is_name(text_at(*x, "name")) && public_key::from_hex(text_at(*x, "link_key"));
+    };
+    const auto is_voter = [](const value_map* x) { return text_at(*x, "role") == "voter"; };
+    // A shorter list is from a node that is catching up.
+    if (support <= best || all.size() < mesh.nodes.size() || all.size() > limits::max_members
+        || !std::ranges::all_of(all, is_valid) || std::ranges::none_of(all, is_voter))
+      continue;
+    best = support;
+    listed = all;
+  }
+  bool changed = false;
+  for (node_index i = 0; i < listed.size(); ++i) {
+    const auto& x = *listed[i];
+    const auto name = text_at(x, "name"), role = text_at(x, "role");
+    const bool votes = role == "voter" || role == "leaving";
+    const bool differs =
+        !client.is_up(i)
+        && set(i, name, text_at(x, "address"), *public_key::from_hex(text_at(x, "link_key")));
+    if (votes)
+      without_vote.erase(i);
+    else
+      without_vote.insert(i);
+    if (votes || role == "observer" || name == wanted)
+      changed |= present.insert(i).second || differs;
+    else
+      changed |= present.erase(i) > 0;
+  }
+  return changed;
+}
+
+} // namespace tallymesh::tally
