@@ -1,5 +1,7 @@
 #include "configs/reconcile_config.hpp"
 
+#include "messages/bytes.hpp"
+
 #include <algorithm>
 #include <charconv>
 

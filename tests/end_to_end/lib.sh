@@ -11,6 +11,7 @@ start_test() {
   mesh=$scratch/mesh
   export TALLYMESH_MESH=$mesh
   background=() # processes that end with the test
+  other_meshes=() # mesh directories besides $mesh
   trap clean_up EXIT
   trap 'exit 143' INT TERM
 }
@@ -20,8 +21,10 @@ clean_up() {
   trap - EXIT INT TERM
   for each in "${background[@]}"; do kill "$each" 2> /dev/null || true; done
   for each in "${nodes[@]}"; do signal_node CONT "$each" 2> /dev/null || true; done
-  "$tally" down "$mesh" --within 10 --force > /dev/null 2>&1 || true
-  if [ "$code" -ne 0 ]; then tail -n 20 "$mesh"/*/tallyd.log >&2 || true; fi
+  for each in "$mesh" "${other_meshes[@]}"; do
+    "$tally" down "$each" --within 10 --force > /dev/null 2>&1 || true
+    if [ "$code" -ne 0 ]; then tail -n 20 "$each"/*/tallyd.log >&2 || true; fi
+  done
   rm -rf -- "$scratch"
   exit "$code"
 }
@@ -70,8 +73,8 @@ pid_of() { cat "$mesh/$1/tallyd.pid"; }
 signal_node() { kill "-$1" "$(pid_of "$2")"; }
 log_of() { printf '%s\n' "$mesh/$1/tallyd.log"; }
 
-# setting NODE KEY: a value in quotes from node.toml.
-setting() { sed -n "s/^$2 = \"\(.*\)\"/\1/p" "$mesh/$1/node.toml"; }
+# setting NODE KEY: the first such value in quotes from node.toml.
+setting() { sed -n "s/^$2 = \"\(.*\)\"/\1/p" "$mesh/$1/node.toml" | sed -n 1p; }
 url_of() { printf 'http://%s\n' "$(setting "$1" listen)"; }
 token_of() { cat "$mesh/$1/admin.token"; }
 link_address_of() { grep -A 3 "^name = \"$1\"" "$mesh/genesis.toml" | sed -n 's/^address = "\(.*\)"/\1/p'; }

@@ -120,4 +120,17 @@ BOOST_AUTO_TEST_CASE(the_search_shows_only_what_the_account_may_read) {
   BOOST_TEST(at.get("/v1/search?q=" + std::string(601, 'k')).get().status == 400u);
 }
 
+BOOST_AUTO_TEST_CASE(a_voter_without_its_key_is_reported) {
+  BOOST_TEST(coop_in_mesh(make_row({{"voter", true}, {"votes", false}}), 0).at("state")
+             == "observing");
+  BOOST_TEST(coop_in_mesh(make_row({{"voter", true}, {"votes", true}}), 0).at("state") == "ok");
+}
+
+BOOST_AUTO_TEST_CASE(a_node_that_is_not_in_its_own_tables_yet_is_unavailable) {
+  test_gateway at;
+  at.node.rules = at.node.rules->with_mesh({});
+  for (const auto* path : {"/v1/status", "/v1/nodes", "/v1/accounts"})
+    BOOST_TEST(at.get(path).get().status == 503u);
+}
+
 BOOST_AUTO_TEST_SUITE_END()

@@ -127,6 +127,15 @@ BOOST_AUTO_TEST_CASE(a_wrong_clock_is_named) {
   BOOST_TEST(says(diagnose(mesh, true, {}), "platform", "clock is 8 h behind the mesh's"));
 }
 
+BOOST_AUTO_TEST_CASE(observers_do_not_count_for_the_quorum) {
+  auto mesh = good_mesh();
+  mesh.push_back({.name = "shop", .is_voter = false});
+  const auto found = diagnose(mesh, false, {});
+  BOOST_TEST(found.taking_part == 4u);
+  BOOST_TEST(found.quorum == 3u);
+  BOOST_CHECK(found.findings.at(0).how == weight::harms);
+}
+
 BOOST_AUTO_TEST_CASE(observing_nodes_and_contradicting_signatures_are_reported_once) {
   auto mesh = good_mesh();
   put(mesh[1].tree, "observing", true);

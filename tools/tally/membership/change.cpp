@@ -79,6 +79,17 @@ static json::value count_in(const json::value& receipt) {
   return nullptr;
 }
 
+static std::string refusal_in(const json::value& receipt) {
+  static const std::map<std::string, std::string> reasons = {
+      {"bad_name", "this name has a meaning in the rights of contracts; choose another one"},
+      {"key_taken", "a node already has this key"},
+      {"too_many_nodes", "the mesh cannot have more nodes of this kind"},
+      {"approval_rules", "the voters could no longer meet the rules for approving contracts; "
+                         "change them first with `tally contract rules`"}};
+  const auto known = reasons.find(text_at(receipt, "detail"));
+  return known == reasons.end() ? reason_of(receipt) : known->second;
+}
+
 result<bool> node_change::vote(std::string_view action, const json::object& arguments) {
   const auto decides_alone = [&](const gateway& x) {
     return action == "move_node" && x.node == given_.name;
@@ -95,7 +106,7 @@ result<bool> node_change::vote(std::string_view action, const json::object& argu
   for (const auto& each : voters) {
     http_client voter(each.target);
     TALLYMESH_TRY(const auto receipt, perform(voter, "mesh", action, arguments));
-    if (!is_done(receipt)) return end("refused", reason_of(receipt));
+    if (!is_done(receipt)) return end("refused", refusal_in(receipt));
     const auto count = count_in(receipt);
     report_["votes"] = number_at(count, "votes");
     report_["needed"] = number_at(count, "needed");
