@@ -40,6 +40,7 @@ add_library(tallymesh_contracts STATIC
   execution/activation.cpp
   execution/builtin_rows.cpp
   execution/engine.cpp
+  execution/members.cpp
   execution/rules_in_force.cpp
   execution/transaction.cpp
   execution/transaction_host.cpp
@@ -49,6 +50,7 @@ add_library(tallymesh_contracts STATIC
   builtin/distribution.cpp
   builtin/erasure.cpp
   builtin/lifecycle.cpp
+  builtin/membership.cpp
   builtin/netting.cpp
   builtin/reconciliation.cpp
   builtin/settlement.cpp

@@ -118,6 +118,9 @@ void check_books(const storage::ledger& ledger) {
 
 void begin_epoch(actor_state& state) {
   state.epoch = state.context->epoch();
+  const auto& members = state.epoch->members;
+  if (const auto carried = contracts::check_vm(members.vm.version, members.vm.prices); !carried)
+    node::end_process(carried.error(), "epoch " + std::to_string(members.epoch));
   state.cut = with_all_lanes(state.cut, state.epoch->nodes.lanes);
   // The voters of an old epoch may be gone, so the newest ones vouch for erased blocks.
   state.fetch.emplace((state.epoch->newest.voters.size() - 1) / 3 + 1);

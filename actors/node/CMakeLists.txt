@@ -21,6 +21,7 @@ add_library(tallymesh_node STATIC
   ../steward/confirm_deliveries.cpp
   ../steward/duties.cpp
   ../steward/erasing.cpp
+  ../steward/taking_part.cpp
   ../steward/verify_proposals.cpp
 )
 tallymesh_cold_target(tallymesh_node)

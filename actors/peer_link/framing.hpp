@@ -21,7 +21,7 @@ enum class frame_kind : std::uint8_t {
       4, ///< body: text, why the connection ends; allowed at any time, always the last frame
 };
 
-constexpr std::uint16_t protocol_version = 3;
+constexpr std::uint16_t protocol_version = 4;
 constexpr std::size_t frame_header_bytes = 5;
 constexpr std::size_t hello_body_bytes = 2 + 32;
 constexpr std::size_t pong_body_bytes = 8;

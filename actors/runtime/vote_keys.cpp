@@ -15,14 +15,14 @@ result<void> vote_keys::add(std::uint32_t epoch, const signing_key& key) {
   return configs::replace_file(file_of(epoch), to_hex(key.seed()) + "\n");
 }
 
-result<public_key> vote_keys::offer(std::uint32_t epoch) {
+result<signing_key> vote_keys::offer(std::uint32_t epoch) {
   const std::lock_guard guard(lock_);
-  if (const auto known = signing_key::load(file_of(epoch))) return known->public_part();
+  if (const auto known = signing_key::load(file_of(epoch))) return known;
   std::error_code missing;
   std::filesystem::remove(file_of(epoch), missing); // otherwise a wrong mode would stay
   const auto made = signing_key::generate();
   TALLYMESH_CHECK(add(epoch, made));
-  return made.public_part();
+  return made;
 }
 
 result<std::optional<signing_key>> vote_keys::keep_only(const std::optional<public_key>& named,

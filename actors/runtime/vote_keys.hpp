@@ -14,7 +14,7 @@ public:
 
   /// The key that this node offers for an epoch. Created and synced on first use. Errors of all
   /// functions: storage.
-  result<public_key> offer(std::uint32_t epoch);
+  result<signing_key> offer(std::uint32_t epoch);
   result<void> add(std::uint32_t epoch, const signing_key& key);
   /// Destroys all keys that were made for this epoch or earlier ones, except `named`. Returns
   /// that one, if it is here.

@@ -27,6 +27,9 @@ constexpr std::size_t looked_at_once = 256;
 /// Pause before a duty is retried that failed because of a full disk or a running backup.
 constexpr std::int64_t duty_retry_ms = 20'000;
 
+/// Pause before the steward checks again whether the node has caught up.
+constexpr std::int64_t behind_retry_ms = 200;
+
 struct actor_state {
   static inline const char* name = "steward";
   node::context_ptr context;
@@ -36,6 +39,8 @@ struct actor_state {
   std::vector<bool> due;                   ///< for each duty, whether it must be checked
   std::optional<std::int64_t> retry_at_ms; ///< monotonic; set when the disk was full
   node::alarm alarm;
+  std::optional<contracts::node_role>
+      acts_as; ///< at the last check; none: it submitted nothing
   bool flush_due = false;
   bool continue_due = false; ///< a duty is unfinished, and the steward rests
 };
@@ -100,13 +105,27 @@ void set_alarm(self_ptr self) {
   if (next) state.alarm.set(self, *next, now.monotonic_ms);
 }
 
-/// Rests as long as it has worked, so that a long duty takes at most half a core.
-void continue_later(self_ptr self, std::int64_t worked_ms) {
-  auto& state = self->state;
-  const bool any = std::any_of(state.duties.begin(), state.duties.end(),
-                               [](const duty& each) { return each.is_unfinished(); });
-  if (!any || std::exchange(state.continue_due, true)) return;
-  self->delayed_send(self, std::chrono::milliseconds(worked_ms + 1), continue_atom::value);
+void continue_after(self_ptr self, std::int64_t pause_ms) {
+  if (std::exchange(self->state.continue_due, true)) return;
+  self->delayed_send(self, std::chrono::milliseconds(pause_ms), continue_atom::value);
+}
+
+bool is_behind(const node::context& context) {
+  const auto epoch = context.epoch();
+  return context.board.look().consensus.catching_up
+         || epoch->newest.epoch > epoch->members.epoch;
+}
+
+/// None if the tables do not have this node with its link key, or it has retired.
+std::optional<contracts::mesh_facts::node> own_entry(const node::context& context) {
+  const auto rules = context.in_force.look();
+  const auto& all = rules->mesh().nodes;
+  if (context.self() >= all.size()) return std::nullopt;
+  const auto& own = all[context.self()];
+  if (own.role == contracts::node_role::retired
+      || own.link_key != context.link_key.public_part())
+    return std::nullopt;
+  return own;
 }
 
 void continue_unfinished(self_ptr self) {
@@ -123,11 +142,20 @@ void look(self_ptr self) {
   if (!state.wired) return;
   const auto& context = *state.context;
   const auto began_ms = node::now().monotonic_ms;
+  auto own = own_entry(context);
+  if (own && is_behind(context)) { // old tables would cause operations that are no longer due
+    own.reset();
+    continue_after(self, behind_retry_ms);
+  }
+  const auto role = own ? std::optional(own->role) : std::nullopt;
+  if (std::exchange(state.acts_as, role) != role) state.due.assign(state.due.size(), true);
   const bool all_look = std::find(state.due.begin(), state.due.end(), false) == state.due.end();
   for (std::size_t i = 0; i < state.duties.size(); ++i) {
     if (!state.due[i]) continue;
     state.due[i] = false;
-    const auto owed = state.duties[i].look(context, looked_at_once);
+    const bool submits = own && state.duties[i].is_for(*own);
+    if (!submits && !state.duties[i].has_local_work) continue;
+    const auto owed = state.duties[i].look(context, submits ? looked_at_once : 0);
     if (!owed
         && (owed.error().code == errc::too_large || owed.error().code == errc::overloaded)) {
       state.retry_at_ms = node::now().monotonic_ms + duty_retry_ms;
@@ -144,7 +172,9 @@ void look(self_ptr self) {
     spdlog::error("this node's own operation for {} was refused: {}", what,
                   describe(why.result));
   set_alarm(self);
-  continue_later(self, node::now().monotonic_ms - began_ms);
+  // Rests as long as it has worked, so that a long duty takes at most half a core.
+  if (own && std::ranges::any_of(state.duties, [](const duty& x) { return x.is_unfinished(); }))
+    continue_after(self, node::now().monotonic_ms - began_ms + 1);
 }
 
 void learn(self_ptr self, const execution& x) {
@@ -174,6 +204,7 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
       [=](const node::execution_ptr& x) { learn(self, *x); },
       [=](answered_atom, const answer_ptr& x) {
         self->state.machine->answered(x->ids, x->verdicts, node::now().wall_ms);
+        set_alarm(self);
       },
       [=](node::alarm_atom, std::int64_t at_ms) {
         auto& now_state = self->state;

@@ -38,6 +38,7 @@ private:
     std::string id, table;
     block_height height = 0;
     bytes salt;
+    credentials signer;
     storage::table_sum_at sum;
   };
 
@@ -82,6 +83,7 @@ private:
                        contracts::text_in(row, "subject"),
                        static_cast<block_height>(contracts::number_in(row, "height")),
                        *find(row, "salt")->as<bytes>(),
+                       signer_for(context, row),
                        {}});
       if (found.size() == limit) break;
     }
@@ -110,7 +112,7 @@ private:
                        {{"id", x.id},
                         {"records", static_cast<std::int64_t>(what.records)},
                         {"content", raw(what.content.raw)},
-                        {"signature", raw(attest(context.epoch()->keys, what).signed_by.raw)}}),
+                        {"signature", raw(attest(x.signer, what).signed_by.raw)}}),
                    .purpose = "certificate " + x.id};
     statements_.emplace(x.id, std::move(statement));
     begun_.reset();

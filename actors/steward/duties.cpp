@@ -1,12 +1,22 @@
 #include "actors/steward/certifying.hpp"
 #include "actors/steward/confirm_deliveries.hpp"
 #include "actors/steward/erasing.hpp"
+#include "actors/steward/taking_part.hpp"
 #include "actors/steward/verify_proposals.hpp"
+#include "contracts/execution/members.hpp"
 
 namespace tallymesh::steward {
 
-std::vector<duty> duties_of(const node::context&) {
-  return {confirm_deliveries(), erasing(), certifying(), verify_proposals()};
+std::vector<duty> duties_of(node::context& context) {
+  return {taking_part(context), confirm_deliveries(), erasing(), certifying(),
+          verify_proposals()};
+}
+
+credentials signer_for(const node::context& context, const value_map& order) {
+  const auto signers = contracts::raw_in<digest>(order, "signers");
+  return ed25519_credentials(context.self(),
+                             contracts::certificate_domain(context.genesis().chain, signers),
+                             context.link_key, {});
 }
 
 } // namespace tallymesh::steward

@@ -21,8 +21,16 @@ struct duty {
   /// For long work, of which each `look` does a part: true if `look` must be called again.
   /// Between the parts, the steward rests and looks at other duties.
   std::function<bool()> is_unfinished = [] { return false; };
+  /// Whether a node in this role submits the operations.
+  bool (*is_for)(const contracts::mesh_facts::node&) =
+      [](const contracts::mesh_facts::node& x) { return x.is_present(); };
+  /// If true, `look` is also called while the node submits nothing, with a limit of 0.
+  bool has_local_work = false;
 };
 
-std::vector<duty> duties_of(const node::context& context);
+std::vector<duty> duties_of(node::context& context);
+
+/// Signs for the certificate that this row orders. It uses the link key, which every node has.
+credentials signer_for(const node::context& context, const value_map& order);
 
 } // namespace tallymesh::steward

@@ -1,7 +1,7 @@
 #include "actors/steward/erasing.hpp"
 
 #include "contracts/builtin/erasure.hpp"
-#include "contracts/execution/builtin_rows.hpp"
+#include "contracts/execution/members.hpp"
 
 #include <algorithm>
 #include <map>
@@ -213,8 +213,14 @@ private:
 
   // --- confirming
 
-  /// Erasures that are done here and that this node has not confirmed yet.
-  result<std::vector<owed>> unattested(std::size_t limit) const {
+  /// Erasures that are done here and that this node has not confirmed yet, and those that wait
+  /// only for removed nodes.
+  result<std::vector<owed>> unattested(std::size_t limit) {
+    const auto& mesh = rules_->mesh();
+    const bool may_finish = contracts::is_voter(mesh, self_)
+                            && std::ranges::count(mesh.nodes, contracts::node_role::retired,
+                                                  &contracts::mesh_facts::node::role)
+                                   > 0;
     TALLYMESH_TRY(const auto mark, ledger_.erased_through());
     const value ordered("ordered");
     const auto prefix = contracts::encode_key(orders_, orders_.indexes[chain::by_state],
@@ -227,9 +233,12 @@ private:
         order x{contracts::stored_row(each.row), {}};
         x.what = chain::order_of(x.row);
         if (x.what.height > mark) continue;
-        TALLYMESH_TRY(const auto mine,
-                      ledger_.row(attestations_.full_name, attestation_key(x)));
-        if (!mine.row) found.push_back(attestation_of(x));
+        TALLYMESH_TRY(const auto mine, has_attested(x, self_));
+        if (!mine) found.push_back(attestation_of(x));
+        if (mine && may_finish) {
+          TALLYMESH_TRY(const auto complete, have_all_attested(x));
+          if (complete) found.push_back(operation_on(x, "finish"));
+        }
         if (found.size() == limit) break;
       }
       if (page.next.empty()) break;
@@ -248,25 +257,36 @@ private:
     return std::move(*key);
   }
 
-  bytes attestation_key(const order& x) const {
+  result<bool> has_attested(const order& x, const std::string& node) const {
     auto key = identity(x);
-    key.emplace_back(self_);
-    return encoded(attestations_, key);
+    key.emplace_back(node);
+    TALLYMESH_TRY(const auto held,
+                  ledger_.row(attestations_.full_name, encoded(attestations_, key)));
+    return held.row.has_value();
+  }
+
+  result<bool> have_all_attested(const order& x) {
+    const auto& nodes = rules_->mesh().nodes;
+    for (std::size_t i = 0; i < nodes.size(); ++i, awaited_ = (awaited_ + 1) % nodes.size()) {
+      if (!nodes[awaited_].is_present()) continue;
+      TALLYMESH_TRY(const auto attested, has_attested(x, nodes[awaited_].name));
+      if (!attested) return false;
+    }
+    return true;
+  }
+
+  owed operation_on(const order& x, const char* action) const {
+    const auto key = identity(x);
+    return {"erasure", action,
+            contracts::make_row({{"id", key[0]}, {"node", key[1]}, {"number", key[2]}}),
+            to_hex(encoded(orders_, key))};
   }
 
   owed attestation_of(const order& x) const {
-    const auto signed_by = attest(context_.epoch()->keys, x.what).signed_by;
-    const auto key = identity(x);
-    owed said{.contract = "erasure",
-              .action = "attest",
-              .arguments = {},
-              .purpose = to_hex(encoded(orders_, key))};
-    auto& given = said.arguments;
-    put(given, "id", key[0]);
-    put(given, "node", key[1]);
-    put(given, "number", key[2]);
-    put(given, "signature", bytes(signed_by.raw.begin(), signed_by.raw.end()));
-    return said;
+    auto out = operation_on(x, "attest");
+    put(out.arguments, "signature",
+        contracts::raw_value(attest(signer_for(context_, x.row), x.what).signed_by));
+    return out;
   }
 
   const node::context& context_;
@@ -275,16 +295,17 @@ private:
   const std::string& self_;
   const contracts::table& orders_;
   const contracts::table& attestations_;
+  std::size_t awaited_ = 0; ///< checked first, because most orders wait for the same node
 };
 
 } // namespace
 
 duty erasing() {
-  return {"erasing",
-          {std::string(chain::orders_table)},
-          [](const node::context& context, std::size_t limit) {
-            return eraser(context).run(limit);
-          }};
+  return {.name = "erasing",
+          .tables = {std::string(chain::orders_table), std::string(contracts::members_table)},
+          .look = [](const node::context& context,
+                     std::size_t limit) { return eraser(context).run(limit); },
+          .has_local_work = true};
 }
 
 } // namespace tallymesh::steward

@@ -90,14 +90,15 @@ std::string public_text(const contracts::activation_refusal& why, const candidat
 }
 
 contracts::call_facts facts_at(const storage::ledger_head& head,
-                               const contracts::actor& proposer) {
+                               const contracts::actor& proposer, std::uint32_t epoch) {
   return {.who = proposer,
           .caller = {},
           .operation = {},
           .lane = 0,
           .position = 0,
           .height = head.height + 1,
-          .time_ms = head.time_ms};
+          .time_ms = head.time_ms,
+          .epoch = epoch};
 }
 
 /// The contracts that would be in force, or why the proposed one cannot be activated.
@@ -109,7 +110,8 @@ trial_activation activate(const candidate& x, const contracts::contract_set& now
                           const storage::ledger_head& head, contracts::overlay& over,
                           const contracts::table_source& below, contracts::engine& code,
                           std::uint64_t& gas_left) {
-  contracts::transaction on(now, over, below, facts_at(head, x.proposer));
+  contracts::transaction on(now, over, below,
+                            facts_at(head, x.proposer, now.mesh().newest.epoch));
   on.set_code_runner(&code);
   on.limit_activation(gas_left);
   auto why = contracts::activate(on, x.source, x.proposer);
@@ -150,7 +152,9 @@ struct past_block {
 
 bool changed_rules(const execution& x) {
   return std::any_of(x.changes.begin(), x.changes.end(), [](const change& each) {
-    return each.table == "mesh.contracts" || each.table == "mesh.accounts";
+    // A proposal adds a source, which changes nothing yet.
+    return each.table != "mesh.sources"
+           && std::ranges::count(contracts::rules_tables, each.table) > 0;
   });
 }
 
@@ -182,8 +186,8 @@ bool lacks_payloads(const past_block& x) {
                         [](const batch_ptr& each) { return each->erased > 0; });
 }
 
-/// Oldest first. Ends at the last change of contracts or accounts, since older blocks were
-/// executed under other rules, and at the last block with erased content, which cannot be
+/// Oldest first. Ends at the last change of contracts, accounts or nodes, since older blocks
+/// were executed under other rules, and at the last block with erased content, which cannot be
 /// executed again.
 std::vector<past_block> recent_blocks(const storage::ledger_view& ledger,
                                       const storage::ledger_head& head,

@@ -49,10 +49,11 @@ findings look_at(const node::context& context, const lifecycle::waiting_proposal
 
 duty verify_proposals() {
   return {
-      "contract proposals",
-      {"mesh.proposals", "mesh.verdicts"},
-      [mine = std::make_shared<std::optional<candidates>>()](
-          const node::context& context, std::size_t limit) -> result<std::vector<owed>> {
+      .name = "contract proposals",
+      .tables = {"mesh.proposals", "mesh.verdicts"},
+      .look = [mine = std::make_shared<std::optional<candidates>>()](
+                  const node::context& context,
+                  std::size_t limit) -> result<std::vector<owed>> {
         if (!*mine) {
           TALLYMESH_TRY(auto begun,
                         begun_verifications::open(context.config.data_directory / "verifying"));
@@ -62,7 +63,8 @@ duty verify_proposals() {
         }
         TALLYMESH_TRY(const auto open, waiting(context, std::min(limit, candidates_at_once)));
         return (*mine)->verdicts_on(open);
-      }};
+      },
+      .is_for = [](const contracts::mesh_facts::node& x) { return x.votes(); }};
 }
 
 } // namespace tallymesh::steward

@@ -1,6 +1,6 @@
 #include "contracts/builtin/accounts.hpp"
 
-#include "contracts/execution/builtin_rows.hpp"
+#include "contracts/execution/members.hpp"
 
 #include <algorithm>
 
@@ -27,12 +27,8 @@ std::optional<bool> flag_in(const value_map& given, std::string_view name) {
 }
 
 std::optional<public_key> key_in(const value_map& given) {
-  const auto* found = find(given, "key");
-  if (found == nullptr || found->is_null()) return std::nullopt;
-  public_key key;
-  const auto& raw = *found->as<bytes>();
-  std::copy(raw.begin(), raw.end(), key.raw.begin());
-  return key;
+  if (find(given, "key") == nullptr) return std::nullopt;
+  return raw_in<public_key>(given, "key");
 }
 
 bool has_administrator(const account_map& accounts) {
@@ -58,11 +54,16 @@ checked<void> store(transaction& tx, node_index home, const std::string& name, a
   TALLYMESH_CHECK(tx.put("mesh.accounts", row));
   mesh.put_account(home, name, std::move(x));
   if (!has_administrator(*mesh.nodes[home].accounts)) return refused("last_administrator");
-  tx.set_rules(tx.rules().with_mesh(std::move(mesh)));
-  return {};
+  return set_mesh(tx, std::move(mesh));
 }
 
 } // namespace
+
+checked<void> add_first(transaction& tx, node_index home) {
+  account first;
+  first.is_admin = true;
+  return store(tx, home, "admin", std::move(first));
+}
 
 checked<void> add(transaction& tx, const value_map& given) {
   TALLYMESH_TRY(const auto home, own_node(tx));
@@ -89,7 +90,7 @@ checked<void> change(transaction& tx, const value_map& given) {
   if (const auto key = key_in(given)) next.key = key;
   if (const auto& node = text_in(given, "admit"); !node.empty()) {
     const auto other = mesh.index_of(node);
-    if (!other || *other == home) return refused("unknown_node");
+    if (!is_present(mesh, node) || other == home) return refused("unknown_node");
     if (!next.key) return refused("no_key");
     next.admitted.insert(node);
   }

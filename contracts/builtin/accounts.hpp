@@ -23,4 +23,7 @@ constexpr std::size_t most_of_node = 4096;
 checked<void> add(transaction& tx, const value_map& given);
 checked<void> change(transaction& tx, const value_map& given);
 
+/// Gives a new node its administrator, `admin`.
+checked<void> add_first(transaction& tx, node_index home);
+
 } // namespace tallymesh::contracts::accounts

@@ -1,8 +1,8 @@
 #include "contracts/builtin/distribution.hpp"
 
 #include "contracts/builtin/sources.hpp"
-#include "contracts/execution/builtin_rows.hpp"
 #include "contracts/execution/engine.hpp"
+#include "contracts/execution/members.hpp"
 
 #include <algorithm>
 #include <set>
@@ -74,14 +74,15 @@ static checked<std::set<recipient>> recipients_of(const request& what, const mes
   for (const auto& name : what.recipients) {
     if (const auto level = tier_named(name)) {
       for (const auto& node : mesh.nodes)
-        if (node.at == *level) all.insert({node.name, {}});
+        if (node.is_present() && node.at == *level) all.insert({node.name, {}});
     } else if (const auto at = name.find('@'); at != name.npos && at > 0) {
       const auto* account = mesh.find_account(name);
-      if (account == nullptr || !account->is_active) return refuse(outcome::not_found, name);
+      if (account == nullptr || !account->is_active || !is_present(mesh, name.substr(at + 1)))
+        return refuse(outcome::not_found, name);
       all.insert({name.substr(at + 1), name.substr(0, at)});
     } else {
       const auto node = name.substr(at == 0 ? 1 : 0);
-      if (!mesh.index_of(node)) return refuse(outcome::not_found, node);
+      if (!is_present(mesh, node)) return refuse(outcome::not_found, node);
       all.insert({node, {}});
     }
   }

@@ -1,8 +1,8 @@
 #include "contracts/builtin/erasure.hpp"
 
 #include "contracts/builtin/sources.hpp"
-#include "contracts/execution/builtin_rows.hpp"
 #include "contracts/execution/engine.hpp"
+#include "contracts/execution/members.hpp"
 
 #include <algorithm>
 
@@ -42,6 +42,7 @@ static checked<void> order(transaction& tx, const table& from, const value_list&
                            std::string_view reason) {
   TALLYMESH_TRY(auto row_key, delete_row(tx, from, key));
   TALLYMESH_TRY(const auto number, next_number(tx));
+  TALLYMESH_TRY(const auto signers, record_signers(tx));
   const auto& facts = tx.facts();
   tx.count(&effect_counts::erased);
   return tx.put(orders_table, make_row({{"id", raw(facts.operation)},
@@ -54,6 +55,7 @@ static checked<void> order(transaction& tx, const table& from, const value_list&
                                         {"height", static_cast<std::int64_t>(facts.height)},
                                         {"position", static_cast<std::int64_t>(facts.position)},
                                         {"ordered_ms", facts.time_ms},
+                                        {"signers", raw_value(signers)},
                                         {"state", "ordered"}}));
 }
 
@@ -101,35 +103,38 @@ tallymesh::erasure order_of(const value_map& row) {
 
 // --- confirmation by the nodes
 
-static checked<void> finish_if_all(transaction& tx, const value_list& key) {
-  const auto all = tx.rules().mesh().nodes.size();
-  TALLYMESH_TRY(const auto attested, tx.range(attestations_table, key, all));
-  if (attested.size() < all) return {};
-  return tx.put(
+/// Ends the order if all present nodes have confirmed it.
+static checked<bool> finish_if_all(transaction& tx, const value_list& key) {
+  for (const auto& each : tx.rules().mesh().nodes) {
+    if (!each.is_present()) continue;
+    TALLYMESH_TRY(const auto attested,
+                  tx.get(attestations_table, {key[0], key[1], key[2], each.name}));
+    if (!attested) return false;
+  }
+  TALLYMESH_CHECK(tx.put(
       orders_table,
-      make_row({{"id", key[0]}, {"node", key[1]}, {"number", key[2]}, {"state", "done"}}));
+      make_row({{"id", key[0]}, {"node", key[1]}, {"number", key[2]}, {"state", "done"}})));
+  return true;
 }
 
-/// The signature is not verified here, but by whoever checks the erasure certificate.
-static checked<void> attest(transaction& tx, const value_map& given) {
+/// `attest` and `finish`. A signature is not verified here, but by whoever checks the erasure
+/// certificate.
+static checked<void> act(transaction& tx, std::string_view action, const value_map& given) {
   const auto& facts = tx.facts();
   if (facts.who.account != node_account || !facts.caller.empty())
-    return refuse(outcome::forbidden, "attest");
+    return refuse(outcome::forbidden, action);
   const value_list key{*find(given, "id"), *find(given, "node"), *find(given, "number")};
   TALLYMESH_TRY(const auto ordered, tx.get(orders_table, key));
   if (!ordered) return refuse(outcome::not_found, "erasures");
-  TALLYMESH_CHECK(tx.put(attestations_table, make_row({{"id", key[0]},
-                                                       {"node", key[1]},
-                                                       {"number", key[2]},
-                                                       {"by", std::string(facts.who.node)},
-                                                       {"signature", *find(given, "signature")},
-                                                       {"attested_ms", facts.time_ms}})));
-  return finish_if_all(tx, key);
-}
-
-static checked<void> act(transaction& tx, std::string_view action, const value_map& given) {
-  if (action == "attest") return attest(tx, given);
-  return refuse(outcome::unknown_action, action);
+  if (action == "attest") {
+    auto row = given;
+    put(row, "by", std::string(facts.who.node));
+    put(row, "attested_ms", facts.time_ms);
+    TALLYMESH_CHECK(tx.put(attestations_table, row));
+  }
+  TALLYMESH_TRY(const auto finished, finish_if_all(tx, key));
+  if (action == "finish" && !finished) return refuse(outcome::wrong_state, "erasures");
+  return {};
 }
 
 builtin contract() { return {.name = "erasure", .source = erasure_source, .perform = act}; }

@@ -10,12 +10,13 @@ return {
   contract = "erasure", version = 1,
   tables = {
     erasures = {
-      -- The operation that ordered it, in whose lane it came, which of its erasures this is.
+      -- The operation that ordered it, its author's node, which of its erasures this is.
       key = { "id", "node", "number" },
       fields = { id = order.id, node = order.node, number = order.number,
                  author = text{max=64}, table = text{max=129}, row_key = bytes{max=255},
                  reason = text{max=1000, min=1}, height = number, position = number,
-                 ordered_ms = number, state = one_of{"ordered", "done"} },
+                 ordered_ms = number, state = one_of{"ordered", "done"},
+                 signers = bytes{max=32, min=32} }, -- a row of mesh.signers
       index = { {"state"}, {"height"}, {"id"} },
       read = everyone,
       hide = { row_key = { "author" } }, -- also for who may read the table: a gateway knows
@@ -29,9 +30,11 @@ return {
     },
   },
   actions = {
-    -- By a node itself, once it has erased. Done when every node has.
+    -- By a node itself, once it has erased. Done when every voter and observer has.
     attest = { may = everyone, params = {
       id = order.id, node = order.node, number = order.number,
       signature = bytes{max=64, min=64} } },
+    -- By a voter, when the last node that had not confirmed was removed.
+    finish = { may = everyone, params = { id = order.id, node = order.node, number = order.number } },
   },
 }

@@ -1,6 +1,7 @@
 #include "contracts/builtin/lifecycle.hpp"
 
 #include "contracts/builtin/accounts.hpp"
+#include "contracts/builtin/membership.hpp"
 #include "contracts/builtin/sources.hpp"
 #include "contracts/execution/activation.hpp"
 #include "contracts/execution/builtin_rows.hpp"
@@ -226,15 +227,16 @@ checked<void> propose_state(transaction& tx, std::string_view kind, const value_
   return open_proposal(tx, kind, name, {}, given);
 }
 
-/// How many nodes have an account among `grantees`. The account `node` cannot vote, as it has
-/// no token.
-std::size_t count_nodes(std::string_view grantees, const mesh_facts& mesh) {
-  return static_cast<std::size_t>(
-      std::count_if(mesh.nodes.begin(), mesh.nodes.end(), [&](const mesh_facts::node& node) {
-        return std::any_of(node.accounts->begin(), node.accounts->end(), [&](const auto& each) {
-          return each.second.is_active && is_named(grantees, {each.first, node.name, node.at});
-        });
-      }));
+/// Whether these nodes can propose and decide under the rule. The account `node` does not
+/// count, as it has no token.
+bool can_meet(const value_map& rule, const mesh_facts& mesh) {
+  std::size_t proposers = 0, approvers = 0;
+  for (const auto& node : mesh.nodes) {
+    proposers += node.is_present() && has_account(node, text_in(rule, "propose"));
+    approvers += node.votes() && has_account(node, text_in(rule, "approve"));
+  }
+  return proposers > 0 && approvers >= threshold(mesh, number_in(rule, "approvals"))
+         && mesh.voters() >= threshold(mesh, number_in(rule, "verdicts"));
 }
 
 checked<void> propose_rules(transaction& tx, const value_map& given) {
@@ -248,17 +250,12 @@ checked<void> propose_rules(transaction& tx, const value_map& given) {
   }
   for (const std::string_view number : {"approvals", "verdicts"}) {
     const auto asked = number_in(given, number);
-    if (asked != 0
-        && (asked <= static_cast<std::int64_t>(mesh.faulty())
-            || asked > static_cast<std::int64_t>(mesh.nodes.size())))
+    if (asked != 0 && asked <= static_cast<std::int64_t>(mesh.faulty()))
       return refused("bad_threshold");
     put(row, std::string(number), asked);
   }
   // Rules that cannot be satisfied could never be changed again.
-  if (count_nodes(text_in(given, "propose"), mesh) == 0
-      || count_nodes(text_in(given, "approve"), mesh)
-             < threshold(mesh, number_in(given, "approvals")))
-    return refused("bad_threshold");
+  if (!can_meet(row, mesh)) return refused("bad_threshold");
   return open_proposal(tx, "rules", name, std::move(row), given);
 }
 
@@ -276,10 +273,11 @@ struct count {
 };
 checked<count> count_verdicts(transaction& tx, std::string_view proposal) {
   TALLYMESH_TRY(auto rows, tx.range("mesh.verdicts", value_list{std::string(proposal)},
-                                    limits::max_nodes));
+                                    limits::max_members));
   count made;
   for (const auto& each : rows)
-    ++(flag_in(each, "good") ? made.yes : made.no);
+    if (is_voter(tx.rules().mesh(), text_in(each, "node")))
+      ++(flag_in(each, "good") ? made.yes : made.no);
   return made;
 }
 
@@ -287,13 +285,13 @@ checked<count> count_verdicts(transaction& tx, std::string_view proposal) {
 checked<count> count_votes(transaction& tx, std::string_view proposal,
                            const approval_rules& rules) {
   TALLYMESH_TRY(auto rows, tx.range("mesh.approvals", value_list{std::string(proposal)},
-                                    limits::max_nodes));
+                                    limits::max_members));
   count made;
   for (const auto& each : rows) {
     const auto& mesh = tx.rules().mesh();
     const auto& name = text_in(each, "account");
     const auto* known = mesh.find_account(name);
-    if (known != nullptr && known->is_active
+    if (known != nullptr && known->is_active && is_voter(mesh, text_in(each, "node"))
         && is_named(rules.approve, *party_named(mesh, name)))
       ++(flag_in(each, "approve") ? made.yes : made.no);
   }
@@ -346,6 +344,10 @@ checked<std::string> why_outdated(transaction& tx, const value_map& proposal) {
   const auto& contract = text_in(proposal, "contract");
   if (is_about_state(kind) && tx.rules().is_frozen(contract) == (kind == "freeze"))
     return std::string("same_state");
+  const auto& mesh = tx.rules().mesh();
+  if (!is_present(mesh, text_in(proposal, "node"))
+      || (kind == "rules" && !can_meet(proposal, mesh)))
+    return std::string("outdated");
   const bool of_version = kind == "install" || kind == "rollback";
   if (of_version && base_of(tx, contract) != or_null(proposal, "base"))
     return std::string("outdated");
@@ -361,7 +363,7 @@ checked<reason> install(transaction& tx, const value_map& proposal) {
   TALLYMESH_CHECK(store_current_version(tx, name));
   // The migration runs on behalf of the proposer, not of the account that voted last.
   const auto proposer = party_named(tx.rules().mesh(), text_in(proposal, "proposer"));
-  TALLYMESH_INVARIANT(proposer.has_value()); // nodes and accounts never change
+  TALLYMESH_INVARIANT(proposer.has_value()); // a retired node keeps its name
   auto why = activate(tx, text_in(*kept, "source"), *proposer);
   if (!why || *why) return why;
   const auto& now = *tx.rules().find_contract(name);
@@ -405,9 +407,10 @@ checked<void> execute(transaction& tx, const value_map& proposal) {
 /// The first node with a negative verdict; mesh.verdicts has its findings.
 checked<std::string> first_negative_verdict(transaction& tx, std::string_view proposal) {
   TALLYMESH_TRY(auto rows, tx.range("mesh.verdicts", value_list{std::string(proposal)},
-                                    limits::max_nodes));
+                                    limits::max_members));
   for (const auto& each : rows)
-    if (!flag_in(each, "good")) return text_in(each, "node");
+    if (!flag_in(each, "good") && is_voter(tx.rules().mesh(), text_in(each, "node")))
+      return text_in(each, "node");
   return std::string();
 }
 
@@ -418,12 +421,12 @@ checked<void> decide(transaction& tx, value_map proposal) {
   TALLYMESH_TRY(auto outdated, why_outdated(tx, proposal));
   if (!outdated.empty()) return close(tx, proposal, {"refused", std::move(outdated)});
   TALLYMESH_TRY(const auto votes, count_votes(tx, id, rules));
-  const auto nodes = tx.rules().mesh().nodes.size();
-  if (votes.no > nodes - rules.approvals)
+  const auto nodes = tx.rules().mesh().voters();
+  if (votes.no + rules.approvals > nodes)
     return close(tx, proposal, {"refused", "voted_against"});
   if (text_in(proposal, "state") == "verifying") {
     TALLYMESH_TRY(const auto verdicts, count_verdicts(tx, id));
-    if (verdicts.no > nodes - rules.verdicts) {
+    if (verdicts.no + rules.verdicts > nodes) {
       TALLYMESH_TRY(auto node, first_negative_verdict(tx, id));
       return close(tx, proposal, {"refused", "verification_failed", {}, std::move(node)});
     }
@@ -458,6 +461,7 @@ checked<void> vote(transaction& tx, bool approve, const value_map& given) {
   TALLYMESH_TRY(const auto rules, rules_for(tx, text_in(proposal, "contract")));
   TALLYMESH_CHECK(check_party(tx, rules.approve));
   const auto& facts = tx.facts();
+  if (!is_voter(tx.rules().mesh(), facts.who.node)) return refuse(outcome::forbidden, "mesh");
   // Null removes the reason of an earlier vote.
   auto row = make_row({{"account", full_name(facts.who)},
                        {"approve", approve},
@@ -490,7 +494,7 @@ checked<void> perform(transaction& tx, std::string_view action, const value_map&
   if (action == "approve") return vote(tx, true, given);
   if (action == "reject") return vote(tx, false, given);
   if (action == "withdraw") return withdraw(tx, given);
-  return refuse(outcome::unknown_action, action);
+  return membership::perform(tx, action, given);
 }
 
 } // namespace
@@ -509,6 +513,13 @@ checked<approval_rules> rules_for(transaction& tx, std::string_view contract) {
   approval_rules defaults;
   defaults.approvals = defaults.verdicts = tx.rules().mesh().quorum();
   return defaults;
+}
+
+checked<bool> breaks_rules(transaction& tx, const mesh_facts& before, const mesh_facts& after) {
+  TALLYMESH_TRY(const auto all, tx.range("mesh.rules", {}, SIZE_MAX));
+  return std::ranges::any_of(all, [&](const value_map& each) {
+    return can_meet(each, before) && !can_meet(each, after);
+  });
 }
 
 /// Adds proposals in this state that have a source and have not expired.

@@ -18,7 +18,7 @@ namespace tallymesh::contracts::lifecycle {
 /// | never_active     | a rollback names a source that was never active                    |
 /// | same_state       | the contract is already frozen, or already not frozen              |
 /// | already_open     | the account has an open proposal of this kind for this contract    |
-/// | unknown_party    | the rules name a node or an account that genesis does not have     |
+/// | unknown_party    | the rules name a node or an account that the mesh does not have    |
 /// | too_many_open    | the account or its node has too many open proposals                |
 /// | bad_threshold    | the rules require fewer than f+1 nodes, or more than may approve   |
 /// | not_open         | the proposal is decided, withdrawn or expired                      |
@@ -33,6 +33,9 @@ struct approval_rules {
   std::size_t approvals = 0, verdicts = 0;            ///< required nodes, at least f+1
 };
 checked<approval_rules> rules_for(transaction& tx, std::string_view contract);
+
+/// S20.4: whether the nodes of `before` can meet a rule that those of `after` cannot.
+checked<bool> breaks_rules(transaction& tx, const mesh_facts& before, const mesh_facts& after);
 
 /// Limits on open proposals, since every node has to verify each of them.
 constexpr std::size_t max_open_of_account = 4, max_open_of_node = 12;

@@ -1,5 +1,5 @@
 
--- The life of contracts. Rows here are written by the actions below and by nothing else.
+-- Contracts, accounts and nodes. Rows here are written by the actions below and by nothing else.
 local name    = text{max=64, min=1}
 local id      = text{max=32, min=32}
 local party   = text{max=130, min=1}
@@ -7,6 +7,11 @@ local digest  = bytes{max=32, min=32}
 local why     = text{max=1000}
 local parties = text{max=2000, min=1}
 local anyone  = { "anyone" }
+local address = text{max=260, min=3}
+local tier    = one_of{"level1", "level2", "level3", "service"}
+local epoch   = int64{min=1}
+local voters  = text{max=8448, min=1} -- names, separated by commas
+local proof   = bytes{max=64, min=64}
 local source  = text{max=196608, min=1}
 
 return {
@@ -87,8 +92,71 @@ return {
                  admitted = optional(parties) }, -- nodes that also accept its operations
       read   = anyone,
     },
+    -- The nodes; membership.md explains this table and the next five. A node of genesis has a row
+    -- from its first change on.
+    members = {
+      key    = { "name" },
+      fields = { name = name, number = int64{min=0}, tier = tier, link_key = digest,
+                 role = one_of{"voter", "leaving", "candidate", "invited", "observer", "retired"},
+                 address = optional(address), -- none: the one in the genesis file
+                 offered = optional(digest),  -- its vote key for the next epoch
+                 rekeyed = optional(bool),    -- its vote key is older than its link key
+                 asked_ms = optional(int64),  -- when its offer alone last caused an epoch
+                 last_epoch = optional(epoch) },
+      read   = anyone,
+    },
+    -- The sealed rosters. That of genesis is added together with the second one.
+    epochs = {
+      key    = { "epoch" },
+      fields = { epoch = epoch, sealed_height = int64{min=0}, vm = name, voters = voters,
+                 roster = bytes{max=65536} },
+      read   = anyone,
+    },
+    -- A VM that is decided and in no roster yet; at most one row.
+    next_vm = {
+      key    = { "version" },
+      fields = { version = name, prices = digest },
+      read   = anyone,
+    },
+    -- Votes on changes that are not decided yet. `motion` is the digest of the arguments.
+    node_votes = {
+      key    = { "action", "subject", "node" },
+      fields = { action = name, subject = name, node = name, motion = digest, time_ms = int64 },
+      read   = anyone,
+    },
+    -- The voters with which a node continues after the quorum was lost.
+    survivors = {
+      key    = { "node" },
+      fields = { node = name, epoch = epoch, nodes = voters },
+      read   = anyone,
+    },
+    -- The nodes that were asked to sign a certificate, a line each: number, name and link key.
+    signers = {
+      key    = { "digest" },
+      fields = { digest = digest, epoch = epoch, nodes = source },
+      read   = anyone,
+    },
   },
   actions = {
+    add_node = { may = anyone, doc = "Vote to add a node; for administrators of voters.",
+      params = { name = name, tier = tier, address = address, link_key = digest,
+                 observer = optional(bool) } },
+    remove_node = { may = anyone, doc = "Vote to remove a node.", params = { name = name } },
+    keep_node = { may = anyone, doc = "Vote to take back a removal that is not sealed yet.",
+      params = { name = name } },
+    rekey_node = { may = anyone, doc = "Vote to replace the link key of a node.",
+      params = { name = name, link_key = digest, address = optional(address) } },
+    move_node = { may = anyone, doc = "Change the address of one's node, or vote on that of another.",
+      params = { name = name, address = address } },
+    upgrade_vm = { may = anyone, doc = "Vote for the VM of the next epoch.",
+      params = { version = name, prices = digest } },
+    ready = { may = anyone, doc = "Offer a vote key for the next epoch; by nodes only.",
+      params = { epoch = epoch, vote_key = digest, vm = digest, height = int64{min=0},
+                 vote_proof = proof, link_proof = proof } },
+    started = { may = anyone, doc = "Report that an invited observer has caught up; by nodes only.",
+      params = {} },
+    survive = { may = anyone, doc = "Name the survivors of a lost quorum; by nodes only.",
+      params = { epoch = epoch, nodes = voters } },
     add_account = { may = anyone, doc = "Add an account to one's node; for its administrators.",
       params = { name = name, admin = optional(bool), key = optional(digest) } },
     change_account = { may = anyone, doc = "Change an account of one's node; for its administrators.",

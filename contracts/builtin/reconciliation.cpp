@@ -1,7 +1,7 @@
 #include "contracts/builtin/reconciliation.hpp"
 
 #include "contracts/builtin/sources.hpp"
-#include "contracts/execution/builtin_rows.hpp"
+#include "contracts/execution/members.hpp"
 
 #include <algorithm>
 
@@ -20,7 +20,7 @@ checked<void> store(transaction& tx, value_map row) {
 checked<void> open(transaction& tx, const value_map& given) {
   const auto& facts = tx.facts();
   const std::string from(facts.who.node), id = facts.operation.hex();
-  if (text_in(given, "to") == from || !tx.rules().mesh().index_of(text_in(given, "to")))
+  if (text_in(given, "to") == from || !is_present(tx.rules().mesh(), text_in(given, "to")))
     return refused("unknown_node");
   TALLYMESH_TRY(const auto others, tx.find(discrepancies_table, 0, {from, "open"}, most_open));
   if (others.size() == most_open) return refused("too_many");
@@ -100,10 +100,12 @@ checked<bool> is_busy(transaction& tx) {
                 tx.find(certificates_table, by_account, {full_name(tx.facts().who)}, 1, true));
   if (last.empty() || number_in(last[0], "ordered_ms") + longest_order_ms < tx.facts().time_ms)
     return false;
-  const auto quorum = tx.rules().mesh().quorum();
-  TALLYMESH_TRY(const auto signatures,
-                tx.range(signatures_table, {text_in(last[0], "id")}, quorum));
-  return signatures.size() < quorum;
+  const auto& mesh = tx.rules().mesh();
+  TALLYMESH_TRY(auto signatures,
+                tx.range(signatures_table, {text_in(last[0], "id")}, limits::max_members));
+  std::erase_if(signatures,
+                [&](const auto& each) { return !is_voter(mesh, text_in(each, "by")); });
+  return signatures.size() < mesh.quorum();
 }
 
 checked<void> certify(transaction& tx, const value_map& given) {
@@ -121,7 +123,9 @@ checked<void> certify(transaction& tx, const value_map& given) {
   const auto id = facts.operation.hex();
   TALLYMESH_TRY(const auto same, tx.get(certificates_table, {id}));
   if (same) return refused("id_taken");
+  TALLYMESH_TRY(const auto signers, record_signers(tx));
   return tx.put(certificates_table, make_row({{"id", id},
+                                              {"signers", raw_value(signers)},
                                               {"subject", name},
                                               {"height", height},
                                               {"salt", *find(given, "salt")},

@@ -349,7 +349,7 @@ static checked<void> hold(transaction& tx, arguments given) {
   const std::string me(tx.facts().who.node);
   const auto &name = text_in(given, "hold"), &payee = text_in(given, "to");
   if (payee == me) return refuse(outcome::out_of_range, "to");
-  if (!tx.rules().mesh().index_of(payee)) return refuse(outcome::not_found, payee);
+  if (!is_staying(tx.rules().mesh(), payee)) return refuse(outcome::not_found, payee);
   TALLYMESH_TRY(const auto held, tx.get("settlement.holds", {me, name}));
   if (held) return refuse(outcome::wrong_state, "hold");
   postings books(tx, in);
@@ -453,7 +453,7 @@ static checked<void> set_limit(transaction& tx, arguments given) {
   TALLYMESH_CHECK(require_right(tx, "limits"));
   TALLYMESH_TRY(const auto in, read_currency(tx, text_in(given, "currency")));
   const auto& node = text_in(given, "node");
-  if (!tx.rules().mesh().index_of(node)) return refuse(outcome::not_found, node);
+  if (!is_staying(tx.rules().mesh(), node)) return refuse(outcome::not_found, node);
   TALLYMESH_TRY(const auto held, tx.get("settlement.accounts", {in.name, node}));
   auto row = make_row(
       {{"currency", in.name}, {"node", node}, {"limit", amount(units_in(given, "limit"))}});

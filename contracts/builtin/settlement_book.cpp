@@ -47,6 +47,7 @@ checked<void> check_amount(const currency& in, money units) {
 checked<postings::account*> postings::at(const std::string& node) {
   for (auto& each : accounts_)
     if (each.node == node) return &each;
+  if (!is_staying(tx_.rules().mesh(), node)) return refuse(outcome::not_found, node);
   TALLYMESH_TRY(auto opened, tx_.open("settlement.accounts", {in_.name, node}));
   TALLYMESH_INVARIANT(accounts_.size() < accounts_.capacity());
   auto& x = accounts_.emplace_back();
@@ -58,8 +59,6 @@ checked<postings::account*> postings::at(const std::string& node) {
     x.entries = row.number("entries");
     x.held = x.held_before = row.units("held");
     if (row.has("limit")) x.limit = row.units("limit");
-  } else if (!tx_.rules().mesh().index_of(node)) {
-    return refuse(outcome::not_found, node);
   }
   x.row = std::move(opened);
   return &x;
@@ -177,7 +176,7 @@ checked<void> change_statement(transaction& tx, const statement_change& what) {
 static checked<std::vector<net_position>>
 open_positions(transaction& tx, const std::string& period, const std::string& currency) {
   TALLYMESH_TRY(const auto rows,
-                tx.range("settlement.positions", {period, currency}, limits::max_nodes));
+                tx.range("settlement.positions", {period, currency}, limits::max_members));
   std::vector<net_position> open;
   for (const auto& each : rows) {
     TALLYMESH_TRY(const auto left,
@@ -195,8 +194,7 @@ checked<void> renew_payments(transaction& tx, const std::string& period,
   std::map<std::pair<std::string, std::string>, money> due;
   for (auto& each : fewest_payments(std::move(open)))
     due[{each.from, each.to}] = each.units;
-  TALLYMESH_TRY(const auto rows,
-                tx.range("settlement.payments", {period, currency}, most_statements * 2));
+  TALLYMESH_TRY(const auto rows, tx.range("settlement.payments", {period, currency}, SIZE_MAX));
   // Remove payments that are no longer due, but keep those that were partly made.
   for (const auto& each : rows) {
     const auto &from = text_in(each, "from"), &to = text_in(each, "to");
@@ -235,8 +233,9 @@ static std::string_view default_right(std::string_view rule) {
 
 /// Without a level1 node nobody could set a rule, so then everybody may.
 static bool has_level1(const mesh_facts& mesh) {
-  return std::any_of(mesh.nodes.begin(), mesh.nodes.end(),
-                     [](const mesh_facts::node& each) { return each.at == tier::level1; });
+  return std::any_of(mesh.nodes.begin(), mesh.nodes.end(), [](const mesh_facts::node& each) {
+    return each.is_present() && each.at == tier::level1;
+  });
 }
 
 checked<void> require_right(transaction& tx, std::string_view rule) {

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "contracts/builtin/settlement.hpp"
-#include "contracts/execution/builtin_rows.hpp"
+#include "contracts/execution/members.hpp"
 
 #include <boost/container/static_vector.hpp>
 
@@ -78,7 +78,6 @@ checked<void> renew_payments(transaction& tx, const std::string& period,
 /// author calls never has this right. Refusal: forbidden.
 checked<void> require_right(transaction& tx, std::string_view rule);
 
-constexpr std::size_t most_statements = limits::max_nodes * (limits::max_nodes - 1) / 2;
 constexpr std::size_t most_currencies = 64;
 
 // settlement_periods.cpp
@@ -90,5 +89,8 @@ checked<void> dispute(transaction& tx, arguments given);
 checked<void> withdraw(transaction& tx, arguments given);
 checked<void> cancel(transaction& tx, arguments given);
 checked<void> paid(transaction& tx, arguments given);
+
+/// S20.4. Refusals: refused_by_contract with unsettled_money or settlement_rules.
+checked<void> check_removal(transaction& tx, const std::string& node);
 
 } // namespace tallymesh::contracts::settlement

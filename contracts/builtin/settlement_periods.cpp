@@ -16,6 +16,15 @@ static checked<std::vector<value_map>> currencies(transaction& tx) {
   return tx.range("settlement.currencies", {}, most_currencies);
 }
 
+/// Not decoded, because 1,152 nodes can have 662,976 of them.
+static checked<std::vector<transaction::keyed_row>>
+statements_of(transaction& tx, const std::string& period, const std::string& currency) {
+  const auto& of = *tx.rules().find_table("settlement.statements");
+  TALLYMESH_TRY(auto prefix, transaction::encode_prefix(of, of.key, {period, currency}));
+  TALLYMESH_CHECK(tx.charge(prices.walk));
+  return tx.scan(of, keys_with(std::move(prefix)), SIZE_MAX);
+}
+
 // --- open and close
 
 /// The open period that was opened last; empty if there is none.
@@ -49,15 +58,15 @@ checked<void> open_period(transaction& tx, arguments given) {
 /// Adds up the statements of the period for each node.
 static checked<void> enter_positions(transaction& tx, const std::string& period,
                                      const std::string& currency) {
-  TALLYMESH_TRY(const auto rows,
-                tx.range("settlement.statements", {period, currency}, most_statements));
+  TALLYMESH_TRY(const auto rows, statements_of(tx, period, currency));
   std::map<std::string, money> nets;
   const auto change = [&](const std::string& node, money units) -> checked<void> {
     TALLYMESH_TRY(const auto sum, add(nets[node], units, "amount"));
     nets[node] = sum;
     return {};
   };
-  for (const auto& each : rows) {
+  for (const auto& found : rows) {
+    const auto each = stored_row(*found.held.row);
     TALLYMESH_TRY(const auto b_gains,
                   add(units_in(each, "a_owes"), -units_in(each, "b_owes"), "amount"));
     TALLYMESH_CHECK(change(text_in(each, "a"), -b_gains));
@@ -76,7 +85,7 @@ static checked<void> enter_positions(transaction& tx, const std::string& period,
 /// Each operation checks only its own changes; this checks all accounts.
 static checked<void> check_zero_sum(transaction& tx, const std::string& currency) {
   TALLYMESH_TRY(const auto rows,
-                tx.range("settlement.accounts", {currency}, limits::max_nodes));
+                tx.range("settlement.accounts", {currency}, limits::max_members));
   __extension__ __int128 sum = 0;
   for (const auto& each : rows)
     sum += units_in(each, "balance");
@@ -102,6 +111,8 @@ checked<void> close_period(transaction& tx, arguments given) {
   TALLYMESH_CHECK(tx.put(
       "settlement.periods",
       make_row({{"period", period}, {"state", "closed"}, {"closed_ms", tx.facts().time_ms}})));
+  // With many nodes, the statements need more than the gas of an operation.
+  const transaction::separate_gas budget(tx, tx.gas_of_activation());
   TALLYMESH_TRY(const auto next, latest_open(tx));
   TALLYMESH_TRY(const auto all, currencies(tx));
   for (const auto& each : all)
@@ -190,6 +201,8 @@ checked<void> dispute(transaction& tx, arguments given) {
   if (text_in(entry, "state") != "settled" || text_in(entry, "kind") == "payment")
     return refuse(outcome::wrong_state, "entry");
   auto change = change_by(entry);
+  for (const auto& node : {change.payer, change.payee})
+    if (!is_staying(tx.rules().mesh(), node)) return refuse(outcome::not_found, node);
   TALLYMESH_TRY(const auto statement,
                 required(tx, "settlement.statements",
                          {change.period, change.currency, std::min(change.payer, change.payee),
@@ -298,6 +311,60 @@ checked<void> paid(transaction& tx, arguments given) {
   TALLYMESH_CHECK(add_paid(tx, period, in.name, payer, units));
   TALLYMESH_CHECK(add_paid(tx, period, in.name, me, -units));
   return enter_payment(tx, in, given, payer, me);
+}
+
+// --- removing a node
+
+static refusal unsettled() { return refuse(outcome::refused_by_contract, "unsettled_money"); }
+
+/// A balance of zero is not enough: debts and claims of different periods are paid separately.
+static checked<void> check_settled(transaction& tx, const std::string& node,
+                                   const std::string& currency) {
+  TALLYMESH_TRY(const auto own, tx.get("settlement.accounts", {currency, node}));
+  if (!own) return {};
+  if (units_in(*own, "balance") != 0 || units_in(*own, "held") != 0) return unsettled();
+  TALLYMESH_TRY(const auto periods, tx.range("settlement.periods", {}, SIZE_MAX));
+  for (const auto& each : periods) {
+    const auto& period = text_in(each, "period");
+    const bool is_open = text_in(each, "state") == "open";
+    TALLYMESH_TRY(const auto position,
+                  tx.get("settlement.positions", {period, currency, node}));
+    if (position && units_in(*position, "net") != -units_in(*position, "paid"))
+      return unsettled();
+    if (!position && !is_open) continue;
+    for (const auto& other : tx.rules().mesh().nodes) {
+      TALLYMESH_TRY(const auto statement, tx.get("settlement.statements",
+                                                 {period, currency, std::min(node, other.name),
+                                                  std::max(node, other.name)}));
+      if (statement && (is_open || number_in(*statement, "disputed") > 0)) return unsettled();
+    }
+  }
+  return {};
+}
+
+/// Whether only accounts of this node may change settlement.rules.
+static checked<bool> sets_rules_alone(transaction& tx, const std::string& node) {
+  TALLYMESH_TRY(const auto rule, tx.get("settlement.rules", {"rules"}));
+  if (!rule) return false;
+  std::vector<std::string> able;
+  for (const auto& each : tx.rules().mesh().nodes)
+    if (each.is_present() && each.role != node_role::leaving
+        && has_account(each, text_in(*rule, "may")))
+      able.push_back(each.name);
+  return able == std::vector{node};
+}
+
+checked<void> check_removal(transaction& tx, const std::string& node) {
+  constexpr std::uint8_t by_payee = 1;
+  const transaction::separate_gas budget(tx, tx.gas_of_activation()); // for years of periods
+  TALLYMESH_TRY(const auto holds, tx.find("settlement.holds", by_payee, {node, "held"}, 1));
+  if (!holds.empty()) return unsettled();
+  TALLYMESH_TRY(const auto all, currencies(tx));
+  for (const auto& each : all)
+    TALLYMESH_CHECK(check_settled(tx, node, text_in(each, "currency")));
+  TALLYMESH_TRY(const auto alone, sets_rules_alone(tx, node));
+  if (alone) return refuse(outcome::refused_by_contract, "settlement_rules");
+  return {};
 }
 
 } // namespace tallymesh::contracts::settlement

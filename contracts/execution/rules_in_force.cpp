@@ -1,6 +1,6 @@
 #include "contracts/execution/rules_in_force.hpp"
 
-#include "contracts/execution/builtin_rows.hpp"
+#include "contracts/execution/members.hpp"
 
 #include <algorithm>
 
@@ -40,10 +40,10 @@ account account_of(const value_map& row) {
   return x;
 }
 
-/// The same contracts, with the accounts that the tables have.
+/// The same contracts, with the nodes and accounts that the tables have.
 contract_set_ptr with_accounts(const contract_set_ptr& genesis, const table_source& tables) {
   auto mesh = genesis->mesh();
-  bool changed = false;
+  bool changed = read_members(mesh, tables);
   std::vector<account_map> accounts;
   for (const auto& each : mesh.nodes)
     accounts.push_back(*each.accounts);
@@ -52,7 +52,7 @@ contract_set_ptr with_accounts(const contract_set_ptr& genesis, const table_sour
     changed = true;
     const auto row = stored_row(*held.row);
     const auto home = mesh.index_of(text_in(row, "node"));
-    TALLYMESH_INVARIANT(home.has_value()); // an administrator of the node has written it
+    TALLYMESH_INVARIANT(home.has_value()); // nodes keep their rows
     accounts[*home].insert_or_assign(text_in(row, "name"), account_of(row));
     return true;
   });

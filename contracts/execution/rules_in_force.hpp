@@ -1,5 +1,5 @@
-// Reads the active contracts and the accounts from the tables of the built-in contract `mesh`.
-// The tables at a height thus determine both at that height. Pure; any thread.
+// Reads the active contracts, accounts and nodes from the tables of the built-in contract
+// `mesh`. The tables at a height thus determine them at that height. Pure; any thread.
 #pragma once
 
 #include "contracts/model/contract_set.hpp"
@@ -8,7 +8,8 @@
 namespace tallymesh::contracts {
 
 /// The tables that `rules_in_force` reads.
-constexpr std::string_view rules_tables[] = {"mesh.accounts", "mesh.contracts", "mesh.sources"};
+constexpr std::string_view rules_tables[] = {"mesh.accounts", "mesh.contracts", "mesh.epochs",
+                                             "mesh.members",  "mesh.next_vm",   "mesh.sources"};
 
 /// `genesis`: the contracts and accounts with which the mesh started. Errors: damaged (an
 /// active contract has no valid source in the tables).

@@ -1,5 +1,5 @@
 // Gas prices of running Lua code. gas.hpp has those of table operations. A change of a price,
-// or of anything else that changes results, needs a new table number. Constants; any thread.
+// or of anything else that changes results, needs a new `gas_table`. Constants; any thread.
 #pragma once
 
 #include <cstdint>
@@ -7,7 +7,6 @@
 namespace tallymesh::contracts {
 
 struct vm_gas_table {
-  std::uint64_t number = 13;         ///< the version of this table
   std::uint64_t instruction = 10;    ///< charged for every hundred
   std::uint64_t library = 30;        ///< a call of a library function
   std::uint64_t byte = 1;            ///< eight bytes of a string read or created

@@ -1,17 +1,23 @@
 // The version and digest of the VM, and checks that the linked Lua has the internals on which
 // sandbox.cpp and code_check.cpp depend.
+#include "contracts/lua/vm_version.hpp"
+
 #include "contracts/lua/code_check.hpp"
 #include "contracts/lua/gas.hpp"
 #include "contracts/lua/program.hpp"
 #include "contracts/lua/sandbox.hpp"
 #include "contracts/lua/vm_gas.hpp"
 
+#include <algorithm>
 #include <cstring>
 #include <lua.hpp>
 
 namespace tallymesh::contracts {
 
-std::string vm_version() {
+static constexpr auto oldest_table = static_cast<std::uint64_t>(gas_table::oldest),
+                      newest_table = static_cast<std::uint64_t>(gas_table::newest);
+
+static std::string version_with(std::uint64_t table_number) {
 #if defined(__x86_64__)
   static constexpr char machine[] = "x86_64";
 #elif defined(__aarch64__)
@@ -19,7 +25,7 @@ std::string vm_version() {
 #else
 #error "Results may differ between architectures. Add a name for this one."
 #endif
-  return LUA_RELEASE ", gas table " + std::to_string(vm_prices.number) + ", " + machine;
+  return LUA_RELEASE ", gas table " + std::to_string(table_number) + ", " + machine;
 }
 
 static std::string numbers_of(std::initializer_list<std::uint64_t> numbers) {
@@ -29,9 +35,9 @@ static std::string numbers_of(std::initializer_list<std::uint64_t> numbers) {
   return text;
 }
 
-digest vm_digest(const vm_limits& limits) {
-  const auto version = vm_version();
-  const auto own = numbers_of({vm_prices.number,
+static digest digest_with(std::uint64_t table_number, const vm_limits& limits) {
+  const auto version = version_with(table_number);
+  const auto own = numbers_of({table_number,
                                vm_prices.instruction,
                                vm_prices.library,
                                vm_prices.byte,
@@ -62,16 +68,39 @@ digest vm_digest(const vm_limits& limits) {
                                       as_bytes(host), as_bytes(bounds)});
 }
 
+std::string vm_version() { return version_with(newest_table); }
+digest vm_digest(const vm_limits& limits) { return digest_with(newest_table, limits); }
+
+const std::vector<vm_id>& carried_vms() {
+  static const auto all = [] {
+    std::vector<vm_id> made;
+    for (auto number = oldest_table; number <= newest_table; ++number)
+      made.push_back({version_with(number), digest_with(number, {})});
+    return made;
+  }();
+  return all;
+}
+
+std::optional<gas_table> gas_table_of(const vm_id& vm) {
+  const auto& all = carried_vms();
+  const auto at = std::ranges::find(all, vm);
+  if (at == all.end()) return std::nullopt;
+  return static_cast<gas_table>(oldest_table + (at - all.begin()));
+}
+
 result<void> check_vm(std::string_view pinned_version, const digest& pinned) {
-  if (pinned_version == vm_version() && pinned == vm_digest()) return {};
-  const auto say = [](std::string_view version, const digest& of) {
-    return "\"" + std::string(version) + "\" (" + of.short_hex() + ")";
+  const vm_id needed{std::string(pinned_version), pinned};
+  if (gas_table_of(needed)) return {};
+  const auto text_of = [](const vm_id& x) {
+    return "\"" + x.version + "\" (" + x.prices.short_hex() + ")";
   };
+  std::string carried;
+  for (const auto& each : carried_vms())
+    carried += (carried.empty() ? "" : " and ") + text_of(each);
   return make_error(errc::unsupported,
-                    "vm: this mesh runs contracts with " + say(pinned_version, pinned)
-                        + ", but this binary has " + say(vm_version(), vm_digest())
-                        + " and could get different results; install the version that created "
-                          "this mesh, or create a new one");
+                    "vm: this mesh runs contracts with " + text_of(needed)
+                        + ", but this binary has " + carried
+                        + "; install a version of tallyd that carries this VM");
 }
 
 // --- the linked Lua

@@ -58,7 +58,9 @@ public:
       auto author = author_of(what, from.lane);
       if (seen_.contains(author, what.id) || on_.executed(author, what.id)) continue;
       // A receipt would let any node use up the ids of another node's accounts.
-      if (author.home != from.lane && !may_forward(from.lane, author.home, what)) continue;
+      if (what.carried && !is_vouched(what)) continue; // S31.3
+      const auto origin = origin_of(what, from.lane);
+      if (author.home != origin && !may_forward(origin, author.home, what)) continue;
       receipt answer{.id = what.id,
                      .height = made_.height,
                      .position = position,
@@ -141,7 +143,7 @@ private:
     const auto home = answer.author.home;
     const auto& mesh = in_force_->mesh();
     const auto* author = mesh.find_account(home, what.author);
-    if (author == nullptr || !author->is_active)
+    if (author == nullptr || !author->is_active || !may_act(mesh.nodes[home], what))
       return refuse(outcome::unknown_account, what.author);
     const auto* contract = in_force_->find_contract(what.contract);
     if (contract == nullptr) return refuse(outcome::unknown_contract, what.contract);
@@ -151,12 +153,27 @@ private:
     return contracts::actor{what.author, node.name, node.at};
   }
 
+  /// S19.2: a node that is not present can only report that it has caught up.
+  static bool may_act(const contracts::mesh_facts::node& home, const operation& what) {
+    return home.is_present()
+           || (home.role != contracts::node_role::retired
+               && what.author == contracts::node_account && what.contract == "mesh"
+               && (what.action == "ready" || what.action == "started"));
+  }
+
+  bool is_vouched(const operation& what) const {
+    const auto& nodes = in_force_->mesh().nodes;
+    const auto& [node, by] = *what.carried;
+    return node < nodes.size() && nodes[node].role != contracts::node_role::retired
+           && verify(nodes[node].link_key, voucher_digest(rules_.chain_, node, what).raw, by);
+  }
+
   /// Another node can forward the signed operations of an admitted account, but not speak for
   /// it.
-  bool may_forward(node_index lane, node_index home, const operation& what) const {
+  bool may_forward(node_index origin, node_index home, const operation& what) const {
     const auto& mesh = in_force_->mesh();
     const auto* author = mesh.find_account(home, what.author);
-    return author != nullptr && author->admitted.contains(mesh.nodes.at(lane).name)
+    return author != nullptr && author->admitted.contains(mesh.nodes.at(origin).name)
            && signed_by(*author, home, what);
   }
 

@@ -20,7 +20,7 @@ operation_id id_of(const digest& chain, node_index self, const owed& what,
 
 /// Another attempt can succeed.
 static bool passes(outcome why) {
-  return why == outcome::expired || why == outcome::block_full;
+  return why == outcome::expired || why == outcome::block_full || why == outcome::wrong_state;
 }
 
 std::int64_t machine::rest_after(std::uint32_t attempt) const {
@@ -52,6 +52,11 @@ std::vector<operation> machine::take(const std::vector<owed>& all, const fate& k
                                      std::int64_t now_ms) {
   std::vector<operation> out;
   for (const auto& each : all) {
+    if (each.not_before_ms > now_ms) {
+      postponed_ms_ =
+          std::min(postponed_ms_ > now_ms ? *postponed_ms_ : INT64_MAX, each.not_before_ms);
+      continue;
+    }
     const auto id = next_id(each, known, now_ms);
     if (!id) continue;
     if (!under_way_.contains(*id) && under_way_.size() >= set_.at_once) break;
@@ -87,11 +92,12 @@ bool machine::executed(const execution& x) {
 }
 
 void machine::forget_stale(std::int64_t now_ms) {
+  if (postponed_ms_ <= now_ms) postponed_ms_.reset();
   std::erase_if(under_way_, [&](const auto& each) { return each.second <= now_ms; });
 }
 
 std::optional<std::int64_t> machine::look_at_ms() const {
-  std::optional<std::int64_t> first;
+  auto first = postponed_ms_;
   for (const auto& [id, until] : under_way_)
     first = std::min(first.value_or(until), until);
   return first;

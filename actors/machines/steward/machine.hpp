@@ -19,6 +19,7 @@ struct owed {
   value_map arguments;
   /// Unique for this contract and action, for example "erasure 0a…" or "row 17".
   std::string purpose;
+  std::int64_t not_before_ms = 0; ///< since 1970
 };
 
 /// There is another attempt, with another id, only if the previous one was refused for a
@@ -72,6 +73,7 @@ private:
 
   settings set_;
   std::map<operation_id, std::int64_t> under_way_; ///< and when to submit each one again
+  std::optional<std::int64_t> postponed_ms_;       ///< the earliest `not_before_ms`
   std::set<operation_id> hopeless_;                ///< refused for good
   std::vector<std::pair<std::string, receipt>> given_up_;
 };

@@ -534,7 +534,7 @@ BOOST_AUTO_TEST_SUITE(contract_vm)
 BOOST_AUTO_TEST_CASE(the_linked_lua_has_the_version_that_the_vm_needs) {
   const auto fit = check_lua();
   BOOST_TEST(fit.has_value(), fit.error().context);
-  BOOST_TEST(vm_version().starts_with("Lua 5.4.4, gas table 13, "));
+  BOOST_TEST(vm_version().starts_with("Lua 5.4.4, gas table 15, "));
 }
 
 BOOST_AUTO_TEST_CASE(the_digest_of_the_gas_table_is_fixed) {
@@ -542,7 +542,7 @@ BOOST_AUTO_TEST_CASE(the_digest_of_the_gas_table_is_fixed) {
   // then update the digest here and in configs/examples.
 #ifdef __x86_64__
   BOOST_TEST(vm_digest().hex()
-             == "15a75f73903af6f3b02cad8ad27102cb2da7008e03289e0536b86150204e157b");
+             == "0a3a8b3528312733b737ed8c24ab8ffaf1f77c2803bb2a4356c4dc8de5852bef");
 #endif
 }
 

@@ -1,0 +1,387 @@
+#include "contracts/builtin/membership.hpp"
+
+#include "contracts/builtin/accounts.hpp"
+#include "contracts/builtin/lifecycle.hpp"
+#include "contracts/builtin/settlement_book.hpp"
+
+#include <charconv>
+
+namespace tallymesh::contracts::membership {
+
+namespace {
+
+using member = mesh_facts::node;
+
+constexpr std::string_view votes_table = "mesh.node_votes", survivors_table = "mesh.survivors";
+constexpr std::size_t fewest_voters = 4;
+
+refusal refused(std::string_view code) { return refuse(outcome::refused_by_contract, code); }
+
+std::size_t count(const mesh_facts& mesh, node_role role) {
+  return std::ranges::count(mesh.nodes, role, &member::role);
+}
+
+/// False from the sealing to the closing block.
+bool is_newest_epoch(const transaction& tx) {
+  return tx.rules().mesh().newest.epoch == tx.facts().epoch;
+}
+
+/// Empty for an unchanged node of genesis.
+checked<value_map> row_of(transaction& tx, const std::string& node) {
+  TALLYMESH_TRY(auto row, tx.get(members_table, {node}));
+  return std::move(row).value_or(value_map());
+}
+
+/// For fields that mesh_facts does not have. Null removes the field.
+checked<void> set_field(transaction& tx, const std::string& node, const char* field, value x) {
+  auto row = make_row({{"name", node}});
+  put(row, field, std::move(x));
+  return tx.put(members_table, row);
+}
+
+checked<void> seal(transaction& tx) {
+  const auto& now = tx.rules().mesh();
+  if (!is_newest_epoch(tx) || !now.needs_epoch()) return {}; // S21.5
+  auto next = now;
+  if (!next.seal_if_ready()) return {};
+  for (const auto& each : now.nodes)
+    if (each.offered) TALLYMESH_CHECK(set_field(tx, each.name, "rekeyed", {}));
+  return set_mesh(tx, std::move(next));
+}
+
+// --- checks
+
+/// What configs::endpoint reads: "host:port" or "[IPv6]:port".
+bool is_address(std::string_view text) {
+  const auto colon = text.rfind(':');
+  if (colon == text.npos || colon == 0) return false;
+  std::uint16_t port = 0;
+  const auto* end = text.data() + text.size();
+  if (std::from_chars(text.data() + colon + 1, end, port).ptr != end || port == 0) return false;
+  const auto host = text.substr(0, colon);
+  if (host.starts_with('['))
+    return host.ends_with(']') && host.find(':') != host.npos
+           && host.find_first_not_of("0123456789abcdefABCDEF:.", 1) == host.size() - 1;
+  return host.find_first_not_of(
+             "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-")
+         == host.npos;
+}
+
+checked<public_key> unused_key(const mesh_facts& mesh, const value_map& given,
+                               std::string_view field) {
+  const auto key = raw_in<public_key>(given, field);
+  for (const auto& each : mesh.nodes)
+    if (each.link_key == key || each.offered == key) return refused("key_taken");
+  for (const auto& each : mesh.newest.voters)
+    if (each.link_key == key || each.vote_key == key) return refused("key_taken");
+  return key;
+}
+
+checked<member*> subject_of(mesh_facts& mesh, const value_map& given) {
+  const auto number = mesh.index_of(text_in(given, "name"));
+  if (!number) return refused("unknown_node");
+  if (mesh.nodes[*number].role == node_role::retired) return refused("retired");
+  return &mesh.nodes[*number];
+}
+
+/// The roles after the next sealing. `all_start`: also candidates without an offer join.
+mesh_facts projected(mesh_facts mesh, bool all_start) {
+  for (auto& each : mesh.nodes) {
+    if (each.role == node_role::leaving) each.role = node_role::retired;
+    if (each.role == node_role::candidate && (all_start || each.offered))
+      each.role = node_role::voter;
+  }
+  return mesh;
+}
+
+/// S20.4.
+checked<void> check_rules(transaction& tx, const mesh_facts& before) {
+  for (const bool all_start : {false, true}) {
+    TALLYMESH_TRY(const auto breaks,
+                  lifecycle::breaks_rules(tx, projected(before, all_start),
+                                          projected(tx.rules().mesh(), all_start)));
+    if (breaks) return refused("approval_rules");
+  }
+  return {};
+}
+
+// --- decisions. Each gets a copy of the facts.
+
+/// The node may offer again at once.
+checked<void> clear_offer(transaction& tx, member& x) {
+  if (!x.offered) return {};
+  x.offered.reset();
+  return set_field(tx, x.name, "asked_ms", {});
+}
+
+/// After a change was taken back: if no other is due, the offers must not cause an epoch.
+checked<void> clear_needless_offers(transaction& tx, mesh_facts& mesh) {
+  if (mesh.next_vm || count(mesh, node_role::leaving) > 0) return {};
+  for (const auto& each : mesh.nodes) {
+    if (!each.offered) continue;
+    TALLYMESH_TRY(const auto row, row_of(tx, each.name));
+    if (each.role == node_role::candidate || find(row, "rekeyed")) return {};
+  }
+  for (auto& each : mesh.nodes)
+    TALLYMESH_CHECK(clear_offer(tx, each));
+  return {};
+}
+
+checked<void> add_node(transaction& tx, mesh_facts mesh, const value_map& given) {
+  const auto& name = text_in(given, "name");
+  if (mesh.index_of(name)) return refused("name_taken"); // S19.1
+  // In lists of rights, a node with the name of a tier would get the rights of that tier.
+  if (!is_name(name) || tier_named(name) || name == "anyone" || name == "author")
+    return refused("bad_name");
+  TALLYMESH_TRY(const auto key, unused_key(mesh, given, "link_key"));
+  const auto number = static_cast<node_index>(mesh.nodes.size());
+  mesh.nodes.push_back(
+      {.name = name,
+       .at = *tier_named(text_in(given, "tier")),
+       .role = find(given, "observer") ? node_role::invited : node_role::candidate,
+       .address = text_in(given, "address"),
+       .link_key = key});
+  if (mesh.nodes.size() > limits::max_members
+      || mesh.voters() + count(mesh, node_role::candidate) > limits::max_nodes
+      || count(mesh, node_role::observer) + count(mesh, node_role::invited)
+             > limits::max_observers)
+    return refused("too_many_nodes"); // S19.3
+  TALLYMESH_CHECK(set_mesh(tx, std::move(mesh)));
+  return accounts::add_first(tx, number);
+}
+
+checked<void> remove_node(transaction& tx, mesh_facts mesh, const value_map& given) {
+  TALLYMESH_TRY(const auto x, subject_of(mesh, given));
+  if (x->role == node_role::leaving) return refused("already_leaving");
+  const bool in_next_roster = x->votes() || x->offered;
+  x->role = x->votes() ? node_role::leaving : node_role::retired;
+  x->offered.reset();
+  if (in_next_roster) {
+    if (count(mesh, node_role::leaving) > 0 && projected(mesh, false).voters() < fewest_voters)
+      return refused("too_few_voters"); // S19.3
+    TALLYMESH_CHECK(clear_needless_offers(tx, mesh));
+  }
+  TALLYMESH_CHECK(settlement::check_removal(tx, x->name)); // S20.4
+  return set_mesh(tx, std::move(mesh));
+}
+
+checked<void> keep_node(transaction& tx, mesh_facts mesh, const value_map& given) {
+  TALLYMESH_TRY(const auto x, subject_of(mesh, given));
+  if (x->role != node_role::leaving) return refused("not_leaving");
+  x->role = node_role::voter;
+  TALLYMESH_CHECK(clear_needless_offers(tx, mesh));
+  return set_mesh(tx, std::move(mesh));
+}
+
+checked<void> rekey_node(transaction& tx, mesh_facts mesh, const value_map& given) {
+  TALLYMESH_TRY(const auto x, subject_of(mesh, given));
+  TALLYMESH_TRY(x->link_key, unused_key(mesh, given, "link_key"));
+  if (find(given, "address")) x->address = text_in(given, "address");
+  x->offered.reset(); // it may be a thief's
+  const bool has_vote_key = x->votes();
+  TALLYMESH_CHECK(set_mesh(tx, std::move(mesh)));
+  return has_vote_key ? set_field(tx, text_in(given, "name"), "rekeyed", true)
+                      : checked<void>();
+}
+
+checked<void> move_node(transaction& tx, mesh_facts mesh, const value_map& given) {
+  TALLYMESH_TRY(const auto x, subject_of(mesh, given));
+  if (x->address == text_in(given, "address")) return refused("same_address");
+  x->address = text_in(given, "address");
+  return set_mesh(tx, std::move(mesh));
+}
+
+/// The result must not depend on whether this program carries the VM.
+checked<void> upgrade_vm(transaction& tx, mesh_facts mesh, const value_map& given) {
+  const vm_id wanted{text_in(given, "version"), raw_in<digest>(given, "prices")};
+  if (wanted == mesh.next_vm.value_or(mesh.newest.vm)) return refused("same_vm");
+  mesh.next_vm = wanted;
+  if (wanted == mesh.newest.vm) mesh.next_vm.reset();
+  for (auto& each : mesh.nodes) // they were made for another VM
+    TALLYMESH_CHECK(clear_offer(tx, each));
+  return set_mesh(tx, std::move(mesh));
+}
+
+using decision = checked<void> (*)(transaction&, mesh_facts, const value_map&);
+constexpr std::pair<std::string_view, decision> decisions[] = {
+    {"add_node", add_node},     {"remove_node", remove_node}, {"keep_node", keep_node},
+    {"rekey_node", rekey_node}, {"move_node", move_node},     {"upgrade_vm", upgrade_vm}};
+
+// --- votes
+
+struct vote_count {
+  std::size_t votes = 0, needed = 0;
+};
+
+/// S30.2: the survivors that the author's node has named, if all of them have named the same.
+checked<std::vector<std::string>> agreed_survivors(transaction& tx) {
+  std::vector<std::string> all;
+  TALLYMESH_TRY(const auto own, tx.get(survivors_table, {std::string(tx.facts().who.node)}));
+  if (!own) return all;
+  for (const auto name : names_in(text_in(*own, "nodes"))) {
+    TALLYMESH_TRY(const auto row, tx.get(survivors_table, {std::string(name)}));
+    if (!row || number_in(*row, "epoch") != tx.rules().mesh().newest.epoch
+        || text_in(*row, "nodes") != text_in(*own, "nodes"))
+      return std::vector<std::string>();
+    all.emplace_back(name);
+  }
+  return all;
+}
+
+/// S20.1: the author's vote and the equal ones among `rows`.
+checked<vote_count> count_votes(transaction& tx, const std::vector<value_map>& rows,
+                                const digest& motion) {
+  const auto& mesh = tx.rules().mesh();
+  std::set<std::string_view> agree{tx.facts().who.node};
+  for (const auto& each : rows)
+    if (raw_in<digest>(each, "motion") == motion && is_voter(mesh, text_in(each, "node"))
+        && tx.facts().time_ms <= number_in(each, "time_ms") + vote_lifetime_ms)
+      agree.insert(text_in(each, "node"));
+  TALLYMESH_TRY(const auto survivors, agreed_survivors(tx));
+  if (survivors.empty() || agree.size() >= mesh.quorum())
+    return vote_count{agree.size(), mesh.quorum()};
+  vote_count out{0, survivors.size()};
+  for (const auto& each : survivors)
+    out.votes += agree.count(each);
+  return out;
+}
+
+checked<void> cast_vote(transaction& tx, const std::string& action, decision decide,
+                        value_map given) {
+  const auto& mesh = tx.rules().mesh();
+  const auto& who = tx.facts().who;
+  const std::string subject = decide == upgrade_vm ? "vm" : text_in(given, "name");
+  const bool alone = decide == move_node && subject == who.node; // S20.2
+  const auto* author = mesh.find_account(full_name(who));
+  if (author == nullptr || !author->is_admin || !(alone || is_voter(mesh, who.node)))
+    return refuse(outcome::forbidden, action);
+  if (find(given, "address") && !is_address(text_in(given, "address")))
+    return refused("bad_address");
+  // A flag that is false means the same as none.
+  std::erase_if(given, [](const auto& each) { return each.second == value(false); });
+  const auto motion = hash(digest_kind::record, encode(given));
+  TALLYMESH_TRY(const auto rows, tx.range(votes_table, {action, subject}, limits::max_members));
+  TALLYMESH_TRY(auto counted, count_votes(tx, rows, motion));
+  if (alone) counted = {1, 1};
+  const bool decided = counted.votes >= counted.needed;
+  // Each vote is tried as if it decided, so that already the first one gets a refusal.
+  const auto before = tx.mark();
+  TALLYMESH_CHECK(decide(tx, mesh, given));
+  if (decide == add_node || decide == remove_node) TALLYMESH_CHECK(check_rules(tx, mesh));
+  if (decided) {
+    for (const auto& each : rows)
+      TALLYMESH_CHECK(tx.remove(votes_table, {action, subject, text_in(each, "node")}));
+    TALLYMESH_CHECK(seal(tx));
+  } else {
+    tx.rewind(before);
+    TALLYMESH_CHECK(tx.put(votes_table, make_row({{"action", action},
+                                                  {"motion", raw_value(motion)},
+                                                  {"node", std::string(who.node)},
+                                                  {"subject", subject},
+                                                  {"time_ms", tx.facts().time_ms}})));
+  }
+  return tx.emit("node_vote", make_row({{"decided", decided},
+                                        {"needed", static_cast<std::int64_t>(counted.needed)},
+                                        {"votes", static_cast<std::int64_t>(counted.votes)}}));
+}
+
+// --- actions of the nodes themselves. After wrong_state, the steward tries again.
+
+/// The new vote key signs this, so that no other node can offer it. The link key signs it, so
+/// that a thief of the old vote key cannot make offers through the node's lane.
+digest offer_digest(const mesh_facts& mesh, std::string_view node, const public_key& key) {
+  return hash(digest_kind::record,
+              {as_bytes("offer"), mesh.newest.id().raw, key.raw, as_bytes(node)});
+}
+
+checked<void> check_offer(transaction& tx, const member& self, const value_map& given) {
+  constexpr std::uint64_t signature_gas = 60'000;
+  const auto& mesh = tx.rules().mesh();
+  if (!is_newest_epoch(tx) || number_in(given, "epoch") - 1 != tx.facts().epoch // S21.1
+      || self.offered == raw_in<public_key>(given, "vote_key"))
+    return refuse(outcome::no_change, "");
+  if (self.role != node_role::voter && self.role != node_role::candidate)
+    return refuse(outcome::wrong_state, "role");
+  if (raw_in<digest>(given, "vm") != mesh.next_vm.value_or(mesh.newest.vm).prices)
+    return refuse(outcome::wrong_state, "vm");
+  if (number_in(given, "height")
+      < static_cast<std::int64_t>(tx.facts().height) - most_blocks_behind)
+    return refuse(outcome::wrong_state, "height"); // S21.2
+  TALLYMESH_TRY(const auto key, unused_key(mesh, given, "vote_key"));
+  TALLYMESH_CHECK(tx.charge(2 * signature_gas));
+  const auto what = offer_digest(mesh, self.name, key);
+  if (!verify(key, what.raw, raw_in<signature>(given, "vote_proof"))
+      || !verify(self.link_key, what.raw, raw_in<signature>(given, "link_proof")))
+    return refused("bad_proof");
+  return {};
+}
+
+checked<void> ready(transaction& tx, node_index number, const value_map& given) {
+  const auto& mesh = tx.rules().mesh();
+  const auto& self = mesh.nodes[number];
+  TALLYMESH_CHECK(check_offer(tx, self, given));
+  TALLYMESH_TRY(const auto row, row_of(tx, self.name));
+  const bool alone = self.votes() && !mesh.needs_epoch() && !find(row, "rekeyed");
+  if (alone && tx.facts().time_ms < may_ask_at_ms(row))
+    return refuse(outcome::wrong_state, "too_soon"); // S21.4
+  auto next = mesh;
+  next.nodes[number].offered = raw_in<public_key>(given, "vote_key");
+  TALLYMESH_CHECK(set_mesh(tx, std::move(next)));
+  if (alone) TALLYMESH_CHECK(set_field(tx, self.name, "asked_ms", tx.facts().time_ms));
+  return seal(tx);
+}
+
+checked<void> started(transaction& tx, node_index number) {
+  if (tx.rules().mesh().nodes[number].role != node_role::invited)
+    return refuse(outcome::no_change, "");
+  auto next = tx.rules().mesh();
+  next.nodes[number].role = node_role::observer;
+  return set_mesh(tx, std::move(next));
+}
+
+/// S30.1.
+checked<void> survive(transaction& tx, value_map given) {
+  const auto& mesh = tx.rules().mesh();
+  if (!is_newest_epoch(tx) || number_in(given, "epoch") != tx.facts().epoch)
+    return refuse(outcome::no_change, "");
+  std::set<std::string_view> all;
+  for (const auto name : names_in(text_in(given, "nodes")))
+    if (!is_voter(mesh, name) || !all.insert(name).second) return refused("bad_survivors");
+  if (all.size() <= mesh.faulty() || !all.contains(tx.facts().who.node))
+    return refused("bad_survivors");
+  put(given, "node", std::string(tx.facts().who.node));
+  return tx.put(survivors_table, given);
+}
+
+} // namespace
+
+checked<void> perform(transaction& tx, std::string_view action, const value_map& given) {
+  const auto& mesh = tx.rules().mesh();
+  const auto self = mesh.index_of(tx.facts().who.node);
+  // A contract's own tests have no roster.
+  if (!self || mesh.newest.voters.empty()) return refuse(outcome::forbidden, action);
+  for (const auto& [name, decide] : decisions)
+    if (name == action) return cast_vote(tx, std::string(action), decide, given);
+  if (tx.facts().who.account != node_account) return refuse(outcome::forbidden, action);
+  if (action == "ready") return ready(tx, *self, given);
+  if (action == "started") return started(tx, *self);
+  if (action == "survive") return survive(tx, given);
+  return refuse(outcome::unknown_action, action);
+}
+
+value_map offer(const mesh_facts& mesh, std::string_view node, block_height height,
+                const signing_key& vote_key, const signing_key& link_key) {
+  const auto what = offer_digest(mesh, node, vote_key.public_part());
+  return make_row({{"epoch", std::int64_t{mesh.newest.epoch} + 1},
+                   {"height", static_cast<std::int64_t>(height)},
+                   {"link_proof", raw_value(link_key.sign(what.raw))},
+                   {"vm", raw_value(mesh.next_vm.value_or(mesh.newest.vm).prices)},
+                   {"vote_key", raw_value(vote_key.public_part())},
+                   {"vote_proof", raw_value(vote_key.sign(what.raw))}});
+}
+
+std::int64_t may_ask_at_ms(const value_map& row) {
+  return find(row, "asked_ms") ? number_in(row, "asked_ms") + epoch_pause_ms : 0;
+}
+
+} // namespace tallymesh::contracts::membership

@@ -1,0 +1,25 @@
+// Adding, removing and rekeying nodes, and selecting the VM (S19 to S21, S30.2): part of the
+// built-in contract `mesh`, whose file is lifecycle.lua. membership.md explains the actions and
+// their refusals. Pure; one thread.
+#pragma once
+
+#include "contracts/execution/members.hpp"
+
+namespace tallymesh::contracts::membership {
+
+constexpr std::int64_t vote_lifetime_ms = 7 * 86'400'000;
+/// S21.4: between two epochs that one node causes alone.
+constexpr std::int64_t epoch_pause_ms = 3'600'000;
+/// S21.2: a node that is further behind cannot offer a key.
+constexpr std::int64_t most_blocks_behind = 1000;
+
+checked<void> perform(transaction& tx, std::string_view action, const value_map& given);
+
+/// The arguments of `ready`, for a node that has executed `height`.
+value_map offer(const mesh_facts& mesh, std::string_view node, block_height height,
+                const signing_key& vote_key, const signing_key& link_key);
+
+/// S21.4: from when the node with this row of mesh.members may cause an epoch alone.
+std::int64_t may_ask_at_ms(const value_map& row);
+
+} // namespace tallymesh::contracts::membership

@@ -1,0 +1,160 @@
+#include "contracts/execution/members.hpp"
+
+namespace tallymesh::contracts {
+
+bool is_voter(const mesh_facts& mesh, std::string_view node) {
+  const auto number = mesh.index_of(node);
+  return number && mesh.nodes[*number].votes();
+}
+
+bool is_present(const mesh_facts& mesh, std::string_view node) {
+  const auto number = mesh.index_of(node);
+  return number && mesh.nodes[*number].is_present();
+}
+
+bool is_staying(const mesh_facts& mesh, std::string_view node) {
+  const auto number = mesh.index_of(node);
+  return number && mesh.nodes[*number].is_present()
+         && mesh.nodes[*number].role != node_role::leaving;
+}
+
+bool has_account(const mesh_facts::node& node, std::string_view grantees) {
+  return std::ranges::any_of(*node.accounts, [&](const auto& each) {
+    return each.second.is_active && is_named(grantees, {each.first, node.name, node.at});
+  });
+}
+
+static roster roster_in(const value_map& row) {
+  auto read = decode<roster>(*find(row, "roster")->as<bytes>());
+  TALLYMESH_INVARIANT(read.has_value());
+  return std::move(*read);
+}
+
+checked<gas_table> gas_table_of(transaction& tx) {
+  const auto& newest = tx.rules().mesh().newest;
+  auto vm = newest.vm;
+  if (newest.epoch != tx.facts().epoch) { // sealed, but not in force yet
+    TALLYMESH_TRY(const auto row, tx.get(epochs_table, {std::int64_t{tx.facts().epoch}}));
+    if (row) vm = roster_in(*row).vm;
+  }
+  // A contract's own tests have no roster. A node stops before an epoch with an unknown VM.
+  return gas_table_of(vm).value_or(gas_table::newest);
+}
+
+// --- writing
+
+static checked<void> store_member(transaction& tx, node_index number,
+                                  const mesh_facts::node& x) {
+  auto row =
+      make_row({{"address", x.address.empty() ? value() : value(x.address)},
+                {"last_epoch", x.last_epoch == 0 ? value() : value(std::int64_t{x.last_epoch})},
+                {"link_key", raw_value(x.link_key)},
+                {"name", x.name},
+                {"number", std::int64_t{number}},
+                {"role", std::string(to_string(x.role))},
+                {"tier", std::string(to_string(x.at))}});
+  put(row, "offered", x.offered ? raw_value(*x.offered) : value()); // null removes it
+  return tx.put(members_table, row);
+}
+
+static checked<void> store_roster(transaction& tx, const roster& x, block_height sealed) {
+  TALLYMESH_TRY(const auto known, tx.get(epochs_table, {std::int64_t{x.epoch}}));
+  if (known) return {};
+  std::string names;
+  for (const auto& each : x.voters)
+    names += (names.empty() ? "" : ", ") + each.name;
+  return tx.put(epochs_table, make_row({{"epoch", std::int64_t{x.epoch}},
+                                        {"roster", encode(x)},
+                                        {"sealed_height", static_cast<std::int64_t>(sealed)},
+                                        {"vm", x.vm.version},
+                                        {"voters", std::move(names)}}));
+}
+
+checked<void> set_mesh(transaction& tx, mesh_facts next) {
+  const auto& now = tx.rules().mesh();
+  TALLYMESH_TRY(const auto vm, gas_table_of(tx));
+  if (vm >= gas_table::priced_nodes)
+    TALLYMESH_CHECK(tx.charge(prices.visited * next.nodes.size()));
+  const auto state_of = [](const mesh_facts::node& x) {
+    return std::tie(x.role, x.address, x.link_key, x.offered);
+  };
+  for (node_index i = 0; i < next.nodes.size(); ++i)
+    if (i >= now.nodes.size() || state_of(now.nodes[i]) != state_of(next.nodes[i]))
+      TALLYMESH_CHECK(store_member(tx, i, next.nodes[i]));
+  if (next.newest.epoch != now.newest.epoch) {
+    TALLYMESH_CHECK(store_roster(tx, now.newest, 0));
+    TALLYMESH_CHECK(store_roster(tx, next.newest, tx.facts().height));
+  }
+  if (next.next_vm != now.next_vm) {
+    if (now.next_vm) TALLYMESH_CHECK(tx.remove(next_vm_table, {now.next_vm->version}));
+    if (next.next_vm)
+      TALLYMESH_CHECK(
+          tx.put(next_vm_table, make_row({{"prices", raw_value(next.next_vm->prices)},
+                                          {"version", next.next_vm->version}})));
+  }
+  tx.set_rules(tx.rules().with_mesh(std::move(next)));
+  return {};
+}
+
+// --- reading
+
+static void read_member(mesh_facts& mesh, const value_map& row) {
+  const auto number = static_cast<std::size_t>(number_in(row, "number"));
+  if (number >= mesh.nodes.size()) mesh.nodes.resize(number + 1);
+  auto& x = mesh.nodes[number];
+  x.name = text_in(row, "name");
+  x.at = *tier_named(text_in(row, "tier"));
+  for (int i = 0; i <= static_cast<int>(node_role::retired); ++i)
+    if (to_string(static_cast<node_role>(i)) == text_in(row, "role"))
+      x.role = static_cast<node_role>(i);
+  x.address = text_in(row, "address");
+  x.link_key = raw_in<public_key>(row, "link_key");
+  if (find(row, "offered")) x.offered = raw_in<public_key>(row, "offered");
+  x.last_epoch = static_cast<std::uint32_t>(number_in(row, "last_epoch"));
+}
+
+bool read_members(mesh_facts& mesh, const table_source& tables) {
+  bool any = false;
+  const auto read_last = [&](std::string_view name, std::size_t count, const auto& take) {
+    tables.rows(name, {{}, {}, true}, [&](bytes_view, const held_row& held) {
+      if (!held.row) return true;
+      any = true;
+      take(stored_row(*held.row));
+      return --count > 0;
+    });
+  };
+  read_last(members_table, limits::max_members,
+            [&](const value_map& row) { read_member(mesh, row); });
+  read_last(epochs_table, 1, [&](const value_map& row) { mesh.newest = roster_in(row); });
+  read_last(next_vm_table, 1, [&](const value_map& row) {
+    mesh.next_vm = vm_id{text_in(row, "version"), raw_in<digest>(row, "prices")};
+  });
+  return any;
+}
+
+// --- certificates
+
+digest signers_digest(std::int64_t epoch, std::string_view nodes) {
+  return hash(digest_kind::record,
+              {as_bytes("signers " + std::to_string(epoch) + "\n"), as_bytes(nodes)});
+}
+
+signing_domain certificate_domain(const digest& chain, const digest& signers) {
+  return {hash(digest_kind::record, {as_bytes("certificate"), chain.raw, signers.raw}), 0};
+}
+
+checked<digest> record_signers(transaction& tx) {
+  const auto& mesh = tx.rules().mesh();
+  std::string nodes;
+  for (std::size_t i = 0; i < mesh.nodes.size(); ++i)
+    if (const auto& x = mesh.nodes[i]; x.is_present())
+      nodes += std::to_string(i) + " " + x.name + " " + x.link_key.hex() + "\n";
+  TALLYMESH_CHECK(tx.charge(prices.visited * mesh.nodes.size()));
+  const auto id = signers_digest(mesh.newest.epoch, nodes);
+  TALLYMESH_CHECK(tx.put(signers_table, make_row({{"digest", raw_value(id)},
+                                                  {"epoch", std::int64_t{mesh.newest.epoch}},
+                                                  {"nodes", std::move(nodes)}})));
+  return id;
+}
+
+} // namespace tallymesh::contracts

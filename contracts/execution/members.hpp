@@ -1,0 +1,57 @@
+// The nodes of the mesh in the tables of the contract `mesh`: writes mesh_facts there, and
+// reads the same facts back. Pure; one thread.
+#pragma once
+
+#include "contracts/execution/builtin_rows.hpp"
+#include "contracts/lua/vm_version.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::contracts {
+
+constexpr std::string_view members_table = "mesh.members", epochs_table = "mesh.epochs",
+                           next_vm_table = "mesh.next_vm";
+
+/// A key, digest or signature as the value of a field.
+template <class T>
+value raw_value(const T& x) {
+  return bytes(x.raw.begin(), x.raw.end());
+}
+/// The reverse. The field must exist, and be declared with the size of T.
+template <class T>
+T raw_in(const value_map& row, std::string_view field) {
+  T out;
+  const auto* found = find(row, field);
+  TALLYMESH_INVARIANT(found != nullptr && found->as<bytes>()->size() == out.raw.size());
+  std::ranges::copy(*found->as<bytes>(), out.raw.begin());
+  return out;
+}
+
+// False for an unknown node.
+bool is_voter(const mesh_facts& mesh, std::string_view node);
+bool is_present(const mesh_facts& mesh, std::string_view node);
+/// Present, and not leaving.
+bool is_staying(const mesh_facts& mesh, std::string_view node);
+
+/// Whether the node has an active account among `grantees`.
+bool has_account(const mesh_facts::node& node, std::string_view grantees);
+
+/// Of the VM that executes this operation.
+checked<gas_table> gas_table_of(transaction& tx);
+
+/// Stores all that has changed, except accounts. In force from the next operation on.
+checked<void> set_mesh(transaction& tx, mesh_facts next);
+/// Applies the tables to the facts of genesis. False if they have no rows.
+bool read_members(mesh_facts& mesh, const table_source& tables);
+
+// --- certificates (contracts/membership.md)
+
+constexpr std::string_view signers_table = "mesh.signers";
+
+/// Stores the present nodes and their link keys, and returns the key of this row.
+checked<digest> record_signers(transaction& tx);
+digest signers_digest(std::int64_t epoch, std::string_view nodes);
+/// A signature in this domain also confirms the list of signers.
+signing_domain certificate_domain(const digest& chain, const digest& signers);
+
+} // namespace tallymesh::contracts
