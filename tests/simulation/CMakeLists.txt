@@ -5,9 +5,11 @@ add_library(tallymesh_simulator OBJECT
   campaign.cpp
   checker.cpp
   disk.cpp
+  epochs.cpp
   faults.cpp
   forgeries.cpp
   judgement.cpp
+  members.cpp
   network.cpp
   parcel.cpp
   process.cpp

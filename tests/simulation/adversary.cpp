@@ -6,10 +6,11 @@ namespace tallymesh::simulation {
 
 adversary::adversary(surroundings home, random_source chance)
     : home_(std::move(home)), chance_(chance), malice_(mix(chance.next())) {
-  const auto& genesis = home_.genesis;
-  by_digest_[genesis->id] = genesis;
-  blocks_[0].push_back(genesis);
-  cuts_[genesis->id] = empty_cut(home_.nodes.size);
+  const auto& base = home_.base;
+  by_digest_[base->id] = base;
+  blocks_[0].push_back(base);
+  cuts_[base->id] = home_.base_cut;
+  frontier_ = base->content.view + 1;
 }
 
 void adversary::enlist(node_index node, std::uint32_t strategies, credentials keys) {
@@ -36,8 +37,8 @@ bool adversary::side(node_index node, node_index peer) const {
 
 void adversary::reshuffle(member& x) {
   x.victims.clear();
-  x.sides.assign(home_.nodes.size, false);
-  for (node_index i = 0; i < home_.nodes.size; ++i) {
+  x.sides.assign(home_.all_nodes, false);
+  for (node_index i = 0; i < home_.all_nodes; ++i) {
     if (chance_.chance(400)) x.victims.insert(i);
     const bool half = chance_.chance(500);
     x.sides[i] = half || !does(x, strategy::twins);
@@ -70,6 +71,7 @@ void adversary::tick() {
     if (does(x, strategy::overreach) && !phantoms_.empty() && malice_.chance(500))
       send_some(self, have_message{{malice_.pick(phantoms_)}}, 1000);
     if (does(x, strategy::flood) && !x.flooded && malice_.chance(50)) flood(self, x);
+    if (does(x, strategy::epochs) && malice_.chance(10)) forge_mandates(self, x);
     if (does(x, strategy::accuse) && malice_.chance(30)) {
       home_.count(fault::sent_evidence);
       send_some(self, accuse(x), 400);
@@ -102,6 +104,13 @@ parcel_ptr adversary::bend(node_index self, member& x, node_index to, const parc
       home_.count(fault::forged_answer);
       return forged;
     }
+  if (const auto* made = std::get_if<proposal>(&content); made && does(x, strategy::epochs)) {
+    const auto& honest = made->block->content;
+    auto& instead = x.replaced[honest.view];
+    if (!instead)
+      instead = malice_.chance(honest.closes ? 800 : 200) ? misclose(x, honest) : what;
+    return instead;
+  }
   if (x.boasts && std::holds_alternative<have_message>(content)) return nullptr;
   if (x.flooded)
     if (const auto* made = std::get_if<batch_message>(&content);
@@ -265,7 +274,8 @@ wire_message adversary::odd_message(const member& x) {
   if (!heard_.empty() && chance_.chance(400)) {
     auto frame = make_frame(chance_.pick(heard_)->content);
     for (auto left = chance_.between(1, 4); left > 0; --left)
-      frame[chance_.below(frame.size())] = static_cast<std::uint8_t>(chance_.next());
+      frame[chance_.below(frame.size() - sizeof home_.nodes.epoch)] =
+          static_cast<std::uint8_t>(chance_.next());
     if (auto opened = open_frame(frame))
       return std::move(*opened); // otherwise the link would reject it
   }
@@ -281,7 +291,7 @@ wire_message adversary::odd_message(const member& x) {
     return numbers[chance_.below(8)];
   };
   const auto lane = [&] {
-    return static_cast<node_index>(chance_.chance(700) ? chance_.below(home_.nodes.size)
+    return static_cast<node_index>(chance_.chance(700) ? chance_.below(home_.all_nodes)
                                                        : odd());
   };
   const auto tip = [&] { return lane_tip{lane(), odd(), random_digest()}; };
@@ -306,6 +316,7 @@ wire_message adversary::odd_message(const member& x) {
   }
   case 7: {
     block content;
+    content.epoch = home_.nodes.epoch;
     content.view = odd();
     content.height = odd();
     content.parent_view = odd();
@@ -316,6 +327,7 @@ wire_message adversary::odd_message(const member& x) {
   }
   default: {
     batch content;
+    content.epoch = home_.nodes.epoch;
     content.lane = lane();
     content.seq = odd();
     content.parent = random_digest();
@@ -368,7 +380,7 @@ void adversary::learn(const wire_message& x) {
 }
 
 void adversary::learn(const block_ptr& x) {
-  if (!by_digest_.emplace(x->id, x).second) return;
+  if (x->content.epoch != home_.nodes.epoch || !by_digest_.emplace(x->id, x).second) return;
   blocks_[x->content.view].push_back(x);
   react_to(x);
 }
@@ -380,15 +392,16 @@ void adversary::learn(const batch_ptr& x) {
 
 /// Completes a certificate as soon as only votes of its own nodes are missing.
 void adversary::learn(const vote& x) {
-  if (x.signer >= home_.nodes.size) return;
+  if (!home_.nodes.votes(x.signer)) return;
   auto& held = votes_[{x.position, x.kind, x.what}];
   if (!held.emplace(x.signer, x.signed_by).second) return;
   std::size_t reachable = held.size();
   for (const auto& each : members_)
-    reachable += !held.contains(each.first);
+    reachable += home_.nodes.votes(each.first) && !held.contains(each.first);
   if (reachable < home_.nodes.quorum()) return;
   for (const auto& [node, each] : members_)
-    held.emplace(node, each.keys.make(x.kind, x.position, x.what).signed_by);
+    if (home_.nodes.votes(node))
+      held.emplace(node, each.keys.make(x.kind, x.position, x.what).signed_by);
   certificate made{x.kind, x.position, x.what, {held.begin(), held.end()}};
   learn(made);
 }
@@ -443,7 +456,7 @@ void adversary::cast(node_index self, item_kind kind, view_number view, const di
 
 void adversary::send_some(node_index self, const wire_message& content, std::uint64_t share) {
   const auto what = make_parcel(content);
-  for (node_index to = 0; to < home_.nodes.size; ++to)
+  for (node_index to = 0; to < home_.all_nodes; ++to)
     if (to != self && chance_.chance(share)) home_.post(self, to, what, chance_.chance(600));
 }
 
@@ -453,6 +466,9 @@ void adversary::propose_if_leading() {
   for (auto view = frontier_; view < frontier_ + 2; ++view) {
     const auto self = home_.nodes.leader(view);
     const auto at = members_.find(self);
+    if (at != members_.end() && does(at->second, strategy::epochs) && view == frontier_
+        && !at->second.proposed.contains(view) && build_on_closing(self, at->second, view))
+      at->second.proposed.insert(view);
     if (at == members_.end()
         || !does(at->second, strategy::bit(strategy::rogue | strategy::overreach)))
       continue;
@@ -573,6 +589,7 @@ void adversary::propose(node_index self, member& x, view_number view) {
   const auto* below = cut_after(parent->id);
   if (!below || parent->content.view >= view) return;
   block content;
+  content.epoch = home_.nodes.epoch;
   content.view = view;
   content.height = parent->content.height + (chance_.chance(30) ? 2 : 1);
   content.parent_view = parent->content.view;

@@ -1,6 +1,6 @@
-// Controls all Byzantine nodes. They share their knowledge and keys. Each runs the normal
-// machines, and the adversary changes what they send, as its strategies say. Owned by the
-// world, or by tests/faults/real/traitors.hpp for real nodes. One thread.
+// Controls all Byzantine nodes in one epoch. They share their knowledge and keys. Each runs the
+// normal machines, and the adversary changes what they send, as its strategies say. Owned by
+// the world, or by tests/faults/real/traitors.hpp for real nodes. One thread.
 #pragma once
 
 #include "tests/simulation/disk.hpp"
@@ -19,7 +19,9 @@ namespace tallymesh::simulation {
 /// What the adversary needs from its environment.
 struct surroundings {
   validator_set nodes;
-  block_ptr genesis;
+  std::uint16_t all_nodes = 0; ///< with those that do not vote
+  block_ptr base;              ///< genesis, or the block that closed the last epoch
+  full_cut base_cut;
   std::function<void(std::int64_t delay_us, std::function<void()> what)> after;
   /// Sends a message in the name of `from`. `promptly`: faster than honest nodes can.
   std::function<void(node_index from, node_index to, const parcel_ptr& what, bool promptly)>
@@ -39,6 +41,8 @@ public:
   /// Adds strategies.
   void take_up(node_index node, std::uint32_t strategies);
   bool has(node_index node) const { return members_.contains(node); }
+  std::uint32_t strategies_of(node_index node) const { return members_.at(node).strategies; }
+  const credentials& keys_of(node_index node) const { return members_.at(node).keys; }
   bool is_twin(node_index node) const;
   /// Which twin of `node` talks to `peer`.
   bool side(node_index node, node_index peer) const;
@@ -46,6 +50,8 @@ public:
   /// A message that the machines of `from` send. `side_a`: which of two twins it is.
   void outgoing(node_index from, bool side_a, node_index to, const parcel_ptr& what);
   void incoming(node_index from, node_index at, const parcel_ptr& what);
+  /// S31: what the machines of `at` get instead of a request to carry operations.
+  parcel_ptr tamper(node_index at, const parcel_ptr& what);
   void start();
   /// Its nodes are silent from now on.
   void stop();
@@ -59,6 +65,7 @@ private:
     std::vector<bool> sides;      ///< for twins
     std::map<std::uint64_t, batch_ptr> forks;
     std::set<view_number> proposed;
+    std::map<view_number, parcel_ptr> replaced; ///< proposals of its own machine
     bool flooded = false;
     bool boasts = false; ///< announces only batches that do not exist
   };
@@ -116,6 +123,11 @@ private:
   void flood(node_index self, member& x);
   fork_evidence accuse(const member& x);
   block_ptr best_certified(view_number below) const;
+
+  // attacks on handovers (forgeries.cpp)
+  parcel_ptr misclose(const member& x, block content);
+  bool build_on_closing(node_index self, const member& x, view_number view);
+  void forge_mandates(node_index self, const member& x);
 
   void cast(node_index self, item_kind kind, view_number view, const digest& block,
             std::uint64_t share);

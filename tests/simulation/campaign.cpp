@@ -18,6 +18,8 @@ void add(campaign_outcome& sum, const outcome& one) {
   sum.violations += one.violations.empty() ? 0 : 1;
   for (std::size_t i = 0; i < fault_count; ++i)
     sum.by_fault[i] += one.faults[i];
+  for (std::size_t i = 0; i < situation_count; ++i)
+    sum.situations[i] += one.situations[i];
   if (!one.passed() && (!sum.first_failure || one.seed < sum.first_failure->seed))
     sum.first_failure = one;
 }

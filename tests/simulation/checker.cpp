@@ -5,19 +5,24 @@
 namespace tallymesh::simulation {
 
 checker::checker(const options& what, const validator_set& nodes, const credentials& any_keys,
-                 std::int64_t epoch_ms)
+                 std::int64_t epoch_ms, const ledger_entry& base, std::uint16_t all_nodes)
     : check_order_(what.check_order), treason_((what.strategies & strategy::treason) != 0),
-      nodes_set_(nodes), keys_(any_keys), epoch_ms_(epoch_ms), honest_(nodes.size),
-      nodes_(nodes.size) {
-  const auto genesis = genesis_block(any_keys.domain);
-  learn(genesis);
-  cuts_[genesis->id] = empty_cut(nodes.size);
-  decided_[0] = {genesis->id, std::nullopt, empty_cut(nodes.size)};
+      nodes_set_(nodes), keys_(any_keys), epoch_ms_(epoch_ms), honest_(all_nodes),
+      nodes_(all_nodes) {
+  learn(base.block);
+  cuts_[base.block->id] = base.cut;
+  decided_[base.block->content.height] = {base.block->id, std::nullopt, base.cut};
   for (auto& each : nodes_) {
-    each.delivered_block = genesis->id;
-    each.final_cut = empty_cut(nodes.size);
+    each.finalized = base.block->content.view;
+    each.final_cut = base.cut;
     witnesses_.emplace_back(nodes_set_, keys_);
   }
+}
+
+void checker::follow(checker& first) {
+  first_ = &first;
+  honest_ = first.honest_;
+  set_limits(first.block_batches_, first.block_payload_bytes_);
 }
 
 /// S10.6: the only rule that holds with more than f faulty nodes.
@@ -25,7 +30,7 @@ static constexpr std::string_view halts_at_a_contradiction = "halts at a contrad
 
 void checker::report(int node, std::string rule, std::string text) {
   if (treason_ && rule != halts_at_a_contradiction) return;
-  found_.push_back({now_ms_, node, std::move(rule), std::move(text)});
+  first_->found_.push_back({now_ms_, node, std::move(rule), std::move(text)});
 }
 
 // --- votes
@@ -165,7 +170,7 @@ void checker::said(node_index node, const proposal& x, const model_disk& disk) {
 }
 
 void checker::said(node_index node, const fetched_range& x, const model_disk&) {
-  hold(node, x.finalization);
+  if (x.blocks.back()->content.epoch == nodes_set_.epoch) hold(node, x.finalization);
 }
 
 void checker::said(node_index node, const batch_message& x, const model_disk& disk) {
@@ -222,7 +227,8 @@ void checker::told(node_index node, const decltype(consensus::event::what)& what
   const auto* shown = treason_ && heard ? std::get_if<certificate>(&heard->message) : nullptr;
   self.must_halt = shown && contradicts_what_it_holds(node, *shown, now());
   if (const auto* done = std::get_if<consensus::executed>(&what)) self.executed = done->height;
-  if (const auto* found = std::get_if<machines::evidence_found>(&what))
+  if (const auto* found = std::get_if<machines::evidence_found>(&what);
+      found && keys_.check(found->what.first))
     self.found.insert(offence_of(found->what));
   if (const auto* link = std::get_if<consensus::peer_up>(&what))
     witnesses_[node].linked(link->peer);
@@ -292,7 +298,7 @@ void checker::check_new_block(node_index node, const block& x) {
       report(node, "evidence is told once",
              describe(x) + " tells again of n" + std::to_string(what.signer));
   }
-  if (x.contradictions.size() >= limits::max_block_evidence) return;
+  if (x.is_flush() || x.contradictions.size() >= limits::max_block_evidence) return;
   for (const auto& each : self.found)
     if (!told.contains(each))
       report(node, "evidence reaches the chain",
@@ -367,6 +373,8 @@ void checker::check_valid(node_index node, const digest& what, const model_disk&
   const auto& before = parent->second->content;
   if (x.height != before.height + 1 || x.parent_view != before.view)
     return complain("does not follow " + describe(before));
+  if (const auto why = why_closing_is_invalid(x, *parent->second); !why.empty())
+    return complain(why);
   if (x.executed.height >= x.height) return complain("claims a result of its own height");
   for (const auto& each : x.contradictions)
     if (!contradicts(each.first, each.second) || !keys_.check(each.first)
@@ -383,12 +391,40 @@ void checker::check_valid(node_index node, const digest& what, const model_disk&
         what); // otherwise it is checked again when more batches are known
 }
 
+/// S22, S23.
+std::string checker::why_closing_is_invalid(const block& x, const sealed_block& parent) const {
+  const auto& before = parent.content;
+  if (x.closes && !x.cut.empty()) return "adds batches at the end of its epoch";
+  if (x.closes && x.closes->next != sealed_) return "names a roster that is not sealed";
+  if (!before.closes || before.epoch != x.epoch)
+    return x.is_flush() ? "follows no closing block" : "";
+  const auto& first = before.is_flush() ? before.closes->first : parent.id;
+  return x.closes && x.closes->first == first ? "" : "does not name the closing block";
+}
+
+/// S23: the closing block is the last one that is delivered, and it comes with a proof.
+void checker::check_handover(node_index node, const consensus::deliver& what) {
+  const auto& x = what.block->content;
+  if (x.is_flush()) return report(node, "one closing block", "delivered " + describe(x));
+  if (!x.closes) return;
+  const auto proves = [&](const fetched_range& proof) {
+    const auto& last = *proof.blocks.back();
+    return proof.blocks.size() <= 2 && proof.blocks.front()->id == what.block->id
+           && (proof.blocks.size() == 1
+               || last.content.closes == closing{x.closes->next, what.block->id})
+           && proof.finalization.kind == item_kind::finalize
+           && proof.finalization.block == last.id
+           && verify(proof.finalization, nodes_set_, keys_).has_value();
+  };
+  if (!what.proof || !proves(*what.proof)) report(node, "handovers verify", describe(x));
+}
+
 /// Skips batches that are missing: check_batches_stored reports them.
 std::string checker::why_cut_is_invalid(const block& x, const full_cut& below,
                                         const model_disk& disk) const {
   std::uint64_t batches = 0, bytes = 0;
   for (const auto& tip : x.cut) {
-    if (tip.lane >= below.size()) return "orders a lane that is none";
+    if (!nodes_set_.votes(tip.lane)) return "orders a lane that is none";
     const auto& base = below[tip.lane];
     if (tip.seq <= base.seq) return "falls below its parent's cut at " + describe(tip);
     batches += tip.seq - base.seq;
@@ -495,6 +531,7 @@ void checker::delivered(node_index node, const consensus::deliver& what) {
   self.delivered = content.height;
   self.delivered_block = what.block->id;
   check_final_block(node, *what.block);
+  check_handover(node, what);
   for (const auto& each : content.contradictions)
     self.seen.insert(offence_of(each));
   const auto* cut = cut_after(what.block->id);
@@ -515,7 +552,9 @@ void checker::delivered(node_index node, const consensus::deliver& what) {
   }
 }
 
-void checker::executed(node_index node, block_height height, const digest& execution) {
+void checker::executed(node_index node, block_height height, const digest& execution,
+                       const std::optional<digest>& sealed) {
+  if (sealed) sealed_ = sealed;
   auto& place = decided_[height];
   if (!place.execution)
     place.execution = execution;
@@ -566,10 +605,9 @@ void checker::put_back(node_index node, const model_disk& disk, bool with_votes,
   std::erase_if(self.lane, [&](const auto& place) {
     return !disk.find(place.second) && !elsewhere(place.second);
   });
-  crashed(node, disk);
 }
 
-void checker::crashed(node_index node, const model_disk& disk) {
+void checker::started(node_index node, const model_disk& disk) {
   auto& self = nodes_[node];
   self.delivered = disk.ledger().back().block->content.height;
   self.delivered_block = disk.ledger().back().block->id;

@@ -1,5 +1,6 @@
 // Checks the rules of the protocol after each event of an honest node: agreement, no
-// contradicting votes, storing before sending, and more (README.md). Owned by the world.
+// contradicting votes, storing before sending, and more (README.md). The world has one for each
+// epoch.
 #pragma once
 
 #include "tests/simulation/disk.hpp"
@@ -14,9 +15,13 @@ namespace tallymesh::simulation {
 
 class checker {
 public:
-  /// `epoch_ms`: the wall clock at virtual time 0.
+  /// `epoch_ms`: the wall clock at virtual time 0. `base`: the block from which the epoch
+  /// starts.
   checker(const options& what, const validator_set& nodes, const credentials& any_keys,
-          std::int64_t epoch_ms);
+          std::int64_t epoch_ms, const ledger_entry& base, std::uint16_t all_nodes);
+
+  /// `first` collects the violations of all epochs.
+  void follow(checker& first);
 
   void set_honest(node_index node) { honest_[node] = true; }
   /// Limits of a block (S2).
@@ -44,12 +49,13 @@ public:
   void sent(node_index node, const parcel_ptr& what, const model_disk& disk);
   void received(const parcel_ptr& what);
   void delivered(node_index node, const consensus::deliver& what);
-  void executed(node_index node, block_height height, const digest& execution);
+  void executed(node_index node, block_height height, const digest& execution,
+                const std::optional<digest>& sealed);
   void pruned(node_index node, view_number through, const model_disk& disk);
   void observed(node_index node, const evidence& what);
   void halted(node_index node, const std::string& reason);
   void accepted(node_index node, const operation_id& what, bool is_stored);
-  void crashed(node_index node, const model_disk& disk);
+  void started(node_index node, const model_disk& disk);
   void lost_vote_log(node_index node) {
     nodes_[node].observes_only = true;
     witnesses_[node].forget();
@@ -64,7 +70,7 @@ public:
                 const std::function<bool(const digest&)>& elsewhere);
 
   void report(int node, std::string rule, std::string text);
-  bool failed() const { return !found_.empty(); }
+  bool failed() const { return !first_->found_.empty(); }
   const std::vector<violation>& found() const { return found_; }
   /// Nodes that halted as S10.6 requires.
   std::uint64_t halts_at_contradictions() const { return halts_at_contradictions_; }
@@ -126,6 +132,8 @@ private:
   void check_valid(node_index node, const digest& what, const model_disk& disk);
   std::string why_cut_is_invalid(const block& x, const full_cut& below,
                                  const model_disk& disk) const;
+  std::string why_closing_is_invalid(const block& x, const sealed_block& parent) const;
+  void check_handover(node_index node, const consensus::deliver& what);
   void check_tips(node_index node, const std::vector<lane_tip>& tips, const model_disk& disk);
   void check_new_block(node_index node, const block& x);
   void check_claim(node_index node, const vote& x);
@@ -152,6 +160,8 @@ private:
   std::map<block_height, decision> decided_;
   std::unordered_map<digest, block_ptr, digest_hash> blocks_;
   std::unordered_map<digest, full_cut, digest_hash> cuts_;
+  std::optional<digest> sealed_; ///< the next roster, as honest nodes have computed it
+  checker* first_ = this;
   std::vector<violation> found_;
   std::uint64_t halts_at_contradictions_ = 0;
 };

@@ -20,7 +20,8 @@ full_cut empty_cut(std::uint16_t lanes) {
   return cut;
 }
 
-model_disk::model_disk(const signing_domain& domain, std::uint16_t nodes) {
+model_disk::model_disk(const signing_domain& domain, std::uint16_t nodes)
+    : chain_(domain.chain), members_(domain.epoch, nodes), voters_(members_.facts.newest) {
   ledger_.push_back({genesis_block(domain),
                      empty_cut(nodes),
                      std::nullopt,
@@ -39,17 +40,27 @@ void model_disk::commit(const std::vector<batch_ptr>& batches) {
 
 /// Whose id an operation uses up. None if it is ignored, because another node than the author's
 /// has forged it.
-static std::optional<account_id> user_of_id(const operation& what, node_index lane) {
+static std::optional<account_id> user_of_id(const operation& what, node_index lane,
+                                            const digest& chain) {
+  const auto origin = origin_of(what, lane);
+  if (what.carried
+      && what.carried->signed_by
+             != quick_link_signature(origin, voucher_digest(chain, origin, what).raw))
+    return std::nullopt; // S31.3
   // Clients without a key are one account, for which every node can speak.
   if (!what.home && !what.author_signature) return account_id{};
   auto author = author_of(what, lane);
-  if (author.home != lane && what.author_signature != quick_author_signature(author.home, what))
+  if (author.home != origin
+      && what.author_signature != quick_author_signature(author.home, what))
     return std::nullopt;
   return author;
 }
 
-result<digest> model_disk::execute(const block_ptr& block, const full_cut& cut,
-                                   const std::optional<certificate>& finalization) {
+result<digest> model_disk::execute(const consensus::deliver& what) {
+  const auto& block = what.block;
+  const auto& closes = block->content.closes;
+  if (block->content.epoch != voters_.epoch || (closes && closes->next != sealed()))
+    return make_error(errc::conflict, "a block of another epoch, or with another roster");
   const auto& before = ledger_.back();
   bytes ran;
   std::vector<operation_id> ids;
@@ -72,15 +83,18 @@ result<digest> model_disk::execute(const block_ptr& block, const full_cut& cut,
                                             + " does not link to the cut before");
     for (auto next = lane.rbegin(); next != lane.rend(); ++next)
       for (const auto& each : (*next)->content.operations)
-        if (auto user = user_of_id(each, tip.lane);
+        if (auto user = user_of_id(each, tip.lane, chain_);
             user && executed_.emplace(each.id, std::move(*user)).second) {
           ran.insert(ran.end(), each.id.raw.begin(), each.id.raw.end());
-          ids.push_back(each.id);
+          if (each.contract != "mesh") ids.push_back(each.id);
+          members_.execute(each, origin_of(each, tip.lane), voters_.epoch);
         }
   }
   const auto execution =
       hash(digest_kind::execution, {before.execution.raw, block->id.raw, ran});
-  ledger_.push_back({block, cut, finalization, execution, std::move(ids)});
+  if (closes) voters_ = members_.facts.newest;
+  ledger_.push_back({block, with_all_lanes(what.full_cut, voters_.lanes), what.finalization,
+                     execution, std::move(ids), what.proof});
   return execution;
 }
 
@@ -99,22 +113,54 @@ void model_disk::forget_votes_through(view_number view) {
 
 void model_disk::lose_vote_log() {
   records_.clear();
-  vote_log_lost_ = true;
+  keys_.clear();
 }
 
-consensus::recovered model_disk::recover_agreement() const {
+void model_disk::remove(const std::vector<lane_tip>& batches) {
+  for (const auto& each : batches)
+    by_digest_.erase(each.batch);
+  std::erase_if(batches_, [this](const auto& each) { return !find(each->id); });
+}
+
+std::optional<digest> model_disk::sealed() const {
+  const auto& newest = members_.facts.newest;
+  return newest.epoch > voters_.epoch ? std::optional(newest.id()) : std::nullopt;
+}
+
+bool model_disk::has_key(node_index self) const {
+  const auto* own = voters_.find(self);
+  return own && std::ranges::any_of(keys_, [&](const auto& x) {
+           return x.second == own->vote_key;
+         });
+}
+
+void model_disk::destroy_old_keys(node_index self) {
+  const auto* own = voters_.find(self);
+  std::erase_if(keys_, [&](const auto& x) {
+    return x.first <= voters_.epoch && (!own || x.second != own->vote_key);
+  });
+}
+
+void model_disk::enter_epoch() {
+  if (std::exchange(epoch_of_records_, voters_.epoch) != voters_.epoch) records_.clear();
+}
+
+consensus::recovered model_disk::recover_agreement(node_index self) const {
   const auto& last = ledger_.back();
   auto in_order = records_; // as in the vote log: by view, then by kind
   std::stable_sort(in_order.begin(), in_order.end(), [](const auto& a, const auto& b) {
     return std::pair{view_of(a), a.index()} < std::pair{view_of(b), b.index()};
   });
-  return {{last.block, last.cut, last.execution, last.finalization}, in_order, vote_log_lost_};
+  return {{last.block, last.cut, last.execution, last.finalization},
+          in_order,
+          !has_key(self),
+          sealed()};
 }
 
-mempool::recovered model_disk::recover_lanes() const {
+mempool::recovered model_disk::recover_lanes(mempool::lane_trust own_lane) const {
   mempool::recovered found;
   found.final_cut = ledger_.back().cut;
-  found.own_lane = vote_log_lost_ ? mempool::lane_trust::doubtful : mempool::lane_trust::unsure;
+  found.own_lane = own_lane;
   for (const auto& batch : batches_)
     if (batch->content.seq > found.final_cut[batch->content.lane].seq)
       found.stored.push_back(batch->header());
@@ -129,13 +175,16 @@ std::optional<fetched_range> model_disk::read_range(block_height from,
   std::size_t end = 0;
   for (std::size_t height = from; height < ledger_.size(); ++height) {
     if (end != 0 && height >= from + max_blocks) break;
-    if (ledger_[height].finalization) end = height + 1;
+    if (ledger_[height].finalization || ledger_[height].proof) end = height + 1;
+    if (ledger_[height].proof) break; // S26.3
   }
   if (end == 0) return std::nullopt;
   fetched_range answer;
   for (std::size_t height = from; height < end; ++height)
     answer.blocks.push_back(ledger_[height].block);
-  answer.finalization = *ledger_[end - 1].finalization;
+  const auto& last = ledger_[end - 1];
+  if (!last.finalization) answer.blocks.push_back(last.proof->blocks.back());
+  answer.finalization = last.finalization ? *last.finalization : last.proof->finalization;
   return answer;
 }
 

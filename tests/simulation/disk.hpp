@@ -4,6 +4,7 @@
 
 #include "actors/machines/consensus/machine.hpp"
 #include "actors/machines/mempool/machine.hpp"
+#include "tests/simulation/members.hpp"
 
 #include <set>
 #include <unordered_map>
@@ -22,6 +23,7 @@ struct ledger_entry {
   std::optional<certificate> finalization;
   digest execution;
   std::vector<operation_id> ran;
+  std::optional<fetched_range> proof = {}; ///< of a closing block
 };
 
 class model_disk {
@@ -31,13 +33,25 @@ public:
   void commit(const std::vector<consensus::record>& records);
   void commit(const std::vector<batch_ptr>& batches);
   /// Executes the new operations of the block and appends it. The error names a missing batch.
-  result<digest> execute(const block_ptr& block, const full_cut& cut,
-                         const std::optional<certificate>& finalization);
+  result<digest> execute(const consensus::deliver& what);
+  void remove(const std::vector<lane_tip>& batches);
   void forget_votes_through(view_number view);
+  /// Together with all vote keys.
   void lose_vote_log();
 
-  consensus::recovered recover_agreement() const;
-  mempool::recovered recover_lanes() const;
+  const model_members& members() const { return members_; }
+  /// Of the epoch that the ledger is in.
+  const roster& voters() const { return voters_; }
+  std::optional<digest> sealed() const;
+  void add_key(std::uint32_t epoch, const public_key& key) { keys_[epoch] = key; }
+  bool has_key(node_index self) const;
+  /// S27.2.
+  void destroy_old_keys(node_index self);
+  /// From now on, the vote log is that of the ledger's epoch.
+  void enter_epoch();
+
+  consensus::recovered recover_agreement(node_index self) const;
+  mempool::recovered recover_lanes(mempool::lane_trust own_lane) const;
 
   /// Nothing if there is no such height, or no finalization at or above it.
   std::optional<fetched_range> read_range(block_height from, std::size_t max_blocks) const;
@@ -62,7 +76,11 @@ private:
   std::unordered_map<digest, batch_ptr, digest_hash> by_digest_;
   std::vector<ledger_entry> ledger_; ///< by height; genesis first
   std::set<std::pair<operation_id, account_id>> executed_;
-  bool vote_log_lost_ = false;
+  digest chain_;
+  model_members members_;
+  roster voters_;
+  std::map<std::uint32_t, public_key> keys_; ///< by the first epoch that may use them
+  std::uint32_t epoch_of_records_ = 0;
 };
 
 } // namespace tallymesh::simulation

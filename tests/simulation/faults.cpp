@@ -55,12 +55,12 @@ void world::cut(const std::vector<std::pair<node_index, node_index>>& ways,
 
 void world::break_partition(bool one_way) {
   count(one_way ? fault::one_way_partition : fault::partition);
-  std::vector<bool> side(nodes_.size);
+  std::vector<bool> side(size_);
   for (std::size_t i = 0; i < side.size(); ++i)
     side[i] = plan_.chance(500);
   std::vector<std::pair<node_index, node_index>> ways;
-  for (node_index from = 0; from < nodes_.size; ++from)
-    for (node_index to = 0; to < nodes_.size; ++to)
+  for (node_index from = 0; from < size_; ++from)
+    for (node_index to = 0; to < size_; ++to)
       if (side[from] != side[to] && (!one_way || side[from])) ways.emplace_back(from, to);
   const auto for_us = std::min(plan_.between(50'000, 8'000'000), heal_us_ - now_us_);
   note(nullptr, [&] {
@@ -74,9 +74,10 @@ void world::break_partition(bool one_way) {
 
 void world::isolate() {
   count(fault::isolated_node);
-  const auto node = static_cast<node_index>(plan_.below(nodes_.size));
+  const auto node =
+      static_cast<node_index>(plan_.below(longest_ledger().members().facts.nodes.size()));
   std::vector<std::pair<node_index, node_index>> ways;
-  for (node_index peer = 0; peer < nodes_.size; ++peer)
+  for (node_index peer = 0; peer < size_; ++peer)
     if (peer != node) ways.emplace_back(node, peer), ways.emplace_back(peer, node);
   const auto for_us = std::min(plan_.between(50'000, 8'000'000), heal_us_ - now_us_);
   note(nullptr, [&] {
@@ -98,11 +99,7 @@ process* world::pick_running() {
 void world::restart_later(process& who, std::int64_t at_most_us) {
   const auto delay_us = std::min(plan_.between(20'000, at_most_us),
                                  std::max<std::int64_t>(heal_us_ - now_us_, 1));
-  if (amnesiacs_.contains(who.node()) && plan_.chance(500)) {
-    count(fault::lost_vote_log);
-    who.disk().lose_vote_log();
-    checker_.lost_vote_log(who.node());
-  }
+  if (amnesiacs_.contains(who.node()) && plan_.chance(500)) lose_vote_log(who);
   after(delay_us, [this, &who] { start(who); });
 }
 
@@ -173,6 +170,7 @@ void world::slow_disk() {
 
 void world::heal() {
   healed_ = true;
+  sleeper_ = nullptr;
   note(nullptr, [] { return std::string("healed: all lines work, all nodes run"); });
   line_ = {500, plan_.between(1'000, 20'000), 0, 0, 0, 0};
   if (options_.benign_faults && plan_.chance(300)) line_.lost = 10;
@@ -185,7 +183,7 @@ void world::heal() {
     each->disarm();
     start(*each);
   }
-  for (node_index a = 0; a < nodes_.size; ++a)
+  for (node_index a = 0; a < size_; ++a)
     for (node_index b = 0; b < a; ++b)
       check_link(a, b);
   judge();

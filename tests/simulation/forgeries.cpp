@@ -33,7 +33,8 @@ constexpr strategy_name strategy_names[] = {{strategy::all, "all"},
                                             {strategy::overreach, "overreach"},
                                             {strategy::flood, "flood"},
                                             {strategy::treason, "treason"},
-                                            {strategy::accuse, "accuse"}};
+                                            {strategy::accuse, "accuse"},
+                                            {strategy::epochs, "epochs"}};
 
 template <class Sealed>
 std::shared_ptr<const Sealed> with_forged_signature(const Sealed& x) {
@@ -150,8 +151,9 @@ block_ptr adversary::own_block_on(node_index self, const member& x,
                                   const sealed_block& parent) {
   const auto& before = parent.content;
   block content;
+  content.epoch = home_.nodes.epoch;
   content.view = before.view + 1;
-  while (home_.nodes.leader(content.view) != self)
+  while (home_.nodes.votes(self) && home_.nodes.leader(content.view) != self)
     ++content.view;
   content.height = before.height + 1;
   content.parent_view = before.view;
@@ -165,7 +167,7 @@ certificate adversary::forged_finalization(const member& x, const sealed_block& 
   certificate made{item_kind::finalize, what.content.view, what.id, {}};
   const auto own = x.keys.make(made.kind, made.view, made.block);
   for (node_index signer = 0; signer < home_.nodes.quorum(); ++signer)
-    made.votes.emplace_back(signer, own.signed_by);
+    made.votes.emplace_back(home_.nodes.voters[signer], own.signed_by);
   return made;
 }
 
@@ -187,6 +189,7 @@ void adversary::overreach(node_index self, member& x, view_number view) {
   const auto* below = cut_after(parent->id);
   if (!below) return;
   block content;
+  content.epoch = home_.nodes.epoch;
   content.view = view;
   content.height = parent->content.height + 1;
   content.parent_view = parent->content.view;
@@ -270,6 +273,85 @@ void adversary::reach_too_far(const member& x, block& content, const full_cut& b
   }
 }
 
+// --- handovers
+
+/// Breaks one rule of S22 or S23 in a valid block, or does not close although it should.
+parcel_ptr adversary::misclose(const member& x, block content) {
+  const auto* below = cut_after(content.parent);
+  const auto how = malice_.below(4);
+  home_.count(!content.closes      ? fault::early_closing
+              : content.is_flush() ? fault::wrong_flush
+              : how == 0           ? fault::omitted_closing
+                                   : fault::wrong_closing);
+  if (!content.closes) {
+    content.closes = closing{random_digest(), {}};
+    content.cut.clear();
+  } else if (how < 2) {
+    if (how == 0) content.closes.reset();
+    if (below) content.cut = build_cut(*below);
+  } else if (how == 2) {
+    content.closes->next = random_digest();
+  } else {
+    content.closes->first = content.is_flush() ? digest{} : content.parent;
+  }
+  const auto made = seal(x.keys, std::move(content));
+  learn(made);
+  return make_parcel(proposal{made, justify(made->content)});
+}
+
+/// Proposes at once after a notarized closing block. Honest leaders wait for its finalization.
+bool adversary::build_on_closing(node_index self, const member& x, view_number view) {
+  const auto parent = best_certified(view);
+  if (parent == home_.base || !parent->content.closes) return false;
+  auto content = own_block_on(self, x, *parent)->content;
+  content.view = view;
+  content.closes = parent->content.closes;
+  if (!content.is_flush()) content.closes->first = parent->id;
+  if (malice_.chance(300))
+    send_some(self, proposal{seal(x.keys, content), justify(content)}, 1000);
+  else
+    send_some(self, misclose(x, content)->content, 1000);
+  return true;
+}
+
+/// S30: a finalization by too few survivors, by nodes that do not vote, or with genuine votes
+/// of nodes that gave no mandate.
+void adversary::forge_mandates(node_index self, const member& x) {
+  home_.count(fault::forged_mandate);
+  certificate made{item_kind::finalize, frontier_, random_digest(), {}};
+  std::map<node_index, signature> votes;
+  if (!votes_.empty() && malice_.chance(500)) {
+    const auto& [key, held] = *votes_.rbegin();
+    made = {key.kind, key.view, key.what, {}};
+    votes = held;
+  }
+  for (const auto& [node, each] : members_)
+    votes.emplace(node, each.keys.make(made.kind, made.view, made.block).signed_by);
+  made.votes.assign(votes.begin(), votes.end());
+  std::vector<node_index> signers;
+  for (const auto& each : votes)
+    signers.push_back(each.first);
+  const auto all = survivors_digest(signers);
+  for (const auto each : signers)
+    made.mandates.push_back(
+        (has(each) ? keys_of(each) : x.keys).make(item_kind::mandate, 0, all).signed_by);
+  send_some(self, made, 700);
+  send_some(self, mandate{made.mandates.front(), all}, 700);
+}
+
+parcel_ptr adversary::tamper(node_index at, const parcel_ptr& what) {
+  const auto* asked = std::get_if<carry_request>(&what->content);
+  if (!asked || asked->operations.empty() || !does(members_.at(at), strategy::epochs))
+    return what;
+  home_.count(fault::bad_carrier);
+  auto changed = *asked;
+  if (malice_.chance(300))
+    changed.operations.pop_back();
+  else
+    ++changed.operations.back().valid_until_ms;
+  return make_parcel(std::move(changed));
+}
+
 // --- lanes
 
 /// True evidence against itself, so that only some nodes learn of the fork early, or false
@@ -295,6 +377,7 @@ void adversary::flood(node_index self, member& x) {
   x.flooded = true;
   home_.count(fault::flooded_lane);
   batch next;
+  next.epoch = home_.nodes.epoch;
   next.lane = self;
   for (const auto& each : known_tips(self))
     if (each.seq > next.seq) next.seq = each.seq, next.parent = each.batch;

@@ -24,7 +24,9 @@ void world::judge() {
   }
   const auto problem = why_not_settled();
   if (problem.empty()) {
-    if (adversary_->active()) adversary_->stop(); // its nodes could create work forever
+    commits_until_crash_ = 0;
+    for (auto& each : eras_)
+      each.enemy.stop(); // its nodes could create work forever
     if (options_.directed && !options_.directed->watch_silence) {
       over_ = true;
       return;
@@ -44,8 +46,9 @@ std::string world::why_not_settled() {
   const process* highest = nullptr;
   const process* lowest = nullptr;
   for (const auto& each : processes_) {
-    if (!each->honest()) continue;
+    if (!each->honest() || each->dormant) continue;
     if (!each->running()) return "n" + std::to_string(each->node()) + " does not run";
+    if (each->has_left()) continue;
     const auto height = each->disk().ledger().size();
     if (!highest || height > highest->disk().ledger().size()) highest = each.get();
     if (!lowest || height < lowest->disk().ledger().size()) lowest = each.get();
@@ -60,9 +63,10 @@ std::string world::why_not_settled() {
   // All nodes have the same blocks now.
   for (const auto& each : processes_) {
     std::string missing;
-    if (each->honest() && !all_final(*each, &missing)) return missing;
+    if (each->honest() && !each->dormant && !all_final(*each, &missing)) return missing;
   }
-  return {};
+  const auto why = why_members_change();
+  return why.empty() && changes_left_ > 0 ? "more changes are planned" : why;
 }
 
 bool world::all_final(const process& who, std::string* what) {
@@ -84,10 +88,10 @@ std::string world::why_not_quiet() {
   if (now_us_ < untrue_until_us_ + untrue_starts_work_us)
     return "an attacker's word, or one from before healing, came just now";
   const bool forked = std::ranges::any_of(
-      processes_, [](const auto& x) { return x->honest() && x->knows_fork(); });
+      processes_, [](const auto& x) { return x->honest() && x->running() && x->knows_fork(); });
   const auto settled_after_us = forked ? settle_with_fork_us : settle_us;
   for (const auto& each : processes_) {
-    if (!each->honest()) continue;
+    if (!each->honest() || each->dormant) continue;
     if (const auto why = each->why_not_quiet(now_us_, settled_after_us); !why.empty())
       return "n" + std::to_string(each->node()) + " " + why;
   }
@@ -102,11 +106,11 @@ void world::watch_silence() {
     each->count_talk();
   after(watched_us, [this] {
     for (const auto& each : processes_) {
-      if (!each->honest()) continue;
+      if (!each->honest() || each->dormant) continue;
       if (each->last_activity_us() > *silent_since_us_)
         return checker_.report(each->node(), "quiet when idle", "still " + each->last_deed());
       // To each peer one message of each kind a second, and one more at the start.
-      const auto allowed = 2 * (watched_us / 1'000'000 + 1) * (nodes_.size - 1);
+      const auto allowed = 2 * (watched_us / 1'000'000 + 1) * (size_ - 1);
       if (each->talk() > allowed)
         return checker_.report(each->node(), "quiet when idle",
                                std::to_string(each->talk()) + " messages in "

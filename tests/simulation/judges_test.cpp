@@ -34,11 +34,12 @@ block_ptr block_of(std::vector<lane_tip> cut) {
 
 /// Checks node 0, which is honest.
 struct judged {
-  checker it;
   model_disk disk{domain, 4};
+  checker it;
 
   explicit judged(bool check_order = true)
-      : it(with_order(check_order), nodes, keys_of(0), 1'700'000'000'000) {
+      : it(with_order(check_order), nodes, keys_of(0), 1'700'000'000'000, disk.ledger().back(),
+           4) {
     it.set_honest(0);
     it.set_limits(4, 1'000);
   }
@@ -70,7 +71,7 @@ struct judged {
   /// Its mempool receives this at `ms` and does nothing.
   judged& keeps_to_itself(std::int64_t ms, node_index from, wire_message x) {
     it.set_time(ms);
-    it.told(0, mempool::received{from, std::move(x)}, disk);
+    it.told(0, mempool::received{from, std::move(x), domain.epoch}, disk);
     it.resolved(0, std::vector<mempool::effect>{});
     return *this;
   }

@@ -7,7 +7,7 @@ namespace tallymesh::simulation {
 process* world::process_at(node_index node, node_index seen_from) {
   const auto& there = by_node_[node];
   if (there.size() == 1) return there[0];
-  return there[adversary_->side(node, seen_from) ? 0 : 1];
+  return there[eras_.back().enemy.side(node, seen_from) ? 0 : 1];
 }
 
 bool world::runs(node_index node) const {
@@ -20,21 +20,24 @@ bool world::connected(node_index a, node_index b) {
   return runs(a) && runs(b) && link_of(a, b).cuts == 0 && link_of(b, a).cuts == 0;
 }
 
-void world::transmit(process& from, node_index to, const parcel_ptr& what) {
-  if (to >= nodes_.size || to == from.node())
+void world::transmit(process& from, node_index to, const parcel_ptr& what,
+                     std::uint32_t epoch) {
+  if (to >= size_ || to == from.node())
     return checker_.report(from.node(), "messages go to peers",
                            "to n" + std::to_string(to) + ": " + describe(what->content));
   if (from.honest())
-    post(from.node(), to, what);
+    post(from.node(), to, what, epoch);
   else
-    adversary_->outgoing(from.node(), from.side_a, to, what);
+    era_of(epoch).enemy.outgoing(from.node(), from.side_a, to, what);
 }
 
-void world::post(node_index from, node_index to, const parcel_ptr& what, bool promptly) {
+void world::post(node_index from, node_index to, const parcel_ptr& what, std::uint32_t epoch,
+                 bool promptly) {
   auto& way = link_of(from, to);
   if (!way.up) return; // messages to a disconnected peer are dropped
   const auto& line = way.own ? *way.own : line_;
   if (way.cuts > 0 || (net_.chance(line.lost) && !promptly)) return count(fault::message_lost);
+  if (hides_closing(era_of(epoch), to, what->content)) return count(fault::message_lost);
   const int copies = net_.chance(line.duplicated) ? 2 : 1;
   if (copies == 2) count(fault::message_duplicated);
   for (int i = 0; i < copies; ++i) {
@@ -44,9 +47,9 @@ void world::post(node_index from, node_index to, const parcel_ptr& what, bool pr
       delay_us += net_.between(0, line.spike_us);
     }
     if (way.bytes_per_s > 0) delay_us += send_time_us(way, what);
-    if (!healed_ || (adversary_->active() && !checker_.is_honest(from)))
+    if (!healed_ || (adversary_.active() && !checker_.is_honest(from)))
       untrue_until_us_ = std::max(untrue_until_us_, now_us_ + delay_us);
-    at(now_us_ + delay_us, process_at(to, from), incoming{from, what});
+    at(now_us_ + delay_us, process_at(to, from), incoming{from, what, epoch});
   }
 }
 
@@ -59,9 +62,11 @@ std::int64_t world::send_time_us(link& way, const parcel_ptr& what) {
 }
 
 void world::start(process& who) {
-  if (who.running() || who.dormant || over()) return;
+  if (who.running() || who.dormant || &who == sleeper_ || over()) return;
+  if (who.life() > 0 && who.disk().voters().epoch + 2 <= eras_.back().voters.epoch)
+    count(situation::slept_two_epochs);
   who.start();
-  for (node_index peer = 0; peer < nodes_.size; ++peer)
+  for (node_index peer = 0; peer < size_; ++peer)
     if (peer != who.node()) check_link(who.node(), peer);
 }
 
@@ -69,7 +74,7 @@ void world::start(process& who) {
 void world::crashed(process& who) {
   const auto node = who.node();
   frozen_.erase(&who);
-  for (node_index peer = 0; peer < nodes_.size; ++peer) {
+  for (node_index peer = 0; peer < size_; ++peer) {
     if (peer == node) continue;
     link_of(node, peer).up = false;
     check_link(node, peer);

@@ -31,6 +31,7 @@ struct folder {
     (*this)(x.block);
     for (const auto& [signer, signed_by] : x.votes)
       (*this)(signer), (*this)(signed_by);
+    (*this)(x.mandates);
   }
   void operator()(const batch_ptr& x) { (*this)(x->id), (*this)(x->signed_by); }
   void operator()(const block_ptr& x) {
@@ -63,6 +64,9 @@ struct folder {
     (*this)(hash(digest_kind::execution, x.part));
   }
   void operator()(const fork_evidence& x) { (*this)(x.what.first), (*this)(x.what.second); }
+  void operator()(const operation& x) { (*this)(hash(digest_kind::request, encode(x))); }
+  void operator()(const carry_request& x) { (*this)(x.operations); }
+  void operator()(const mandate& x) { (*this)(x.signed_by), (*this)(x.survivors); }
 };
 
 std::string number(std::uint64_t x) { return std::to_string(x); }
@@ -115,6 +119,10 @@ struct describer {
     return "h" + number(x.height) + " " + number(x.part.size()) + " bytes from "
            + number(x.offset) + " of " + number(x.total_bytes);
   }
+  std::string operator()(const carry_request& x) const {
+    return number(x.operations.size()) + " operations";
+  }
+  std::string operator()(const mandate& x) const { return brief(x.survivors); }
   std::string operator()(const fork_evidence& x) const {
     return describe(x.what.first) + " against " + describe(x.what.second);
   }
@@ -148,7 +156,9 @@ std::string describe(const std::vector<lane_tip>& x) {
 std::string describe(const block& x) {
   return "v" + number(x.view) + " h" + number(x.height) + " on v" + number(x.parent_view) + " "
          + brief(x.parent) + " cut " + describe(x.cut) + " executed h"
-         + number(x.executed.height) + " " + brief(x.executed.execution);
+         + number(x.executed.height) + " " + brief(x.executed.execution)
+         + (x.closes ? " closes for " + brief(x.closes->next) : "")
+         + (x.is_flush() ? " after " + brief(x.closes->first) : "");
 }
 
 std::string describe(const certificate& x) {

@@ -13,6 +13,7 @@
 
 namespace tallymesh::simulation {
 
+class checker;
 class world;
 
 using agreement_event = decltype(consensus::event::what);
@@ -41,7 +42,7 @@ public:
   void disarm();
 
   // Called by the world.
-  void receive(node_index from, const parcel_ptr& what);
+  void receive(node_index from, const parcel_ptr& what, std::uint32_t epoch);
   void happen(agreement_event what);
   void happen(lanes_event what);
   void ring(part which, std::uint64_t generation);
@@ -59,7 +60,13 @@ public:
   model_disk& disk() { return disk_; }
   const model_disk& disk() const { return disk_; }
   process_traits& traits() { return traits_; }
-  const credentials& keys() const { return agreement_settings_.keys; }
+  /// It has stored the last block that it may read (S28.3).
+  bool has_left() const {
+    return !disk_.voters().find(node_) && disk_.members().is(node_, node_role::retired);
+  }
+  /// S21: the chain should get a new vote key from this node.
+  bool must_offer() const;
+  void lose_vote_log();
   consensus::snapshot look() const { return agreement_->look(); }
   /// True if a lane has a known fork above the final cut.
   bool knows_fork() const {
@@ -77,8 +84,9 @@ public:
   /// Number of status and have messages since count_talk().
   std::int64_t talk() const { return talk_; }
   void count_talk() { talk_ = 0; }
-  bool side_a = true;   ///< of a twin
-  bool dormant = false; ///< a twin that has not started yet
+  bool side_a = true;                ///< of a twin
+  bool dormant = false;              ///< not started yet, or switched off
+  std::vector<node_index> survivors; ///< S30: configured for the first epoch
 
   /// Crashes before its `nth` commit from now; 0: before every commit.
   void fail_stores(int nth) { failing_stores_ = nth; }
@@ -92,6 +100,22 @@ private:
   struct outbox {
     std::vector<Effect> waiting;
   };
+
+  std::uint32_t epoch_of(part which) const {
+    return (which == part::agreement ? agreement_settings_.nodes : lanes_settings_.nodes).epoch;
+  }
+  checker& checks(part which = part::agreement);
+  template <class Settings>
+  void enter_epoch(Settings& chosen);
+  void make_agreement();
+  void make_lanes();
+  void replace(const mempool::void_batches& old);
+  void switch_later(part which);
+  void switch_machine(part which);
+  std::uint32_t next_key() const { return losses_ << 16 | (disk_.voters().epoch + 1); }
+  void offer_key();
+  bool may_receive(node_index peer, const wire_message& x) const;
+  machines::peer_up report_of(node_index peer, part which) const;
 
   instant clock() const;
   template <class Effect>
@@ -135,7 +159,9 @@ private:
   std::int64_t passed_us_[2] = {0, 0};
   std::int64_t monotonic_offset_ms_ = 0;
   std::deque<consensus::deliver> to_execute_;
-  bool executing_ = false;
+  bool executing_ = false, offering_ = false;
+  std::uint32_t losses_ = 0; ///< of the vote log; later keys differ from the lost ones
+  std::set<node_index> linked_;
   std::int64_t last_activity_us_ = 0, talk_ = 0;
   std::string last_deed_;
 

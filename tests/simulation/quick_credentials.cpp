@@ -21,13 +21,44 @@ static signature keyed_hash(std::uint64_t secret, bytes_view message) {
   return out;
 }
 
+static std::uint64_t secret_of(node_index node, std::uint64_t number = 0) {
+  return mix(0x7461'6C6C'79u + node + (number << 32));
+}
+
+static std::uint64_t secret_of(const public_key& key) {
+  std::uint64_t secret = 0;
+  std::memcpy(&secret, key.raw.data(), sizeof secret);
+  return secret;
+}
+
+public_key quick_vote_key(node_index node, std::uint32_t number) {
+  public_key key{};
+  const auto secret = secret_of(node, number);
+  std::memcpy(key.raw.data(), &secret, sizeof secret);
+  return key;
+}
+
+signature quick_link_signature(node_index node, bytes_view message) {
+  return keyed_hash(~secret_of(node), message);
+}
+
+credentials quick_credentials(node_index self, const public_key& own, const roster& voters,
+                              const digest& chain) {
+  return {self,
+          {chain, voters.epoch},
+          [secret = secret_of(own)](bytes_view message) { return keyed_hash(secret, message); },
+          [voters](node_index signer, bytes_view message, const signature& signed_by) {
+            const auto* known = voters.find(signer);
+            return known && keyed_hash(secret_of(known->vote_key), message) == signed_by;
+          }};
+}
+
 credentials quick_credentials(node_index self, std::uint16_t nodes,
                               const signing_domain& domain) {
-  const auto secret_of = [](node_index node) { return mix(0x7461'6C6C'79u + node); };
   return {
       self, domain,
       [secret = secret_of(self)](bytes_view message) { return keyed_hash(secret, message); },
-      [nodes, secret_of](node_index signer, bytes_view message, const signature& signed_by) {
+      [nodes](node_index signer, bytes_view message, const signature& signed_by) {
         return signer < nodes && keyed_hash(secret_of(signer), message) == signed_by;
       }};
 }

@@ -2,12 +2,19 @@
 // attackers in the simulator never try to guess keys. Value.
 #pragma once
 
-#include "messages/operation.hpp"
+#include "messages/epoch.hpp"
 
 namespace tallymesh::simulation {
 
 credentials quick_credentials(node_index self, std::uint16_t nodes,
                               const signing_domain& domain);
+
+/// Verifies with the keys of `voters`, and signs with `own`.
+credentials quick_credentials(node_index self, const public_key& own, const roster& voters,
+                              const digest& chain);
+/// Number 0 is the key of genesis.
+public_key quick_vote_key(node_index node, std::uint32_t number);
+signature quick_link_signature(node_index node, bytes_view message);
 
 /// The signature of the author, an account of the node `home`.
 signature quick_author_signature(node_index home, const operation& what);

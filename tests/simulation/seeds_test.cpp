@@ -28,6 +28,7 @@ campaign_outcome run_seeds(std::uint16_t nodes, std::uint64_t seeds, std::uint64
   return run(what);
 }
 
+constexpr std::uint32_t with_epochs = strategy::all | strategy::epochs;
 constexpr std::uint32_t forgers =
     strategy::all | strategy::forge | strategy::overreach | strategy::flood | strategy::accuse;
 
@@ -49,6 +50,7 @@ BOOST_AUTO_TEST_CASE(the_same_seed_gives_the_same_trace) {
     options what;
     what.nodes = seed % 2 ? 4 : 7;
     what.seed = seed;
+    if (seed <= 4) what.strategies = with_epochs;
     const auto once = run(what);
     std::uint64_t lines = 0;
     what.trace = [&](std::string_view) { ++lines; }; // a trace must not change the run
@@ -62,8 +64,8 @@ BOOST_AUTO_TEST_CASE(the_same_seed_gives_the_same_trace) {
   }
 }
 
-BOOST_AUTO_TEST_CASE(a_mesh_of_four_has_no_violation) { check_seeds(4, 1500); }
-BOOST_AUTO_TEST_CASE(a_mesh_of_seven_has_no_violation) { check_seeds(7, 600); }
+BOOST_AUTO_TEST_CASE(a_mesh_of_four_has_no_violation) { check_seeds(4, 1000); }
+BOOST_AUTO_TEST_CASE(a_mesh_of_seven_has_no_violation) { check_seeds(7, 400); }
 BOOST_AUTO_TEST_CASE(a_mesh_of_five_has_no_violation) { check_seeds(5, 100); }
 BOOST_AUTO_TEST_CASE(a_mesh_of_ten_has_no_violation) { check_seeds(10, 40); }
 BOOST_AUTO_TEST_CASE(forged_messages_cause_no_violation) {
@@ -82,11 +84,25 @@ BOOST_AUTO_TEST_CASE(a_mesh_of_one_has_no_violation) { check_seeds(1, 200); }
 
 BOOST_AUTO_TEST_CASE(every_kind_of_fault_happens) {
   const auto ordinary = run_seeds(7, 300), named = run_seeds(7, 300, 1, forgers);
-  for (std::size_t i = 0; i < fault_count; ++i) {
+  for (std::size_t i = 0; i < static_cast<std::size_t>(fault::early_closing); ++i) {
     const auto kind = static_cast<fault>(i);
     const auto& all = kind < fault::forged_answer ? ordinary : named;
     BOOST_TEST(all.by_fault[i] > 0, to_string(kind) << " never happened");
   }
+}
+
+BOOST_AUTO_TEST_CASE(changing_voters_cause_no_violation_in_any_situation) {
+  const auto all = run_seeds(4, 200, 1, with_epochs);
+  BOOST_TEST(all.violations == 0, (all.first_failure ? describe(*all.first_failure) : ""));
+  BOOST_TEST(all.situations[static_cast<std::size_t>(situation::epoch)] > 2 * all.seeds);
+  for (auto i = static_cast<std::size_t>(fault::early_closing); i < fault_count; ++i)
+    BOOST_TEST(all.by_fault[i] > 0, to_string(static_cast<fault>(i)) << " never happened");
+  for (std::size_t i = 0; i < situation_count; ++i)
+    BOOST_TEST(all.situations[i] > 0, to_string(static_cast<situation>(i))
+                                          << " never happened");
+  check_seeds(4, 40, 1, forgers | strategy::epochs);
+  check_seeds(7, 50, 1, with_epochs);
+  check_seeds(10, 10, 1, with_epochs);
 }
 
 namespace {

@@ -41,9 +41,40 @@ enum class fault : std::uint8_t {
   overreach,
   flooded_lane,
   sent_evidence,
+  early_closing,
+  omitted_closing,
+  wrong_closing,
+  wrong_flush,
+  old_key,
+  forged_mandate,
+  false_readiness,
+  bad_carrier,
+  handover_crash,
+  lost_quorum,
 };
-constexpr std::size_t fault_count = static_cast<std::size_t>(fault::sent_evidence) + 1;
+constexpr std::size_t fault_count = static_cast<std::size_t>(fault::lost_quorum) + 1;
 std::string_view to_string(fault x);
+
+/// Situations around epochs. They are counted to show that the seeds reach them.
+enum class situation : std::uint8_t {
+  epoch,
+  voter_added,
+  observer_added,
+  absent_candidate,
+  voter_removed,
+  rekeyed,
+  switched_off,
+  flush_proof,
+  resealed_batch,
+  fork_at_closing,
+  carried_operation,
+  abandoned_operation,
+  slept_two_epochs,
+  survivors_certificate,
+};
+constexpr std::size_t situation_count =
+    static_cast<std::size_t>(situation::survivors_certificate) + 1;
+std::string_view to_string(situation x);
 
 /// What Byzantine nodes may do: bits of options::strategies.
 namespace strategy {
@@ -68,6 +99,7 @@ enum bit : std::uint32_t {
   /// checked: a node that sees contradicting certificates halts.
   treason = 1 << 15,
   accuse = 1 << 16, ///< true evidence of forks in its own lane, forged evidence against others
+  epochs = 1 << 17, ///< the voters change, and Byzantine nodes attack the handovers
 };
 /// The default strategies from which a seed selects. Newer ones are not included, so that old
 /// seeds still give the same runs.
@@ -85,6 +117,7 @@ struct direction {
   std::int64_t heal_us = 0;
   std::int64_t settle_within_us = 0; ///< after healing
   bool watch_silence = true;         ///< at the end
+  std::uint16_t newcomers = 0;       ///< so many of the last nodes are not in genesis
   std::vector<node_index> byzantine; ///< they are honest until stage::become
   std::vector<node_index>
       twins; ///< of these, nodes with a second instance that has not started yet
@@ -119,6 +152,7 @@ struct outcome {
   std::uint64_t evidence = 0; ///< items in final blocks
   std::uint64_t halts = 0;    ///< nodes that halted because more than f are faulty (S10.6)
   std::array<std::uint64_t, fault_count> faults{};
+  std::array<std::uint64_t, situation_count> situations{};
   std::vector<violation> violations; ///< the run ends with the first one
   std::uint64_t trace_digest = 0;
 
@@ -142,6 +176,7 @@ struct campaign_outcome {
   std::uint64_t evidence = 0, halts = 0;
   std::int64_t virtual_ms = 0;
   std::array<std::uint64_t, fault_count> by_fault{};
+  std::array<std::uint64_t, situation_count> situations{};
   std::optional<outcome> first_failure; ///< the lowest failed seed
 };
 void add(campaign_outcome& sum, const outcome& one);

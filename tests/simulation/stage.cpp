@@ -64,21 +64,20 @@ void stage::crash_at_send(node_index node, int nth, bool before) {
 
 void stage::lose_vote_log(node_index node) {
   kill(node);
-  home_.count(fault::lost_vote_log);
-  first(node)->disk().lose_vote_log();
-  home_.checker_.lost_vote_log(node);
+  home_.lose_vote_log(*first(node));
 }
 
 void stage::restore(node_index node, const model_disk& copy, bool with_votes) {
   kill(node);
   home_.count(fault::lost_vote_log);
   first(node)->put_back(copy, with_votes);
-  home_.checker_.put_back(
-      node, first(node)->disk(), with_votes, [this, node](const digest& batch) {
-        return std::ranges::any_of(home_.processes_, [&](const auto& each) {
-          return each->honest() && each->node() != node && each->disk().find(batch);
+  for (auto& era : home_.eras_)
+    era.checks.put_back(
+        node, first(node)->disk(), with_votes, [this, node](const digest& batch) {
+          return std::ranges::any_of(home_.processes_, [&](const auto& each) {
+            return each->honest() && each->node() != node && each->disk().find(batch);
+          });
         });
-      });
 }
 
 void stage::fail_disk(node_index node, int nth) { first(node)->fail_stores(nth); }
@@ -104,7 +103,8 @@ void stage::jump_clock(node_index node, std::int64_t by_ms) {
 }
 
 void stage::become(node_index node, std::uint32_t strategies) {
-  home_.adversary_->take_up(node, strategies);
+  for (auto& each : home_.eras_)
+    each.enemy.take_up(node, strategies);
   if ((strategies & strategy::twins) == 0) return;
   // The second instance starts with a copy of the disk.
   for (auto* each : home_.by_node_[node]) {

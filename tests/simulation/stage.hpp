@@ -10,7 +10,7 @@ class stage {
 public:
   explicit stage(world& home) : home_(home) {}
 
-  std::uint16_t nodes() const { return home_.nodes_.size; }
+  std::uint16_t nodes() const { return home_.size_; }
   std::uint64_t seed() const { return home_.seed(); }
   std::int64_t now_us() const { return home_.now_us_; }
   bool healed() const { return home_.healed_; }
@@ -57,6 +57,9 @@ public:
   void slow_disk(node_index node, std::int64_t commit_us);
   void speed_up_disk(node_index node);
   void jump_clock(node_index node, std::int64_t by_ms);
+  /// Decisions are executed in order. A new node starts when it is admitted.
+  void decide(change_kind what, node_index node) { home_.decide({what, node}); }
+  bool has_left(node_index node) const { return first(node)->has_left(); }
   void become(node_index node, std::uint32_t strategies);
   /// Of the highest current view of an honest node; none if no node runs.
   std::optional<node_index> leader() const;

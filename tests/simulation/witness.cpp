@@ -38,11 +38,13 @@ void witness::received(const consensus::received& x, view_number final_view, boo
   const auto good = [&](const certificate& each) {
     return trusted || vouched(x.from, verify(each, nodes_, keys_).has_value());
   };
-  const auto heard = [&] { return bad_signatures_[x.from] <= tolerated_bad_signatures; };
+  const auto heard = [&] {
+    return counts(x) && bad_signatures_[x.from] <= tolerated_bad_signatures;
+  };
   if (const auto* said = std::get_if<vote>(&x.message)) {
     const bool ballot = said->kind == item_kind::notarize || said->kind == item_kind::nullify
                         || said->kind == item_kind::finalize;
-    if (ballot && said->signer < nodes_.size
+    if (ballot && nodes_.votes(said->signer)
         && (said->kind == item_kind::nullify) == said->what.is_zero()
         && vouched(x.from, keys_.check(*said)) && heard()
         && in_window(said->position, final_view))
@@ -105,7 +107,7 @@ std::size_t witness::forged_lately(const mempool::received& x, std::int64_t now_
 
 void witness::received(const mempool::received& x, const full_cut& final_cut,
                        std::size_t most_bytes, const model_disk& disk, std::int64_t now_ms) {
-  if (forged_lately(x, now_ms) >= tolerated_forgeries) return;
+  if (forged_lately(x, now_ms) >= tolerated_forgeries || !counts(x)) return;
   if (const auto* said = std::get_if<batch_message>(&x.message))
     show(said->batch, final_cut, most_bytes, disk);
 }
@@ -114,7 +116,7 @@ void witness::received(const mempool::received& x, const full_cut& final_cut,
 void witness::show(const batch_ptr& x, const full_cut& final_cut, std::size_t most_bytes,
                    const model_disk& disk) {
   const auto& content = x->content;
-  if (content.lane >= nodes_.size || content.epoch != nodes_.epoch
+  if (!nodes_.votes(content.lane) || content.epoch != nodes_.epoch
       || x->full_bytes > most_bytes)
     return;
   const auto& base = final_cut[content.lane];

@@ -44,6 +44,10 @@ public:
 private:
   using place = std::pair<std::uint64_t, node_index>;
   static place place_of(const signed_item& x) { return {x.position, x.signer}; }
+  /// S26.1.
+  bool counts(const machines::received& x) const {
+    return x.epoch == nodes_.epoch && nodes_.votes(x.from);
+  }
   bool vouched(node_index from, bool good);
   std::size_t forged_lately(const mempool::received& x, std::int64_t now_ms);
   void show(const batch_ptr& x, const full_cut& final_cut, std::size_t most_bytes,

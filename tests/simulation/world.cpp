@@ -10,9 +10,11 @@
 namespace tallymesh::simulation {
 
 constexpr std::size_t directed_batch_bytes = 4096;
+constexpr std::uint16_t most_newcomers = 4;
 
+/// The name decides the order of leaders, on which recorded seeds and some scripts depend.
 static signing_domain simulated_domain() {
-  return {hash(digest_kind::genesis, as_bytes("simulation")), 0};
+  return {hash(digest_kind::genesis, as_bytes("simulation 9159")), 1};
 }
 
 std::string_view to_string(fault x) {
@@ -41,8 +43,37 @@ std::string_view to_string(fault x) {
                                                "forged_answer",
                                                "overreach",
                                                "flooded_lane",
-                                               "sent_evidence"};
+                                               "sent_evidence",
+                                               "early_closing",
+                                               "omitted_closing",
+                                               "wrong_closing",
+                                               "wrong_flush",
+                                               "old_key",
+                                               "forged_mandate",
+                                               "false_readiness",
+                                               "bad_carrier",
+                                               "handover_crash",
+                                               "lost_quorum"};
   static_assert(std::size(names) == fault_count);
+  return names[static_cast<std::size_t>(x)];
+}
+
+std::string_view to_string(situation x) {
+  static constexpr std::string_view names[] = {"epoch",
+                                               "voter_added",
+                                               "observer_added",
+                                               "absent_candidate",
+                                               "voter_removed",
+                                               "rekeyed",
+                                               "switched_off",
+                                               "flush_proof",
+                                               "resealed_batch",
+                                               "fork_at_closing",
+                                               "carried_operation",
+                                               "abandoned_operation",
+                                               "slept_two_epochs",
+                                               "survivors_certificate"};
+  static_assert(std::size(names) == situation_count);
   return names[static_cast<std::size_t>(x)];
 }
 
@@ -55,13 +86,13 @@ std::uint64_t outcome::faults_total() const {
 
 world::world(const options& what)
     : options_(what), domain_(simulated_domain()),
-      nodes_(validator_set::make(domain_.chain, 0, what.nodes)),
-      checker_(what, nodes_, quick_credentials(0, what.nodes, domain_), epoch_ms),
+      nodes_(validator_set::make(domain_.chain, domain_.epoch,
+                                 what.nodes - (what.directed ? what.directed->newcomers : 0))),
+      size_(what.nodes + (what.strategies & strategy::epochs ? most_newcomers : 0)),
+      checker_(eras_.emplace_back(*this, model_disk(domain_, nodes_.size)).checks),
       plan_(mix(what.seed ^ 0x706C616E)), net_(mix(what.seed ^ 0x6E6574)),
-      work_(mix(what.seed ^ 0x776F726B)), by_node_(what.nodes),
-      links_(std::size_t{what.nodes} * what.nodes),
-      adversary_(std::make_unique<adversary>(surroundings_of_adversary(),
-                                             random_source(mix(what.seed ^ 0x6576696C)))) {
+      work_(mix(what.seed ^ 0x776F726B)), by_node_(size_), links_(std::size_t{size_} * size_),
+      adversary_(eras_.front().enemy) {
   outcome_.seed = what.seed;
   outcome_.nodes = what.nodes;
   choose_climate();
@@ -70,24 +101,12 @@ world::world(const options& what)
 
 // --- setting up
 
-surroundings world::surroundings_of_adversary() {
-  surroundings made;
-  made.nodes = nodes_;
-  made.genesis = genesis_block(domain_);
-  made.after = [this](std::int64_t delay_us, action what) { after(delay_us, std::move(what)); };
-  made.post = [this](node_index from, node_index to, const parcel_ptr& what, bool promptly) {
-    post(from, to, what, promptly);
-  };
-  made.count = [this](fault what) { count(what); };
-  made.wall_ms = [this] { return epoch_ms + now_ms(); };
-  made.note = [this](const std::function<std::string()>& text) { note(nullptr, text); };
-  return made;
-}
-
 void world::choose_climate() {
   delta_ms_ = plan_.pick(std::vector<std::int64_t>{100, 200, 500});
   const auto duration_ms =
-      options_.duration_ms > 0 ? options_.duration_ms : plan_.between(2'000, 20'000);
+      options_.duration_ms > 0
+          ? options_.duration_ms
+          : plan_.between(2'000, options_.strategies & strategy::epochs ? 40'000 : 20'000);
   heal_us_ = options_.directed ? options_.directed->heal_us : duration_ms * 1000;
   const std::vector<std::pair<std::int64_t, std::int64_t>> delays_us{
       {200, 2'000}, {200, 2'000}, {5'000, 40'000}, {1'000, 100'000}, {1'000, 400'000}};
@@ -101,11 +120,9 @@ void world::choose_climate() {
   if (options_.directed) line_ = {};
 
   auto& agreement = agreement_template_;
-  agreement.nodes = nodes_;
   agreement.delta_ms = delta_ms_;
   agreement.undelivered_blocks = plan_.pick(std::vector<std::size_t>{2, 8, 64});
   auto& lanes = lanes_template_;
-  lanes.nodes = nodes_;
   lanes.batch_bytes = static_cast<std::size_t>(plan_.between(150, 1500));
   lanes.batch_delay_ms = plan_.pick(std::vector<std::int64_t>{1, 5, 50});
   lanes.queue_operations = plan_.pick(std::vector<std::size_t>{5, 200'000});
@@ -159,29 +176,33 @@ void world::choose_members() {
     chosen &= ~static_cast<std::uint32_t>(strategy::amnesia);
     if (treason) chosen = strategy::equivocate | strategy::hoard;
     byzantine.insert(node);
-    adversary_->enlist(node, chosen, quick_credentials(node, nodes_.size, domain_));
+    adversary_.enlist(node, chosen, quick_credentials(node, nodes_.size, domain_));
+  }
+  for (auto node = nodes_.size; node < size_ && !options_.directed; ++node) {
+    if (!plan_.chance(250)) continue;
+    byzantine.insert(node);
+    adversary_.enlist(node, habits & ~(strategy::twins | strategy::mute),
+                      quick_credentials(node, nodes_.size, domain_));
   }
   std::set<node_index> twins;
   if (options_.directed) {
     for (const auto node : options_.directed->byzantine) {
       byzantine.insert(node);
-      adversary_->enlist(node, 0, quick_credentials(node, nodes_.size, domain_));
+      adversary_.enlist(node, 0, quick_credentials(node, nodes_.size, domain_));
     }
     twins.insert(options_.directed->twins.begin(), options_.directed->twins.end());
   }
-  for (node_index node = 0; node < nodes_.size; ++node) {
+  for (node_index node = 0; node < size_; ++node) {
     const bool honest = !byzantine.contains(node);
     if (honest) checker_.set_honest(node);
-    const bool twofold = adversary_->is_twin(node) || twins.contains(node);
+    const bool twofold = adversary_.is_twin(node) || twins.contains(node);
     for (int twin = 0; twin < (twofold ? 2 : 1); ++twin) {
       auto agreement = agreement_template_;
-      auto lanes = lanes_template_;
-      agreement.keys = lanes.keys = quick_credentials(node, nodes_.size, domain_);
       agreement.trusts_every_vote = !honest;
-      processes_.push_back(std::make_unique<process>(*this, processes_.size(), node, honest,
-                                                     choose_traits(), agreement, lanes));
+      processes_.push_back(std::make_unique<process>(
+          *this, processes_.size(), node, honest, choose_traits(), agreement, lanes_template_));
       processes_.back()->side_a = twin == 0;
-      processes_.back()->dormant = twin == 1 && twins.contains(node);
+      processes_.back()->dormant = node >= nodes_.size || (twin == 1 && twins.contains(node));
       by_node_[node].push_back(processes_.back().get());
     }
   }
@@ -189,9 +210,8 @@ void world::choose_members() {
 
 // --- work
 
-void world::plan_work() {
-  const auto last_us = heal_us_ * 9 / 10;
-  const auto total = work_.between(1, 40);
+/// `last_us`: from now.
+void world::plan_work(std::int64_t total, std::int64_t last_us) {
   std::int64_t when = 0;
   for (std::int64_t i = 0; i < total; ++i) {
     operation what;
@@ -206,20 +226,20 @@ void world::plan_work() {
       when = work_.between(0, last_us);
     else
       when = std::min(last_us, when + work_.between(0, 50'000));
-    at(when, nullptr, action{[this, what] { submit(what, 20); }});
+    after(when, action{[this, what] { submit(what, 20); }});
     if (work_.chance(200))
-      at(when + work_.between(0, 3'000'000), nullptr,
-         action{[this, what] { submit(what, 5); }});
+      after(when + work_.between(0, 3'000'000), action{[this, what] { submit(what, 5); }});
     ++outcome_.operations;
   }
 }
 
 void world::submit(const operation& what, int attempts) {
-  auto& whom = *work_.pick(by_node_[work_.below(nodes_.size)]);
-  if (whom.running())
+  if (!adversary_.active()) return; // the run is ending
+  auto& whom = *work_.pick(by_node_[work_.below(size_)]);
+  if (whom.running() && !whom.disk().members().is(whom.node(), node_role::leaving))
     whom.submit(what);
   else if (attempts > 0)
-    after(200'000, [=, this] { submit(what, attempts - 1); });
+    after(whom.dormant ? 0 : 200'000, [=, this] { submit(what, attempts - 1); });
 }
 
 // --- time
@@ -244,7 +264,8 @@ void world::step() {
   if (events_this_ms_ > 100'000)
     return checker_.report(-1, "time goes on", "100,000 events within a millisecond");
   now_us_ = next.at_us;
-  checker_.set_time(now_ms());
+  for (auto& each : eras_)
+    each.checks.set_time(now_ms());
   auto due = std::move(slots_[next.slot]);
   free_slots_.push_back(next.slot);
   if (due.to && (!due.to->running() || due.to->life() != due.life)) return;
@@ -256,11 +277,12 @@ void world::step() {
   fold(static_cast<std::uint64_t>(now_us_) << 4 ^ due.what.index());
   auto* to = due.to;
   std::visit(overload{[&](incoming& x) {
-                        if (!to->honest())
-                          adversary_->incoming(x.from, to->node(), x.what);
-                        else
-                          checker_.received(x.what);
-                        to->receive(x.from, x.what);
+                        if (!to->honest()) {
+                          auto& enemy = era_of(x.epoch).enemy;
+                          enemy.incoming(x.from, to->node(), x.what);
+                          x.what = enemy.tamper(to->node(), x.what);
+                        }
+                        to->receive(x.from, x.what, x.epoch);
                       },
                       [&](agreement_event& x) { to->happen(std::move(x)); },
                       [&](lanes_event& x) { to->happen(std::move(x)); },
@@ -277,10 +299,11 @@ outcome world::run() {
   if (options_.directed) {
     options_.directed->begin(directed);
   } else {
-    plan_work();
+    plan_work(work_.between(1, 40), heal_us_ * 9 / 10);
     if (options_.benign_faults) plan_faults();
+    if (options_.strategies & strategy::epochs) plan_changes();
   }
-  adversary_->start();
+  adversary_.start();
   at(heal_us_, nullptr, action{[this] { heal(); }});
   while (!over() && !queue_.empty())
     step();
@@ -317,9 +340,9 @@ void world::write_note(const process* who, const std::string& text) {
   if (who)
     std::snprintf(head, sizeof head, "%10.6f n%u%s ", static_cast<double>(now_us_) / 1e6,
                   unsigned{who->node()},
-                  who->honest()                      ? ""
-                  : adversary_->is_twin(who->node()) ? (who->side_a ? "a" : "b")
-                                                     : "!");
+                  who->honest()                     ? ""
+                  : adversary_.is_twin(who->node()) ? (who->side_a ? "a" : "b")
+                                                    : "!");
   else
     std::snprintf(head, sizeof head, "%10.6f -- ", static_cast<double>(now_us_) / 1e6);
   options_.trace(head + text);

@@ -17,6 +17,7 @@ inline constexpr std::int64_t settle_us = 3'000'000;
 struct incoming {
   node_index from = 0;
   parcel_ptr what;
+  std::uint32_t epoch = 0;
 };
 struct alarm_due {
   part which{};
@@ -26,7 +27,7 @@ struct flush_due {
   part which{};
 };
 struct execution_due {};
-using action = std::function<void()>; ///< independent of any process
+using action = std::function<void()>;
 
 class world {
 public:
@@ -37,25 +38,33 @@ public:
 
   std::uint64_t seed() const { return options_.seed; }
   const options& chosen() const { return options_; }
+  const signing_domain& domain() const { return domain_; }
+  /// All nodes, with those that may be added later.
+  std::uint16_t size() const { return size_; }
+  /// Of genesis.
   const validator_set& nodes() const { return nodes_; }
   std::int64_t now_us() const { return now_us_; }
   std::int64_t now_ms() const { return now_us_ / 1000; }
-  checker& checks() { return checker_; }
+  checker& checks(std::uint32_t epoch) { return era_of(epoch).checks; }
 
   using payload = std::variant<incoming, agreement_event, lanes_event, alarm_due, flush_due,
                                execution_due, action>;
-  /// Ignored if `to` crashes before. `to` is null for an action.
+  /// Ignored if `to` crashes before. For an action, `to` may be null.
   void at(std::int64_t when_us, process* to, payload what);
   void after(std::int64_t delay_us, action what) {
     at(now_us_ + delay_us, nullptr, std::move(what));
   }
 
-  void transmit(process& from, node_index to, const parcel_ptr& what);
+  void transmit(process& from, node_index to, const parcel_ptr& what, std::uint32_t epoch);
   /// Sends a message in the name of `from`. `promptly`: with the shortest delay.
-  void post(node_index from, node_index to, const parcel_ptr& what, bool promptly = false);
+  void post(node_index from, node_index to, const parcel_ptr& what, std::uint32_t epoch,
+            bool promptly = false);
   void crashed(process& who);
+  void block_stored(const model_disk& at);
+  void commit_happened();
 
   void count(fault what) { ++outcome_.faults[static_cast<std::size_t>(what)]; }
+  void count(situation what) { ++outcome_.situations[static_cast<std::size_t>(what)]; }
   void fold(std::uint64_t x) { outcome_.trace_digest = mix(outcome_.trace_digest ^ x); }
   template <class F>
   void note(const process* who, F text) {
@@ -91,16 +100,46 @@ private:
     std::int64_t busy_until_us = 0;
   };
 
+  /// What each epoch has for itself.
+  struct era {
+    era(world& home, const model_disk& at);
+    roster voters;
+    checker checks;
+    adversary enemy;
+    bool is_sealed = false;
+    bool loses_finalize = false; ///< see `hides_closing`
+    std::set<digest> hidden;
+  };
+
+  // epochs (epochs.cpp)
+  era& era_of(std::uint32_t epoch) { return eras_[epoch - domain_.epoch]; }
+  surroundings surroundings_of_adversary(const model_disk& at);
+  void begin_era(const model_disk& at);
+  const model_disk& longest_ledger() const;
+  bool is_faulty(node_index node) const {
+    return !checker_.is_honest(node) || amnesiacs_.contains(node);
+  }
+  bool tolerates(const model_members& all, const member_change& x) const;
+  bool hides_closing(era& in, node_index to, const wire_message& x);
+  void plan_changes();
+  void change_members();
+  member_change choose_change();
+  void decide(member_change x);
+  void submit_decision(int attempt);
+  void switch_off_when_safe(process& who);
+  void lose_quorum();
+  void lose_vote_log(process& who);
+  std::string why_members_change() const;
+
   // setting up (world.cpp)
-  surroundings surroundings_of_adversary();
   void choose_members();
   void choose_climate();
   process_traits choose_traits();
-  void plan_work();
+  void plan_work(std::int64_t total, std::int64_t last_us);
   void write_note(const process* who, const std::string& text);
 
   // the network (network.cpp)
-  link& link_of(node_index from, node_index to) { return links_[from * nodes_.size + to]; }
+  link& link_of(node_index from, node_index to) { return links_[from * size_ + to]; }
   process* process_at(node_index node, node_index seen_from);
   std::int64_t send_time_us(link& way, const parcel_ptr& what);
   bool runs(node_index node) const;
@@ -143,8 +182,10 @@ private:
   const options options_;
   const signing_domain domain_;
   const validator_set nodes_;
+  const std::uint16_t size_;
   outcome outcome_;
-  checker checker_;
+  std::deque<era> eras_;
+  checker& checker_; ///< of the first epoch; it has all violations
   random_source plan_, net_, work_;
   std::vector<std::unique_ptr<process>> processes_;
   std::vector<std::vector<process*>> by_node_;
@@ -152,7 +193,7 @@ private:
   std::map<process*, std::vector<payload>>
       frozen_; ///< stopped processes, and what arrived since
   line_quality line_;
-  std::unique_ptr<adversary> adversary_;
+  adversary& adversary_; ///< of the first epoch
   std::int64_t delta_ms_ = 500;
   mempool::settings lanes_template_;
   consensus::settings agreement_template_;
@@ -160,6 +201,11 @@ private:
   /// When the last message arrives that can be false: sent by attackers, or before healing.
   std::int64_t untrue_until_us_ = 0;
   std::set<node_index> amnesiacs_;
+  std::int64_t changes_left_ = 0;
+  std::deque<member_change> decisions_; ///< not executed yet
+  std::uint32_t decided_ = 0;
+  std::int64_t commits_until_crash_ = 0; ///< of all nodes together; 0: no crash is planned
+  process* sleeper_ = nullptr;           ///< stays down for two epochs, or until healing
   bool healed_ = false, over_ = false, clock_is_off_ = false;
   std::optional<std::int64_t> silent_since_us_; ///< when the mesh became idle
 

@@ -74,6 +74,10 @@ exit_code simulate_many(const invocation& args, const simulate_options& chosen,
   what.progress = [&](std::uint64_t done) { shown.update(done); };
   const auto all = simulation::run(what);
   shown.finish();
+  if ((what.base.strategies & simulation::strategy::epochs) && !args.json())
+    for (std::size_t i = 0; i < simulation::situation_count; ++i)
+      std::cout << to_string(static_cast<simulation::situation>(i)) << ' '
+                << grouped(all.situations[i]) << '\n';
   if (all.first_failure) {
     print_violation(*all.first_failure);
     std::cerr << "repeat with: tally simulate --nodes " << chosen.nodes << " --from "
@@ -102,7 +106,8 @@ void add_simulate(command& program) {
       "--strategies", chosen->strategies,
       "Behaviour of malicious nodes, joined by +: all, or some of twins, rogue, selective, "
       "equivocate, fork_lane, withhold, lie, garbage, replay, hoard, mute, amnesia. Not in "
-      "`all`: forge, overreach, flood, accuse, treason (f + 1 nodes)");
+      "`all`: forge, overreach, flood, accuse, treason (f + 1 nodes), epochs (the voters "
+      "change)");
   simulate.flag("--trace", chosen->trace, "Run one seed and print each event");
   simulate.on_run([chosen](const invocation& args) {
     const auto what = options_of(*chosen);

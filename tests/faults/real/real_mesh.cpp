@@ -173,7 +173,7 @@ result<void> real_mesh::prepare_traitors() {
     auto keys = configs::load_keys(*config);
     if (!keys) return keys.error();
     domain = config->mesh.domain();
-    members.push_back({keys->link, keys->vote});
+    members.push_back({keys->link, *keys->vote});
   }
   traitors_ =
       std::make_unique<traitors>(domain, std::move(members), roles_.traitors, roles_.seed);

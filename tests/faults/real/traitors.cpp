@@ -85,6 +85,7 @@ struct traitors::state {
   std::list<connection> connections; ///< this and `timers`, `order`: used only by the thread
   std::priority_queue<timer> timers;
   std::uint64_t order = 0;
+  std::vector<std::uint32_t> epochs; ///< of the last frame of each Byzantine node
 
   std::mutex guard; ///< protects new_habits
   std::vector<std::pair<std::uint16_t, std::uint32_t>> new_habits;
@@ -114,6 +115,7 @@ traitors::traitors(const signing_domain& domain, std::vector<member> mesh,
   auto& x = *state_;
   x.domain = domain;
   x.mesh = std::move(mesh);
+  x.epochs.assign(x.mesh.size(), domain.epoch);
   for (const auto& each : x.mesh)
     x.vote_keys.push_back(each.vote.public_part());
   x.enemy.emplace(x.around(),
@@ -172,7 +174,9 @@ simulation::surroundings traitors::state::around() {
   simulation::surroundings made;
   made.nodes =
       validator_set::make(domain.chain, domain.epoch, static_cast<std::uint16_t>(mesh.size()));
-  made.genesis = genesis_block(domain);
+  made.all_nodes = made.nodes.size;
+  made.base = genesis_block(domain);
+  made.base_cut = simulation::empty_cut(made.nodes.lanes);
   made.after = [this](std::int64_t delay_us, std::function<void()> what) {
     timers.push({clock::now() + std::chrono::microseconds(delay_us), order++, std::move(what)});
   };
@@ -322,6 +326,7 @@ bool traitors::state::take(connection& x, end& at, link_frame frame) {
   if (!opened) return say(other, data_frame(frame.body));
   const auto what = simulation::make_parcel(std::move(*opened));
   if (enemy->has(speaker)) {
+    epochs[speaker] = epoch_of(frame.body);
     enemy->outgoing(speaker, true, listener, what);
     return true;
   }
@@ -347,7 +352,7 @@ void traitors::state::post(node_index from, node_index to, const simulation::par
                  : each.from == to && each.to == from ? &each.near
                                                       : nullptr;
     if (!side) continue;
-    if (!say(*side, data_frame(make_frame(what->content)))) each.broken = true;
+    if (!say(*side, data_frame(make_frame(what->content, epochs[from])))) each.broken = true;
     return;
   }
 }

@@ -15,6 +15,7 @@ function(mutate patch source)
 endfunction()
 mutate(consensus consensus/machine.cpp)
 mutate(mempool mempool/machine.cpp)
+mutate(mempool_courier mempool/courier.cpp)
 mutate(mempool_fetcher mempool/fetcher.cpp)
 mutate(mempool_lane mempool/lane.cpp)
 mutate(mempool_submissions mempool/submissions.cpp)
@@ -22,6 +23,7 @@ mutate(mempool_submissions mempool/submissions.cpp)
 add_library(tallymesh_mutant_machines STATIC
   ${CMAKE_CURRENT_BINARY_DIR}/consensus_mutated.cpp
   ${CMAKE_CURRENT_BINARY_DIR}/mempool_mutated.cpp
+  ${CMAKE_CURRENT_BINARY_DIR}/mempool_courier_mutated.cpp
   ${CMAKE_CURRENT_BINARY_DIR}/mempool_fetcher_mutated.cpp
   ${CMAKE_CURRENT_BINARY_DIR}/mempool_lane_mutated.cpp
   ${CMAKE_CURRENT_BINARY_DIR}/mempool_submissions_mutated.cpp
@@ -29,7 +31,7 @@ add_library(tallymesh_mutant_machines STATIC
   rules.cpp
 )
 tallymesh_target(tallymesh_mutant_machines)
-target_link_libraries(tallymesh_mutant_machines PUBLIC tallymesh_messages)
+target_link_libraries(tallymesh_mutant_machines PUBLIC tallymesh_contracts)
 
 add_library(tallymesh_mutant_simulation STATIC $<TARGET_OBJECTS:tallymesh_simulator>)
 tallymesh_target(tallymesh_mutant_simulation)

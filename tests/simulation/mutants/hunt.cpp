@@ -62,7 +62,8 @@ struct search_space {
                                         strategy::treason,
                                         strategy::all | strategy::forge | strategy::overreach
                                             | strategy::flood,
-                                        strategy::all | strategy::accuse};
+                                        strategy::all | strategy::accuse,
+                                        strategy::all | strategy::epochs};
 };
 
 /// Meshes of four, seven and one node in turn, or the scripts.

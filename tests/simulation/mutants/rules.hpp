@@ -1,4 +1,4 @@
-// Names of the checks that rules S1 to S18 require. Mutation tests remove one of them and show
+// Names of the checks that rules S1 to S31 require. Mutation tests remove one of them and show
 // that a test fails. Only patched copies of the machines use this (README.md).
 #pragma once
 
@@ -137,10 +137,38 @@ enum class rule : std::uint8_t {
   s18_two_batches,
   s18_two_proposals,
   s18_votes_of_certificates,
+  s22_no_batches,
+  s22_not_before_sealing,
+  s22_open_closing_is_work,
+  s22_same_roster,
+  s22_sealed_after_restart,
+  s22_sealed_is_work,
+  s22_waits_for_execution,
+  s23_flush_is_not_delivered,
+  s23_names_the_closing_block,
+  s23_only_flush_blocks,
+  s23_proof,
+  s23_ranges_skip_flush_blocks,
+  s24_old_finalization,
+  s25_old_evidence,
+  s25_queue_is_taken_over,
+  s25_resealed,
+  s25_void_batches,
+  s26_batches_across_epochs,
+  s26_heights,
+  s26_other_epochs,
+  s28_retired_asks_nothing,
+  s30_available,
+  s30_mandates_signed,
+  s30_survivors_certify,
+  s31_accepted_when_final,
+  s31_next_voter,
+  s31_own_vouchers,
+  s31_share_of_the_queue,
+  s31_unchanged,
 };
 
-constexpr std::size_t rule_count =
-    static_cast<std::size_t>(rule::s18_votes_of_certificates) + 1;
+constexpr std::size_t rule_count = static_cast<std::size_t>(rule::s31_unchanged) + 1;
 
 /// Several checks, because some protect against the same mistake.
 class rule_set {

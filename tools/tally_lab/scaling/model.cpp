@@ -54,10 +54,12 @@ public:
       : costs_(prices), load_(offered), batches_(domain_, count) {
     const auto members = validator_set::make(domain_.chain, domain_.epoch, count);
     for (node_index i = 0; i < count; ++i) {
+      batches_.add_key(domain_.epoch, simulation::quick_vote_key(i, 0));
       const auto keys = charged(simulation::quick_credentials(i, count, domain_));
       nodes_.push_back({i,
-                        {consensus::machine({members, keys}, batches_.recover_agreement())},
-                        {mempool::machine({members, keys}, batches_.recover_lanes())},
+                        {consensus::machine({members, keys}, batches_.recover_agreement(i))},
+                        {mempool::machine({members, keys},
+                                          batches_.recover_lanes(mempool::lane_trust::unsure))},
                         simulation::empty_cut(count)});
       for (node_index to = 0; to < count; ++to)
         nodes_[i].delay_us.push_back(costs_.hop_us + distance_km(i, to) * costs_.km_ns / 1000);
@@ -277,7 +279,7 @@ private:
 
   const costs costs_;
   const load load_;
-  const signing_domain domain_{};
+  const signing_domain domain_{{}, 1};
   simulation::model_disk batches_; ///< shared: the machines know which ones their node has
   std::deque<node> nodes_;
   std::multimap<double, std::function<void()>> tasks_;
