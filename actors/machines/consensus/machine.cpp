@@ -161,6 +161,9 @@ void machine::on(const received& x) {
         && settings_.nodes.votes(x.from))
       greet(x.from);
   }
+  // S28.3: a faulty peer may forward parts of this epoch, but nobody would send the rest.
+  if (settings_.retired && !std::holds_alternative<fetch_range>(x.message))
+    return read_other_epoch(x);
   if (!is_about_history(x.message)) {
     if (x.epoch != epoch) return read_other_epoch(x); // S26.1
     if (!settings_.nodes.votes(x.from) && !std::holds_alternative<status>(x.message)) return;

@@ -147,6 +147,7 @@ void machine::on(const received& x) {
     ++dropped_;
     return;
   }
+  if (settings_.retired && !std::holds_alternative<fetch_batches>(x.message)) return; // S28.3
   if (votes) up_[x.from] = true;
   if (votes && std::exchange(peers_[x.from].is_behind, !same_epoch) && same_epoch)
     greet(x.from); // S26.4
