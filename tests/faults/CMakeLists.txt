@@ -103,6 +103,7 @@ fault_scripts(
   lossy_network
   lost_vote_log
   majority_stands_still
+  members_change
   minority_cut_off
   narrow_line
   no_quorum_anywhere
@@ -110,6 +111,7 @@ fault_scripts(
   one_after_another
   power_loss_in_mid_commit
   power_loss_twice
+  power_loss_while_members_change
   quorum_dies_and_returns
   replayed_past
   restarted_every_second
@@ -155,6 +157,7 @@ real_fault_scripts(
   flood_of_garbage
   killed_all_the_time
   leader_stands_still
+  members_change
   power_loss_in_mid_commit
   restored_from_last_night
   restored_with_old_votes

@@ -23,6 +23,7 @@ std::shared_ptr<const sim::direction> director::direction() {
   made->heal_us = script_.heal.count();
   made->settle_within_us = script_.settle_within().count();
   made->watch_silence = script_.expects(check::quiet);
+  made->newcomers = script_.nodes - script_.founders();
   made->byzantine = script_.byzantine();
   made->twins = script_.byzantine(byzantine_habit::twin);
   made->begin = [this](sim::stage& on) { begin(on); };
@@ -127,6 +128,12 @@ void director::apply(const act& x) {
     return kill(whom, duration(20'000));
   case verb::crash_at:
     return crash_at(x, whom);
+  case verb::add:
+    return stage_->decide(sim::change_kind::add, whom.front());
+  case verb::remove:
+    return stage_->decide(sim::change_kind::remove, whom.front());
+  case verb::rekey:
+    return stage_->decide(sim::change_kind::rekey, whom.front());
   case verb::live:
     return expect_live(x.by);
   case verb::converged:
@@ -280,7 +287,7 @@ void director::expect_live(duration within) {
 std::vector<std::uint16_t> director::honest_running() const {
   std::vector<std::uint16_t> found;
   for (std::uint16_t i = 0; i < script_.nodes; ++i)
-    if (stage_->honest(i) && stage_->running(i) && !stage_->stopped(i)) found.push_back(i);
+    if (stage_->honest(i) && is_up(i) && !stage_->has_left(i)) found.push_back(i);
   return found;
 }
 
@@ -422,7 +429,7 @@ void director::finish(sim::stage& on) {
   if (on.failed()) return; // then the run ended early, and ledgers may differ
   std::vector<ledger_copy> copies;
   for (std::uint16_t i = 0; i < script_.nodes; ++i) {
-    if (!on.honest(i)) continue;
+    if (!on.honest(i) || on.has_left(i)) continue;
     ledger_copy copy;
     copy.node = i;
     const auto& ledger = on.disk(i).ledger();

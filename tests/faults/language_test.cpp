@@ -92,6 +92,9 @@ BOOST_AUTO_TEST_CASE(every_act_is_parsed) {
                            "at 1s live within 4s",
                            "at 1s converged within 4s",
                            "at 1s quiet within 4s",
+                           "at 1s add n7",
+                           "at 1s remove n1",
+                           "at 1s rekey n2",
                            "at 1s twin n7",
                            "at 1s rogue n7",
                            "at 1s liar {n6 n7}",
@@ -115,6 +118,10 @@ BOOST_AUTO_TEST_CASE(an_error_names_line_and_column_and_says_what_to_write) {
   refuse("at 3 kill leader",
          "4: found '3': write a time with its unit (us, ms, s, min, h; 24 h "
          "at most), such as 5s");
+  refuse("at 3s add n6",
+         "1: new nodes get the next number: add the last nodes, each once and in order");
+  refuse("every 3s remove n1", "1: this node is no voter at that time: write another one");
+  refuse("at 3s rekey leader", "13: a decision is about one node: write n5");
   refuse("at 3s kill n8", "12: there is no n8: the nodes are n1..n7");
   refuse("at 3s kill {n1 n2", "18: the set does not end: write }");
   refuse("at 3s partition n1 n2", "20: found 'n2': write '|' and the other side, such as "

@@ -38,6 +38,7 @@ private:
   duration looked_at_until(const statement& x) const;
   void finish();
   void check_byzantine();
+  void check_members();
   void fail(std::size_t line, std::size_t column, const std::string& text);
 
   std::string_view text_;
@@ -239,14 +240,16 @@ act parser::read_act(words& from) {
       verb::partition, verb::one_way,       verb::cut,        verb::line,     verb::kill,
       verb::start,     verb::stop,          verb::resume,     verb::disk,     verb::clock,
       verb::flood,     verb::lose_vote_log, verb::kill_actor, verb::crash_at, verb::power_loss,
-      verb::live,      verb::converged,     verb::quiet,      verb::restore};
+      verb::live,      verb::converged,     verb::quiet,      verb::restore,  verb::add,
+      verb::remove,    verb::rekey};
   constexpr std::size_t others = std::size(verbs);
   const auto which = from.one_of(
-      "what happens", {"partition",  "one",      "cut",    "link",  "kill",      "start",
-                       "stop",       "continue", "disk",   "clock", "flood",     "lose",
-                       "kill_actor", "crash",    "power",  "live",  "converged", "quiet",
-                       "restore",    "twin",     "rogue",  "liar",  "withhold",  "equivocate",
-                       "fork",       "babble",   "replay", "hoard", "mute"});
+      "what happens",
+      {"partition", "one",    "cut",       "link",  "kill",     "start",      "stop",
+       "continue",  "disk",   "clock",     "flood", "lose",     "kill_actor", "crash",
+       "power",     "live",   "converged", "quiet", "restore",  "add",        "remove",
+       "rekey",     "twin",   "rogue",     "liar",  "withhold", "equivocate", "fork",
+       "babble",    "replay", "hoard",     "mute"});
   if (from.failed()) return x;
   if (which >= others) {
     x.what = verb::byzantine;
@@ -324,6 +327,13 @@ void parser::read_act_about(words& from, act& x) {
   case verb::byzantine:
     read_faulty(from, x);
     break;
+  case verb::add:
+  case verb::remove:
+  case verb::rekey:
+    x.sets.push_back(from.set());
+    if (x.sets[0].size() != 1 || x.sets[0][0].what != node_selector::who::node)
+      from.fail_here("a decision is about one node: write n5");
+    return;
   default: // kill, start, stop, continue
     x.sets.push_back(from.set());
   }
@@ -443,7 +453,28 @@ void parser::finish() {
   if (!made_.expects(check::converged))
     return fail(line_ + 1, 1,
                 "nothing says that the mesh recovers: write 'within 60s after heal converged'");
+  check_members();
   check_byzantine();
+}
+
+void parser::check_members() {
+  auto next = made_.founders();
+  std::vector<bool> votes(next, true);
+  votes.resize(made_.nodes);
+  for (const auto& each : timeline(made_)) {
+    const auto what = each.does->what;
+    if (!changes_members(what)) continue;
+    const auto node = each.does->sets[0][0].number;
+    if (what == verb::add && node != next++)
+      return fail(each.from->line, 1,
+                  "new nodes get the next number: add the last nodes, each once and in order");
+    if (what != verb::add && !votes[node])
+      return fail(each.from->line, 1, "this node is no voter at that time: write another one");
+    votes[node] = what != verb::remove;
+    if (made_.founders() < 4 || std::ranges::count(votes, true) < 4)
+      return fail(each.from->line, 1,
+                  "a mesh that changes needs 4 voters at all times: write more nodes");
+  }
 }
 
 /// With more than f faulty nodes nothing is guaranteed.
@@ -452,11 +483,13 @@ void parser::check_byzantine() {
   if (traitors.size() <= made_.faulty()) return;
   for (const auto& each : made_.statements)
     if (makes_faulty(each.does.what))
-      return fail(each.line, 1,
-                  std::to_string(traitors.size()) + " faulty nodes of "
-                      + std::to_string(made_.nodes) + ", and the mesh bears "
-                      + std::to_string(made_.faulty()) + ": write 'nodes n1..n"
-                      + std::to_string(3 * traitors.size() + 1) + "' or fewer of them");
+      return fail(
+          each.line, 1,
+          std::to_string(traitors.size()) + " faulty nodes of "
+              + std::to_string(made_.fewest_voters()) + ", and the mesh bears "
+              + std::to_string(made_.faulty()) + ": write 'nodes n1..n"
+              + std::to_string(3 * traitors.size() + 1 + made_.nodes - made_.fewest_voters())
+              + "' or fewer of them");
 }
 
 } // namespace

@@ -15,11 +15,14 @@ std::string_view to_string(check x) {
 
 std::string_view to_string(verb x) {
   static constexpr std::string_view names[] = {
-      "partition",  "one way", "cut",        "link",  "kill",      "start",         "stop",
-      "continue",   "disk",    "clock",      "flood", "byzantine", "lose vote log", "restore",
-      "kill_actor", "crash",   "power loss", "heal",  "live",      "converged",     "quiet"};
+      "partition",     "one way",  "cut",        "link",  "kill",       "start",
+      "stop",          "continue", "disk",       "clock", "flood",      "byzantine",
+      "lose vote log", "restore",  "kill_actor", "crash", "power loss", "add",
+      "remove",        "rekey",    "heal",       "live",  "converged",  "quiet"};
   return names[static_cast<std::size_t>(x)];
 }
+
+bool changes_members(verb x) { return x == verb::add || x == verb::remove || x == verb::rekey; }
 
 bool makes_faulty(verb x) {
   return x == verb::byzantine || x == verb::lose_vote_log || x == verb::restore;
@@ -62,6 +65,20 @@ std::vector<std::uint16_t> script::byzantine(std::optional<byzantine_habit> habi
     if (each.does.what == verb::byzantine && (!habit || each.does.habit == *habit))
       add_named(each.does.sets.front(), found);
   return {found.begin(), found.end()};
+}
+
+std::vector<std::uint16_t> script::named_by(verb x) const {
+  std::set<std::uint16_t> found;
+  for (const auto& each : statements)
+    if (each.does.what == x) add_named(each.does.sets.front(), found);
+  return {found.begin(), found.end()};
+}
+
+/// A removal can come into force before a new node has caught up, unless fewer than 4 would
+/// stay.
+int script::fewest_voters() const {
+  const int first = founders();
+  return std::max(std::min(first, 4), first - static_cast<int>(named_by(verb::remove).size()));
 }
 
 std::vector<std::uint16_t> script::unreliable() const {
@@ -280,6 +297,12 @@ static std::string in_words(const act& x) {
            + " from now";
   case verb::power_loss:
     return "all nodes lose power";
+  case verb::add:
+    return first + ": admitted as a voter, and started";
+  case verb::remove:
+    return first + ": removed from the mesh";
+  case verb::rekey:
+    return first + ": gets new keys";
   case verb::live:
     return "an operation submitted from now on is acknowledged within " + duration_text(x.by);
   case verb::converged:

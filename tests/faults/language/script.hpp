@@ -68,6 +68,9 @@ enum class verb : std::uint8_t {
   kill_actor,
   crash_at,
   power_loss,
+  add,
+  remove,
+  rekey,
   heal,
   // Checks before healing.
   live,
@@ -135,6 +138,7 @@ std::string_view to_string(check x);
 std::string_view to_string(verb x);
 /// The nodes then count as faulty, and the script must give them by number.
 bool makes_faulty(verb x);
+bool changes_members(verb x);
 std::string_view to_string(flood_of x);
 std::string_view to_string(byzantine_habit x);
 
@@ -171,7 +175,15 @@ struct script {
   duration heal{0};
   std::vector<statement> statements; ///< in the order of the script
 
-  std::uint16_t faulty() const { return static_cast<std::uint16_t>((nodes - 1) / 3); }
+  /// Of the smallest set of voters that the script can have.
+  std::uint16_t faulty() const { return static_cast<std::uint16_t>((fewest_voters() - 1) / 3); }
+  int fewest_voters() const;
+  /// The nodes of all acts with this verb, ascending.
+  std::vector<std::uint16_t> named_by(verb x) const;
+  /// The nodes of genesis; the others are added.
+  std::uint16_t founders() const {
+    return static_cast<std::uint16_t>(nodes - named_by(verb::add).size());
+  }
   bool expects(check x) const;
   /// The longest time of a `within T after heal`.
   duration settle_within() const;

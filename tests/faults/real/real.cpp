@@ -13,6 +13,7 @@
 
 #include <algorithm>
 #include <ctime>
+#include <deque>
 #include <fstream>
 #include <map>
 #include <queue>
@@ -107,6 +108,8 @@ private:
   void crash_at(const act& x, const nodes& whom);
   void flood(const act& x, std::uint16_t node);
   void start(std::uint16_t node);
+  void vote_on_decision();
+  void finish_decision();
   void play();
   void expect_live(duration within);
   void check_live();
@@ -119,6 +122,9 @@ private:
   void check_ledgers();
   void check_memory();
   bool honest(std::uint16_t node) const { return mesh_->honest(node); }
+  bool has_all_blocks(std::uint16_t node) const {
+    return honest(node) && !removed_.contains(node);
+  }
   struct place {
     std::uint16_t node = 0;
     std::uint64_t height = 0;
@@ -151,9 +157,14 @@ private:
   std::priority_queue<task> tasks_;
   std::uint64_t order_ = 0;
   line_qualities lines_;
-  std::set<std::uint16_t> may_die_; ///< nodes with failing disks or planned crashes
-  std::set<std::uint16_t> armed_;   ///< those of them with planned crashes
-  std::set<std::uint16_t> down_;    ///< known not to run
+  std::set<std::uint16_t> may_die_;  ///< nodes with failing disks or planned crashes
+  std::set<std::uint16_t> armed_;    ///< those of them with planned crashes
+  std::set<std::uint16_t> down_;     ///< known not to run
+  std::deque<const act*> decisions_; ///< not made yet
+  std::map<std::uint16_t, std::string> vote_ids_; ///< for the first of them, by node
+  std::string last_vote_;                         ///< the answer, for a report
+  std::uint16_t admitted_ = script_.founders(), next_voter_ = 0;
+  std::set<std::uint16_t> removed_;
   bool healed_ = false;
   pace pace_;
   std::vector<live_check> live_checks_; ///< that are not decided yet
@@ -184,9 +195,9 @@ result<real_outcome> real_run::run() {
   if (scratch_.path().empty())
     return make_error(errc::storage, "no temporary directory can be made");
   began_ = clock::now();
-  auto mesh = real_mesh::make(
-      script_.nodes, scratch_.path() / "mesh",
-      {script_.byzantine(), script_.byzantine(byzantine_habit::twin), how_.seed});
+  auto mesh = real_mesh::make(script_.nodes, scratch_.path() / "mesh",
+                              {script_.byzantine(), script_.byzantine(byzantine_habit::twin),
+                               how_.seed, script_.named_by(verb::add)});
   if (!mesh) return mesh.error();
   mesh_ = std::move(*mesh);
   if (auto up = start_all(); !up) return up.error();
@@ -212,6 +223,10 @@ result<real_outcome> real_run::run() {
   const auto history = clients_->history();
   if (made_.passed()) check_ledgers();
   if (script_.expects(check::bounded_memory)) check_memory();
+  if (admitted_ > script_.founders() && std::ranges::any_of(acts_, [](const auto& each) {
+        return each.does->what <= verb::line;
+      }))
+    not_applied_.insert("lines to added nodes are not disturbed");
   if (script_.expects(check::balances_zero))
     not_applied_.insert("balances_zero is not checked: no settlement tables");
 
@@ -226,10 +241,10 @@ result<real_outcome> real_run::run() {
 }
 
 result<void> real_run::start_all() {
-  for (std::uint16_t i = 0; i < mesh_->size(); ++i)
+  for (std::uint16_t i = 0; i < admitted_; ++i)
     if (auto up = mesh_->start(i); !up) return up.error();
   const auto end = clock::now() + all_up_within;
-  for (std::uint16_t i = 0; i < mesh_->size(); ++i) {
+  for (std::uint16_t i = 0; i < admitted_; ++i) {
     tally::http_client over(mesh_->gateway(i));
     tally::http_request ready;
     ready.path = "/readyz";
@@ -266,6 +281,7 @@ void real_run::play() {
       continue;
     }
     check_processes();
+    vote_on_decision();
     check_live();
     log_progress();
     const auto due = tasks_.empty() ? clock::now() + look_every : tasks_.top().when;
@@ -386,6 +402,10 @@ void real_run::apply(const act& x) {
     return;
   case verb::crash_at:
     return crash_at(x, whom);
+  case verb::add:
+  case verb::remove:
+  case verb::rekey:
+    return decisions_.push_back(&x);
   case verb::live:
     return expect_live(x.by);
   case verb::converged:
@@ -399,6 +419,49 @@ void real_run::apply(const act& x) {
   case verb::heal:
     return;
   }
+}
+
+/// Sends one node's vote. It waits only briefly, because other acts must happen on time. A vote
+/// keeps its id unless it is refused, so a later call gets the receipt.
+void real_run::vote_on_decision() {
+  if (decisions_.empty()) return;
+  const auto voter = next_voter_ = (next_voter_ + 1) % admitted_;
+  const auto what = decisions_.front()->what;
+  const auto subject = decisions_.front()->sets[0][0].number;
+  // The subject may lose its links before it has the receipt.
+  if (voter == subject || removed_.contains(voter) || !mesh_->running(voter)
+      || mesh_->stopped(voter))
+    return;
+  const auto arguments = mesh_->prepare_decision(what, subject);
+  if (!arguments) return report(std::nullopt, arguments.error().context);
+  auto& id = vote_ids_[voter];
+  while (id.size() < 32)
+    id += "0123456789abcdef"[chance_.below(16)];
+  tally::http_client over(mesh_->gateway(voter));
+  const auto answer = over.send({.method = tally::http_method::post,
+                                 .path = "/v1/operations?wait=finalized&timeout_ms=100",
+                                 .body = R"({"id":")" + id + R"(","contract":"mesh","action":")"
+                                         + std::string(to_string(what))
+                                         + R"(_node","arguments":)" + *arguments + "}",
+                                 .timeout = 500ms});
+  if (!answer) return;
+  last_vote_ = answer->body;
+  if (last_vote_.find(R"("ok":false)") != std::string::npos) id.clear();
+  if (last_vote_.find(R"("decided":true)") != std::string::npos) finish_decision();
+}
+
+void real_run::finish_decision() {
+  const auto what = decisions_.front()->what;
+  const auto node = decisions_.front()->sets[0][0].number;
+  decisions_.pop_front();
+  vote_ids_.clear();
+  tell("decided: " + std::string(to_string(what)) + ' ' + real_mesh::name_of(node));
+  if (what == verb::remove) removed_.insert(node);
+  if (what == verb::add) ++admitted_;
+  if (what == verb::rekey)
+    if (const auto done = mesh_->use_new_key(node); !done)
+      report(std::nullopt, done.error().context);
+  if (what == verb::add || !down_.contains(node)) start(node);
 }
 
 nodes real_run::resolve(const node_set& set) {
@@ -475,7 +538,7 @@ void real_run::set_lines(const act& x) {
 }
 
 void real_run::start(std::uint16_t node) {
-  if (mesh_->running(node)) return;
+  if (node >= admitted_ || mesh_->running(node)) return;
   const auto disk = static_cast<disk_state>(mesh_->control(node).disk.load());
   const bool fails = disk != disk_state::well && disk != disk_state::slow;
   if (!fails && !armed_.contains(node)) may_die_.erase(node);
@@ -574,7 +637,7 @@ void real_run::crash_at(const act& x, const nodes& whom) {
 
 /// The run fails if a node ends without a reason in the script.
 void real_run::check_processes() {
-  for (std::uint16_t i = 0; i < mesh_->size(); ++i) {
+  for (std::uint16_t i = 0; i < admitted_; ++i) {
     if (down_.contains(i) || mesh_->running(i)) continue;
     down_.insert(i);
     made_.kills += armed_.erase(i);
@@ -608,7 +671,7 @@ void real_run::heal() {
 std::vector<real_run::place> real_run::heights() {
   std::vector<place> found;
   for (std::uint16_t i = 0; i < mesh_->size(); ++i) {
-    if (!honest(i)) continue;
+    if (!has_all_blocks(i)) continue;
     tally::http_client over(mesh_->gateway(i));
     const auto status = tally::get_json(over, "/v1/status", {2000ms});
     if (!status) return {};
@@ -633,6 +696,7 @@ std::vector<real_run::place> real_run::heights_in_the_end() {
 }
 
 std::string real_run::why_not_settled() {
+  if (!decisions_.empty()) return "a decision is not made; the last vote got: " + last_vote_;
   if (const auto open = clients_->open(); open > 0)
     return std::to_string(open) + " operations are not acknowledged";
   const auto all = heights();
@@ -642,6 +706,15 @@ std::string real_run::why_not_settled() {
       return real_mesh::name_of(all.front().node) + " is at height "
              + std::to_string(all.front().height) + ", " + real_mesh::name_of(each.node)
              + " at " + std::to_string(each.height);
+  // An epoch that is still due would add blocks.
+  for (const auto& each : all) {
+    tally::http_client over(mesh_->gateway(each.node));
+    const auto rows = tally::get_json(over, "/v1/tables/mesh.members/rows?limit=100", {2000ms});
+    if (!rows) return rows.error().context;
+    for (const auto* sign : {R"("candidate")", R"("leaving")", R"("rekeyed":true)"})
+      if (tally::json::serialize(*rows).find(sign) != std::string::npos)
+        return std::string("a node is still ") + sign;
+  }
   return {};
 }
 
@@ -655,6 +728,7 @@ void real_run::settle() {
   while (!stopped() && made_.passed()) {
     check_processes();
     log_progress();
+    vote_on_decision();
     why = why_not_settled();
     if (why.empty()) break;
     if (clock::now() > end) {
@@ -697,7 +771,7 @@ void real_run::watch_silence() {
 void real_run::check_ledgers() {
   std::vector<node_gateway> of_the_honest;
   for (std::uint16_t i = 0; i < mesh_->size(); ++i)
-    if (honest(i)) of_the_honest.push_back({i, mesh_->gateway(i)});
+    if (has_all_blocks(i)) of_the_honest.push_back({i, mesh_->gateway(i)});
   const auto copies = read_ledgers(of_the_honest);
   if (!copies) return report(std::nullopt, copies.error().context);
   for (const auto& each : *copies)
@@ -823,6 +897,9 @@ std::vector<std::string> simulation_only(const script& what) {
     if (each.does.what == verb::converged || each.does.what == verb::quiet)
       refuse_word(each, to_string(each.does.what),
                   "on real processes this is checked only after healing: delete this line");
+    if (changes_members(each.does.what) && !what.byzantine().empty())
+      refuse_word(each, to_string(each.does.what),
+                  "on real processes, Byzantine nodes need fixed keys: delete this line");
     if (each.does.what == verb::line && each.does.quality.duplicated_ppm > 0)
       refuse_word(each, "duplicate",
                   "TCP delivers everything once between real nodes: delete this");

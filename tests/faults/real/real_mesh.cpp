@@ -21,6 +21,7 @@ namespace fs = std::filesystem;
 
 namespace {
 
+constexpr const char* tiers[] = {"level1", "level2", "level3", "service"};
 constexpr const char* preload_library = "libtallymesh_faults_preload.so";
 
 /// A table with one row for each operation. The key is the ID of the operation. `add` changes
@@ -135,7 +136,6 @@ result<void> real_mesh::set_up(std::uint16_t nodes) {
   const auto programs = program_directory();
   if (!programs) return programs.error();
   std::string list;
-  static constexpr const char* tiers[] = {"level1", "level2", "level3", "service"};
   for (std::uint16_t i = 0; i < nodes; ++i)
     list += (i ? "," : "") + name_of(i) + ":" + tiers[i % 4];
   const fs::path contract = directory_.string() + ".lua";
@@ -149,6 +149,13 @@ result<void> real_mesh::set_up(std::uint16_t nodes) {
   nodes_.resize(nodes);
   for (std::uint16_t i = 0; i < nodes; ++i)
     if (auto done = read_addresses(i); !done) return done.error();
+  for (const auto each : roles_.newcomers) {
+    const auto from = genesis_.find("[[node]]\nname = \"" + name_of(each) + '"');
+    const auto account = genesis_.find("[[account]]", from);
+    genesis_.erase(from, genesis_.find("\n[", account) - from);
+    TALLYMESH_CHECK(write_number(each));
+  }
+  TALLYMESH_CHECK(write_text(directory_ / "genesis.toml", genesis_));
   if (auto done = prepare_traitors(); !done) return done;
   for (std::uint16_t i = 0; i < nodes; ++i) {
     auto ports = redirect(i, name_of(i), true);
@@ -161,6 +168,38 @@ result<void> real_mesh::set_up(std::uint16_t nodes) {
   if (traitors_)
     if (auto done = traitors_->start(); !done) return done;
   return lines_.start();
+}
+
+/// A node needs its number and address in its configuration if genesis does not have its keys.
+result<void> real_mesh::write_number(std::uint16_t node) {
+  const auto file = directory_of(node) / "node.toml";
+  TALLYMESH_TRY(const auto config, read_text(file));
+  if (config.starts_with("number")) return {};
+  return write_text(file, "number = " + std::to_string(node) + '\n' + config
+                              + "\n[link]\nlisten = \"127.0.0.1:"
+                              + std::to_string(link_port(node)) + "\"\n");
+}
+
+result<std::string> real_mesh::prepare_decision(verb what, std::uint16_t node) {
+  tally::json::object made{{"name", name_of(node)}};
+  if (what == verb::remove) return tally::json::serialize(made);
+  const auto file = directory_of(node) / (what == verb::add ? "link.key" : "new.key");
+  if (!exists(file)) TALLYMESH_CHECK(signing_key::generate().save(file));
+  TALLYMESH_TRY(const auto key, signing_key::load(file));
+  made["link_key"] = key.public_part().hex();
+  if (what == verb::add) {
+    made["tier"] = tiers[node % 4];
+    made["address"] = "127.0.0.1:" + std::to_string(link_port(node));
+  }
+  return tally::json::serialize(made);
+}
+
+result<void> real_mesh::use_new_key(std::uint16_t node) {
+  end(node);
+  std::error_code code;
+  fs::rename(directory_of(node) / "new.key", directory_of(node) / "link.key", code);
+  if (code) return failed_to("replace the key in", directory_of(node));
+  return write_number(node);
 }
 
 result<void> real_mesh::prepare_traitors() {
@@ -221,7 +260,7 @@ result<std::vector<std::uint16_t>> real_mesh::redirect(std::uint16_t node,
                                                        const std::string& name, bool open) {
   auto genesis = genesis_;
   std::vector<std::uint16_t> ports(size());
-  for (std::uint16_t peer = 0; peer < size(); ++peer) {
+  for (std::uint16_t peer = 0; peer < size() - roles_.newcomers.size(); ++peer) {
     if (peer == node) continue;
     const auto port =
         open ? join(node, peer, nodes_[peer].link_port) : lines_.add(node, peer, 0);

@@ -19,6 +19,7 @@ public:
   struct roles {
     std::vector<std::uint16_t> traitors, twins;
     std::uint64_t seed = 1;
+    std::vector<std::uint16_t> newcomers = {}; ///< not in genesis
   };
   /// `directory` must not exist. Errors: storage, unavailable, those of `tally init`.
   static result<std::unique_ptr<real_mesh>> make(std::uint16_t nodes,
@@ -55,6 +56,11 @@ public:
   /// with or without the old votes.
   result<void> copy_disk(std::uint16_t node, const std::filesystem::path& to);
   result<void> restore(std::uint16_t node, const std::filesystem::path& from, bool with_votes);
+  /// The arguments of the action of `mesh` for this decision, as JSON. Makes the key for
+  /// `rekey`.
+  result<std::string> prepare_decision(verb what, std::uint16_t node);
+  /// Ends the node, and gives it the key that prepare_decision has made.
+  result<void> use_new_key(std::uint16_t node);
   bool honest(std::uint16_t node) const;
   /// Makes the node Byzantine. For `twin`, starts a second process with the same keys and a
   /// copy of the data, and connects half of the other nodes to it.
@@ -99,6 +105,7 @@ private:
       : directory_(std::move(directory)), roles_(std::move(who)) {}
   result<void> set_up(std::uint16_t nodes);
   result<void> read_addresses(std::uint16_t node);
+  result<void> write_number(std::uint16_t node);
   result<void> prepare_traitors();
   result<void> prepare_twin(std::uint16_t node);
   result<void> start_twin(twin& x);
