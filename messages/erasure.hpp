@@ -30,22 +30,6 @@ digest erasure_digest(const erasure& x);
 
 /// Confirms that the signer's node no longer has the content of the row.
 signed_item attest(const credentials& signer, const erasure& x);
-
-struct erasure_certificate {
-  digest chain;
-  std::uint32_t epoch = 0;
-  erasure what;
-  std::vector<std::pair<node_index, signature>> nodes; ///< ascending
-
-  template <class Archive>
-  void serialize(Archive& a) {
-    a(chain, epoch, what, nodes);
-  }
-  bool operator==(const erasure_certificate&) const = default;
-};
-
-/// Returns the nodes that signed, in order. `keys`: of any node of the mesh. Errors: conflict
-/// (another mesh), malformed (nodes out of order), bad_signature.
-result<std::vector<node_index>> check(const erasure_certificate& x, const credentials& keys);
+bool check(const erasure& x, node_index signer, const signature& by, const credentials& keys);
 
 } // namespace tallymesh

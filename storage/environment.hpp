@@ -4,6 +4,7 @@
 // one: growing the map waits until all reads have ended.
 #pragma once
 
+#include "storage/format.hpp"
 #include "storage/record.hpp"
 
 #include <condition_variable>
@@ -140,7 +141,7 @@ public:
     std::string if_missing; ///< advice for the operator, if the store must not be created
     bool sync_every_commit = true; ///< false: a power loss can undo the last commits
   };
-  static constexpr std::uint32_t format = 11;
+  static constexpr std::uint32_t format = store_format;
   static constexpr std::size_t first_map_bytes = std::size_t{64} << 20;
 
   /// Does not change a store that is damaged or that has another format, kind or chain. Errors:

@@ -35,7 +35,8 @@ public:
                                  .caller = {},
                                  .operation = what.id,
                                  .height = head_.height + 1,
-                                 .time_ms = head_.time_ms},
+                                 .time_ms = head_.time_ms,
+                                 .epoch = rules_.mesh().newest.epoch},
                                 std::min(gas_left_, contracts::default_operation_gas));
     work.set_code_runner(&runs_);
     effect = effect_on_row(work, what);

@@ -9,7 +9,7 @@ local parties = text{max=2000, min=1}
 local anyone  = { "anyone" }
 local address = text{max=260, min=3}
 local tier    = one_of{"level1", "level2", "level3", "service"}
-local epoch   = int64{min=1}
+local epoch   = int64{min=0}
 local voters  = text{max=8448, min=1} -- names, separated by commas
 local proof   = bytes{max=64, min=64}
 local source  = text{max=196608, min=1}

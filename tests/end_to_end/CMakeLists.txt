@@ -68,6 +68,7 @@ add_dependencies(tests_end_to_end make_workbook)
 mesh_test(own_exports 120 $<TARGET_FILE:make_workbook>)
 mesh_test(mixed 300 6000) # operations; 200000 by hand
 mesh_test(erasure 240)
+mesh_test(new_vm 240)
 mesh_test(put_back 240)
 mesh_test(backup 240)
 foreach(scenario under_load refusals organisations observer no_founders lost_data large)

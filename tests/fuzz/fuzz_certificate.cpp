@@ -11,7 +11,7 @@ static configs::genesis small_mesh() {
   for (const std::uint8_t i : {1, 2, 3, 4}) {
     configs::genesis_node node;
     node.name = std::string(1, static_cast<char>('a' + i - 1));
-    node.vote_key = signing_key::from_seed({i}).public_part();
+    node.link_key = node.vote_key = signing_key::from_seed({i}).public_part();
     mesh.nodes.push_back(node);
   }
   return mesh;
@@ -26,5 +26,9 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     if (const auto read = check_certificate(*file, mesh))
       for (const auto& each : *read)
         TALLYMESH_INVARIANT(each.erased_by.empty());
+  const json::object list{{"epoch", 1}, {"nodes", text}};
+  if (const auto read =
+          read_signers({{"handovers", ""}, {"signers", json::array(1, list)}}, mesh))
+    TALLYMESH_INVARIANT(read->begin()->second.voters == mesh.nodes.size());
   return 0;
 }

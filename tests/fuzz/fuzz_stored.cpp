@@ -38,7 +38,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     TALLYMESH_INVARIANT(!read_handovers(to_hex(input) + "\n", {1, {}, 1, {{}}}, {}));
     break;
   default:
-    fuzzing::require_canonical<erasure_certificate>(input);
+    fuzzing::require_canonical<erasure>(input);
     break;
   }
   return 0;

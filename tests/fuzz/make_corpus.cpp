@@ -65,7 +65,7 @@ void write_all(const std::filesystem::path& directory) {
     stored.add(7, encode(handover{{2, {}, 1, {{}}},
                                   {{random.some_sealed_block()}, random.some_certificate()}}));
     stored.add(5, encode(random.some_evidence()));
-    stored.add(6, encode(random.some_erasure_certificate()));
+    stored.add(6, encode(random.some_erasure()));
   }
 }
 

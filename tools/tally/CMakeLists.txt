@@ -65,13 +65,14 @@ target_link_libraries(tallymesh_shell
   PUBLIC tallymesh_tally tallymesh_health tallymesh_peer_link
   PRIVATE PkgConfig::libedit spdlog::spdlog)
 
-# `tally node`.
+# `tally node` and `tally upgrade`.
 add_library(tallymesh_tally_membership STATIC
   membership/change.cpp
   membership/commands.cpp
   membership/directory.cpp
   membership/invitation.cpp
   membership/overview.cpp
+  membership/upgrade.cpp
 )
 tallymesh_cold_target(tallymesh_tally_membership)
 target_link_libraries(tallymesh_tally_membership PUBLIC tallymesh_tally PRIVATE spdlog::spdlog)

@@ -86,6 +86,7 @@ void add_processes(command& program); ///< up, down
 void add_backup(command& program);    ///< backup, restore
 void add_status(command& program);    ///< status, compare
 void add_store(command& program);     ///< store, delete
+void add_upgrade(command& program);
 void add_reconcile(command& program);
 void add_export(command& program);
 void add_changes(command& program);

@@ -57,6 +57,7 @@ int main(int argc, char** argv) {
     tally::add_init(program);
     tally::add_processes(program);
     tally::add_node(program);
+    tally::add_upgrade(program);
     tally::add_backup(program);
     tally::add_status(program);
     tally::add_console(program);

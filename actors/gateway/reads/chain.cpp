@@ -2,7 +2,10 @@
 #include "actors/gateway/api/answers.hpp"
 #include "actors/gateway/reads/call_names.hpp"
 #include "actors/gateway/reads/readings.hpp"
+#include "actors/peer_link/framing.hpp"
+#include "contracts/lua/vm_version.hpp"
 #include "contracts/rows/row.hpp"
+#include "storage/format.hpp"
 #include "storage/ledger.hpp"
 
 #include <charconv>
@@ -146,6 +149,15 @@ response read_status(const reading_call& from) {
   }
   out.field("executed_height", now.executed_height)
       .field("attested_height", now.attested_height);
+  out.field("store_format", storage::store_format)
+      .field("link_protocol", peer_link::protocol_version);
+  out.key("vms").begin_array();
+  for (const auto& each : contracts::carried_vms())
+    out.begin_object()
+        .field("version", each.version)
+        .field("prices", each.prices.hex())
+        .end_object();
+  out.end_array();
   out.field("evidence", now.evidence).field("uptime_ms", now.uptime_ms).end_object();
   return json_answer(std::move(body));
 }

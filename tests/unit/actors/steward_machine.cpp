@@ -222,4 +222,18 @@ BOOST_AUTO_TEST_CASE(new_deliveries_do_not_change_a_pending_confirmation) {
              "deliveries that did not fit before");
 }
 
+BOOST_AUTO_TEST_CASE(an_operation_waits_for_its_time_and_is_repeated_if_it_came_too_soon) {
+  subject node;
+  auto later = attestation_for("a");
+  later.not_before_ms = node.now_ms + 3'600'000;
+  BOOST_TEST(node.look({later}).empty());
+  node.now_ms = node.here->look_at_ms().value();
+  BOOST_TEST(node.now_ms == later.not_before_ms);
+  node.execute(node.look({later}).at(0).id, outcome::wrong_state);
+  BOOST_TEST(node.look({later}).empty());
+  node.now_ms = node.here->look_at_ms().value();
+  BOOST_TEST(node.look({later}).size() == 1u);
+  BOOST_TEST(node.here->take_given_up().empty());
+}
+
 BOOST_AUTO_TEST_SUITE_END()

@@ -219,12 +219,6 @@ public:
             some_bytes(12), some_text(20), any(),        static_cast<std::uint32_t>(any()),
             some_integer()};
   }
-  erasure_certificate some_erasure_certificate() {
-    erasure_certificate x{some_digest(), static_cast<std::uint32_t>(any()), some_erasure(), {}};
-    for (node_index i = 0; i < below(5); ++i)
-      x.nodes.emplace_back(i, some_signature());
-    return x;
-  }
 
   batch_ptr some_sealed_batch() {
     auto opened = open_batch(encode(some_batch()), some_signature());

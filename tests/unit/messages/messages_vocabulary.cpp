@@ -832,31 +832,6 @@ BOOST_AUTO_TEST_CASE(a_part_of_an_execution_lies_within_it) {
              == "too_large");
 }
 
-BOOST_AUTO_TEST_CASE(an_erasure_certificate_shows_who_erased_and_cannot_be_changed) {
-  const small_mesh mesh(4);
-  sampler random(16);
-  const auto what = random.some_erasure();
-  const auto keys = mesh.of(0);
-  erasure_certificate proof{keys.domain.chain, keys.domain.epoch, what, {}};
-  for (const node_index node : {0, 1, 3})
-    proof.nodes.emplace_back(node, attest(mesh.of(node), what).signed_by);
-  const auto good = check(proof, keys);
-  BOOST_REQUIRE(good);
-  BOOST_TEST((*good == std::vector<node_index>{0, 1, 3}));
-  const auto is_refused = [&](auto change) {
-    auto other = proof;
-    change(other);
-    return !check(other, keys);
-  };
-  BOOST_TEST(is_refused([](auto& x) { x.what.reason += '!'; }));
-  BOOST_TEST(is_refused([](auto& x) { x.what.key.push_back(0); }));
-  BOOST_TEST(is_refused([](auto& x) { ++x.what.height; }));
-  BOOST_TEST(is_refused([](auto& x) { x.nodes[2].first = 2; }));
-  BOOST_TEST(is_refused([](auto& x) { x.nodes.push_back(x.nodes[2]); }));
-  BOOST_TEST(is_refused([](auto& x) { ++x.epoch; }));
-  BOOST_TEST(is_refused([](auto& x) { x.chain = some_block; }));
-}
-
 BOOST_AUTO_TEST_CASE(a_batch_within_a_frame_must_be_valid_by_itself) {
   auto bad = valid_batch();
   bad.seq = 0;

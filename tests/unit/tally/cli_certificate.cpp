@@ -1,6 +1,8 @@
 // Erasure certificates: what they prove, and that every change is detected.
 #include "tools/tally/certificates/erasure.hpp"
 
+#include "tests/unit/tally/signing_mesh.hpp"
+
 #include <boost/test/unit_test.hpp>
 
 using namespace tallymesh;
@@ -8,23 +10,11 @@ using namespace tallymesh::tally;
 
 namespace {
 
-signing_key key_of(std::uint8_t node) {
-  return signing_key::from_seed({static_cast<std::uint8_t>(node + 1)});
-}
-
 /// A mesh of three nodes, an erasure order, and its rows as a gateway returns them.
-struct erased_mesh {
-  configs::genesis mesh;
+struct erased_mesh : signing_mesh {
   erasure what;
 
-  erased_mesh() {
-    mesh.chain.raw[0] = 9;
-    for (std::uint8_t i = 0; i < 3; ++i) {
-      configs::genesis_node node;
-      node.name = std::string(1, static_cast<char>('a' + i));
-      node.vote_key = key_of(i).public_part();
-      mesh.nodes.push_back(node);
-    }
+  erased_mesh() : signing_mesh(3) {
     what.id.raw[0] = 1;
     what.node = "a";
     what.author = "clerk";
@@ -37,18 +27,24 @@ struct erased_mesh {
   }
 
   json::value order() const {
-    return {
-        {"id", to_hex(what.id.raw)},  {"node", what.node},     {"number", 0},
-        {"author", what.author},      {"table", what.table},   {"row_key", to_hex(what.key)},
-        {"reason", what.reason},      {"height", what.height}, {"position", what.position},
-        {"ordered_ms", what.time_ms}, {"state", "ordered"}};
-  }
-  json::value attestation(std::uint8_t node) const {
-    const auto keys = ed25519_credentials(node, mesh.domain(), key_of(node), {});
     return {{"id", to_hex(what.id.raw)},
             {"node", what.node},
             {"number", 0},
-            {"by", mesh.nodes[node].name},
+            {"author", what.author},
+            {"table", what.table},
+            {"row_key", to_hex(what.key)},
+            {"reason", what.reason},
+            {"height", what.height},
+            {"position", what.position},
+            {"ordered_ms", what.time_ms},
+            {"signers", list_id().hex()}};
+  }
+  json::value attestation(std::uint8_t node) const {
+    const auto keys = signer(node, node);
+    return {{"id", to_hex(what.id.raw)},
+            {"node", what.node},
+            {"number", 0},
+            {"by", name_of(node)},
             {"signature", to_hex(attest(keys, what).signed_by.raw)},
             {"attested_ms", 1'000'100}};
   }
@@ -56,7 +52,7 @@ struct erased_mesh {
     std::vector<json::value> attestations;
     for (const auto node : nodes)
       attestations.push_back(attestation(node));
-    return certificate_of(mesh.chain.hex(), {order()}, attestations).value();
+    return certificate_of(mesh, members(), {order()}, attestations).value();
   }
   std::string refusal_of(const json::value& file) const {
     const auto checked = check_certificate(file, mesh);
@@ -127,7 +123,33 @@ BOOST_AUTO_TEST_CASE(files_that_are_not_certificates_are_refused) {
   first_of(half).erase("row_key");
   first_of(half)["id"] = "01";
   BOOST_TEST(refusal_of(half) == "malformed");
-  BOOST_TEST((certificate_of("", {}, {}).error().code == errc::not_found));
+  BOOST_TEST((certificate_of(mesh, members(), {}, {}).error().code == errc::not_found));
+}
+
+BOOST_AUTO_TEST_CASE(an_observer_is_awaited_and_cannot_be_dropped_from_the_list) {
+  const auto without = *this;
+  add_to_list(3);
+  BOOST_TEST(check_certificate(certificate({0, 1, 2, 3}), mesh).value()[0].missing.empty());
+  auto file = certificate({0, 1, 2});
+  BOOST_TEST(check_certificate(file, mesh).value()[0].missing.at(0) == "d");
+  file.at("members") = without.members();
+  first_of(file)["signers"] = without.list_id().hex();
+  BOOST_TEST(refusal_of(file) == "bad_signature");
+}
+
+BOOST_AUTO_TEST_CASE(a_voter_that_was_rekeyed_after_the_order_signs_with_its_new_key) {
+  auto row = attestation(1);
+  row.at("signature") = to_hex(attest(signer(1, 9), what).signed_by.raw);
+  const auto erased_by = [&] {
+    return check_certificate(certificate_of(mesh, members(), {order()}, {row}).value(), mesh)
+        .value()[0]
+        .erased_by;
+  };
+  BOOST_TEST(erased_by().empty());
+  auto next = mesh.first_roster();
+  next.voters[1].link_key = key_of(9).public_part();
+  hand_over(next);
+  BOOST_TEST(erased_by().size() == 1u);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

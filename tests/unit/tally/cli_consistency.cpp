@@ -1,6 +1,8 @@
 // Certificates of consistency: what they prove, and that no change goes unnoticed.
 #include "tools/tally/certificates/consistency.hpp"
 
+#include "tests/unit/tally/signing_mesh.hpp"
+
 #include <boost/test/unit_test.hpp>
 
 using namespace tallymesh;
@@ -8,22 +10,10 @@ using namespace tallymesh::tally;
 
 namespace {
 
-signing_key key_of(std::uint8_t node) {
-  return signing_key::from_seed({static_cast<std::uint8_t>(node + 1)});
-}
-
-struct four_nodes {
-  configs::genesis mesh;
+struct four_nodes : signing_mesh {
   certified_table what;
 
-  four_nodes() {
-    mesh.chain.raw[0] = 9;
-    for (std::uint8_t i = 0; i < 4; ++i) {
-      configs::genesis_node node;
-      node.name = std::string(1, static_cast<char>('a' + i));
-      node.vote_key = key_of(i).public_part();
-      mesh.nodes.push_back(node);
-    }
+  four_nodes() : signing_mesh(4) {
     what = {"shop.orders", 17, {}, 1'000'000, 5, {}};
     what.block.raw[3] = 3;
     what.content.raw[4] = 4;
@@ -31,9 +21,9 @@ struct four_nodes {
 
   /// The row that a node has stored on the chain.
   json::value row(std::uint8_t node, const certified_table& x) const {
-    const auto keys = ed25519_credentials(node, mesh.domain(), key_of(node), {});
+    const auto keys = signer(node, node);
     return {{"id", "1"},
-            {"by", mesh.nodes[node].name},
+            {"by", name_of(node)},
             {"records", x.records},
             {"content", x.content.hex()},
             {"signature", to_hex(attest(keys, x).signed_by.raw)}};
@@ -42,7 +32,7 @@ struct four_nodes {
     std::vector<json::value> rows;
     for (const auto node : nodes)
       rows.push_back(row(node, what));
-    return consistency_certificate(what, rows, mesh);
+    return consistency_certificate(what, rows, members(), mesh).value();
   }
   std::string refusal_of(std::string_view file) const {
     const auto checked = check_consistency(file, mesh);
@@ -64,8 +54,9 @@ BOOST_FIXTURE_TEST_SUITE(consistency_certificates, four_nodes)
 BOOST_AUTO_TEST_CASE(a_certificate_names_who_agrees_who_differs_and_who_has_not_signed) {
   auto other = what;
   other.records = 6;
-  const auto file =
-      consistency_certificate(what, {row(3, what), row(0, other), row(1, what)}, mesh);
+  const auto file = consistency_certificate(what, {row(3, what), row(0, other), row(1, what)},
+                                            members(), mesh)
+                        .value();
   const auto read = check_consistency(file, mesh);
   BOOST_TEST_REQUIRE(read.has_value(), read.error().context);
   BOOST_TEST((read->what == what));
@@ -117,9 +108,31 @@ BOOST_AUTO_TEST_CASE(a_false_signature_on_the_chain_does_not_spoil_the_certifica
   auto forged = row(1, what);
   forged.get_object()["by"] = "a";
   const auto read = check_consistency(
-      consistency_certificate(what, {forged, row(1, what), {{"by", "moon"}}}, mesh), mesh);
+      consistency_certificate(what, {forged, row(1, what), {{"by", "moon"}}}, members(), mesh)
+          .value(),
+      mesh);
   BOOST_TEST_REQUIRE(read.has_value(), read.error().context);
   BOOST_TEST((read->agreed == std::vector<std::string>{"b"}));
+}
+
+BOOST_AUTO_TEST_CASE(only_voters_confirm_the_keys_of_observers_and_make_a_quorum) {
+  add_to_list(4);
+  BOOST_TEST(check_consistency(certificate({0, 4}), mesh).value().agreed.size() == 1u);
+  const auto read = check_consistency(certificate({0, 1, 4}), mesh).value();
+  BOOST_TEST(read.agreed.size() == 3u);
+  BOOST_TEST(!read.is_quorum());
+}
+
+BOOST_AUTO_TEST_CASE(handovers_prove_the_voters_of_a_later_epoch) {
+  auto next = mesh.first_roster();
+  next.voters.push_back({next.lanes++, "e", "x:1", key_of(4).public_part(), {}});
+  hand_over(next);
+  epoch = 2;
+  BOOST_TEST(!read_signers(members(), mesh), "a voter is not listed");
+  add_to_list(4);
+  BOOST_TEST(check_consistency(certificate({0, 1, 2, 4}), mesh).value().is_quorum());
+  BOOST_TEST(!check_consistency(certificate({0, 1, 2}), mesh).value().is_quorum());
+  BOOST_TEST(refusal_after([](auto& x) { x["members"].at("handovers") = ""; }) == "malformed");
 }
 
 BOOST_AUTO_TEST_SUITE_END()

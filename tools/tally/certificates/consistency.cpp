@@ -1,7 +1,5 @@
 #include "tools/tally/certificates/consistency.hpp"
 
-#include "contracts/model/mesh_facts.hpp"
-
 #include <algorithm>
 
 namespace tallymesh::tally {
@@ -12,29 +10,35 @@ constexpr std::string_view consistency_kind = "tallymesh certificate of consiste
 
 struct statement {
   certified_table what;
-  signer by;
+  signer_list::signer by;
 };
 
 /// The only form of a certificate with this content.
 std::string written(const certified_table& of, const std::vector<statement>& all,
+                    const json::value& members, const signer_list& asked,
                     const configs::genesis& mesh) {
   json::array nodes, missing;
   auto next = all.begin();
-  for (node_index i = 0; i < mesh.nodes.size(); ++i) {
-    if (next == all.end() || next->by.node != i) {
-      missing.emplace_back(mesh.nodes[i].name);
+  for (std::size_t i = 0; i < asked.nodes.size(); ++i) {
+    if (next == all.end() || next->by.place != i) {
+      missing.emplace_back(asked.nodes[i].name);
       continue;
     }
-    nodes.push_back({{"node", mesh.nodes[i].name},
+    nodes.push_back({{"node", asked.nodes[i].name},
                      {"records", next->what.records},
                      {"digest", next->what.content.hex()},
                      {"signature", to_hex(next->by.signed_by.raw)}});
     ++next;
   }
-  const json::value file{{"kind", consistency_kind},  {"chain", mesh.chain.hex()},
-                         {"table", of.table},         {"height", of.height},
-                         {"block", of.block.hex()},   {"time_ms", of.time_ms},
-                         {"nodes", std::move(nodes)}, {"missing", std::move(missing)}};
+  const auto& list = list_at(members, "signers")[0];
+  json::object proof{{"handovers", text_at(members, "handovers")}};
+  proof["signers"].emplace_array().push_back(
+      {{"epoch", asked.epoch}, {"nodes", text_at(list, "nodes")}});
+  const json::value file{{"kind", consistency_kind},   {"chain", mesh.chain.hex()},
+                         {"table", of.table},          {"height", of.height},
+                         {"block", of.block.hex()},    {"time_ms", of.time_ms},
+                         {"nodes", std::move(nodes)},  {"missing", std::move(missing)},
+                         {"members", std::move(proof)}};
   return json::serialize(file) + "\n";
 }
 
@@ -50,55 +54,72 @@ result<certified_table> heading_of(const json::value& file) {
 }
 
 result<statement> statement_of(certified_table of, const json::value& node,
-                               const configs::genesis& mesh) {
-  TALLYMESH_TRY(const auto by, signer_at(node, mesh));
+                               const signer_list& asked) {
+  TALLYMESH_TRY(const auto by, asked.signer_at(node));
   TALLYMESH_TRY(of.content, digest_at(node, "digest"));
   of.records = static_cast<std::uint64_t>(number_at(node, "records"));
   return statement{std::move(of), by};
 }
 
-proven_consistency compare(certified_table heading, const std::vector<statement>& all,
-                           const configs::genesis& mesh) {
-  const auto as_this = [&](const certified_table& what) {
-    return std::count_if(all.begin(), all.end(),
-                         [&](const statement& each) { return each.what == what; });
-  };
+result<void> check_statement(statement& x, const signer_list& asked) {
+  return asked.check(x.by, [&](const auto&... by) { return tallymesh::check(x.what, by...); });
+}
+
+result<signer_list> only_list(const json::value& members, const configs::genesis& mesh) {
+  TALLYMESH_TRY(const auto lists, read_signers(members, mesh));
+  if (lists.size() != 1) return malformed_certificate("expected one list of signers");
+  return lists.begin()->second;
+}
+
+proven_consistency compare(certified_table heading, std::vector<statement> all,
+                           const signer_list& asked) {
+  std::vector<signer_list::signer> signers;
+  for (const auto& each : all)
+    signers.push_back(each.by);
+  const auto counted = asked.counted(signers);
+  std::erase_if(all, [&](const statement& each) { return !counted.contains(each.by.place); });
   proven_consistency out;
   out.what = std::move(heading);
-  for (const auto& each : all)
-    if (as_this(each.what) > as_this(out.what)) out.what = each.what;
-  const auto count = mesh.nodes.size();
-  out.quorum = count - (count - 1) / 3;
-  for (node_index i = 0; i < count; ++i) {
+  out.epoch = asked.epoch;
+  out.quorum = asked.voters - asked.faulty();
+  for (const auto& each : all) {
+    const std::size_t voters = std::ranges::count_if(all, [&](const statement& other) {
+      return asked.nodes[other.by.place].votes && other.what == each.what;
+    });
+    if (voters <= out.voters_agreed) continue;
+    out.what = each.what;
+    out.voters_agreed = voters;
+  }
+  for (std::size_t i = 0; i < asked.nodes.size(); ++i) {
     const auto found = std::find_if(all.begin(), all.end(),
-                                    [&](const statement& each) { return each.by.node == i; });
+                                    [&](const statement& each) { return each.by.place == i; });
     auto& group = found == all.end()        ? out.missing
                   : found->what == out.what ? out.agreed
                                             : out.differ;
-    group.push_back(mesh.nodes[i].name);
+    group.push_back(asked.nodes[i].name);
   }
   return out;
 }
 
 } // namespace
 
-std::string consistency_certificate(const certified_table& of,
-                                    const std::vector<json::value>& signatures,
-                                    const configs::genesis& mesh) {
-  const auto keys = keys_of(mesh);
+result<std::string> consistency_certificate(const certified_table& of,
+                                            const std::vector<json::value>& signatures,
+                                            const json::value& members,
+                                            const configs::genesis& mesh) {
+  TALLYMESH_TRY(const auto asked, only_list(members, mesh));
   std::vector<statement> all;
   for (const auto& row : signatures) {
     const json::value node{{"node", text_at(row, "by")},
                            {"records", number_at(row, "records")},
                            {"digest", text_at(row, "content")},
                            {"signature", text_at(row, "signature")}};
-    auto read = statement_of(of, node, mesh);
-    if (read && check(read->what, read->by.node, read->by.signed_by, keys))
-      all.push_back(std::move(*read));
+    auto read = statement_of(of, node, asked);
+    if (read && check_statement(*read, asked)) all.push_back(std::move(*read));
   }
   std::sort(all.begin(), all.end(),
-            [](const auto& a, const auto& b) { return a.by.node < b.by.node; });
-  return written(of, all, mesh);
+            [](const auto& a, const auto& b) { return a.by.place < b.by.place; });
+  return written(of, all, members, asked, mesh);
 }
 
 result<proven_consistency> check_consistency(std::string_view text,
@@ -106,22 +127,21 @@ result<proven_consistency> check_consistency(std::string_view text,
   TALLYMESH_TRY(const auto file, parse_json(text));
   TALLYMESH_CHECK(check_heading(file, consistency_kind, mesh));
   TALLYMESH_TRY(const auto heading, heading_of(file));
-  const auto keys = keys_of(mesh);
+  const auto* members = member(file, "members");
+  if (members == nullptr) return malformed_certificate("it has no members");
+  TALLYMESH_TRY(const auto asked, only_list(*members, mesh));
   std::vector<statement> all;
   for (const auto& node : list_at(file, "nodes")) {
-    TALLYMESH_TRY(auto read, statement_of(heading, node, mesh));
-    if (!all.empty() && read.by.node <= all.back().by.node)
-      return malformed_certificate("its nodes are not in the order of genesis, or one is "
-                                   "named twice");
-    if (!check(read.what, read.by.node, read.by.signed_by, keys))
-      return make_error(errc::bad_signature, "invalid certificate: the signature of "
-                                                 + mesh.nodes[read.by.node].name
-                                                 + " does not match");
+    TALLYMESH_TRY(auto read, statement_of(heading, node, asked));
+    if (!all.empty() && read.by.place <= all.back().by.place)
+      return malformed_certificate("its nodes are not in order, or one is named twice");
+    TALLYMESH_CHECK(check_statement(read, asked));
     all.push_back(std::move(read));
   }
   // Signatures do not cover spaces, names of members, or the list of missing nodes.
-  if (written(heading, all, mesh) != text) return malformed_certificate("its text was changed");
-  return compare(heading, all, mesh);
+  if (written(heading, all, *members, asked, mesh) != text)
+    return malformed_certificate("its text was changed");
+  return compare(heading, std::move(all), asked);
 }
 
 } // namespace tallymesh::tally

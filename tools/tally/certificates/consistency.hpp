@@ -8,22 +8,24 @@
 namespace tallymesh::tally {
 
 /// `of`: table and block; `signatures`: rows of reconciliation.signatures. Leaves out nodes
-/// whose signature is invalid.
-std::string consistency_certificate(const certified_table& of,
-                                    const std::vector<json::value>& signatures,
-                                    const configs::genesis& mesh);
+/// whose signature is invalid. `members`: from fetch_signers. Errors: those of read_signers.
+result<std::string> consistency_certificate(const certified_table& of,
+                                            const std::vector<json::value>& signatures,
+                                            const json::value& members,
+                                            const configs::genesis& mesh);
 
 struct proven_consistency {
-  certified_table what;            ///< as most nodes have it
-  std::vector<std::string> agreed; ///< nodes, in the order of genesis
+  certified_table what;            ///< as most voters have it
+  std::vector<std::string> agreed; ///< nodes, by their numbers
   std::vector<std::string> differ;
   std::vector<std::string> missing; ///< have not signed
-  std::size_t quorum = 0;
-  bool is_quorum() const { return agreed.size() >= quorum; }
+  std::uint32_t epoch = 0;
+  std::size_t voters_agreed = 0, quorum = 0; ///< observers do not count
+  bool is_quorum() const { return voters_agreed >= quorum; }
 };
 
-/// Fails if any byte of the file was changed. Errors: malformed, conflict (another mesh),
-/// bad_signature.
+/// Fails if a handover is invalid, or any other byte of the file was changed. Errors:
+/// malformed, conflict (another mesh), bad_signature.
 result<proven_consistency> check_consistency(std::string_view file,
                                              const configs::genesis& mesh);
 

@@ -13,7 +13,7 @@ constexpr std::size_t most_erasures = 100'000;
 
 json::object order_json(const json::value& row) {
   json::object out;
-  for (const auto* text : {"id", "node", "author", "table", "row_key", "reason"})
+  for (const auto* text : {"id", "node", "author", "table", "row_key", "reason", "signers"})
     out[text] = text_at(row, text);
   for (const auto* number : {"height", "position", "ordered_ms"})
     out[number] = number_at(row, number);
@@ -39,49 +39,66 @@ result<erasure> order_of(const json::value& x) {
   return out;
 }
 
-result<erasure_certificate> compact(const json::value& x, const configs::genesis& mesh) {
-  TALLYMESH_TRY(auto what, order_of(x));
-  erasure_certificate out{mesh.chain, mesh.epoch, std::move(what), {}};
-  for (const auto& each : list_at(x, "nodes")) {
-    TALLYMESH_TRY(const auto by, signer_at(each, mesh));
-    out.nodes.emplace_back(by.node, by.signed_by);
-  }
-  std::sort(out.nodes.begin(), out.nodes.end(),
-            [](const auto& a, const auto& b) { return a.first < b.first; });
+result<const signer_list*> signers_of(const json::value& order, const signer_lists& lists) {
+  const auto at = lists.find(text_at(order, "signers"));
+  if (at == lists.end()) return malformed_certificate("an erasure has no list of signers");
+  return &at->second;
+}
+
+result<signer_list::signer> attester_of(const erasure& what, const json::value& node,
+                                        const signer_list& asked) {
+  TALLYMESH_TRY(auto out, asked.signer_at(node));
+  TALLYMESH_CHECK(
+      asked.check(out, [&](const auto&... by) { return tallymesh::check(what, by...); }));
   return out;
 }
 
-result<proven_erasure> prove(const json::value& x, const configs::genesis& mesh) {
-  TALLYMESH_TRY(const auto certificate, compact(x, mesh));
-  TALLYMESH_TRY(const auto good, check(certificate, keys_of(mesh)));
-  proven_erasure out{certificate.what, {}, {}};
-  for (node_index i = 0; i < mesh.nodes.size(); ++i) {
-    const bool signed_it = std::find(good.begin(), good.end(), i) != good.end();
-    (signed_it ? out.erased_by : out.missing).push_back(mesh.nodes[i].name);
+result<proven_erasure> prove(const json::value& x, const signer_lists& lists) {
+  TALLYMESH_TRY(const auto what, order_of(x));
+  TALLYMESH_TRY(const auto asked, signers_of(x, lists));
+  std::vector<signer_list::signer> all;
+  for (const auto& each : list_at(x, "nodes")) {
+    TALLYMESH_TRY(const auto by, attester_of(what, each, *asked));
+    if (std::ranges::count(all, by.place, &signer_list::signer::place) > 0)
+      return malformed_certificate("a node is named twice");
+    all.push_back(by);
   }
+  const auto counted = asked->counted(all);
+  proven_erasure out{what, {}, {}, asked->epoch};
+  for (std::size_t i = 0; i < asked->nodes.size(); ++i)
+    (counted.contains(i) ? out.erased_by : out.missing).push_back(asked->nodes[i].name);
   return out;
 }
 
 } // namespace
 
-result<json::value> certificate_of(std::string_view chain,
+result<json::value> certificate_of(const configs::genesis& mesh, const json::value& members,
                                    const std::vector<json::value>& orders,
                                    const std::vector<json::value>& attestations) {
   if (orders.empty()) return make_error(errc::not_found, "this operation erased nothing");
+  TALLYMESH_TRY(const auto lists, read_signers(members, mesh));
   json::array all;
   for (const auto& order : orders) {
     auto out = order_json(order);
+    TALLYMESH_TRY(const auto what, order_of(order));
+    TALLYMESH_TRY(const auto asked, signers_of(order, lists));
     json::array nodes;
-    for (const auto& each : attestations)
-      if (text_at(each, "node") == text_at(order, "node")
-          && number_at(each, "number", -1) == number_at(order, "number", -2))
-        nodes.push_back({{"node", text_at(each, "by")},
-                         {"signature", text_at(each, "signature")},
-                         {"attested_ms", number_at(each, "attested_ms")}});
+    for (const auto& each : attestations) {
+      if (text_at(each, "node") != text_at(order, "node")
+          || number_at(each, "number", -1) != number_at(order, "number", -2))
+        continue;
+      const json::value node{{"node", text_at(each, "by")},
+                             {"signature", text_at(each, "signature")},
+                             {"attested_ms", number_at(each, "attested_ms")}};
+      if (attester_of(what, node, *asked)) nodes.push_back(node);
+    }
     out["nodes"] = std::move(nodes);
     all.push_back(std::move(out));
   }
-  return json::value{{"kind", erasure_kind}, {"chain", chain}, {"erasures", std::move(all)}};
+  return json::value{{"kind", erasure_kind},
+                     {"chain", mesh.chain.hex()},
+                     {"erasures", std::move(all)},
+                     {"members", members}};
 }
 
 result<std::vector<proven_erasure>> check_certificate(const json::value& file,
@@ -90,9 +107,12 @@ result<std::vector<proven_erasure>> check_certificate(const json::value& file,
   const auto& all = list_at(file, "erasures");
   if (all.empty() || all.size() > most_erasures)
     return malformed_certificate("expected 1 to 100,000 erasures");
+  const auto* members = member(file, "members");
+  if (members == nullptr) return malformed_certificate("it has no members");
+  TALLYMESH_TRY(const auto lists, read_signers(*members, mesh));
   std::vector<proven_erasure> out;
   for (const auto& each : all) {
-    TALLYMESH_TRY(auto proven, prove(each, mesh));
+    TALLYMESH_TRY(auto proven, prove(each, lists));
     out.push_back(std::move(proven));
   }
   return out;

@@ -9,16 +9,18 @@
 namespace tallymesh::tally {
 
 /// Makes a certificate from the rows of erasure.erasures and erasure.attestations that belong
-/// to one operation. Errors: not_found (the operation erased nothing).
-result<json::value> certificate_of(std::string_view chain,
+/// to one operation, and the result of fetch_signers. Leaves out signatures that cannot be
+/// verified. Errors: not_found (the operation erased nothing), and those of read_signers.
+result<json::value> certificate_of(const configs::genesis& mesh, const json::value& members,
                                    const std::vector<json::value>& orders,
                                    const std::vector<json::value>& attestations);
 
 /// The verified content of a certificate.
 struct proven_erasure {
   erasure what;
-  std::vector<std::string> erased_by; ///< nodes, in the order of genesis
+  std::vector<std::string> erased_by; ///< nodes, by their numbers
   std::vector<std::string> missing;   ///< nodes that have not signed
+  std::uint32_t epoch = 0;
 };
 
 /// Fails if any part is invalid. Errors: malformed, conflict (certificate of another mesh),

@@ -1,9 +1,15 @@
 #include "tools/tally/certificates/parts.hpp"
 
+#include "contracts/execution/members.hpp"
+#include "tools/tally/operations.hpp"
+
 #include <algorithm>
 #include <fstream>
+#include <sstream>
 
 namespace tallymesh::tally {
+
+static constexpr std::size_t most_certificate_bytes = 64 * 1024 * 1024;
 
 error malformed_certificate(const std::string& what) {
   return make_error(errc::malformed, "invalid certificate: " + what);
@@ -36,29 +42,139 @@ result<digest> digest_at(const json::value& x, std::string_view field) {
   return out;
 }
 
-result<signer> signer_at(const json::value& x, const configs::genesis& mesh) {
+// --- signers
+
+result<signer_list::signer> signer_list::signer_at(const json::value& x) const {
   const auto name = text_at(x, "node");
-  const auto place = mesh.index_of(name);
-  if (!place)
+  const auto at = std::ranges::find(nodes, name, &entry::name);
+  if (at == nodes.end())
     return make_error(errc::conflict, "the certificate names node " + name.substr(0, 64)
-                                          + ", which is not in genesis");
-  signer out{*place, {}};
+                                          + ", which was not asked to sign it");
+  signer out{static_cast<std::size_t>(at - nodes.begin()), {}};
   TALLYMESH_TRY(const auto raw, raw_at(x, "signature", out.signed_by.raw.size()));
   std::copy(raw.begin(), raw.end(), out.signed_by.raw.begin());
   return out;
 }
 
-credentials keys_of(const configs::genesis& mesh) {
-  std::vector<public_key> keys;
-  for (const auto& each : mesh.nodes)
-    keys.push_back(each.vote_key);
-  credentials x;
-  x.domain = mesh.domain();
-  x.verify = [keys](node_index node, bytes_view message, const signature& by) {
-    return node < keys.size() && verify(keys[node], message, by);
+result<void> signer_list::check(signer& x, const verifier& matches) const {
+  const auto& node = nodes[x.place];
+  const auto is_by = [&](const public_key& key) {
+    credentials keys;
+    keys.domain = domain;
+    keys.verify = [&](node_index, bytes_view message, const signature& by) {
+      return tallymesh::verify(key, message, by);
+    };
+    return matches(node.number, x.signed_by, keys);
   };
-  return x;
+  x.is_proven = std::ranges::any_of(node.proven, is_by);
+  if (x.is_proven || is_by(node.key)) return {};
+  return make_error(errc::bad_signature,
+                    "invalid certificate: the signature of " + node.name + " does not match");
 }
+
+std::set<std::size_t> signer_list::counted(const std::vector<signer>& checked) const {
+  std::set<std::size_t> all, proven;
+  for (const auto& each : checked) {
+    all.insert(each.place);
+    if (each.is_proven) proven.insert(each.place);
+  }
+  return proven.size() > faulty() ? all : proven;
+}
+
+/// `rosters`: from the epoch of the list on.
+static result<signer_list> parse_signers(const std::string& text,
+                                         std::span<const roster> rosters) {
+  signer_list out;
+  out.epoch = rosters[0].epoch;
+  std::istringstream lines(text);
+  std::string name, hex;
+  for (node_index number = 0; lines >> number >> name >> hex;) {
+    const auto key = public_key::from_hex(hex);
+    if (!key || number >= limits::max_members
+        || (!out.nodes.empty() && number <= out.nodes.back().number))
+      return malformed_certificate("expected signers with ascending numbers and their keys");
+    out.nodes.push_back({number, name, *key});
+    const auto* voter = rosters[0].find(number);
+    if (voter == nullptr || voter->name != name) continue;
+    auto& x = out.nodes.back();
+    x.votes = true;
+    ++out.voters;
+    if (voter->link_key == x.key) x.proven.insert(x.key);
+    for (const auto& later : rosters.subspan(1))
+      if (const auto* same = later.find(number)) x.proven.insert(same->link_key);
+  }
+  if (out.voters != rosters[0].voters.size())
+    return malformed_certificate("its signers lack a voter of epoch "
+                                 + std::to_string(out.epoch));
+  return out;
+}
+
+result<signer_lists> read_signers(const json::value& members, const configs::genesis& mesh) {
+  std::vector<roster> rosters{mesh.first_roster()};
+  const auto handovers = read_handovers(text_at(members, "handovers"), rosters[0], mesh.chain);
+  if (!handovers)
+    return make_error(handovers.error().code,
+                      "invalid certificate: handovers, " + handovers.error().context);
+  for (const auto& each : *handovers)
+    rosters.push_back(each.next);
+  signer_lists out;
+  for (const auto& each : list_at(members, "signers")) {
+    const auto epoch = number_at(each, "epoch");
+    if (epoch < mesh.epoch || epoch > rosters.back().epoch)
+      return malformed_certificate("it does not prove the voters of epoch "
+                                   + std::to_string(epoch));
+    const auto text = text_at(each, "nodes");
+    TALLYMESH_TRY(auto list,
+                  parse_signers(text, std::span(rosters).subspan(epoch - mesh.epoch)));
+    const auto id = contracts::signers_digest(epoch, text);
+    list.domain = contracts::certificate_domain(mesh.chain, id);
+    out.emplace(id.hex(), std::move(list));
+  }
+  return out;
+}
+
+/// Appends the handovers after `epoch`, and advances it.
+static result<void> append_handovers(http_client& client, std::int64_t& epoch,
+                                     std::string& lines) {
+  for (;;) {
+    TALLYMESH_TRY(const auto page,
+                  get_json(client, "/v1/epochs?after=" + std::to_string(epoch)));
+    if (list_at(page, "epochs").empty()) return {};
+    for (const auto& each : list_at(page, "epochs")) {
+      lines += text_at(each, "handover") + "\n";
+      ++epoch;
+    }
+    if (lines.size() > most_certificate_bytes)
+      return make_error(errc::too_large, "the handovers are larger than 64 MiB");
+  }
+}
+
+result<json::value> fetch_signers(http_client& client, const std::vector<json::value>& orders,
+                                  const configs::genesis& mesh) {
+  json::array lists;
+  std::set<std::string> seen;
+  std::int64_t needed = 0, epoch = mesh.epoch;
+  for (const auto& each : orders) {
+    const auto id = text_at(each, "signers");
+    if (!seen.insert(id).second) continue;
+    TALLYMESH_TRY(const auto row, find_row(client, contracts::signers_table, {id}));
+    if (!row)
+      return make_error(errc::malformed, "the node has no list of signers for this order");
+    needed = std::max(needed, number_at(*row, "epoch"));
+    lists.push_back({{"epoch", number_at(*row, "epoch")}, {"nodes", text_at(*row, "nodes")}});
+  }
+  std::string lines;
+  result<void> fetched;
+  // An order can be in one of the few blocks between the sealing and the handover.
+  poll_until(std::chrono::seconds(10), std::chrono::milliseconds(100), [&] {
+    fetched = append_handovers(client, epoch, lines);
+    return !fetched || epoch >= needed;
+  });
+  if (!fetched) return fetched.error();
+  return json::value{{"handovers", lines}, {"signers", std::move(lists)}};
+}
+
+// --- files
 
 result<configs::genesis> genesis_at(const std::filesystem::path& where) {
   return configs::load_genesis(std::filesystem::is_directory(where) ? where / "genesis.toml"
@@ -66,11 +182,11 @@ result<configs::genesis> genesis_at(const std::filesystem::path& where) {
 }
 
 result<std::string> read_certificate(const std::string& file) {
-  constexpr std::uintmax_t most_bytes = 64 * 1024 * 1024;
   std::error_code failed;
   const auto size = std::filesystem::file_size(file, failed);
   if (failed) return make_error(errc::not_found, file + ": " + failed.message());
-  if (size > most_bytes) return make_error(errc::too_large, file + " is larger than 64 MiB");
+  if (size > most_certificate_bytes)
+    return make_error(errc::too_large, file + " is larger than 64 MiB");
   std::ifstream in(file, std::ios::binary);
   return std::string(std::istreambuf_iterator<char>(in), {});
 }

@@ -38,13 +38,10 @@ result<std::string> order(http_client& client, const certificate_options& option
   return text_at(receipt, "id");
 }
 
-result<certified_table> ordered_table(http_client& client, const std::string& id) {
-  TALLYMESH_TRY(const auto found, find_row(client, certificates_table, {id}));
-  if (!found)
-    return make_error(errc::not_found, "this account has not ordered a certificate " + id);
+result<certified_table> ordered_table(http_client& client, const json::value& row) {
   certified_table out;
-  out.table = text_at(*found, "subject");
-  out.height = static_cast<block_height>(number_at(*found, "height"));
+  out.table = text_at(row, "subject");
+  out.height = static_cast<block_height>(number_at(row, "height"));
   TALLYMESH_TRY(const auto block, get_json(client, "/v1/blocks/" + std::to_string(out.height)));
   TALLYMESH_TRY(out.block, digest_at(block, "digest"));
   out.time_ms = number_at(block, "time_ms");
@@ -85,6 +82,7 @@ json::value as_json(const proven_consistency& x) {
   return {{"verdict", x.is_quorum() ? "quorum" : "no quorum"},
           {"table", x.what.table},
           {"height", x.what.height},
+          {"epoch", x.epoch},
           {"block", x.what.block.hex()},
           {"time_ms", x.what.time_ms},
           {"records", x.what.records},
@@ -105,6 +103,7 @@ void print(const proven_consistency& x) {
        {"as of", "height " + std::to_string(x.what.height) + ", " + time_text(x.what.time_ms)},
        {"block", x.what.block.hex()},
        {"digest", x.what.content.hex()},
+       {"signed in", "epoch " + std::to_string(x.epoch)},
        {"agreed", names(x.agreed, colour::green)},
        {"differ", names(x.differ, colour::red)},
        {"not signed", names(x.missing, colour::yellow)}});
@@ -112,7 +111,8 @@ void print(const proven_consistency& x) {
             << painted(x.is_quorum() ? colour::green : colour::red,
                        std::to_string(x.agreed.size()) + " of " + std::to_string(total)
                            + " nodes agree")
-            << (x.is_quorum() ? "" : "; this needs " + std::to_string(x.quorum)) << '\n';
+            << (x.is_quorum() ? "" : "; this needs " + std::to_string(x.quorum) + " voters")
+            << '\n';
 }
 
 exit_code show(std::string_view text, const configs::genesis& mesh, const invocation& args) {
@@ -125,6 +125,17 @@ exit_code show(std::string_view text, const configs::genesis& mesh, const invoca
   return proven->is_quorum() ? exit_code::ok : exit_code::differs;
 }
 
+result<std::string> collect_certificate(http_client& client, const std::string& id,
+                                        std::uint64_t within_s, const configs::genesis& mesh) {
+  TALLYMESH_TRY(const auto row, find_row(client, certificates_table, {id}));
+  if (!row)
+    return make_error(errc::not_found, "this account has not ordered a certificate " + id);
+  TALLYMESH_TRY(const auto of, ordered_table(client, *row));
+  TALLYMESH_TRY(const auto found, wait_for_signatures(client, id, within_s));
+  TALLYMESH_TRY(const auto members, fetch_signers(client, std::vector(1, *row), mesh));
+  return consistency_certificate(of, found, members, mesh);
+}
+
 exit_code make(const certificate_options& options, const configs::genesis& mesh,
                const invocation& args) {
   const auto at = find_gateway(options.where);
@@ -132,16 +143,13 @@ exit_code make(const certificate_options& options, const configs::genesis& mesh,
   http_client client(at->target);
   const auto id = options.id.empty() ? order(client, options) : options.id;
   if (!id) return report(id.error());
-  const auto of = ordered_table(client, *id);
-  if (!of) return report(of.error());
-  const auto found = wait_for_signatures(client, *id, options.within_s);
-  if (!found) return report(found.error());
-  const auto text = consistency_certificate(*of, *found, mesh);
+  const auto text = collect_certificate(client, *id, options.within_s, mesh);
+  if (!text) return report(text.error());
   if (!options.to.empty())
-    if (const auto written = write_certificate(options.to, text); !written)
+    if (const auto written = write_certificate(options.to, *text); !written)
       return report(written.error());
-  const auto done = show(text, mesh, args);
-  if (found->size() < mesh.nodes.size())
+  const auto done = show(*text, mesh, args);
+  if (!list_at(*parse_json(*text), "missing").empty())
     std::cerr << "other nodes can still sign it within an hour: tally certificate --id " << *id
               << '\n';
   return done;

@@ -36,7 +36,7 @@ struct delivery {
 
   /// Handed over after the deadline, or still open after it.
   bool late(std::int64_t now) const {
-    if (deadline_ms == 0 || state == "superseded") return false;
+    if (deadline_ms == 0 || state == "superseded" || state == "node_removed") return false;
     return (state == "handed_over" ? ended_ms : now) > deadline_ms;
   }
 };
@@ -59,6 +59,12 @@ class matrix {
 public:
   explicit matrix(const delivery_options& options) : options_(options) {}
 
+  /// Nobody waits for an open delivery to a node that has left.
+  std::string state_of(const json::value& row) const {
+    const auto state = text_at(row, "state");
+    return state != "handed_over" && retired.contains(text_at(row, "node")) ? "node_removed"
+                                                                            : state;
+  }
   void add(const json::value& row) {
     const auto to = recipient_of(row);
     if (!options_.recipient.empty() && options_.recipient != to
@@ -72,7 +78,7 @@ public:
     height = std::max(height, number_at(row, "height"));
     auto& newest = deliveries[to];
     if (number_at(row, "number") >= newest.number)
-      newest = {text_at(row, "state"), number_at(row, "number"), number_at(row, "deadline_ms"),
+      newest = {state_of(row), number_at(row, "number"), number_at(row, "deadline_ms"),
                 number_at(row, "handed_over_ms")};
     if (all_.size() > 2 * options_.most) keep_newest();
   }
@@ -87,7 +93,8 @@ public:
 
   std::map<record, by_recipient> records;
   std::set<std::string> recipients;
-  bool cut = false; ///< some rows were left out
+  std::set<std::string> retired; ///< nodes
+  bool cut = false;              ///< some rows were left out
 
 private:
   void keep_newest() {
@@ -110,8 +117,16 @@ private:
 
 constexpr const char* deliveries_table = "distribution.deliveries";
 
+result<void> read_retired(http_client& client, matrix& into) {
+  return each_row(client, "mesh.members", {}, [&](const json::value& row) {
+    if (text_at(row, "role") == "retired") into.retired.insert(text_at(row, "name"));
+    return true;
+  });
+}
+
 /// Reads deliveries by node or by table if an index allows it, otherwise all.
 result<void> read_all(http_client& client, const delivery_options& options, matrix& into) {
+  TALLYMESH_CHECK(read_retired(client, into));
   std::vector<std::pair<std::string, std::string>> conditions;
   if (!options.recipient.empty())
     conditions.emplace_back("node", options.recipient.substr(options.recipient.find('@') + 1));
@@ -125,8 +140,9 @@ result<void> read_all(http_client& client, const delivery_options& options, matr
 
 /// Reads late deliveries by indexes, so the time does not depend on the total number.
 result<void> read_late(http_client& client, std::int64_t now, matrix& into) {
+  TALLYMESH_CHECK(read_retired(client, into));
   const auto add_if_late = [&](const json::value& row) {
-    const delivery x{text_at(row, "state"), number_at(row, "number"),
+    const delivery x{into.state_of(row), number_at(row, "number"),
                      number_at(row, "deadline_ms"), number_at(row, "handed_over_ms")};
     if (x.late(now)) into.add(row);
     return true;
@@ -148,7 +164,8 @@ result<void> read_late(http_client& client, std::int64_t now, matrix& into) {
 }
 
 cell cell_of(const delivery& x, std::int64_t now) {
-  static const std::map<std::string, std::string> words = {{"handed_over", "handed over"}};
+  static const std::map<std::string, std::string> words = {{"handed_over", "handed over"},
+                                                           {"node_removed", "node removed"}};
   const auto found = words.find(x.state);
   auto text = found == words.end() ? x.state : found->second;
   if (x.late(now)) return {text + ", late", colour::red};

@@ -47,8 +47,7 @@ result<json::value> certificate_from(const erase_options& options) {
                                             + " is not 32 hexadecimal characters");
   TALLYMESH_TRY(const auto at, find_gateway(options.where));
   http_client client(at.target);
-  const auto status = get_json(client, "/v1/status");
-  if (!status) return status.error();
+  TALLYMESH_TRY(const auto mesh, genesis_at(options.where.mesh));
   const auto of_it = where_text({{"id", options.certificate}});
   TALLYMESH_TRY(const auto orders, list_table(client, "erasure.erasures", of_it));
   if (std::any_of(orders.begin(), orders.end(),
@@ -58,7 +57,8 @@ result<json::value> certificate_from(const erase_options& options) {
                       "ordered it, or one that can read the table");
   const auto attestations = list_table(client, "erasure.attestations", of_it);
   if (!attestations) return attestations.error();
-  return certificate_of(text_at(*status, "chain"), orders, *attestations);
+  TALLYMESH_TRY(const auto members, fetch_signers(client, orders, mesh));
+  return certificate_of(mesh, members, orders, *attestations);
 }
 
 bool is_complete(const std::vector<proven_erasure>& all) {
@@ -80,6 +80,7 @@ json::array as_json(const std::vector<proven_erasure>& all) {
                                {"reason", each.what.reason},
                                {"ordered_by", each.what.author + "@" + each.what.node},
                                {"height", each.what.height},
+                               {"epoch", each.epoch},
                                {"erased_by", std::move(erased_by)},
                                {"missing", std::move(missing)}});
   }
@@ -96,6 +97,7 @@ void print(const std::vector<proven_erasure>& all) {
                  {"reason", x.reason},
                  {"ordered by", x.author + "@" + x.node + " at height "
                                     + std::to_string(x.height) + ", " + time_text(x.time_ms)},
+                 {"epoch", std::to_string(each.epoch)},
                  {"erased by",
                   cell(each.erased_by.empty() ? "-" : joined(each.erased_by), colour::green)},
                  {"missing", cell(each.missing.empty() ? "-" : joined(each.missing),

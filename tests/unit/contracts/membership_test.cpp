@@ -1,0 +1,438 @@
+// The membership actions of the contract `mesh` (S19 to S21, S30.2, S31.3), through the
+// executor.
+#include "contracts/builtin/membership.hpp"
+
+#include "actors/machines/contract_executor/machine.hpp"
+#include "contracts/execution/rules_in_force.hpp"
+#include "contracts/rows/memory_source.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+using namespace tallymesh;
+using namespace tallymesh::contracts;
+
+namespace {
+
+using fields = std::initializer_list<std::pair<std::string_view, value>>;
+enum : node_index { a, b, c, d, e, f };
+
+signing_key key_named(const std::string& name) {
+  return signing_key::from_seed(hash(digest_kind::record, as_bytes(name)).raw);
+}
+value public_of(const std::string& name) { return raw_value(key_named(name).public_part()); }
+std::string name_of(node_index node) { return std::string(1, static_cast<char>('a' + node)); }
+
+/// The link key of a node has the node's name.
+contract_executor::machine four_voters() {
+  contract_executor::genesis_facts x;
+  x.mesh.newest = {1, carried_vms().front(), 4, {}};
+  for (node_index i = 0; i < 4; ++i) {
+    const auto link = key_named(name_of(i)).public_part();
+    x.mesh.nodes.push_back({.name = name_of(i), .link_key = link});
+    x.mesh.newest.voters.push_back(
+        {i, name_of(i), {}, link, key_named("first " + name_of(i)).public_part()});
+    x.mesh.put_account(i, "admin", {.is_admin = true});
+    x.mesh.put_account(i, "clerk", {});
+  }
+  x.contracts.push_back({*parse(R"(return { contract = "shop", version = 1, tables = {
+    items = { key = {"id"}, fields = { id = text{max=8} }, read = {"anyone"}, store = {"anyone"},
+              erase = {"anyone"}, distribute = {"anyone"} } } })",
+                                "shop"),
+                         {},
+                         nullptr});
+  return *contract_executor::machine::make(std::move(x));
+}
+
+struct changing_mesh {
+  contract_executor::machine executor = four_voters();
+  contract_set_ptr rules = executor.base();
+  memory_source stored;
+  overlay newer;
+  engine runs;
+  block now{.epoch = 1, .time_ms = 1000};
+  receipt last;
+
+  const mesh_facts& mesh() const { return rules->mesh(); }
+  std::string_view role(node_index node) const { return to_string(mesh().nodes.at(node).role); }
+
+  operation make(std::string author, const std::string& action, value_map given) const {
+    const auto dot = action.find('.');
+    operation_id id;
+    random_bytes(id.raw);
+    return {id,
+            dot == action.npos ? "mesh" : action.substr(0, dot),
+            action.substr(dot + 1),
+            std::move(given),
+            std::move(author),
+            now.time_ms,
+            {}};
+  }
+  /// In a block of its own. Returns the outcome, or the code of the refusal.
+  std::string run(node_index lane, const operation& what) {
+    ++now.height;
+    const auto one = std::make_shared<sealed_batch>();
+    one->content = {now.epoch, lane, 1, {}, {what}};
+    const auto made = executor.execute(
+        {now}, {one}, {}, {newer, stored, [](auto&, auto&) { return false; }, runs, rules});
+    stored.apply(now.height, made.result.changes, made.indexes);
+    newer.stored(now.height);
+    if (std::exchange(rules, made.rules) != made.rules) check_restart();
+    if (made.result.receipts.empty()) return "no receipt";
+    last = made.result.receipts[0];
+    const bool has_code =
+        last.result == outcome::refused_by_contract || last.result == outcome::wrong_state;
+    return has_code ? last.detail : std::string(to_string(last.result));
+  }
+  void check_restart() const {
+    const auto read = rules_in_force(executor.base(), stored).value()->mesh();
+    const auto all_of = [](const mesh_facts::node& x) {
+      return std::tie(x.name, x.at, *x.accounts, x.role, x.address, x.link_key, x.offered,
+                      x.last_epoch);
+    };
+    BOOST_TEST(std::ranges::equal(read.nodes, mesh().nodes, {}, all_of, all_of));
+    BOOST_TEST((read.newest == mesh().newest && read.next_vm == mesh().next_vm));
+  }
+  std::string act(node_index node, const std::string& action, fields given,
+                  const char* author = "admin") {
+    return run(node, make(author, action, make_row(given)));
+  }
+  /// The first q voters vote.
+  std::string decide(const std::string& action, fields given) {
+    auto left = mesh().quorum();
+    for (node_index i = 0; left > 0; ++i, --left)
+      if (const auto came = act(i, action, given); came != "done") return came;
+    return "done";
+  }
+  std::string add(node_index node, bool observer = false) {
+    return decide("add_node", {{"name", name_of(node)},
+                               {"tier", "level3"},
+                               {"address", "host:1"},
+                               {"link_key", public_of(name_of(node))},
+                               {"observer", observer}});
+  }
+  std::string remove(node_index node) {
+    return decide("remove_node", {{"name", name_of(node)}});
+  }
+  std::string upgrade(const vm_id& to) {
+    return decide("upgrade_vm", {{"version", to.version}, {"prices", raw_value(to.prices)}});
+  }
+  operation offer(node_index node, const std::string& link = {}) const {
+    return make("node", "ready",
+                membership::offer(mesh(), name_of(node), now.height, signing_key::generate(),
+                                  key_named(link.empty() ? name_of(node) : link)));
+  }
+  void ready(std::initializer_list<node_index> nodes) {
+    for (const auto each : nodes)
+      BOOST_TEST_REQUIRE(run(each, offer(each)) == "done");
+  }
+  void next_epoch(std::initializer_list<node_index> nodes) {
+    ready(nodes);
+    BOOST_TEST_REQUIRE(mesh().newest.epoch == ++now.epoch);
+  }
+  void add_voter() {
+    add(e);
+    next_epoch({e, a, b, c});
+  }
+  void add_observer(node_index node) {
+    add(node, true);
+    BOOST_TEST_REQUIRE(act(node, "started", {}, "node") == "done");
+  }
+  operation store_item() const {
+    return make("admin", "shop.store",
+                make_row({{"table", "items"}, {"row", make_row({{"id", "x"}})}}));
+  }
+  std::vector<value_map> rows(std::string_view name) {
+    return *transaction(*rules, newer, stored, {}).range(name, {}, SIZE_MAX);
+  }
+};
+
+} // namespace
+
+BOOST_FIXTURE_TEST_SUITE(membership_actions, changing_mesh)
+
+BOOST_AUTO_TEST_CASE(s20_only_equal_and_recent_votes_of_a_quorum_of_administrators_decide) {
+  add_observer(e);
+  const auto move = [&](node_index by, const char* to, const char* author = "admin") {
+    return act(by, "move_node", {{"name", "d"}, {"address", to}}, author);
+  };
+  BOOST_TEST(move(a, "x:1", "clerk") == "forbidden");
+  BOOST_TEST(move(a, "x:1", "node") == "forbidden");
+  BOOST_TEST(move(e, "x:1") == "forbidden");
+  move(a, "x:1");
+  now.time_ms += membership::vote_lifetime_ms + 1;
+  move(c, "y:1");
+  move(b, "x:1");
+  move(b, "x:1");
+  BOOST_TEST(number_in(last.events.at(0).what, "votes") == 1);
+  move(c, "x:1");
+  BOOST_TEST(mesh().nodes[d].address == "");
+  move(a, "x:1");
+  BOOST_TEST(mesh().nodes[d].address == "x:1");
+  BOOST_TEST(rows("mesh.node_votes").empty());
+  move(d, "[::1]:2");
+  BOOST_TEST(mesh().nodes[d].address == "[::1]:2");
+  for (const auto* bad : {"host", ":11", "host:", "x:0", "x:65536", "a b:1", "[x]:1", "[::1:1"})
+    BOOST_TEST(move(d, bad) == "bad_address", bad);
+}
+
+BOOST_AUTO_TEST_CASE(s19_already_the_first_vote_for_an_invalid_change_is_refused) {
+  const auto first_vote = [&](const char* name, const char* key) {
+    return act(a, "add_node",
+               {{"name", name},
+                {"tier", "service"},
+                {"address", "x:1"},
+                {"link_key", public_of(key)}});
+  };
+  BOOST_TEST(first_vote("b", "new") == "name_taken");
+  BOOST_TEST(first_vote("level1", "new") == "bad_name");
+  BOOST_TEST(first_vote("e", "b") == "key_taken");
+  BOOST_TEST(first_vote("e", "first b") == "key_taken");
+  BOOST_TEST(remove(d) == "too_few_voters");
+  BOOST_TEST(remove(f) == "unknown_node");
+  BOOST_TEST(rows("mesh.node_votes").empty());
+  auto full = mesh();
+  full.nodes.resize(limits::max_nodes, {.role = node_role::candidate});
+  rules = rules->with_mesh(full);
+  BOOST_TEST(first_vote("e", "new") == "too_many_nodes");
+}
+
+BOOST_AUTO_TEST_CASE(s21_a_candidate_that_never_starts_blocks_nothing) {
+  add(e);
+  BOOST_TEST(!mesh().needs_epoch());
+  BOOST_TEST(run(e, store_item()) == "unknown_account");
+  BOOST_TEST(remove(d) == "too_few_voters");
+  add(f);
+  ready({f, a, b});
+  BOOST_TEST(mesh().newest.epoch == 1u);
+  next_epoch({c});
+  BOOST_TEST((role(e) == "candidate" && role(f) == "voter"));
+  BOOST_TEST(run(f, store_item()) == "done");
+  BOOST_TEST(remove(e) == "done");
+  BOOST_TEST((role(e) == "retired" && !mesh().needs_epoch()));
+  BOOST_TEST(add(e) == "name_taken");
+}
+
+BOOST_AUTO_TEST_CASE(s21_after_the_sealing_offers_are_ignored_and_decisions_wait) {
+  add(e);
+  const auto late = offer(d);
+  ready({e, a, b, c});
+  const auto sealed = mesh().newest;
+  BOOST_TEST(run(d, late) == "no_change");
+  BOOST_TEST(run(d, offer(d)) == "no_change");
+  BOOST_TEST(remove(d) == "done");
+  BOOST_TEST((mesh().newest == sealed && role(d) == "leaving"));
+  ++now.epoch;
+  BOOST_TEST(run(d, late) == "no_change");
+  BOOST_TEST(run(d, offer(d)) == "role");
+  next_epoch({a, b, e});
+  BOOST_TEST(mesh().nodes[d].last_epoch == 2u);
+  BOOST_TEST(run(d, store_item()) == "unknown_account");
+}
+
+BOOST_AUTO_TEST_CASE(s21_a_node_can_offer_only_its_own_key_and_only_when_it_has_caught_up) {
+  const auto honest = offer(a);
+  auto copy = honest;
+  const auto signed_by_b = hash(
+      digest_kind::record, {as_bytes("offer"), mesh().newest.id().raw,
+                            raw_in<public_key>(copy.arguments, "vote_key").raw, as_bytes("b")});
+  put(copy.arguments, "link_proof", raw_value(key_named("b").sign(signed_by_b.raw)));
+  BOOST_TEST(run(b, copy) == "bad_proof");
+  BOOST_TEST(run(a, honest) == "done");
+  BOOST_TEST(run(b, copy) == "key_taken");
+  const auto first = mesh().nodes[a].offered;
+  ready({a});
+  BOOST_TEST((mesh().nodes[a].offered != first));
+  const auto behind = offer(b);
+  now.height += membership::most_blocks_behind;
+  BOOST_TEST(run(b, behind) == "height");
+}
+
+BOOST_AUTO_TEST_CASE(s21_a_node_causes_at_most_one_epoch_an_hour) {
+  next_epoch({a, b, c});
+  BOOST_TEST(run(a, offer(a)) == "too_soon");
+  next_epoch({b, a, c});
+  now.time_ms += membership::epoch_pause_ms;
+  next_epoch({a, b, c});
+}
+
+BOOST_AUTO_TEST_CASE(s20_a_new_link_key_locks_out_the_thief) {
+  ready({d});
+  decide("rekey_node", {{"name", "d"}, {"link_key", public_of("new")}});
+  BOOST_TEST(!mesh().needs_epoch());
+  next_epoch({a, b, c}); // the owner is still away
+  BOOST_TEST(run(d, offer(d, "new")) == "done");
+  const auto owners = mesh().nodes[d].offered;
+  BOOST_TEST(run(d, offer(d)) == "bad_proof");
+  next_epoch({a, b});
+  BOOST_TEST((mesh().newest.find(d)->vote_key == owners));
+  BOOST_TEST(run(d, offer(d, "new")) == "too_soon");
+}
+
+BOOST_AUTO_TEST_CASE(a_removal_that_is_taken_back_causes_no_epoch) {
+  add_voter();
+  remove(e);
+  ready({a, b});
+  BOOST_TEST(decide("keep_node", {{"name", "e"}}) == "done");
+  BOOST_TEST((role(e) == "voter" && !mesh().needs_epoch()));
+}
+
+BOOST_AUTO_TEST_CASE(a_new_vm_needs_new_offers_and_executes_from_its_epoch_on) {
+  const auto gas = [&] {
+    act(a, "change_account", {{"name", "clerk"}});
+    return last.gas;
+  };
+  gas(); // writes the row
+  const auto before = gas();
+  ready({a});
+  const auto for_old_vm = offer(b);
+  upgrade({"unknown", {}});
+  BOOST_TEST(!mesh().nodes[a].offered);
+  BOOST_TEST(run(b, for_old_vm) == "vm");
+  upgrade(carried_vms().front());
+  BOOST_TEST(!mesh().needs_epoch());
+  upgrade(carried_vms().back());
+  ready({a, b, c});
+  transaction sealed(*rules, newer, stored, {.epoch = 1});
+  BOOST_TEST((*gas_table_of(sealed) == gas_table::oldest));
+  ++now.epoch;
+  BOOST_TEST(gas() == before + 4 * prices.visited);
+}
+
+BOOST_AUTO_TEST_CASE(s30_survivors_that_agree_can_replace_the_other_voters) {
+  const auto survive = [&](node_index node, const char* all) {
+    return act(node, "survive", {{"epoch", std::int64_t{1}}, {"nodes", all}}, "node");
+  };
+  add(e);
+  ready({e, a, b});
+  for (const auto* bad : {"a", "a, a", "b, c", "a, e"})
+    BOOST_TEST(survive(a, bad) == "bad_survivors", bad);
+  survive(a, "a, b");
+  survive(b, "b, c");
+  for (const node_index each : {b, a})
+    act(each, "remove_node", {{"name", "d"}});
+  BOOST_TEST(role(d) == "voter");
+  survive(b, "a, b");
+  act(a, "remove_node", {{"name", "d"}});
+  BOOST_TEST(role(d) == "retired"); // the decision has sealed the roster
+  act(a, "move_node", {{"name", "c"}, {"address", "x:1"}});
+  BOOST_TEST(number_in(last.events.at(0).what, "needed") == 3);
+}
+
+BOOST_AUTO_TEST_CASE(s31_only_a_valid_voucher_of_a_member_gets_a_receipt) {
+  const auto carry = [&](node_index node, const char* key) {
+    auto what = store_item();
+    what.carried = voucher{node, key_named(key).sign(voucher_digest({}, node, what).raw)};
+    return run(a, what);
+  };
+  BOOST_TEST(carry(e, "e") == "no receipt");
+  add_observer(e);
+  BOOST_TEST(carry(e, "a") == "no receipt");
+  BOOST_TEST(carry(e, "e") == "done");
+  BOOST_TEST(last.author.home == node_index{e});
+  auto as_carrier = store_item();
+  as_carrier.home = a;
+  as_carrier.carried = voucher{e, key_named("e").sign(voucher_digest({}, e, as_carrier).raw)};
+  BOOST_TEST(run(a, as_carrier) == "no receipt");
+  remove(e);
+  BOOST_TEST(carry(e, "e") == "no receipt");
+}
+
+BOOST_AUTO_TEST_CASE(s20_approval_rules_count_voters_and_must_remain_possible) {
+  add_voter();
+  add_observer(f);
+  act(f, "propose_rules",
+      {{"contract", "*"},
+       {"propose", "anyone"},
+       {"approve", "a, b, c, e"},
+       {"approvals", std::int64_t{4}},
+       {"verdicts", std::int64_t{0}}});
+  const auto id = last.id.hex();
+  BOOST_TEST(act(f, "approve", {{"proposal", id}}) == "forbidden");
+  BOOST_TEST(decide("approve", {{"proposal", id}}) == "done");
+  BOOST_TEST(remove(e) == "approval_rules");
+  act(d, "propose_freeze", {{"contract", "shop"}});
+  const auto of_retired = last.id.hex();
+  BOOST_TEST(remove(d) == "done");
+  next_epoch({a, b, c});
+  BOOST_TEST(act(a, "approve", {{"proposal", of_retired}}) == "done");
+  BOOST_TEST(last.events.at(0).name == "proposal_refused");
+}
+
+BOOST_AUTO_TEST_CASE(the_approval_of_a_retired_voter_no_longer_counts) {
+  add_voter();
+  act(a, "propose_freeze", {{"contract", "shop"}});
+  const auto id = last.id.hex();
+  act(e, "approve", {{"proposal", id}});
+  remove(e);
+  next_epoch({a, b, c});
+  for (const node_index each : {a, b, c}) {
+    BOOST_TEST(!rules->is_frozen("shop"));
+    act(each, "approve", {{"proposal", id}});
+  }
+  BOOST_TEST(rules->is_frozen("shop"));
+}
+
+BOOST_AUTO_TEST_CASE(s20_a_node_with_unsettled_money_stays) {
+  const value one = decimal{1, 0};
+  add_observer(e);
+  act(a, "settlement.define_currency",
+      {{"currency", "CNY"}, {"decimals", std::int64_t{0}}, {"limit", decimal{9, 0}}});
+  act(a, "settlement.open_period", {{"period", "1"}});
+  act(a, "settlement.hold", {{"hold", "h"}, {"to", "e"}, {"amount", one}});
+  BOOST_TEST(remove(e) == "unsettled_money");
+  act(e, "settlement.capture", {{"from", "a"}, {"hold", "h"}});
+  act(a, "settlement.close_period", {{"period", "1"}});
+  act(a, "settlement.open_period", {{"period", "2"}});
+  act(e, "settlement.transfer", {{"to", "b"}, {"amount", one}});
+  act(a, "settlement.close_period", {{"period", "2"}});
+  BOOST_TEST(remove(e) == "unsettled_money"); // although its balance is zero
+  act(e, "settlement.paid", {{"period", "1"}, {"from", "a"}, {"amount", one}});
+  act(b, "settlement.paid", {{"period", "2"}, {"from", "e"}, {"amount", one}});
+  act(a, "settlement.set_rule", {{"rule", "rules"}, {"may", "e"}});
+  BOOST_TEST(remove(e) == "settlement_rules");
+  act(e, "settlement.set_rule", {{"rule", "rules"}, {"may", "a"}});
+  BOOST_TEST(remove(e) == "done");
+  act(a, "settlement.open_period", {{"period", "3"}});
+  BOOST_TEST(act(a, "settlement.transfer", {{"to", "e"}, {"amount", one}}) == "not_found");
+  BOOST_TEST(act(a, "settlement.dispute",
+                 {{"payer", "a"}, {"number", std::int64_t{1}}, {"reason", "x"}})
+             == "not_found");
+  BOOST_TEST(last.detail == "e");
+}
+
+BOOST_AUTO_TEST_CASE(a_period_of_1152_nodes_can_be_closed) {
+  auto large = mesh();
+  while (large.nodes.size() < limits::max_nodes + limits::max_observers)
+    large.nodes.push_back(
+        {.name = "n" + std::to_string(large.nodes.size()), .role = node_role::observer});
+  rules = rules->with_mesh(large);
+  act(a, "settlement.define_currency",
+      {{"currency", "CNY"}, {"decimals", std::int64_t{0}}, {"limit", decimal{9999, 0}}});
+  act(a, "settlement.open_period", {{"period", "1"}});
+  for (const auto& each : large.nodes)
+    act(a, "settlement.transfer", {{"to", each.name}, {"amount", decimal{1, 0}}});
+  BOOST_TEST(act(a, "settlement.close_period", {{"period", "1"}}) == "done");
+  BOOST_TEST(rows("settlement.payments").size() == 1151u);
+}
+
+BOOST_AUTO_TEST_CASE(deliveries_and_erasures_wait_only_for_present_nodes) {
+  add_observer(e);
+  add(f);
+  run(a, store_item());
+  act(a, "shop.distribute",
+      {{"table", "items"}, {"key", value_list{"x"}}, {"to", make_row({{"tier", "level3"}})}});
+  BOOST_TEST(last.effects.distributed == 1u);
+  act(a, "shop.erase", {{"table", "items"}, {"key", value_list{"x"}}, {"reason", "asked"}});
+  const auto order =
+      make_row({{"id", raw_value(last.id)}, {"node", "a"}, {"number", std::int64_t{0}}});
+  auto attestation = order;
+  put(attestation, "signature", bytes(64));
+  for (const node_index each : {a, b, c, d})
+    run(each, make("node", "erasure.attest", attestation));
+  BOOST_TEST(run(a, make("node", "erasure.finish", order)) == "erasures");
+  remove(e);
+  BOOST_TEST(run(a, make("node", "erasure.finish", order)) == "done");
+  BOOST_TEST(text_in(rows("erasure.erasures").at(0), "state") == "done");
+}
+
+BOOST_AUTO_TEST_SUITE_END()
