@@ -239,6 +239,12 @@ bool can_meet(const value_map& rule, const mesh_facts& mesh) {
          && mesh.voters() >= threshold(mesh, number_in(rule, "verdicts"));
 }
 
+/// Now, and after the changes of nodes that are decided.
+bool will_meet(const value_map& rule, const mesh_facts& mesh) {
+  return can_meet(rule, mesh) && can_meet(rule, projected(mesh, false))
+         && can_meet(rule, projected(mesh, true));
+}
+
 checked<void> propose_rules(transaction& tx, const value_map& given) {
   const auto& mesh = tx.rules().mesh();
   const auto& name = text_in(given, "contract");
@@ -255,7 +261,7 @@ checked<void> propose_rules(transaction& tx, const value_map& given) {
     put(row, std::string(number), asked);
   }
   // Rules that cannot be satisfied could never be changed again.
-  if (!can_meet(row, mesh)) return refused("bad_threshold");
+  if (!will_meet(row, mesh)) return refused("bad_threshold");
   return open_proposal(tx, "rules", name, std::move(row), given);
 }
 
@@ -346,7 +352,7 @@ checked<std::string> why_outdated(transaction& tx, const value_map& proposal) {
     return std::string("same_state");
   const auto& mesh = tx.rules().mesh();
   if (!is_present(mesh, text_in(proposal, "node"))
-      || (kind == "rules" && !can_meet(proposal, mesh)))
+      || (kind == "rules" && !will_meet(proposal, mesh)))
     return std::string("outdated");
   const bool of_version = kind == "install" || kind == "rollback";
   if (of_version && base_of(tx, contract) != or_null(proposal, "base"))

@@ -101,6 +101,7 @@ return {
                  address = optional(address), -- none: the one in the genesis file
                  offered = optional(digest),  -- its vote key for the next epoch
                  rekeyed = optional(bool),    -- its vote key is older than its link key
+                 rekeyed_ms = optional(int64), -- its votes up to this time do not count
                  asked_ms = optional(int64),  -- when its offer alone last caused an epoch
                  last_epoch = optional(epoch) },
       read   = anyone,
@@ -141,7 +142,8 @@ return {
     add_node = { may = anyone, doc = "Vote to add a node; for administrators of voters.",
       params = { name = name, tier = tier, address = address, link_key = digest,
                  observer = optional(bool) } },
-    remove_node = { may = anyone, doc = "Vote to remove a node.", params = { name = name } },
+    remove_node = { may = anyone, doc = "Vote to remove a node; with `force` also if it has unsettled money.",
+      params = { name = name, force = optional(bool) } },
     keep_node = { may = anyone, doc = "Vote to take back a removal that is not sealed yet.",
       params = { name = name } },
     rekey_node = { may = anyone, doc = "Vote to replace the link key of a node.",

@@ -84,16 +84,6 @@ checked<member*> subject_of(mesh_facts& mesh, const value_map& given) {
   return &mesh.nodes[*number];
 }
 
-/// The roles after the next sealing. `all_start`: also candidates without an offer join.
-mesh_facts projected(mesh_facts mesh, bool all_start) {
-  for (auto& each : mesh.nodes) {
-    if (each.role == node_role::leaving) each.role = node_role::retired;
-    if (each.role == node_role::candidate && (all_start || each.offered))
-      each.role = node_role::voter;
-  }
-  return mesh;
-}
-
 /// S20.4.
 checked<void> check_rules(transaction& tx, const mesh_facts& before) {
   for (const bool all_start : {false, true}) {
@@ -161,7 +151,7 @@ checked<void> remove_node(transaction& tx, mesh_facts mesh, const value_map& giv
       return refused("too_few_voters"); // S19.3
     TALLYMESH_CHECK(clear_needless_offers(tx, mesh));
   }
-  TALLYMESH_CHECK(settlement::check_removal(tx, x->name)); // S20.4
+  if (!find(given, "force")) TALLYMESH_CHECK(settlement::check_removal(tx, x->name)); // S20.4
   return set_mesh(tx, std::move(mesh));
 }
 
@@ -180,8 +170,13 @@ checked<void> rekey_node(transaction& tx, mesh_facts mesh, const value_map& give
   x->offered.reset(); // it may be a thief's
   const bool has_vote_key = x->votes();
   TALLYMESH_CHECK(set_mesh(tx, std::move(mesh)));
-  return has_vote_key ? set_field(tx, text_in(given, "name"), "rekeyed", true)
-                      : checked<void>();
+  const auto& name = text_in(given, "name");
+  if (!has_vote_key) return {};
+  TALLYMESH_TRY(const auto survivors, tx.get(survivors_table, {name}));
+  if (survivors) TALLYMESH_CHECK(tx.remove(survivors_table, {name}));
+  return tx.put(
+      members_table,
+      make_row({{"name", name}, {"rekeyed", true}, {"rekeyed_ms", tx.facts().time_ms}}));
 }
 
 checked<void> move_node(transaction& tx, mesh_facts mesh, const value_map& given) {
@@ -233,10 +228,16 @@ checked<vote_count> count_votes(transaction& tx, const std::vector<value_map>& r
                                 const digest& motion) {
   const auto& mesh = tx.rules().mesh();
   std::set<std::string_view> agree{tx.facts().who.node};
-  for (const auto& each : rows)
-    if (raw_in<digest>(each, "motion") == motion && is_voter(mesh, text_in(each, "node"))
-        && tx.facts().time_ms <= number_in(each, "time_ms") + vote_lifetime_ms)
-      agree.insert(text_in(each, "node"));
+  for (const auto& each : rows) {
+    const auto& node = text_in(each, "node");
+    const auto cast_ms = number_in(each, "time_ms");
+    if (raw_in<digest>(each, "motion") != motion || !is_voter(mesh, node)
+        || tx.facts().time_ms > cast_ms + vote_lifetime_ms)
+      continue;
+    TALLYMESH_TRY(const auto voter, row_of(tx, node));
+    if (cast_ms > number_in(voter, "rekeyed_ms"))
+      agree.insert(node); // otherwise maybe a thief's
+  }
   TALLYMESH_TRY(const auto survivors, agreed_survivors(tx));
   if (survivors.empty() || agree.size() >= mesh.quorum())
     return vote_count{agree.size(), mesh.quorum()};
@@ -267,7 +268,8 @@ checked<void> cast_vote(transaction& tx, const std::string& action, decision dec
   // Each vote is tried as if it decided, so that already the first one gets a refusal.
   const auto before = tx.mark();
   TALLYMESH_CHECK(decide(tx, mesh, given));
-  if (decide == add_node || decide == remove_node) TALLYMESH_CHECK(check_rules(tx, mesh));
+  if (decide == add_node || decide == remove_node || decide == keep_node)
+    TALLYMESH_CHECK(check_rules(tx, mesh));
   if (decided) {
     for (const auto& each : rows)
       TALLYMESH_CHECK(tx.remove(votes_table, {action, subject, text_in(each, "node")}));

@@ -410,11 +410,13 @@ static checked<void> release(transaction& tx, arguments given) {
   TALLYMESH_TRY(const auto row, active_hold(tx, given));
   const auto me = tx.facts().who.node;
   const auto* until = find(row, "until_ms");
-  const bool over = until != nullptr && tx.facts().time_ms > number_in(row, "until_ms");
+  const bool over = (until != nullptr && tx.facts().time_ms > number_in(row, "until_ms"))
+                    || !is_staying(tx.rules().mesh(), text_in(row, "payee"));
   if (me != text_in(row, "payee") && !(me == text_in(row, "payer") && over))
     return refuse(outcome::forbidden, "hold");
   TALLYMESH_TRY(const auto in, read_currency(tx, text_in(row, "currency")));
   postings books(tx, in);
+  books.allow_former_nodes();
   TALLYMESH_CHECK(books.hold(text_in(row, "payer"), -units_in(row, "amount")));
   TALLYMESH_CHECK(books.commit());
   return end_hold(tx, row, "released");

@@ -47,7 +47,8 @@ checked<void> check_amount(const currency& in, money units) {
 checked<postings::account*> postings::at(const std::string& node) {
   for (auto& each : accounts_)
     if (each.node == node) return &each;
-  if (!is_staying(tx_.rules().mesh(), node)) return refuse(outcome::not_found, node);
+  if (!allows_former_ && !is_staying(tx_.rules().mesh(), node))
+    return refuse(outcome::not_found, node);
   TALLYMESH_TRY(auto opened, tx_.open("settlement.accounts", {in_.name, node}));
   TALLYMESH_INVARIANT(accounts_.size() < accounts_.capacity());
   auto& x = accounts_.emplace_back();

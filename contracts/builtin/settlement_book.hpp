@@ -32,6 +32,8 @@ class postings {
 public:
   postings(transaction& tx, const currency& in) : tx_(tx), in_(in) {}
 
+  /// For what only reduces an old debt or hold: a node that was removed by force can take part.
+  void allow_former_nodes() { allows_former_ = true; }
   /// Moves `units` from one balance to another. Refusals: not_found (node), out_of_range.
   checked<void> move(const std::string& from, const std::string& to, money units);
   /// Reserves `units` of what `node` may spend; a negative number releases them.
@@ -54,6 +56,7 @@ private:
 
   transaction& tx_;
   const currency& in_;
+  bool allows_former_ = false;
   /// An entry that replaces another involves up to four nodes.
   boost::container::static_vector<account, 4> accounts_;
 };

@@ -247,6 +247,7 @@ checked<void> cancel(transaction& tx, arguments given) {
   change.disputed = -1;
   TALLYMESH_TRY(const auto in, read_currency(tx, change.currency));
   postings books(tx, in);
+  books.allow_former_nodes();
   TALLYMESH_CHECK(books.move(change.payee, change.payer, units_in(entry, "amount")));
   TALLYMESH_CHECK(books.commit());
   TALLYMESH_CHECK(set_state(tx, entry, "cancelled"));
@@ -274,6 +275,7 @@ static checked<void> enter_payment(transaction& tx, const currency& in, argument
                                    const std::string& payer, const std::string& payee) {
   const auto units = units_in(given, "amount");
   postings books(tx, in);
+  books.allow_former_nodes();
   TALLYMESH_CHECK(books.move(payee, payer, units));
   TALLYMESH_TRY(const auto number, books.next_number(payee));
   TALLYMESH_CHECK(books.commit());

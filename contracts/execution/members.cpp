@@ -18,6 +18,15 @@ bool is_staying(const mesh_facts& mesh, std::string_view node) {
          && mesh.nodes[*number].role != node_role::leaving;
 }
 
+mesh_facts projected(mesh_facts mesh, bool all_start) {
+  for (auto& each : mesh.nodes) {
+    if (each.role == node_role::leaving) each.role = node_role::retired;
+    if (each.role == node_role::candidate && (all_start || each.offered))
+      each.role = node_role::voter;
+  }
+  return mesh;
+}
+
 bool has_account(const mesh_facts::node& node, std::string_view grantees) {
   return std::ranges::any_of(*node.accounts, [&](const auto& each) {
     return each.second.is_active && is_named(grantees, {each.first, node.name, node.at});

@@ -33,6 +33,9 @@ bool is_present(const mesh_facts& mesh, std::string_view node);
 /// Present, and not leaving.
 bool is_staying(const mesh_facts& mesh, std::string_view node);
 
+/// The roles after the next sealing. `all_start`: also candidates without an offer join.
+mesh_facts projected(mesh_facts mesh, bool all_start);
+
 /// Whether the node has an active account among `grantees`.
 bool has_account(const mesh_facts::node& node, std::string_view grantees);
 

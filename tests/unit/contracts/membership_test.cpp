@@ -34,12 +34,10 @@ contract_executor::machine four_voters() {
     x.mesh.put_account(i, "admin", {.is_admin = true});
     x.mesh.put_account(i, "clerk", {});
   }
-  x.contracts.push_back({*parse(R"(return { contract = "shop", version = 1, tables = {
+  const std::string shop = R"(return { contract = "shop", version = 1, tables = {
     items = { key = {"id"}, fields = { id = text{max=8} }, read = {"anyone"}, store = {"anyone"},
-              erase = {"anyone"}, distribute = {"anyone"} } } })",
-                                "shop"),
-                         {},
-                         nullptr});
+              erase = {"anyone"}, distribute = {"anyone"} } } })";
+  x.contracts.push_back({*parse(shop, "shop"), shop, nullptr});
   return *contract_executor::machine::make(std::move(x));
 }
 
@@ -433,6 +431,42 @@ BOOST_AUTO_TEST_CASE(deliveries_and_erasures_wait_only_for_present_nodes) {
   remove(e);
   BOOST_TEST(run(a, make("node", "erasure.finish", order)) == "done");
   BOOST_TEST(text_in(rows("erasure.erasures").at(0), "state") == "done");
+}
+
+BOOST_AUTO_TEST_CASE(s20_money_cannot_prevent_a_removal_by_force) {
+  const value one = decimal{1, 0};
+  add_observer(e);
+  act(a, "settlement.define_currency",
+      {{"currency", "CNY"}, {"decimals", std::int64_t{0}}, {"limit", decimal{9, 0}}});
+  act(a, "settlement.open_period", {{"period", "1"}});
+  act(e, "settlement.transfer", {{"to", "b"}, {"amount", one}});
+  act(b, "settlement.hold", {{"hold", "h"}, {"to", "e"}, {"amount", one}});
+  BOOST_TEST(decide("remove_node", {{"name", "e"}, {"force", true}}) == "done");
+  BOOST_TEST(act(b, "settlement.release", {{"from", "b"}, {"hold", "h"}}) == "done");
+  act(a, "settlement.close_period", {{"period", "1"}});
+  BOOST_TEST(act(b, "settlement.paid", {{"period", "1"}, {"from", "e"}, {"amount", one}})
+             == "done");
+}
+
+BOOST_AUTO_TEST_CASE(s20_a_new_link_key_voids_the_votes_of_the_node) {
+  act(d, "move_node", {{"name", "c"}, {"address", "x:1"}});
+  act(d, "survive", {{"epoch", std::int64_t{1}}, {"nodes", "a, d"}}, "node");
+  decide("rekey_node", {{"name", "d"}, {"link_key", public_of("new")}});
+  act(a, "move_node", {{"name", "c"}, {"address", "x:1"}});
+  BOOST_TEST(number_in(last.events.at(0).what, "votes") == 1);
+  BOOST_TEST(rows("mesh.survivors").empty());
+}
+
+BOOST_AUTO_TEST_CASE(s20_new_approval_rules_must_outlast_a_decided_removal) {
+  add_voter();
+  remove(e);
+  BOOST_TEST(act(a, "propose_rules",
+                 {{"contract", "*"},
+                  {"propose", "anyone"},
+                  {"approve", "anyone"},
+                  {"approvals", std::int64_t{5}},
+                  {"verdicts", std::int64_t{0}}})
+             == "bad_threshold");
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -83,6 +83,8 @@ static std::string refusal_in(const json::value& receipt) {
   static const std::map<std::string, std::string> reasons = {
       {"bad_name", "this name has a meaning in the rights of contracts; choose another one"},
       {"key_taken", "a node already has this key"},
+      {"unsettled_money", "the node has unsettled money; see `tally settle --help`, or let all "
+                          "voters use --force"},
       {"too_many_nodes", "the mesh cannot have more nodes of this kind"},
       {"approval_rules", "the voters could no longer meet the rules for approving contracts; "
                          "change them first with `tally contract rules`"}};

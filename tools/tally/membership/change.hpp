@@ -10,7 +10,7 @@ struct change_options {
   place where;
   std::string name, address, invitation, fingerprint;
   std::string tier = "level3";
-  bool observer = false, rekey = false, dry_run = false, no_start = false;
+  bool observer = false, rekey = false, dry_run = false, no_start = false, force = false;
   std::uint64_t within_s = 600;
 };
 

@@ -65,7 +65,8 @@ public:
     if (role() != "retired" && !is_member()) return false;
     if (!show_plan([&] { return plan_removal(); })) return false;
     if (role() != "retired" && role() != "leaving")
-      if (const auto done = vote("remove_node", {{"name", name_}}); !done || !*done)
+      if (const auto done = vote("remove_node", {{"name", name_}, {"force", options_.force}});
+          !done || !*done)
         return done;
     if (!wait([&] { return obstacle_to_leaving(); })) return false;
     if (role() != "retired") return end("refused", "the voters have taken the removal back");
@@ -388,7 +389,9 @@ void tallymesh::tally::add_node(command& program) {
                           "Vote to remove a node for good.\nKeep it running until this command "
                           "says that it may be switched off.",
                           {"tally node remove hq --dry-run", "tally node remove hq"}),
-                 given, &node_command::remove);
+                 given, &node_command::remove)
+      .flag("--force", given->force,
+            "Also if it has unsettled money, which stays in the books");
   declare_change(node.add("keep", "Vote to take back a removal that is not in force yet.",
                           {"tally node keep hq"}),
                  given, &node_command::keep);
