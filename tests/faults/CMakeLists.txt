@@ -131,6 +131,7 @@ fault_scripts(
   simulator_only/most_is_lost
   simulator_only/old_work
   simulator_only/restored_in_mid_view
+  simulator_only/signer_never_returns
   simulator_only/slow_and_narrow
   simulator_only/slower_than_patience
   simulator_only/work_while_its_lane_comes_back

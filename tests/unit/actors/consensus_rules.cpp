@@ -1243,6 +1243,8 @@ BOOST_AUTO_TEST_CASE(s30_all_survivors_with_their_mandates_are_a_quorum) {
   node.hear(peer, vote_of(peer, item_kind::nullify, 1));
   BOOST_TEST(node.it->look().frontier == 1u);
   const auto both = survivors_digest(node.survivors);
+  node.hear(peer, mandate{{}, both});
+  BOOST_TEST(node.it->look().frontier == 1u, "a mandate needs a valid signature");
   node.hear(peer, mandate{vote_of(peer, item_kind::mandate, 0, both).signed_by, both});
   BOOST_TEST_REQUIRE(node.it->look().frontier == 2u);
   auto made = std::get<certificate>(node.disk.back());
