@@ -71,7 +71,7 @@ mesh_test(erasure 240)
 mesh_test(new_vm 240)
 mesh_test(put_back 240)
 mesh_test(backup 240)
-foreach(scenario under_load refusals organisations observer no_founders lost_data large)
+foreach(scenario under_load refusals organisations observer no_founders lost_data single large)
   add_test(NAME end_to_end_nodes_${scenario} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/nodes
     $<TARGET_FILE_DIR:tallyd> ${CMAKE_CURRENT_SOURCE_DIR}/nodes.lua ${scenario})
   set_tests_properties(end_to_end_nodes_${scenario} PROPERTIES LABELS end_to_end TIMEOUT 300)

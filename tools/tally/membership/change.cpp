@@ -82,6 +82,8 @@ static json::value count_in(const json::value& receipt) {
 static std::string refusal_in(const json::value& receipt) {
   static const std::map<std::string, std::string> reasons = {
       {"bad_name", "this name has a meaning in the rights of contracts; choose another one"},
+      {"settlement_rules", "only this node may change the rules of settlement; give this right "
+                           "to another one first"},
       {"key_taken", "a node already has this key"},
       {"unsettled_money", "the node has unsettled money; see `tally settle --help`, or let all "
                           "voters use --force"},

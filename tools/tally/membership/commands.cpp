@@ -1,6 +1,7 @@
 // `tally node`: adds, removes, rekeys and moves the nodes of a running mesh (README.md).
 #include "tools/tally/membership/change.hpp"
 #include "tools/tally/membership/invitation.hpp"
+#include "tools/tally/operations.hpp"
 #include "tools/tally/processes.hpp"
 
 #include <csignal>
@@ -26,9 +27,28 @@ public:
     const bool is_new = subject().is_null();
     const bool votes = x.purpose == "voter";
     const auto make_plan = [&] {
-      const int more = votes && !is_voter(subject());
+      std::int64_t more = votes && !is_voter(subject());
+      std::vector<std::string> stopped;
+      // Candidates that have offered a key join in the same epoch, also if they have stopped
+      // since.
+      for (const auto& each : now().nodes())
+        if (const auto other = text_at(each, "node"); votes && other != name_
+                                                      && text_at(each, "role") == "candidate"
+                                                      && has_field(other, "offered")) {
+          ++more;
+          if (!flag_at(each, "up")) stopped.push_back(other);
+        }
       plan out{fmt::format("add the {} {} ({}) at {}", x.purpose, name_, x.tier, x.address),
-               now().voters() + more, now().alive() + more};
+               now().voters() + more, now().alive() + more - std::ssize(stopped)};
+      if (!stopped.empty())
+        out.refusal =
+            "these stopped candidates would become voters, too; start or remove them first: "
+            + joined(stopped);
+      if (has_key_of(x)
+          && (x.tier != text_at(subject(), "tier") || x.address != text_at(subject(), "address")
+              || votes == (role() == "invited" || role() == "observer")))
+        out.refusal =
+            "the voters have admitted " + name_ + " with another role, tier or address";
       if (!is_new && (!has_key_of(x) || role() == "retired" || role() == "leaving"))
         out.refusal = "the name " + name_ + " is taken; names are never used again";
       return out;
@@ -37,6 +57,15 @@ public:
     if (const auto done = admit(x, "add_node", {{"tier", x.tier}, {"observer", !votes}});
         !done || !*done)
       return done;
+    const auto planned =
+        now().voters() + std::ranges::count_if(now().nodes(), [](const auto& each) {
+          return text_at(each, "role") == "candidate";
+        });
+    if (votes && planned < fewest_voters)
+      return end(
+          "waiting",
+          fmt::format("Decided, but a mesh needs 4 voters: add {} more, and keep all running",
+                      fewest_voters - planned));
     return wait([&] { return obstacle_to_work(); })
            && end("in_force", name_ + (votes ? " votes" : " observes"));
   }
@@ -48,6 +77,8 @@ public:
       plan out{"replace the keys of " + name_
                    + (x.address.empty() ? "" : ", and move it to " + x.address),
                now().voters(), others_alive() + is_voter(subject())};
+      if (has_key_of(x) && !x.address.empty() && x.address != text_at(subject(), "address"))
+        out.refusal = "the voters have accepted this key with another address";
       if (const auto quorum = number_at(now().answer, "quorum"); others_alive() < quorum)
         out.refusal = fmt::format("{} cannot vote during the change, so {} other voters must "
                                   "be alive, but only {} are",
@@ -110,13 +141,14 @@ public:
       if (const auto done = vote("move_node", {{"name", name_}, {"address", to}});
           !done || !*done)
         return done;
-    if (is_here()) TALLYMESH_CHECK(listen_at(directory_, *address));
     const auto moved = "all nodes look for " + name_ + " at " + to;
-    if (!is_here() || options_.no_start || !node_process::find(directory_))
-      return end("in_force",
-                 moved
-                     + (is_here() ? ". Restart it there"
-                                  : ". Restart it there, with this address as link.listen"));
+    // Behind NAT, a node listens at another address than the one that its peers use.
+    const auto config = configs::load_node(directory_ / "node.toml");
+    if (!is_here() || !config || config->link.listen.to_text() != from)
+      return end("in_force", moved + ". Check its link.listen, and restart it there");
+    TALLYMESH_CHECK(listen_at(directory_, *address));
+    if (options_.no_start || !node_process::find(directory_))
+      return end("in_force", moved + ". Restart it there");
     TALLYMESH_CHECK(stop());
     TALLYMESH_CHECK(start());
     return wait([&] { return obstacle_to_work(); }) && end("in_force", moved);
@@ -130,6 +162,13 @@ private:
   }
   bool is_here() const {
     return options_.where.url.empty() && exists(directory_ / "node.toml");
+  }
+
+  /// Of the node's row in mesh.members. Also true if that cannot be read.
+  bool has_field(const std::string& node, const char* field) {
+    const auto row = find_row(client(), "mesh.members", {node});
+    const auto* found = row && *row ? member(**row, field) : nullptr;
+    return !row || (found && !found->is_null());
   }
 
   bool is_member() {
@@ -165,7 +204,7 @@ private:
     // An earlier run may have been interrupted after the decision.
     if (auto earlier = read_invitation(invitation_file(mesh_, name_));
         earlier && has_key_of(*earlier) && earlier->purpose == purpose
-        && (purpose != "rekey" || is_prepared(directory_) || flag_at(subject(), "rekeying")))
+        && (purpose != "rekey" || is_prepared(directory_) || has_field(name_, "rekeyed")))
       return earlier;
     invitation x{"", purpose, name_, options_.tier, options_.address};
     if (x.address.empty() && !is_here()) x.address = text_at(subject(), "address");
@@ -227,6 +266,8 @@ private:
            fmt::format(
                "Decided. Send {0} to the operator of {1}, who runs `tally node join {0}`.",
                file, name_));
+      const auto print = fingerprint_of(json::serialize(welcome));
+      note("fingerprint", print, "Tell its fingerprint by phone: " + print);
       return true;
     }
     if (is_prepared(directory_)) {
@@ -265,7 +306,8 @@ private:
       return name_ + ", which has stopped; see " + log_file(directory_).string();
     if (!flag_at(x, "up")) return name_ + " to start at " + text_at(x, "address");
     if (role() != "observer"
-        && (!flag_at(x, "votes") || flag_at(x, "rekeying") || flag_at(now().answer, "sealed")))
+        && (!flag_at(x, "votes") || has_field(name_, "rekeyed")
+            || flag_at(now().answer, "sealed")))
       return number_at(x, "lag") > 0
                  ? fmt::format("{} to catch up, {} blocks", name_, grouped(number_at(x, "lag")))
              : role() == "invited" ? name_ + " to report its start"
@@ -332,15 +374,24 @@ exit_code run_prepare(const change_options& given, const invocation& args) {
         "  1. Send the file to the administrators of the voters. Tell them the fingerprint by "
         "phone.\n"
         "  2. Each runs: tally node {2} {3} --invitation {3}.invitation --fingerprint ...\n"
-        "  3. One sends you a file. Then run: tally node join {3}.welcome --mesh {4}\n",
+        "  3. One sends you a file. Then run: tally node join {3}.welcome --fingerprint ... "
+        "--mesh {4}\n",
         file, made->fingerprint(), given.rekey ? "rekey" : "add", given.name, given.where.mesh);
   return exit_code::ok;
 }
 
-exit_code run_join(const std::string& mesh, const std::string& file, const invocation& args) {
+exit_code run_join(const change_options& given, const std::string& file,
+                   const invocation& args) {
   const auto text = configs::read_bounded(file, std::size_t{1} << 30);
   if (!text) return report(text.error());
   const auto welcome = parse_json(*text);
+  // Former voters could forge epochs, so the file must come from someone whom the operator
+  // trusts.
+  if (welcome && fingerprint_of(json::serialize(*welcome)) != given.fingerprint)
+    return report(make_error(errc::conflict, file
+                                                 + " has another fingerprint; check it for "
+                                                   "typing errors, or ask for the file again"));
+  const auto& mesh = given.where.mesh;
   const auto done = welcome ? join(mesh, *welcome) : result<void>(welcome.error());
   if (!done) return report(make_error(done.error().code, file + ": " + done.error().context));
   const auto name = text_at(*welcome, "node");
@@ -425,11 +476,12 @@ void tallymesh::tally::add_node(command& program) {
   const auto file = std::make_shared<std::string>();
   auto& joining =
       node.add("join", "On the host of a prepared node: read the answer of the voters.",
-               {"tally node join east.welcome"});
+               {"tally node join east.welcome --fingerprint 81c0-..."});
   joining.argument("FILE", *file, "Welcome file from `tally node add` or `tally node rekey`");
-  joining.on_run([given, file](const invocation& args) {
-    return run_join(given->where.mesh, *file, args);
-  });
+  joining.required_option("--fingerprint", given->fingerprint,
+                          "Its fingerprint, as its sender tells it");
+  joining.on_run(
+      [given, file](const invocation& args) { return run_join(*given, *file, args); });
 
   for (auto* each : {&add, &rekey}) {
     each->option("--invitation", given->invitation, "File from `tally node prepare`");

@@ -87,6 +87,17 @@ result<std::vector<std::uint16_t>> find_free_ports(std::size_t count) {
   return out;
 }
 
+bool is_listening(std::uint16_t port) {
+  const int number = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), yes = 1;
+  ::setsockopt(number, SOL_SOCKET, SO_REUSEADDR, &yes,
+               sizeof yes); // ignores closed connections
+  const sockaddr_in any{.sin_family = AF_INET, .sin_port = htons(port)};
+  const bool in_use = ::bind(number, reinterpret_cast<const sockaddr*>(&any), sizeof any) != 0
+                      && errno == EADDRINUSE;
+  ::close(number);
+  return in_use;
+}
+
 result<void> write_file(const fs::path& file, std::string_view text, mode_t mode) {
   const int number = ::open(file.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
   if (number < 0) return failed_to("create", file);

@@ -12,6 +12,8 @@ constexpr const char* first_account = "admin";
 
 /// Errors: unavailable.
 result<std::vector<std::uint16_t>> find_free_ports(std::size_t count);
+/// True if a process of this machine listens on the port.
+bool is_listening(std::uint16_t port);
 /// Never overwrites a file.
 result<void> write_file(const fs::path& file, std::string_view text, mode_t mode);
 result<void> make_directory(const fs::path& directory, fs::perms mode);

@@ -32,8 +32,10 @@ result<void> invitation::check() const {
   return {};
 }
 
-std::string invitation::fingerprint() const {
-  const auto digits = hash(digest_kind::record, as_bytes(signed_text(*this))).hex();
+std::string invitation::fingerprint() const { return fingerprint_of(signed_text(*this)); }
+
+std::string fingerprint_of(std::string_view text) {
+  const auto digits = hash(digest_kind::record, as_bytes(text)).hex();
   auto out = digits.substr(0, 4);
   for (std::size_t at = 4; at < 32; at += 4)
     out += "-" + digits.substr(at, 4);
@@ -149,13 +151,16 @@ result<void> join(const fs::path& mesh, const json::value& welcome) {
   if (sent.fingerprint() != text_at(welcome, "fingerprint"))
     return make_error(errc::conflict, "the voters have accepted another invitation than "
                                           + sent.fingerprint() + "; tell their administrators");
-  if (node_process::find(directory))
-    return make_error(errc::conflict, name + " is running; stop it first with `tally down`");
   const bool is_new = !exists(file);
   const auto source = is_new ? directory / next_config : file;
   TALLYMESH_TRY(auto text, configs::read_bounded(source));
-  // A node that exists keeps its number, whatever the file says.
   const auto before = configs::parse_node(text, file);
+  if (node_process::find(directory)
+      || (!is_new && before && is_listening(before->gateway.listen.port)))
+    return make_error(errc::conflict,
+                      name
+                          + " is running; stop it first with `tally down` or `systemctl stop`");
+  // A node that exists keeps its number, whatever the file says.
   text = with_setting(text, "", "number",
                       std::to_string(before ? before->self : number_at(welcome, "number", -1)));
   if (is_new) text = with_setting(text, "link", "listen", toml_quoted(sent.address));
@@ -170,7 +175,10 @@ result<void> join(const fs::path& mesh, const json::value& welcome) {
   // Each step can be repeated after an interruption.
   if (sent.purpose == "rekey") TALLYMESH_CHECK(reject_old_votes(config.starts_file()));
   fs::remove(config.vote_key_file);
-  TALLYMESH_CHECK(configs::replace_file(config.epochs_file(), epochs));
+  if (!exists(config.epochs_file()) || file_size(config.epochs_file()) < epochs.size())
+    TALLYMESH_CHECK(configs::replace_file(config.epochs_file(), epochs));
+  if (const auto old = configs::read_bounded(config.link_key_file); old && *old != key)
+    TALLYMESH_CHECK(configs::replace_file(config.link_key_file.string() + ".old", *old));
   TALLYMESH_CHECK(configs::replace_file(config.link_key_file, key));
   TALLYMESH_CHECK(configs::replace_file(source, text));
   fs::rename(source, file);

@@ -20,6 +20,8 @@ struct invitation {
   std::string fingerprint() const;
 };
 
+std::string fingerprint_of(std::string_view text);
+
 /// Errors: those of read_bounded; malformed, bad_signature.
 result<invitation> read_invitation(const fs::path& file);
 fs::path invitation_file(const fs::path& mesh, const std::string& node);
