@@ -98,13 +98,11 @@ private:
     const auto& x = mesh_->nodes[number];
     const auto& seen = partners_[number];
     const auto& first = node_.first_addresses;
-    const auto* voter = mesh_->newest.find(number);
     out.begin_object().field("node", x.name).field("number", number);
     out.field("tier", to_string(x.at)).field("role", to_string(x.role));
     out.field("address",
               x.address.empty() && number < first.size() ? first[number] : x.address);
     out.field("link_key", x.link_key.hex());
-    out.field("rekeying", voter && voter->link_key != x.link_key);
     if (x.last_epoch > 0) out.field("last_epoch", x.last_epoch);
     const auto state = state_of(seen);
     if (seen.is_expected) out.field("state", state);
