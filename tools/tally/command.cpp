@@ -85,8 +85,12 @@ void command::optional_arguments(std::string name, std::vector<std::string>& out
 
 void command::option(std::string name, std::string& out, std::string help,
                      std::string environment) {
-  auto* added =
-      state_->app->add_option(name, out, help)->option_text(with_default("TEXT", out));
+  // CLI11 reads the environment for all commands, and some of them share `out`.
+  const auto assign = [&out, app = state_->app](const std::string& given) {
+    if (app->parsed()) out = given;
+  };
+  auto* added = state_->app->add_option_function<std::string>(name, assign, help)
+                    ->option_text(with_default("TEXT", out));
   if (environment.empty()) return;
   added->envname(environment)
       ->option_text(with_default("TEXT", out) + " (or " + environment + ")");
