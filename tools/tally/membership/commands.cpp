@@ -246,6 +246,7 @@ private:
   /// Lets the voters accept the key, and gives the node what it needs to start.
   result<bool> admit(invitation& x, std::string_view action, json::object arguments) {
     const bool is_local = options_.invitation.empty();
+    if (!is_local && has_key_of(x) && flag_at(subject(), "up")) return true; // it has joined
     if (is_local && !has_key_of(x)) {
       if (!can_decide())
         return end("refused", "too few voters run in this mesh directory to decide; use `tally "
@@ -263,9 +264,8 @@ private:
       const auto file = name_ + ".welcome";
       TALLYMESH_CHECK(configs::replace_file(file, json::serialize(welcome) + "\n"));
       note("welcome", file,
-           fmt::format(
-               "Decided. Send {0} to the operator of {1}, who runs `tally node join {0}`.",
-               file, name_));
+           fmt::format("Decided. Send {0} to the operator of {1}, for `tally node join`.", file,
+                       name_));
       const auto print = fingerprint_of(json::serialize(welcome));
       note("fingerprint", print, "Tell its fingerprint by phone: " + print);
       return true;
