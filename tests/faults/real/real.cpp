@@ -714,8 +714,13 @@ std::string real_run::why_not_settled() {
     for (const auto* sign : {R"("candidate")", R"("leaving")", R"("rekeyed":true)"})
       if (tally::json::serialize(*rows).find(sign) != std::string::npos)
         return std::string("a node is still ") + sign;
+    const auto status = tally::get_json(over, "/v1/status", {2000ms});
+    if (!status) return status.error().context;
+    const auto next = std::to_string(tally::number_at(*status, "epoch") + 1);
+    if (tally::get_json(over, "/v1/tables/mesh.epochs/rows/" + next, {2000ms}))
+      return "epoch " + next + " is sealed, but has not begun";
   }
-  return {};
+  return heights() == all ? "" : "there are still new blocks";
 }
 
 /// Waits until all operations are final on all nodes. The time starts again as long as the mesh
