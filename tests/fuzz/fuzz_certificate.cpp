@@ -1,6 +1,11 @@
-// Certificate files. None can be valid, because no input has the signature of a node.
+// Certificates and invitations. None can be valid, because no input has the signature of a
+// node.
 #include "tools/tally/certificates/consistency.hpp"
 #include "tools/tally/certificates/erasure.hpp"
+#include "tools/tally/membership/invitation.hpp"
+
+#include <fstream>
+#include <sys/mman.h>
 
 using namespace tallymesh;
 using namespace tallymesh::tally;
@@ -30,5 +35,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   if (const auto read =
           read_signers({{"handovers", ""}, {"signers", json::array(1, list)}}, mesh))
     TALLYMESH_INVARIANT(read->begin()->second.voters == mesh.nodes.size());
+  static const auto path = "/proc/self/fd/" + std::to_string(::memfd_create("invitation", 0));
+  std::ofstream(path, std::ios::binary) << text;
+  TALLYMESH_INVARIANT(!membership::read_invitation(path));
   return 0;
 }
