@@ -76,7 +76,7 @@ std::vector<bad_genesis> bad_files() {
       {"a number for a name", replaced(good, "\"test\"", "7"),
        "g.toml:1: mesh: is 7, expected text"},
       {"an epoch out of range", "epoch = 0\n" + good,
-       "g.toml:1: epoch: is 0, expected a whole number from 1 to 4294967295"},
+       "g.toml:1: epoch: is 0, expected a whole number from 1 to 2147483647"},
       {"a float", "epoch = 1.5\n" + good,
        "g.toml:1: epoch: is a float, expected a whole number"},
       {"a batch above the hard limit", good + "[limits]\nbatch_bytes = 4_000_000\n",
