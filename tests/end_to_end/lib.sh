@@ -104,6 +104,13 @@ identical() {
   fi
 }
 
+# identical_besides_members RECORDS: the same, without the rows that new epochs have added.
+identical_besides_members() {
+  identical
+  identical $(($1 + $({ "$tally" list mesh.members -o json && "$tally" list mesh.epochs -o json; } |
+    grep -oE '"(link_key|roster)":' | wc -l)))
+}
+
 # start_load FIRST [CONDITION]: stores streets through all nodes, in the background, until stop_load.
 # Pauses while the command `CONDITION NEXT_ROW` fails.
 start_load() {
