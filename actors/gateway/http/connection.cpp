@@ -23,7 +23,7 @@ constexpr std::chrono::seconds handshake_timeout{10};
 /// The rest of a refused body is read and dropped up to these limits. Otherwise the client
 /// would see a reset connection instead of the response.
 constexpr std::chrono::seconds linger_timeout{2};
-constexpr std::size_t linger_bytes = 1024 * 1024;
+constexpr std::size_t linger_bytes = 32 * 1024 * 1024; ///< more than socket buffers hold
 constexpr std::size_t read_bytes = 64 * 1024;
 /// Shorter responses do not count towards `unread_bytes`.
 constexpr std::size_t short_answer = 64 * 1024;
