@@ -230,7 +230,8 @@ void fetcher::count_failures(std::int64_t now_ms) {
     const auto open = requests_.find(*each.requested);
     if (open == requests_.end() || !open->second.to || open->second.due_ms > now_ms) continue;
     each.last_peer = *open->second.to;
-    ++each.peers[each.last_peer].failures;
+    // The request may have been made for a cut, to a voter of a later epoch.
+    if (each.last_peer < each.peers.size()) ++each.peers[each.last_peer].failures;
     requests_.erase(open);
   }
 }
