@@ -231,6 +231,7 @@ void process::switch_machine(part which) {
     which == part::agreement ? happen(agreement_event{x}) : happen(lanes_event{x});
   };
   if (which == part::agreement) {
+    active("enters an epoch");
     home_.note(this, [&] { return "enters epoch " + std::to_string(disk_.voters().epoch); });
     switch_later(part::lanes);
     make_agreement();

@@ -161,6 +161,7 @@ constexpr once_failed regressions[] = {
     {7, 9425, strategy::all | strategy::overreach, true,
      "after another crash, the checker expected a vote that was lost with the vote log"},
     {4, 36, with_epochs, true, "a retired node requested parts of the next epoch forever"},
+    {4, 19851, with_epochs, true, "the check for quiet began during a handover on a slow disk"},
     {4, 3094, with_epochs, true, "a failed request to a later voter was counted out of bounds"},
 };
 } // namespace
