@@ -1225,6 +1225,14 @@ BOOST_AUTO_TEST_CASE(s24_signatures_of_nodes_that_do_not_vote_never_count) {
   BOOST_TEST(node.it->look().frontier == 1u);
 }
 
+BOOST_AUTO_TEST_CASE(s24_signatures_for_another_epoch_never_count) {
+  auto later = keyed(0);
+  later.domain.epoch = 2;
+  const auto made = certified(item_kind::nullify, 1);
+  BOOST_TEST(verify(made, nodes, keyed(0)).has_value());
+  BOOST_TEST(!verify(made, nodes, later));
+}
+
 BOOST_AUTO_TEST_CASE(s26_a_peer_in_a_later_epoch_is_asked_for_blocks_and_not_muted) {
   subject node(3);
   auto later = keyed(0);
@@ -1233,6 +1241,39 @@ BOOST_AUTO_TEST_CASE(s26_a_peer_in_a_later_epoch_is_asked_for_blocks_and_not_mut
     node.tell(received{0, later.make(item_kind::nullify, view, {}), 2});
   node.tell(received{0, status{5, 4, 1, false}, 2});
   BOOST_TEST(std::holds_alternative<fetch_range>(node.effects<send>().at(0).message));
+}
+
+BOOST_AUTO_TEST_CASE(s25_3_a_block_cannot_extend_the_lane_of_a_retired_node) {
+  for (const node_index lane : {3, 4}) {
+    subject node(not_first_leader);
+    settings chosen{.nodes = nodes, .keys = keyed(node.self)};
+    chosen.nodes.lanes = 5;
+    auto tip = node.tip();
+    tip.full_cut.push_back({4, 0, {}});
+    node.it.emplace(chosen, recovered{tip});
+    node.tell(started{});
+    for (const int nth : {0, 1, 2})
+      node.tell(peer_up{node.other(nth)}).hear(node.other(nth), status{1, 0, 0, false});
+    node.propose(block_after(node.genesis, 1, {tip_of(lane, 1)}));
+    BOOST_TEST(node.voted(lane == 4 ? item_kind::nullify : item_kind::notarize));
+  }
+}
+
+BOOST_AUTO_TEST_CASE(s26_4_a_peer_that_enters_the_epoch_is_greeted_once) {
+  subject node(3);
+  settings chosen{.nodes = nodes, .keys = keyed(node.self)};
+  chosen.nodes.epoch = chosen.keys.domain.epoch = 2;
+  node.it.emplace(chosen, recovered{node.tip()});
+  node.tell(started{}).tell(peer_up{0});
+  const auto greets = [&](std::uint32_t epoch) {
+    node.tell(received{0, status{1, 0, 0, false}, epoch});
+    return std::ranges::any_of(node.effects<send>(), [](const send& x) {
+      return x.to == 0 && std::holds_alternative<status>(x.message);
+    });
+  };
+  BOOST_TEST(!greets(1));
+  BOOST_TEST(greets(2));
+  BOOST_TEST(!greets(2));
 }
 
 BOOST_AUTO_TEST_CASE(s30_all_survivors_with_their_mandates_are_a_quorum) {
@@ -1249,6 +1290,13 @@ BOOST_AUTO_TEST_CASE(s30_all_survivors_with_their_mandates_are_a_quorum) {
   BOOST_TEST_REQUIRE(node.it->look().frontier == 2u);
   auto made = std::get<certificate>(node.disk.back());
   BOOST_TEST(verify(made, nodes, keyed(0)).has_value());
+  made.mandates.push_back(made.mandates[1]);
+  BOOST_TEST(!verify(made, nodes, keyed(0)), "one mandate for each vote");
+  made.mandates.pop_back();
+  made.mandates[1] =
+      vote_of(made.votes[1].first, item_kind::mandate, 0, survivors_digest(nodes.voters))
+          .signed_by;
+  BOOST_TEST(!verify(made, nodes, keyed(0)), "a mandate for other survivors");
   made.mandates[1] = made.votes[1].second;
   BOOST_TEST(!verify(made, nodes, keyed(0)), "an ordinary vote is no mandate");
   const auto alone = made.votes[0].first;

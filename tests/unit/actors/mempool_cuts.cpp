@@ -144,6 +144,27 @@ BOOST_AUTO_TEST_CASE(invalid_cuts_are_recognized) {
   BOOST_TEST(!invalid(at(3), at(6)));
 }
 
+BOOST_AUTO_TEST_CASE(s25_3_a_cut_cannot_extend_the_lane_of_a_retired_node) {
+  for (const node_index lane : {3, 4}) {
+    subject node(5, 0, [](settings& x) {
+      x.nodes = validator_set::make(chain_id(), 1, {0, 1, 2, 3}, 5);
+    });
+    const auto cut = cut_at(5, {batch_of(lane, 1, {})->tip()});
+    const auto effects = node.handle(batches_wanted{block_a, empty_cut(5), cut, false});
+    BOOST_TEST(all<batches_invalid>(effects).empty() == (lane == 3));
+  }
+}
+
+BOOST_AUTO_TEST_CASE(s26_4_a_peer_that_enters_the_epoch_is_sent_the_tips_once) {
+  subject node(4, 0, [](settings& x) { x.nodes.epoch = x.keys.domain.epoch = 2; });
+  const auto greets = [&](std::uint32_t epoch) {
+    return !sent<have_message>(node.handle(received{1, have_message{}, epoch})).empty();
+  };
+  BOOST_TEST(!greets(1));
+  BOOST_TEST(greets(2));
+  BOOST_TEST(!greets(2));
+}
+
 BOOST_AUTO_TEST_CASE(missing_batches_are_fetched_from_one_peer_after_another) {
   subject node(4);
   const auto one = lane_of(1, 3);

@@ -210,6 +210,21 @@ BOOST_AUTO_TEST_CASE(s21_a_candidate_that_never_starts_blocks_nothing) {
   BOOST_TEST(add(e) == "name_taken");
 }
 
+BOOST_AUTO_TEST_CASE(s21_the_smaller_of_both_rosters_limits_the_missing_offers) {
+  constexpr node_index g = 6;
+  add_voter();
+  add(f);
+  next_epoch({f, a, b, c, d});
+  add(g); // from six voters to seven: two may be faulty afterwards
+  ready({g, a, b, c, d});
+  BOOST_TEST(mesh().newest.epoch == now.epoch);
+  next_epoch({e});
+  remove(g);
+  ready({a, b, c, d});
+  BOOST_TEST(mesh().newest.epoch == now.epoch);
+  next_epoch({e});
+}
+
 BOOST_AUTO_TEST_CASE(s21_after_the_sealing_offers_are_ignored_and_decisions_wait) {
   add(e);
   const auto late = offer(d);
