@@ -108,7 +108,9 @@ parcel_ptr adversary::bend(node_index self, member& x, node_index to, const parc
     const auto& honest = made->block->content;
     auto& instead = x.replaced[honest.view];
     if (!instead)
-      instead = malice_.chance(honest.closes ? 800 : 200) ? misclose(x, honest) : what;
+      instead = malice_.chance(honest.closes ? 800 : 200) || refuses_to_close(x, honest)
+                    ? misclose(x, honest)
+                    : what;
     return instead;
   }
   if (x.boasts && std::holds_alternative<have_message>(content)) return nullptr;

@@ -125,6 +125,7 @@ private:
   block_ptr best_certified(view_number below) const;
 
   // attacks on handovers (forgeries.cpp)
+  bool refuses_to_close(const member& x, const block& honest) const;
   parcel_ptr misclose(const member& x, block content);
   bool build_on_closing(node_index self, const member& x, view_number view);
   void forge_mandates(node_index self, const member& x);

@@ -127,8 +127,8 @@ std::optional<digest> model_disk::sealed() const {
   return newest.epoch > voters_.epoch ? std::optional(newest.id()) : std::nullopt;
 }
 
-bool model_disk::has_key(node_index self) const {
-  const auto* own = voters_.find(self);
+bool model_disk::has_key(node_index self, const roster& in) const {
+  const auto* own = in.find(self);
   return own && std::ranges::any_of(keys_, [&](const auto& x) {
            return x.second == own->vote_key;
          });

@@ -44,7 +44,8 @@ public:
   const roster& voters() const { return voters_; }
   std::optional<digest> sealed() const;
   void add_key(std::uint32_t epoch, const public_key& key) { keys_[epoch] = key; }
-  bool has_key(node_index self) const;
+  bool has_key(node_index self) const { return has_key(self, voters_); }
+  bool has_key(node_index self, const roster& in) const;
   /// S27.2.
   void destroy_old_keys(node_index self);
   /// From now on, the vote log is that of the ledger's epoch.

@@ -24,6 +24,10 @@ surroundings world::surroundings_of_adversary(const model_disk& at) {
     const bool pretends = epoch < newest && (adversary_.strategies_of(from) & strategy::epochs)
                           && net_.chance(300);
     if (pretends) count(fault::old_key);
+    if (const auto* said = std::get_if<vote>(&what->content);
+        said && epoch > domain_.epoch && said->signer == from
+        && !era_of(epoch).voters.find(from) && era_of(epoch - 1).voters.find(from))
+      count(fault::retired_signer);
     post(from, to, what, pretends ? newest : epoch, promptly);
   };
   made.count = [this](fault what) { count(what); };
@@ -37,10 +41,23 @@ void world::block_stored(const model_disk& at) {
   if (!at.sealed() || std::exchange(era_of(at.voters().epoch).is_sealed, true)) return;
   if (!(options_.strategies & strategy::epochs)) return;
   plan_work(work_.between(0, 5), 300'000);
+  if (options_.handover_crash_at > 0) {
+    if (eras_.size() > 1) return;
+    eras_.back().loses_finalize = plan_.chance(300);
+    commits_until_crash_ = options_.handover_crash_at;
+    return work_until_crash();
+  }
   if (!options_.benign_faults) return;
   eras_.back().loses_finalize = plan_.chance(300);
   // From the sealing to its first vote in the next epoch, a node makes about ten commits.
   if (plan_.chance(400)) commits_until_crash_ = 1 + plan_.below(14 * at.voters().voters.size());
+}
+
+/// An idle mesh would not vote in the new epoch.
+void world::work_until_crash() {
+  if (commits_until_crash_ == 0) return;
+  if (eras_.size() > 1) plan_work(1, 0);
+  after(300'000, [this] { work_until_crash(); });
 }
 
 /// Loses the `finalize` votes for closing blocks and for some flush blocks. Then a later block
@@ -58,6 +75,11 @@ bool world::hides_closing(era& in, node_index to, const wire_message& x) {
 void world::commit_happened() {
   if (commits_until_crash_ == 0 || --commits_until_crash_ > 0) return;
   count(fault::handover_crash);
+  if (eras_.size() > 1 && !eras_.back().is_sealed
+      && std::ranges::all_of(reliable_voters(), [this](auto i) {
+           return by_node_[i].front()->voted_epoch() == eras_.back().voters.epoch;
+         }))
+    count(situation::crash_after_first_votes);
   crash_all();
 }
 
@@ -69,12 +91,20 @@ void world::begin_era(const model_disk& at) {
   const auto& proof = *at.ledger().back().proof;
   count(situation::epoch);
   if (proof.blocks.size() > 1) count(situation::flush_proof);
-  if (!proof.finalization.mandates.empty()) count(situation::survivors_certificate);
+  if (!proof.finalization.mandates.empty()) {
+    count(situation::survivors_certificate);
+    if (eras_.size() > 2) count(situation::survivors_in_later_epoch);
+    if (std::ranges::any_of(before.voters.voters,
+                            [this](const auto& x) { return adversary_.has(x.number); }))
+      count(situation::survivors_with_byzantine);
+  }
   std::size_t old_keys = 0;
   for (node_index i = 0; i < size_; ++i) {
     const auto *was = before.voters.find(i), *is = now.voters.find(i);
     old_keys += was && is && was->vote_key == is->vote_key;
     if (is && !was) count(situation::voter_added);
+    if (is && !was && !by_node_[i].front()->disk().has_key(i, now.voters))
+      count(situation::unready_voter);
     if (was && !is) count(situation::voter_removed);
     if (adversary_.has(i)) {
       auto keys =
@@ -89,6 +119,12 @@ void world::begin_era(const model_disk& at) {
     checker_.report(-1, "few old keys",
                     std::to_string(old_keys) + " voters keep theirs"); // S21.3
   adversary_.active() ? now.enemy.start() : now.enemy.stop();
+  // S21.3 can seal with the offers of faulty voters, and without those that lost their keys.
+  if (quorum_was_lost_
+      && reliable_voters().size() < now.voters.validators(domain_.chain).quorum()) {
+    count(situation::survivors_again);
+    name_survivors();
+  }
   if (sleeper_ && now.voters.epoch >= sleeper_->disk().voters().epoch + 2)
     after(0, [this, who = std::exchange(sleeper_, nullptr)] { start(*who); });
 }
@@ -115,12 +151,14 @@ const model_disk& world::longest_ledger() const {
 }
 
 void world::plan_changes() {
-  changes_left_ = plan_.between(1, 5);
+  changes_left_ = options_.handover_crash_at > 0 ? 1 : plan_.between(1, 5);
   const auto first_us = plan_.between(0, heal_us_ / (changes_left_ + 1));
   const bool has_faulty =
       std::ranges::any_of(nodes_.voters, [this](auto i) { return is_faulty(i); });
   if (!has_faulty && nodes_.size >= 4 && plan_.chance(400))
     return after(first_us, [this] { lose_quorum(); });
+  if (random_source own(mix(seed() ^ 0x6C6F7374)); nodes_.size >= 4 && own.chance(120))
+    quorum_loss_at_ = own.between(1, changes_left_);
   after(first_us, [this] {
     if (changes_left_ >= 2 && plan_.chance(300)) sleeper_ = pick_running();
     if (sleeper_) sleeper_->crash();
@@ -131,6 +169,10 @@ void world::plan_changes() {
 /// Some decisions are made while the last change is still under way.
 void world::change_members() {
   if (changes_left_ == 0) return;
+  if (changes_left_ == quorum_loss_at_ && why_members_change().empty()
+      && !eras_.back().is_sealed
+      && longest_ledger().voters().epoch == eras_.back().voters.epoch)
+    return lose_quorum();
   if (decisions_.empty() && (why_members_change().empty() || plan_.chance(50)))
     decide(choose_change());
   after(plan_.between(10'000, 600'000), [this] { change_members(); });
@@ -203,6 +245,7 @@ void world::submit_decision(int attempt) {
 std::string world::why_members_change() const {
   const auto& longest = longest_ledger();
   if (!decisions_.empty()) return "a decision is not executed";
+  if (options_.handover_crash_at > 0 && commits_until_crash_ > 0) return "a crash is planned";
   if (longest.sealed()) return "the next roster is sealed, but the epoch does not end";
   if (longest.members().facts.needs_epoch()) return "the next roster is not sealed";
   for (const auto& each : processes_)
@@ -220,25 +263,44 @@ void world::lose_vote_log(process& who) {
     each.checks.lost_vote_log(who.node());
 }
 
-/// S30: more than f nodes lose their votes. The operators of the others react one by one.
+/// The voters of the newest epoch that are not faulty and have their keys. Ascending.
+std::vector<node_index> world::reliable_voters() const {
+  const auto& newest = eras_.back().voters;
+  std::vector<node_index> found;
+  for (const auto& each : newest.voters)
+    if (const auto i = each.number;
+        !is_faulty(i) && by_node_[i].front()->disk().has_key(i, newest))
+      found.push_back(i);
+  return found;
+}
+
+/// S30: nodes lose their votes. Together with the faulty voters, they are more than f.
 void world::lose_quorum() {
   count(fault::lost_quorum);
-  auto survivors = nodes_.voters;
-  plan_.shuffle(survivors);
-  for (auto lost = plan_.between(nodes_.faulty() + 1, nodes_.quorum() - 1); lost > 0; --lost) {
-    auto& who = *by_node_[survivors.back()].front();
-    survivors.pop_back();
+  quorum_was_lost_ = true;
+  const auto all = eras_.back().voters.validators(domain_.chain);
+  auto left = reliable_voters();
+  plan_.shuffle(left);
+  const auto lost = plan_.between(all.faulty() + 1, all.quorum() - 1);
+  for (; std::ssize(left) > all.size - lost; left.pop_back()) {
+    auto& who = *by_node_[left.back()].front();
     who.crash();
     lose_vote_log(who);
   }
-  std::ranges::sort(survivors);
-  for (const auto each : survivors)
-    after(plan_.between(0, 2'000'000), [survivors, who = by_node_[each].front()] {
-      who->survivors = survivors;
-      who->crash();
-    });
+  name_survivors();
   --changes_left_;
   change_members();
+}
+
+/// The operators react one by one.
+void world::name_survivors() {
+  const auto survivors = reliable_voters();
+  const auto epoch = eras_.back().voters.epoch;
+  for (const auto each : survivors)
+    after(plan_.between(0, 2'000'000), [survivors, epoch, who = by_node_[each].front()] {
+      who->survivors[epoch] = survivors;
+      who->crash();
+    });
 }
 
 } // namespace tallymesh::simulation

@@ -275,10 +275,15 @@ void adversary::reach_too_far(const member& x, block& content, const full_cut& b
 
 // --- handovers
 
+/// In each epoch, a third of the attackers never propose the closing block.
+bool adversary::refuses_to_close(const member& x, const block& honest) const {
+  return honest.closes && !honest.is_flush() && (x.keys.self + home_.nodes.epoch) % 3 == 0;
+}
+
 /// Breaks one rule of S22 or S23 in a valid block, or does not close although it should.
 parcel_ptr adversary::misclose(const member& x, block content) {
   const auto* below = cut_after(content.parent);
-  const auto how = malice_.below(4);
+  const auto how = refuses_to_close(x, content) ? 0 : malice_.below(4);
   home_.count(!content.closes      ? fault::early_closing
               : content.is_flush() ? fault::wrong_flush
               : how == 0           ? fault::omitted_closing

@@ -165,7 +165,7 @@ void process::enter_epoch(Settings& chosen) {
   const auto& voters = disk_.voters();
   const auto* own = voters.find(node_);
   chosen.nodes = voters.validators(home_.domain().chain);
-  if (voters.epoch == home_.domain().epoch) chosen.nodes.survivors = survivors;
+  chosen.nodes.survivors = survivors[voters.epoch];
   chosen.keys = quick_credentials(node_, own ? own->vote_key : public_key{}, voters,
                                   home_.domain().chain);
   chosen.retired = has_left();
@@ -186,7 +186,7 @@ void process::make_agreement() {
 void process::make_lanes() {
   using mempool::lane_trust;
   enter_epoch(lanes_settings_);
-  if (lanes_ && knows_fork()) home_.count(situation::fork_at_closing);
+  if (honest_ && lanes_ && knows_fork()) home_.count(situation::fork_at_closing);
   auto from = disk_.recover_lanes(disk_.has_key(node_) ? lane_trust::unsure : lane_trust::lost);
   replace(mempool::replace_void_batches(
       from, lanes_settings_, [this](const lane_tip& x) { return *disk_.find(x.batch); }));
@@ -397,6 +397,7 @@ void process::store(const consensus::persist& x) {
   active("stores votes");
   for (const auto& each : x.records) {
     home_.fold(each.index() + 0x100);
+    if (std::holds_alternative<vote>(each)) voted_epoch_ = epoch_of(part::agreement);
     home_.note(this, [&] { return "stores " + describe_record(each); });
   }
   disk_.commit(x.records);

@@ -67,6 +67,8 @@ public:
   /// S21: the chain should get a new vote key from this node.
   bool must_offer() const;
   void lose_vote_log();
+  /// The last epoch in which it has stored a vote; 0 if there is none.
+  std::uint32_t voted_epoch() const { return voted_epoch_; }
   consensus::snapshot look() const { return agreement_->look(); }
   /// True if a lane has a known fork above the final cut.
   bool knows_fork() const {
@@ -84,9 +86,10 @@ public:
   /// Number of status and have messages since count_talk().
   std::int64_t talk() const { return talk_; }
   void count_talk() { talk_ = 0; }
-  bool side_a = true;                ///< of a twin
-  bool dormant = false;              ///< not started yet, or switched off
-  std::vector<node_index> survivors; ///< S30: configured for the first epoch
+  bool side_a = true;   ///< of a twin
+  bool dormant = false; ///< not started yet, or switched off
+  /// S30: what its operator has configured, by epoch.
+  std::map<std::uint32_t, std::vector<node_index>> survivors;
 
   /// Crashes before its `nth` commit from now; 0: before every commit.
   void fail_stores(int nth) { failing_stores_ = nth; }
@@ -161,6 +164,7 @@ private:
   std::deque<consensus::deliver> to_execute_;
   bool executing_ = false, offering_ = false;
   std::uint32_t losses_ = 0; ///< of the vote log; later keys differ from the lost ones
+  std::uint32_t voted_epoch_ = 0;
   std::set<node_index> linked_;
   std::int64_t last_activity_us_ = 0, talk_ = 0;
   std::string last_deed_;

@@ -105,6 +105,35 @@ BOOST_AUTO_TEST_CASE(changing_voters_cause_no_violation_in_any_situation) {
   check_seeds(10, 10, 1, with_epochs);
 }
 
+// All runs of a seed are equal up to the crash, so the loop leaves out no commit.
+BOOST_AUTO_TEST_CASE(
+    all_nodes_can_crash_at_every_commit_from_the_sealing_to_their_first_votes) {
+  const auto has = [](const outcome& x, situation kind) {
+    return x.situations[static_cast<std::size_t>(kind)] > 0;
+  };
+  constexpr std::int64_t most_commits = 400;
+  options what{
+      .seed = 0, .duration_ms = 1000, .strategies = strategy::epochs, .benign_faults = false};
+  for (const auto kind : {situation::voter_added, situation::rekeyed, situation::flush_proof,
+                          situation::survivors_certificate, situation::voter_removed}) {
+    what.nodes = kind == situation::voter_removed ? 5 : 4;
+    what.handover_crash_at = most_commits;
+    for (++what.seed; !has(run(what), kind); ++what.seed)
+      BOOST_TEST_REQUIRE(what.seed < 500u, "no seed has " << to_string(kind));
+    auto& commit = what.handover_crash_at;
+    for (commit = 1;; ++commit) {
+      const auto one = run(what);
+      BOOST_TEST_REQUIRE(one.passed(), "commit " << commit << ", " << describe(one));
+      BOOST_TEST_REQUIRE(one.faults[static_cast<std::size_t>(fault::handover_crash)] == 1u);
+      if (has(one, situation::crash_after_first_votes)) break;
+      BOOST_TEST_REQUIRE(commit < most_commits, "no first votes with " << describe(one));
+    }
+    BOOST_TEST(commit > 5 * what.nodes);
+    BOOST_TEST_MESSAGE(to_string(kind)
+                       << ": seed " << what.seed << ", " << commit << " commits");
+  }
+}
+
 namespace {
 struct once_failed {
   std::uint16_t nodes;

@@ -46,6 +46,7 @@ enum class fault : std::uint8_t {
   wrong_closing,
   wrong_flush,
   old_key,
+  retired_signer,
   forged_mandate,
   false_readiness,
   bad_carrier,
@@ -70,6 +71,11 @@ enum class situation : std::uint8_t {
   carried_operation,
   abandoned_operation,
   slept_two_epochs,
+  unready_voter,
+  crash_after_first_votes,
+  survivors_in_later_epoch,
+  survivors_with_byzantine,
+  survivors_again,
   survivors_certificate,
 };
 constexpr std::size_t situation_count =
@@ -134,6 +140,9 @@ struct options {
   /// Checks what is committed before a message is sent (S15). Without it, only consequences of
   /// a mistake are visible.
   bool check_order = true;
+  /// With `epochs`: the run has one change, and all honest nodes crash after this commit. The
+  /// commits of all nodes count; 1 is the sealing. 0: the seed decides.
+  std::int64_t handover_crash_at = 0;
   std::function<void(std::string_view)> trace; ///< gets a line for each event
   std::shared_ptr<const direction> directed;
 };

@@ -49,6 +49,7 @@ std::string_view to_string(fault x) {
                                                "wrong_closing",
                                                "wrong_flush",
                                                "old_key",
+                                               "retired_signer",
                                                "forged_mandate",
                                                "false_readiness",
                                                "bad_carrier",
@@ -72,6 +73,11 @@ std::string_view to_string(situation x) {
                                                "carried_operation",
                                                "abandoned_operation",
                                                "slept_two_epochs",
+                                               "unready_voter",
+                                               "crash_after_first_votes",
+                                               "survivors_in_later_epoch",
+                                               "survivors_with_byzantine",
+                                               "survivors_again",
                                                "survivors_certificate"};
   static_assert(std::size(names) == situation_count);
   return names[static_cast<std::size_t>(x)];
