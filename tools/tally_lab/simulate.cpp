@@ -74,10 +74,14 @@ exit_code simulate_many(const invocation& args, const simulate_options& chosen,
   what.progress = [&](std::uint64_t done) { shown.update(done); };
   const auto all = simulation::run(what);
   shown.finish();
-  if ((what.base.strategies & simulation::strategy::epochs) && !args.json())
+  if ((what.base.strategies & simulation::strategy::epochs) && !args.json()) {
+    for (std::size_t i = 0; i < simulation::fault_count; ++i)
+      std::cout << to_string(static_cast<simulation::fault>(i)) << ' '
+                << grouped(all.by_fault[i]) << '\n';
     for (std::size_t i = 0; i < simulation::situation_count; ++i)
       std::cout << to_string(static_cast<simulation::situation>(i)) << ' '
                 << grouped(all.situations[i]) << '\n';
+  }
   if (all.first_failure) {
     print_violation(*all.first_failure);
     std::cerr << "repeat with: tally simulate --nodes " << chosen.nodes << " --from "
