@@ -199,7 +199,7 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
                                         "max_request_bytes", "webhook_targets", "hosts"});
   auto mempool = root.table(
       "mempool", {"batch_bytes", "batch_delay_ms", "queue_bytes", "queue_operations"});
-  auto consensus = root.table("consensus", {"delta_ms", "survivors", "survivors_epoch"});
+  auto consensus = root.table("consensus", {"delta_ms"});
   auto log = root.table("log", {"level", "format", "file"});
   auto durability = root.table("durability", {"ledger"});
 
@@ -213,11 +213,6 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   read_gateway(gateway, out.gateway);
   read_mempool(mempool, out.mempool, out.mesh.limits);
   read_duration(consensus, "delta_ms", out.consensus.delta, 10, 60'000);
-  consensus.texts("survivors", out.consensus.survivors, limits::max_nodes);
-  consensus.number("survivors_epoch", out.consensus.survivors_epoch, 1, UINT32_MAX);
-  if (consensus.has("survivors") && !consensus.has("survivors_epoch"))
-    consensus.fail("survivors",
-                   "needs survivors_epoch, the epoch that `tally node list` shows");
   read_log(log, out.log);
   durability.choice("ledger", out.durability.ledger, presence::optional, durabilities);
   read_operators(root, out);
@@ -371,8 +366,10 @@ result<std::vector<handover>> load_epochs(const std::filesystem::path& file,
                                           const genesis& mesh) {
   if (std::error_code unknown; !exists(file, unknown)) return std::vector<handover>();
   TALLYMESH_TRY(const auto text, read_bounded(file, std::size_t{1} << 30));
-  auto all = read_handovers(text, mesh.first_roster(), mesh.chain);
+  auto all = read_handovers(text, mesh.first_roster(), mesh.chain, mesh.survivors);
   if (all) return all;
+  if (all.error().code == errc::forbidden)
+    return make_error(errc::bad_config, file.string() + ": " + all.error().context);
   return make_error(errc::bad_config, file.string() + ": " + all.error().context
                                           + "; remove this file, or copy that of another node");
 }

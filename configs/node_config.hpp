@@ -54,9 +54,6 @@ struct mempool_config {
 
 struct consensus_config {
   milliseconds delta{500};
-  /// S30: voters with which this node continues after the quorum of this epoch was lost.
-  std::vector<std::string> survivors;
-  std::uint32_t survivors_epoch = 0;
 };
 
 enum class log_level { trace, debug, info, warning, error, critical };

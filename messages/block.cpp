@@ -77,17 +77,25 @@ bool validator_set::has_quorum(const std::function<bool(node_index)>& counts) co
          || (!survivors.empty() && std::ranges::all_of(survivors, counts));
 }
 
+std::vector<node_index> certificate::signers() const {
+  std::vector<node_index> out;
+  for (const auto& each : votes)
+    out.push_back(each.first);
+  return out;
+}
+
 /// S30.
-static result<void> verify_mandates(const certificate& x, const credentials& keys) {
-  std::vector<node_index> signers;
-  for (const auto& each : x.votes)
-    signers.push_back(each.first);
+static result<void> verify_mandates(const certificate& x, const validator_set& nodes,
+                                    const credentials& keys) {
+  const auto signers = x.signers();
   if (x.mandates.size() != signers.size())
     return make_error(errc::malformed, "a certificate without a mandate for each vote");
   const auto all = survivors_digest(signers);
   for (std::size_t i = 0; i < signers.size(); ++i)
     if (!keys.check({item_kind::mandate, signers[i], 0, all, x.mandates[i]}))
       return make_error(errc::bad_signature, "a certificate with an invalid mandate");
+  if (signers != nodes.survivors && std::ranges::count(nodes.accepted_survivors, signers) == 0)
+    return make_error(errc::forbidden, "a certificate of unknown survivors"); // S30.4
   return {};
 }
 
@@ -107,7 +115,7 @@ result<void> verify(const certificate& x, const validator_set& nodes, const cred
     if (!keys.check({x.kind, x.votes[i].first, x.view, x.block, x.votes[i].second}))
       return make_error(errc::bad_signature, "a certificate with an invalid signature");
   }
-  return x.mandates.empty() ? result<void>() : verify_mandates(x, keys);
+  return x.mandates.empty() ? result<void>() : verify_mandates(x, nodes, keys);
 }
 
 TALLYMESH_ENCODING(block);

@@ -85,6 +85,7 @@ struct certificate {
   /// Only without a quorum: each signer's mandate for exactly these signers (S30).
   std::vector<signature> mandates = {};
 
+  std::vector<node_index> signers() const;
   template <class Archive>
   void serialize(Archive& a) {
     a(closed(kind), view, block, votes, mandates);
@@ -105,6 +106,9 @@ struct validator_set {
   /// S30: this node's operator has decided to continue with these voters. Ascending, more than
   /// f, and with this node; usually none.
   std::vector<node_index> survivors = {};
+  /// S30.4: further lists of survivors whose certificates this verifier accepts. Each
+  /// ascending.
+  std::vector<std::vector<node_index>> accepted_survivors = {};
 
   /// Ranks each voter by its digest with chain and epoch, so that all nodes get the same order.
   static validator_set make(const digest& chain, std::uint32_t epoch,
@@ -122,7 +126,8 @@ struct validator_set {
 };
 
 /// Checks kind, signers (voters, distinct, ascending), their number (at least q, or f+1 with
-/// mandates) and all signatures. Errors: malformed, bad_signature.
+/// mandates) and all signatures. Errors: malformed, bad_signature; forbidden if it is genuine,
+/// but by survivors that `nodes` does not name.
 result<void> verify(const certificate& x, const validator_set& nodes, const credentials& keys);
 
 } // namespace tallymesh

@@ -12,6 +12,7 @@ constexpr std::size_t range_bytes = 1024 * 1024;
 struct actor_state : node::machine_state<machine, effect> {
   static inline const char* name = "consensus";
   std::deque<view_number> prunes; ///< of the last blocks, not yet carried out
+  bool logged_survivors = false;
 };
 value_map describe(const actor_state& x) {
   auto out = x.machine ? x.machine->describe(node::now().monotonic_ms) : value_map{};
@@ -68,6 +69,20 @@ void observe_from_now_on(self_ptr self, const std::string& why) {
   self->send(state.wired->core.mempool, mempool::own_lane_doubted{});
 }
 
+/// S30.4.
+void log_unknown_survivors(actor_state& state, const snapshot& seen) {
+  const bool any = !seen.unknown_survivors.empty();
+  if (std::exchange(state.logged_survivors, any) || !any) return;
+  std::vector<std::string> names;
+  for (const auto each : seen.unknown_survivors)
+    names.push_back(state.context->name_of(each));
+  spdlog::error("{} continue epoch {} without a quorum, and this node refuses their blocks. If "
+                "the operators have agreed on this, add their [[survivors]] to {} and restart; "
+                "otherwise these keys are being misused",
+                fmt::join(names, ", "), seen.epoch,
+                state.context->config.genesis_file.string());
+}
+
 /// S15: stores all waiting records in one commit, then carries out the other effects.
 void flush(self_ptr self) {
   auto& state = self->state;
@@ -93,7 +108,9 @@ void flush(self_ptr self) {
                     context.board.stopped(x.reason);
                   },
               });
-  context.board.set(state.machine->look());
+  auto seen = state.machine->look();
+  log_unknown_survivors(state, seen);
+  context.board.set(std::move(seen));
   context.evidence->flush(std::chrono::steady_clock::now());
 }
 

@@ -11,26 +11,20 @@ using contracts::node_role;
 
 /// S30.
 static result<void> set_survivors(epoch_state& x, const configs::node_config& config) {
-  const auto& names = config.consensus.survivors;
-  if (names.empty() || config.consensus.survivors_epoch != x.members.epoch) return {};
-  if (!x.has_key) {
-    spdlog::warn("consensus.survivors is ignored: this node has no vote in epoch {}",
-                 x.members.epoch);
-    return {};
-  }
-  auto& found = x.nodes.survivors;
-  for (const auto& each : x.members.voters)
-    if (std::ranges::count(names, each.name) > 0) found.push_back(each.number);
-  if (found.size() != names.size() || found.size() <= x.nodes.faulty()
-      || std::ranges::count(found, config.self) == 0)
+  const survivor_list* last = nullptr;
+  for (const auto& each : config.mesh.survivors)
+    if (each.epoch == x.members.epoch) last = &each;
+  if (last == nullptr) return {};
+  const auto found = x.members.numbers_of(last->nodes);
+  if (found.size() != last->nodes.size() || found.size() <= x.nodes.faulty())
     return make_error(
         errc::bad_config,
-        fmt::format("{}: consensus.survivors: expected at least {} different voters of epoch "
-                    "{} that still have their votes, with this node among them",
-                    config.file.string(), x.nodes.faulty() + 1, x.members.epoch));
+        fmt::format("{}: survivors: expected at least {} different voters of epoch {}",
+                    config.genesis_file.string(), x.nodes.faulty() + 1, x.members.epoch));
+  if (x.has_key && std::ranges::count(found, config.self) > 0) x.nodes.survivors = found;
   spdlog::warn("continuing without a quorum, with only {}; until epoch {} begins, none of them "
                "may be faulty",
-               fmt::join(names, ", "), x.members.epoch + 1);
+               fmt::join(last->nodes, ", "), x.members.epoch + 1);
   return {};
 }
 
@@ -63,7 +57,7 @@ result<void> enter_epoch(context& node) {
   x.members = ended.empty() ? mesh.first_roster() : ended.back().next;
   for (const auto& each : ended)
     x.ends[each.next.epoch - 1] = each.height();
-  x.nodes = x.members.validators(mesh.chain);
+  x.nodes = x.members.validators(mesh.chain, mesh.survivors);
   x.keys = x.members.verifier(mesh.chain);
   x.keys.self = node.self();
   x.retired = !x.nodes.votes(node.self()) && node.role_of(node.self()) == node_role::retired;

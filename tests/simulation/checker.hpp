@@ -56,6 +56,7 @@ public:
   void halted(node_index node, const std::string& reason);
   void accepted(node_index node, const operation_id& what, bool is_stored);
   void started(node_index node, const model_disk& disk);
+  void accept_survivors(const std::vector<node_index>& all) { nodes_set_.survivors = all; }
   void lost_vote_log(node_index node) {
     nodes_[node].observes_only = true;
     witnesses_[node].forget();
@@ -148,7 +149,7 @@ private:
   const full_cut* cut_after(const digest& block);
 
   const bool check_order_, treason_;
-  const validator_set nodes_set_;
+  validator_set nodes_set_;
   const credentials keys_;
   const std::int64_t epoch_ms_;
   std::size_t block_batches_ = 0, block_payload_bytes_ = 0;

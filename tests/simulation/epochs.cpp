@@ -296,8 +296,9 @@ void world::lose_quorum() {
 void world::name_survivors() {
   const auto survivors = reliable_voters();
   const auto epoch = eras_.back().voters.epoch;
-  for (const auto each : survivors)
-    after(plan_.between(0, 2'000'000), [survivors, epoch, who = by_node_[each].front()] {
+  eras_.back().checks.accept_survivors(survivors);
+  for (const auto& each : processes_) // S30.4
+    after(plan_.between(0, 2'000'000), [survivors, epoch, who = each.get()] {
       who->survivors[epoch] = survivors;
       who->crash();
     });

@@ -342,7 +342,7 @@ void machine::read(node_index from, const certificate& x) {
     return;
   if (const auto* at = find_view(x.view)) // known already: do not verify it again
     if (const auto& held = certificate_of(*at, x.kind); held && held->block == x.block) return;
-  if (note_signature(from, verify(x, settings_.nodes, settings_.keys).has_value())) // S4.2
+  if (accepts(from, x)) // S4.2
     add_certificate(x, true);
 }
 
@@ -389,9 +389,7 @@ void machine::read(node_index from, const fetched_range& x) {
       || last.content.height <= final_height())
     return;
   // S17.2: verify the certificate, then the parent digests backwards, then the leaders.
-  if (!note_signature(from,
-                      verify(x.finalization, settings_.nodes, settings_.keys).has_value()))
-    return;
+  if (!accepts(from, x.finalization)) return;
   for (std::size_t i = x.blocks.size(); i-- > 1;)
     if (!follows(x.blocks[i]->content, *x.blocks[i - 1])) return;
   for (const auto& each : x.blocks)
@@ -427,6 +425,18 @@ void machine::read(node_index from, const mandate& x) {
     return;
   peers_[from].mandate = x.signed_by;
   count_own_votes();
+}
+
+/// S4.2. An honest peer can send a certificate of survivors that this node does not know
+/// (S30.4).
+bool machine::accepts(node_index from, const certificate& x) {
+  if (!x.mandates.empty() && !unknown_survivors_.empty() && x.signers() == unknown_survivors_)
+    return false;
+  const auto checked = verify(x, settings_.nodes, settings_.keys);
+  if (checked || checked.error().code != errc::forbidden)
+    return note_signature(from, checked.has_value());
+  unknown_survivors_ = x.signers();
+  return false;
 }
 
 /// S3.2: counts bad signatures. Honest nodes forward only what they have verified, so a link
@@ -1413,6 +1423,7 @@ snapshot machine::look() const {
   x.pending = work_since_ms_.has_value();
   x.observing = observe_only_;
   x.halted = halted_;
+  x.unknown_survivors = unknown_survivors_;
   x.catching_up = claimed_height() > final_height() + near_gap;
   x.views_given_up = slow_views_;
   x.evidence = evidence_;

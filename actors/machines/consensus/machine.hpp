@@ -118,6 +118,7 @@ struct snapshot {
   std::size_t evidence = 0, views_held = 0, blocks_held = 0;
   std::size_t untold_evidence = 0; ///< not yet in a final block (S18.3)
   std::string waiting_for; ///< what the current view waits for, as a phrase; empty without work
+  std::vector<node_index> unknown_survivors; ///< whose certificate was refused (S30.4)
 };
 
 class machine {
@@ -262,6 +263,7 @@ private:
   digest last_to_deliver(const digest& final_block);
   bool is_source(node_index peer) const;
   void certify_by_survivors(certificate votes);
+  bool accepts(node_index from, const certificate& x);
 
   // evidence (S18)
   void observe(const evidence& what);
@@ -358,6 +360,7 @@ private:
   std::optional<std::int64_t> behind_since_ms_;
   bool greeted_ = false;         ///< S16.3: by a quorum, since the start
   std::optional<digest> sealed_; ///< the next roster (S22)
+  std::vector<node_index> unknown_survivors_;
   std::optional<fetched_range>
       closed_; ///< the last block of the closing proof, and its finalization
   std::size_t evidence_ = 0;

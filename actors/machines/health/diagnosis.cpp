@@ -64,6 +64,8 @@ private:
     } else if (const auto why = stuck_core(x); !why.empty()) {
       lost_.push_back({x.name, why});
     }
+    if (flag_at(x.consensus, "unknown_survivors"))
+      add(weight::stops, x.name, "unknown_survivors");
     look_at_actors(x);
     look_at_disk(x);
     look_at_mempool(x);

@@ -111,7 +111,8 @@ static result<signer_list> parse_signers(const std::string& text,
 
 result<signer_lists> read_signers(const json::value& members, const configs::genesis& mesh) {
   std::vector<roster> rosters{mesh.first_roster()};
-  const auto handovers = read_handovers(text_at(members, "handovers"), rosters[0], mesh.chain);
+  const auto handovers =
+      read_handovers(text_at(members, "handovers"), rosters[0], mesh.chain, mesh.survivors);
   if (!handovers)
     return make_error(handovers.error().code,
                       "invalid certificate: handovers, " + handovers.error().context);

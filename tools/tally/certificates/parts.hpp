@@ -58,7 +58,7 @@ struct signer_list {
 using signer_lists = std::map<std::string, signer_list>;
 
 /// `members`: {"handovers": text, "signers": [{"epoch", "nodes"}]}, as in each certificate.
-/// Errors: malformed, too_large, bad_signature.
+/// Errors: malformed, too_large, bad_signature, forbidden (S30.4).
 result<signer_lists> read_signers(const json::value& members, const configs::genesis& mesh);
 /// Fetches `members` for these rows of orders. Errors: those of get_json.
 result<json::value> fetch_signers(http_client& client, const std::vector<json::value>& orders,

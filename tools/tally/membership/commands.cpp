@@ -259,7 +259,7 @@ private:
     if (!has_key_of(x))
       if (const auto done = vote(action, arguments); !done || !*done) return done;
     TALLYMESH_TRY(const auto epochs, read_epochs(client()));
-    const auto welcome = welcome_for(x, number_at(subject(), "number"), epochs);
+    const auto welcome = welcome_for(mesh_, x, number_at(subject(), "number"), epochs);
     if (!is_local) {
       const auto file = name_ + ".welcome";
       TALLYMESH_CHECK(configs::replace_file(file, json::serialize(welcome) + "\n"));

@@ -119,7 +119,8 @@ static result<bool> verify_epochs(const place& where, http_client& client,
       configs::load_genesis(std::filesystem::path(where.mesh) / "genesis.toml");
   if (!genesis || genesis->chain.hex() != text_at(now.answer, "chain")) return false;
   TALLYMESH_TRY(const auto text, read_epochs(client));
-  const auto all = read_handovers(text, genesis->first_roster(), genesis->chain);
+  const auto all =
+      read_handovers(text, genesis->first_roster(), genesis->chain, genesis->survivors);
   const auto wrong = client.target().url() + " reports voters that do not follow from genesis";
   if (!all) return make_error(all.error().code, wrong + ": " + all.error().context);
   const auto epoch = number_at(now.answer, "epoch");
@@ -181,10 +182,10 @@ static void print_lost_quorum(const overview& now) {
   std::cout << "\nThis node sees no quorum. Start the missing nodes, or repair the network.\n";
   if (now.alive() <= faulty_of(now.voters())) return;
   std::cout << "Only if their votes are lost for good, the others can continue as survivors. "
-               "All operators must\nagree on one list; two lists can split the chain. Each "
-               "survivor restarts with this in node.toml:\n\n"
-            << "  [consensus]\n  survivors = " << harmless_json(json::serialize(names))
-            << "\n  survivors_epoch = " << number_at(now.answer, "epoch") << '\n';
+               "All operators must\nagree on one list; two lists can split the chain. Every "
+               "node restarts with this at the end of genesis.toml:\n\n"
+            << "  [[survivors]]\n  nodes = " << harmless_json(json::serialize(names))
+            << "\n  epoch = " << number_at(now.answer, "epoch") << '\n';
 }
 
 result<exit_code> list_nodes(const place& where, const invocation& args) {
