@@ -78,6 +78,13 @@ result<void> verify(const handover& x, const roster& before, const digest& chain
                                            "their [[survivors]] to genesis.toml");
 }
 
+bool departs_from(std::span<const handover> trusted, const sealed_block& x) {
+  const auto end = std::ranges::partition_point(
+      trusted, [&](const handover& each) { return each.next.epoch <= x.content.epoch; });
+  return end != trusted.end() && (x.content.closes || x.content.height >= end->height())
+         && x.id != end->proof.blocks.front()->id;
+}
+
 std::string write_handovers(std::span<const handover> all) {
   std::string out;
   for (const auto& each : all)

@@ -80,6 +80,10 @@ struct handover {
 result<void> verify(const handover& x, const roster& before, const digest& chain,
                     std::span<const survivor_list> accepted = {});
 
+/// S29: true if the final block `x` closes its epoch differently than `trusted`, or continues
+/// it beyond its end. `trusted`: ascending.
+bool departs_from(std::span<const handover> trusted, const sealed_block& x);
+
 /// One line of hexadecimal digits for each handover.
 std::string write_handovers(std::span<const handover> all);
 /// Reads such lines, and verifies that they follow `first` and each other. Errors: malformed,

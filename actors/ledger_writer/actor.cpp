@@ -43,6 +43,10 @@ void flush(self_ptr self) {
   auto& state = self->state;
   state.flush_due = false;
   const auto commits = std::exchange(state.waiting, {});
+  const auto epoch = state.context->epoch();
+  for (const auto& each : commits)
+    if (const auto same = node::check_trusted(*state.context, *epoch, *each.block); !same)
+      node::end_process(same.error(), "epoch");
   if (const auto stored = state.context->ledger->append(commits); !stored)
     node::end_process(stored.error(), "ledger");
   const auto& wired = *state.wired;

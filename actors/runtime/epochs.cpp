@@ -49,6 +49,29 @@ static result<void> take_key(epoch_state& x, context& node) {
   return {};
 }
 
+result<void> check_trusted(const context& node, const epoch_state& epoch,
+                           const sealed_block& x) {
+  if (!departs_from(epoch.trusted, x)) return {};
+  return make_error(errc::conflict,
+                    fmt::format("{} ends epoch {} differently than this node's chain at height "
+                                "{}; compare both with those of other nodes",
+                                node.config.epochs_file().string(), x.content.epoch,
+                                x.content.height));
+}
+
+/// Reads the file of epochs, and compares the ledger with it.
+static result<void> load_trusted(epoch_state& x, const context& node,
+                                 const std::vector<handover>& ended) {
+  TALLYMESH_TRY(x.trusted, configs::load_epochs(node.config.epochs_file(), node.genesis()));
+  x.newest = x.trusted.empty() ? node.genesis().first_roster() : x.trusted.back().next;
+  for (const auto& each : ended)
+    TALLYMESH_CHECK(check_trusted(node, x, *each.proof.blocks.front()));
+  TALLYMESH_TRY(const auto head, node.ledger->head());
+  if (head.height == 0 || x.trusted.empty()) return {};
+  TALLYMESH_TRY(const auto last, node.ledger->block(head.height));
+  return check_trusted(node, x, *last.block);
+}
+
 result<void> enter_epoch(context& node) {
   const std::lock_guard guard(node.epochs.changing);
   const auto& mesh = node.genesis();
@@ -65,14 +88,11 @@ result<void> enter_epoch(context& node) {
   TALLYMESH_CHECK(set_survivors(x, node.config));
   if (const auto before = node.epoch()) {
     x.newest = before->newest;
+    x.trusted = before->trusted;
   } else {
-    TALLYMESH_TRY(const auto known, configs::load_epochs(node.config.epochs_file(), mesh));
-    x.newest = known.empty() ? mesh.first_roster() : known.back().next;
+    TALLYMESH_CHECK(load_trusted(x, node, ended));
   }
-  if (x.newest.epoch == x.members.epoch && x.newest != x.members)
-    return make_error(errc::conflict, node.config.epochs_file().string()
-                                          + " names other voters than this node's chain; "
-                                            "compare both with those of other nodes");
+  if (x.newest.epoch <= x.members.epoch) x.trusted.clear();
   if (x.newest.epoch < x.members.epoch) {
     x.newest = x.members;
     if (const auto kept =

@@ -21,6 +21,8 @@ struct epoch_state {
   std::map<std::uint32_t, block_height> ends;
   /// The newest roster with a proof: `members`, or a later one from the file of epochs.
   roster newest;
+  /// The file of epochs at the start; empty once the chain has passed it.
+  std::vector<handover> trusted;
 };
 using epoch_ptr = std::shared_ptr<const epoch_state>;
 
@@ -45,6 +47,9 @@ private:
 /// Starts the epoch of the ledger's head, and destroys the vote keys that are no longer needed.
 /// Errors: those of ledger and keys; bad_config.
 result<void> enter_epoch(context& node);
+/// S29: compares a final block with the file of epochs. Errors: conflict.
+result<void> check_trusted(const context& node, const epoch_state& epoch,
+                           const sealed_block& x);
 /// S16.4: this node never signs with its present vote keys again. Errors: storage.
 result<void> give_up_vote(context& node, const std::string& why);
 

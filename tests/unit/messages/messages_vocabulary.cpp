@@ -941,4 +941,17 @@ BOOST_AUTO_TEST_CASE(s30_4_a_handover_by_survivors_needs_their_list) {
   BOOST_TEST(!verifies_with({1, {"a", "b", "c"}}));
 }
 
+BOOST_AUTO_TEST_CASE(s29_each_epoch_must_end_with_its_trusted_block) {
+  const epoch_history mesh(4, 3), thief(4, 4);
+  BOOST_TEST(!departs_from(mesh.all, *mesh.all[1].proof.blocks[0]));
+  BOOST_TEST(!departs_from(mesh.all, *thief.all[3].proof.blocks[0]), "its end is not known");
+  auto other = *thief.all[1].proof.blocks[0];
+  other.content.height = 1;
+  BOOST_TEST(departs_from(mesh.all, other), "closes early");
+  other.content.closes.reset();
+  BOOST_TEST(!departs_from(mesh.all, other));
+  other.content.height = 2;
+  BOOST_TEST(departs_from(mesh.all, other), "does not close");
+}
+
 BOOST_AUTO_TEST_SUITE_END()
