@@ -181,6 +181,12 @@ constexpr bool is_about_lanes(std::uint8_t kind) {
 /// exchange them, whatever their roles and epochs (S26).
 bool is_about_history(const wire_message& x);
 
+/// S28.5: the longest frame of this kind that an observer needs. Except for parcels, it sends
+/// only requests and its status.
+constexpr std::size_t observer_frame_bytes(std::uint8_t kind) {
+  return kind == carry_kind ? 2 * limits::max_operation_bytes : 4096;
+}
+
 /// The message's name in logs, metrics and the shell: "batch", "have", "vote", …
 std::string_view name_of(const wire_message& x);
 /// `kind`: a frame's first byte. Returns "unknown" if it is invalid.

@@ -9,6 +9,8 @@ namespace tallymesh::node {
 
 using contracts::node_role;
 
+static constexpr std::uint32_t retired_link_epochs = 8; // S28.3
+
 /// S30.
 static result<void> set_survivors(epoch_state& x, const configs::node_config& config) {
   const survivor_list* last = nullptr;
@@ -138,7 +140,10 @@ std::vector<linked_node> linked_nodes(const context& node) {
   for (node_index i = 0; i < mesh.nodes.size(); ++i) {
     const auto& each = mesh.nodes[i];
     const bool votes = each.votes() || epoch->nodes.votes(i);
-    if (!votes && each.role == node_role::retired && each.last_epoch == 0) continue;
+    if (!votes && each.role == node_role::retired
+        && (each.last_epoch == 0
+            || each.last_epoch + retired_link_epochs < epoch->members.epoch))
+      continue;
     // A candidate is linked like a voter, so that its links are up when it begins to vote.
     const auto own = node.role_of(node.self());
     if (votes || each.role == node_role::candidate || own == node_role::candidate

@@ -91,9 +91,6 @@ caf::message_handler common_messages(Self* self, MakeMachine make_machine, Flush
         start();
       },
       [=](frame_atom, node_index from, const shared_frame& frame) {
-        if (!frame->empty() && frame->front() == carry_kind
-            && self->state.context->role_of(from) == contracts::node_role::retired)
-          return;
         auto message = open_frame(*frame);
         if (message)
           apply(self, machines::received{from, std::move(*message), epoch_of(*frame)});
