@@ -85,6 +85,19 @@ bool departs_from(std::span<const handover> trusted, const sealed_block& x) {
          && x.id != end->proof.blocks.front()->id;
 }
 
+std::uint32_t first_epoch_of(node_index node, const public_key& link_key, const roster& first,
+                             std::span<const handover> ended) {
+  const auto* before = first.find(node);
+  if (before && before->link_key == link_key) return first.epoch;
+  for (const auto& each : ended) {
+    const auto* own = each.next.find(node);
+    if (own && own->link_key == link_key && (!before || before->vote_key != own->vote_key))
+      return each.next.epoch;
+    before = own;
+  }
+  return UINT32_MAX;
+}
+
 std::string write_handovers(std::span<const handover> all) {
   std::string out;
   for (const auto& each : all)

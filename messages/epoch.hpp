@@ -84,6 +84,11 @@ result<void> verify(const handover& x, const roster& before, const digest& chain
 /// it beyond its end. `trusted`: ascending.
 bool departs_from(std::span<const handover> trusted, const sealed_block& x);
 
+/// S25.2: the first epoch in which `node` has a vote key that it offered with `link_key`.
+/// UINT32_MAX if there is none.
+std::uint32_t first_epoch_of(node_index node, const public_key& link_key, const roster& first,
+                             std::span<const handover> ended);
+
 /// One line of hexadecimal digits for each handover.
 std::string write_handovers(std::span<const handover> all);
 /// Reads such lines, and verifies that they follow `first` and each other. Errors: malformed,

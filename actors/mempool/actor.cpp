@@ -49,7 +49,7 @@ recovered load(const node::context& context, const settings& chosen, bool has_ke
   });
   if (old.removed.empty()) return from;
   if (const auto own = std::ranges::count(old.removed, context.self(), &lane_tip::lane);
-      own > 0 && !has_key)
+      own > 0 && (!has_key || chosen.first_own_epoch >= chosen.nodes.epoch))
     spdlog::warn("{} batches of this node were not ordered before it lost its lane; clients "
                  "without a receipt must send their operations again",
                  own);
@@ -103,6 +103,7 @@ settings machine_settings(const node::context& context, const node::epoch_state&
   x.nodes = epoch.nodes;
   x.keys = epoch.keys;
   x.retired = epoch.retired;
+  x.first_own_epoch = epoch.first_own_epoch;
   x.sign_voucher = [key = context.link_key](bytes_view what) { return key.sign(what); };
   x.batch_bytes = chosen.batch_bytes != 0 ? chosen.batch_bytes : limits.batch_bytes;
   x.batch_delay_ms = chosen.batch_delay.count();

@@ -85,6 +85,8 @@ result<void> enter_epoch(context& node) {
   x.nodes = x.members.validators(mesh.chain, mesh.survivors);
   x.keys = x.members.verifier(mesh.chain);
   x.keys.self = node.self();
+  x.first_own_epoch =
+      first_epoch_of(node.self(), node.link_key.public_part(), mesh.first_roster(), ended);
   x.retired = !x.nodes.votes(node.self()) && node.role_of(node.self()) == node_role::retired;
   TALLYMESH_CHECK(take_key(x, node));
   TALLYMESH_CHECK(set_survivors(x, node.config));

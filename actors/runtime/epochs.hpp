@@ -17,6 +17,7 @@ struct epoch_state {
   credentials keys;     ///< can sign only with `has_key`
   bool has_key = false; ///< this node is a voter and may use the vote key that `members` names
   bool retired = false; ///< this node has left the mesh
+  std::uint32_t first_own_epoch = 0; ///< see first_epoch_of
   /// The last height of each earlier epoch.
   std::map<std::uint32_t, block_height> ends;
   /// The newest roster with a proof: `members`, or a later one from the file of epochs.

@@ -52,7 +52,7 @@ void_batches replace_void_batches(recovered& from, const settings& chosen,
   for (const auto& each : out.removed) { // S25.2
     if (each.lane != self) continue;
     const auto old = read(each);
-    if (old->erased > 0) continue;
+    if (old->erased > 0 || old->content.epoch < chosen.first_own_epoch) continue;
     const auto& made =
         out.resealed.emplace_back(seal(chosen.keys, batch{chosen.nodes.epoch, self, tip.seq + 1,
                                                           tip.batch, old->content.operations}));

@@ -32,6 +32,8 @@ struct settings {
   std::int64_t fetch_retry_ms = 300;   ///< an unanswered request goes to another peer
   std::function<signature(bytes_view)> sign_voucher = {}; ///< with the link key (S31)
   bool retired = false; ///< this node has left the mesh and accepts no operations
+  /// S25.2: a thief may have signed this lane's batches of earlier epochs.
+  std::uint32_t first_own_epoch = 0;
 };
 
 /// Whether peers may have batches of this node's lane that its disk lacks (S16.5, S16.6).

@@ -491,4 +491,14 @@ BOOST_AUTO_TEST_CASE(s28_5_parcels_fit_into_the_frames_of_an_observer) {
   BOOST_TEST(make_frame(parcel).size() <= observer_frame_bytes(carry_kind));
 }
 
+BOOST_AUTO_TEST_CASE(s25_2_batches_from_before_a_new_link_key_are_not_sealed_again) {
+  const auto stolen = lane_of(0, 1).at(0);
+  auto chosen = settings_of(0, 4);
+  chosen.nodes.epoch = chosen.keys.domain.epoch = chosen.first_own_epoch = 2;
+  recovered from{with_all_lanes({}, 4), {stolen->header()}};
+  const auto made = replace_void_batches(from, chosen, [&](const lane_tip&) { return stolen; });
+  BOOST_TEST(made.removed.size() == 1u);
+  BOOST_TEST(made.resealed.empty());
+}
+
 BOOST_AUTO_TEST_SUITE_END()

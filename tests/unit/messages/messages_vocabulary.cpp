@@ -954,4 +954,15 @@ BOOST_AUTO_TEST_CASE(s29_each_epoch_must_end_with_its_trusted_block) {
   BOOST_TEST(departs_from(mesh.all, other), "does not close");
 }
 
+BOOST_AUTO_TEST_CASE(s25_2_a_new_link_key_does_not_own_the_old_vote_key) {
+  epoch_history mesh(4, 2);
+  const auto renewed = signing_key::generate().public_part();
+  for (auto& each : mesh.all)
+    each.next.voters[0].link_key = renewed;
+  BOOST_TEST(first_epoch_of(1, {}, mesh.first, mesh.all) == 1u);
+  BOOST_TEST(first_epoch_of(0, renewed, mesh.first, mesh.all) == 2u);
+  mesh.all[0].next.voters[0].vote_key = mesh.first.voters[0].vote_key;
+  BOOST_TEST(first_epoch_of(0, renewed, mesh.first, mesh.all) == 3u);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
