@@ -322,7 +322,9 @@ void hub::limit_unauthenticated(const std::string& new_address) {
   std::size_t count = 0;
   for (const auto& [id, x] : connections_)
     if (!x->dialed && x->at == connection::stage::handshake) ++count, ++by_address[x->address];
-  if (count < settings_.limits.unauthenticated_connections) return;
+  // After a restart, all peers may dial at once.
+  const auto most = std::max(settings_.limits.unauthenticated_connections, peers_.size());
+  if (count < most) return;
   connection* victim = nullptr;
   const auto better = [&](const connection& x) {
     if (victim == nullptr) return true;
@@ -331,9 +333,7 @@ void hub::limit_unauthenticated(const std::string& new_address) {
   };
   for (const auto& [id, x] : connections_)
     if (!x->dialed && x->at == connection::stage::handshake && better(*x)) victim = x.get();
-  refuse(*victim, "too many",
-         fmt::format("more than {} unauthenticated connections",
-                     settings_.limits.unauthenticated_connections));
+  refuse(*victim, "too many", fmt::format("more than {} unauthenticated connections", most));
 }
 
 /// The lower index dials, so accepted connections come from peers with a lower index or from

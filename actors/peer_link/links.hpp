@@ -49,9 +49,9 @@ struct link_limits {
   std::size_t receive_bytes =
       16 * 1024 * 1024; ///< received frames in use, before reading pauses
   std::size_t write_buffer_bytes = 256 * 1024;
-  std::size_t unauthenticated_connections = 32;
-  std::size_t operator_connections = 8;       ///< of all operators
-  std::size_t operator_connections_a_key = 4; ///< so that one key cannot take all places
+  std::size_t unauthenticated_connections = 32; ///< or one for each peer, if that is more
+  std::size_t operator_connections = 8;         ///< of all operators
+  std::size_t operator_connections_a_key = 4;   ///< so that one key cannot take all places
   std::size_t operator_frame_bytes = 4 * 1024;
   std::size_t operator_queue_bytes = 2 * 1024 * 1024; ///< answers that are not read yet
   std::size_t operator_receive_bytes = 64 * 1024;
