@@ -302,6 +302,7 @@ connection& hub::add(io::connection_handle handle, std::string address) {
   x = std::make_unique<connection>();
   x->handle = handle;
   x->serial = ++last_serial_;
+  serials_[x->serial] = x.get();
   x->address = std::move(address);
   x->opened = x->received = x->sent = now_;
   configure_read(handle, io::receive_policy::at_most(unauthenticated_read_bytes));
@@ -601,6 +602,7 @@ void hub::finish(connection& x, ending how, const std::string& why) {
   close(x.handle);
   if (was_up) take_down(x, why);
   auto* dialed = x.dialed;
+  serials_.erase(x.serial);
   connections_.erase(x.handle.id());
   if (dialed == nullptr || stopping_) return;
   dialed->dialing = false;
@@ -710,9 +712,8 @@ connection* hub::by_handle(io::connection_handle handle) {
 }
 
 connection* hub::by_serial(std::uint64_t serial) {
-  for (auto& [id, x] : connections_)
-    if (x->serial == serial) return x.get();
-  return nullptr;
+  const auto i = serials_.find(serial);
+  return i != serials_.end() ? i->second : nullptr;
 }
 
 caf::actor spawn_links(caf::actor_system& system, link_settings settings, caf::actor sink) {

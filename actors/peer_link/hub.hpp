@@ -131,6 +131,7 @@ private:
   std::uint16_t port_ = 0;
   std::map<node_index, std::shared_ptr<peer_session>> peers_;
   std::map<std::int64_t, std::unique_ptr<connection>> connections_; ///< by handle id
+  std::map<std::uint64_t, connection*> serials_;                    ///< the same by serial
   std::uint64_t last_serial_ = 0;
   caf::actor resolver_;
   node::limited_log log_;

@@ -124,9 +124,13 @@ public:
     if (handles_.empty()) return;
     const auto& state = self->state;
     const auto frame = frame_of(state, message);
+    const auto& nodes = state.epoch->nodes;
+    for (const auto voter : nodes.voters) // first, because consensus waits for them
+      if (const auto at = handles_.find(voter); at != handles_.end())
+        self->send(at->second, frame_atom::value, frame);
+    if (!machines::concerns_observers(message)) return;
     for (const auto& [peer, handle] : handles_)
-      if (state.epoch->nodes.votes(peer)
-          || (machines::concerns_observers(message) && allows(state, peer, message)))
+      if (!nodes.votes(peer) && allows(state, peer, message))
         self->send(handle, frame_atom::value, frame);
   }
 
