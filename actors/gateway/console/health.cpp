@@ -109,7 +109,8 @@ private:
     out.field("up", seen.link.up);
     out.field("votes", x.votes() && seen.link.up && seen.height && seen.epoch == status_.epoch
                            && !seen.lacks_key && state != "silent" && state != "halted"
-                           && state != "differs");
+                           && state != "differs"
+                           && seen.lag.value_or(0) <= health::behind_blocks);
     if (seen.epoch > 0) out.field("epoch", seen.epoch);
     if (seen.height) out.field("height", *seen.height);
     if (seen.lag) out.field("lag", *seen.lag);

@@ -14,7 +14,6 @@ constexpr std::int64_t stuck_us =
     2'000'000; ///< time in one handler, or waiting, that counts as a problem
 constexpr std::int64_t little_room =
     256'000'000; ///< free bytes on the disk that cause a warning
-constexpr std::int64_t behind_blocks = 16;
 constexpr std::int64_t longest_silence_ms = 5000; ///< idle nodes report every second
 
 /// Whether an error message is about a full or broken disk.

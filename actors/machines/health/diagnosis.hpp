@@ -9,6 +9,9 @@
 
 namespace tallymesh::health {
 
+/// A node that lacks more blocks is behind.
+constexpr std::int64_t behind_blocks = 16;
+
 /// State of a node's process, if its directory is on this machine.
 enum class process_state { unknown, running, stopped, absent };
 

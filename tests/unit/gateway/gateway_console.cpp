@@ -15,7 +15,7 @@ using contracts::make_row;
 value whole(std::int64_t x) { return x; }
 
 /// What /v1/mesh says of coop, when hq has 20 blocks that are `age_ms` old.
-json::value coop_in_mesh(value_map peer, std::int64_t age_ms) {
+json::value coop_in_mesh(value_map peer, std::int64_t age_ms, const char* path = "/v1/mesh") {
   test_gateway at;
   for (int i = 0; i < 20; ++i)
     at.fill(store_city("4301", std::to_string(i), "43"));
@@ -24,7 +24,7 @@ json::value coop_in_mesh(value_map peer, std::int64_t age_ms) {
   at.node.report = std::make_shared<value_map>(make_row(
       {{"tree", make_row({{"height", whole(20)}, {"now_ms", at.node.begun_ms + age_ms}})},
        {"consensus", make_row({{"peers", value_list{peer}}})}}));
-  return at.get("/v1/mesh", reader_token).json().at("nodes").at(1);
+  return at.get(path, reader_token).json().at("nodes").at(1);
 }
 
 } // namespace
@@ -131,6 +131,13 @@ BOOST_AUTO_TEST_CASE(a_node_that_is_not_in_its_own_tables_yet_is_unavailable) {
   at.node.rules = at.node.rules->with_mesh({});
   for (const auto* path : {"/v1/status", "/v1/nodes", "/v1/accounts"})
     BOOST_TEST(at.get(path).get().status == 503u);
+}
+
+BOOST_AUTO_TEST_CASE(a_voter_that_is_behind_does_not_count_as_voting) {
+  const auto peer =
+      make_row({{"epoch", whole(node_status().epoch)}, {"finalized_height", whole(1)}});
+  BOOST_TEST(coop_in_mesh(peer, 1000, "/v1/nodes").at("votes").as_bool());
+  BOOST_TEST(!coop_in_mesh(peer, 10'000, "/v1/nodes").at("votes").as_bool());
 }
 
 BOOST_AUTO_TEST_SUITE_END()
