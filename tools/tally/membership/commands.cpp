@@ -6,7 +6,10 @@
 
 #include <csignal>
 #include <iostream>
+#include <netdb.h>
 #include <spdlog/fmt/fmt.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 namespace tallymesh::tally::membership {
 
@@ -15,6 +18,25 @@ using namespace std::chrono_literals;
 namespace {
 
 constexpr std::int64_t fewest_voters = 4;
+
+/// Waits up to 3 s for each address of the host.
+bool accepts_connections(const configs::endpoint& at) {
+  addrinfo hints{}, *found = nullptr;
+  hints.ai_socktype = SOCK_STREAM;
+  if (::getaddrinfo(at.host.c_str(), std::to_string(at.port).c_str(), &hints, &found) != 0)
+    return false;
+  bool connected = false;
+  for (const auto* each = found; each != nullptr && !connected; each = each->ai_next) {
+    const int fd = ::socket(each->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd < 0) continue;
+    const timeval limit{3, 0};
+    ::setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
+    connected = ::connect(fd, each->ai_addr, each->ai_addrlen) == 0;
+    ::close(fd);
+  }
+  ::freeaddrinfo(found);
+  return connected;
+}
 
 class node_command : public node_change {
 public:
@@ -142,13 +164,21 @@ public:
           !done || !*done)
         return done;
     const auto moved = "all nodes look for " + name_ + " at " + to;
+    // Links to the old address stay up, so they prove nothing about the new one.
+    const auto try_address = [&](const std::string& advice) {
+      if (accepts_connections(*address))
+        return wait([&] { return obstacle_to_work(); }) && end("in_force", moved);
+      return end("waiting", "Decided: " + moved
+                                + ", but this host cannot connect to that address. " + advice
+                                + ", then repeat this command");
+    };
     // Behind NAT, a node listens at another address than the one that its peers use.
     const auto config = configs::load_node(directory_ / "node.toml");
     if (!is_here() || !config || config->link.listen.to_text() != from)
-      return end("in_force", moved + ". Check its link.listen, and restart it there");
+      return try_address("Check its link.listen and restart it there");
     TALLYMESH_CHECK(listen_at(directory_, *address));
     if (options_.no_start || !node_process::find(directory_))
-      return end("in_force", moved + ". Restart it there");
+      return try_address("Restart it there");
     TALLYMESH_CHECK(stop());
     TALLYMESH_CHECK(start());
     return wait([&] { return obstacle_to_work(); }) && end("in_force", moved);
@@ -458,7 +488,8 @@ void tallymesh::tally::add_node(command& program) {
       node.add("move",
                "Change the address of a node.\nIts own administrator decides alone; a quorum "
                "can, too. Also sets link.listen if the node is in\nthis mesh directory, and "
-               "restarts it if `tally up` has started it.",
+               "restarts it if `tally up` has started it.\nSucceeds only when the new address "
+               "accepts connections.",
                {"tally node move coop 10.0.0.7:7400"}),
       given, &node_command::move);
   moving.argument("ADDRESS", given->address, "HOST:PORT where the other nodes will reach it");
