@@ -88,6 +88,12 @@ backend backend_of(self_ptr self) {
   x.comparisons = [context] { return context->comparisons.all(); };
   x.expiries = [context] { return context->expiries.all(); };
   x.inspect = [own](report_function take) { caf::anon_send(own, std::move(take)); };
+  x.is_replaying = [context] {
+    constexpr block_height far_blocks = 256;
+    if (context->epoch()->has_key) return false;
+    const auto seen = context->board.look();
+    return seen.consensus.claimed_height > seen.height + far_blocks;
+  };
   x.batches = context->batches.get();
   x.hosts = context->config.gateway.hosts;
   x.hosts.push_back(context->config.gateway.listen.host);

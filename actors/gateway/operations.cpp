@@ -48,6 +48,9 @@ std::string_view media_type(std::string_view header) {
 std::optional<refusal> check_role(const backend& node, const std::vector<operation>& all) {
   using contracts::node_role;
   const auto role = node.nodes()->nodes.at(node.lane).role;
+  if (role != node_role::retired && node.is_replaying())
+    return refuse_as(errc::unavailable,
+                     "this node is catching up; try again later, or use another node");
   if (role == node_role::voter || role == node_role::observer) return std::nullopt;
   if (role == node_role::retired)
     return refuse_as(errc::unavailable, "this node has left the mesh; use another node");

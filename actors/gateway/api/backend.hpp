@@ -73,6 +73,9 @@ struct backend {
   /// Asks the node's actors for their state. Must not block; calls back once, on any thread.
   std::function<void(report_function)> inspect = [](const auto& take) { take(nullptr); };
 
+  /// True if the node has no lane and is far behind, so it cannot confirm operations (S31.4).
+  std::function<bool()> is_replaying = [] { return false; };
+
   /// To find the action of an executed operation. Optional.
   const storage::batch_store* batches = nullptr;
 

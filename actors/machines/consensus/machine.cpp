@@ -1424,7 +1424,8 @@ snapshot machine::look() const {
   x.observing = observe_only_;
   x.halted = halted_;
   x.unknown_survivors = unknown_survivors_;
-  x.catching_up = claimed_height() > final_height() + near_gap;
+  x.claimed_height = claimed_height();
+  x.catching_up = x.claimed_height > final_height() + near_gap;
   x.views_given_up = slow_views_;
   x.evidence = evidence_;
   x.untold_evidence = untold_.size();

@@ -118,6 +118,7 @@ struct snapshot {
   std::size_t evidence = 0, views_held = 0, blocks_held = 0;
   std::size_t untold_evidence = 0; ///< not yet in a final block (S18.3)
   std::string waiting_for; ///< what the current view waits for, as a phrase; empty without work
+  block_height claimed_height = 0;           ///< final at f+1 peers, as they report
   std::vector<node_index> unknown_survivors; ///< whose certificate was refused (S30.4)
 };
 

@@ -111,6 +111,7 @@ public:
       if (on_rules) on_rules();
       return rules;
     };
+    out.is_replaying = [this] { return replaying; };
     out.inspect = [this](const report_function& take) { take(report); };
     return out;
   }
@@ -171,6 +172,7 @@ public:
   std::atomic<mempool_answer> mempool{mempool_answer::accepted};
   std::shared_ptr<const value_map> report; ///< of the introspector
   std::atomic<bool> ready{true};
+  bool replaying = false;
   node_status::phase state = node_status::phase::running;
   std::string clock; ///< what is wrong with the clock; empty: nothing
   std::mutex mutex;  // guards `pending`

@@ -676,4 +676,13 @@ BOOST_AUTO_TEST_CASE(draining_answers_waiting_requests_with_503_and_refuses_new_
   BOOST_TEST(at.get("/v1/status").get().status == 503u);
 }
 
+BOOST_AUTO_TEST_CASE(a_node_that_replays_the_chain_refuses_writes_at_once) {
+  test_gateway at;
+  at.node.replaying = true;
+  const auto refused = at.post(store_city("4301", "x", "43"));
+  BOOST_TEST(refused.get().status == 503u);
+  BOOST_TEST(refused.get().body.find("catching up") != std::string::npos);
+  BOOST_TEST(at.node.pending_count() == 0u);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
