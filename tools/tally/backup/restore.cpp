@@ -45,10 +45,23 @@ public:
       TALLYMESH_CHECK(membership::reject_old_votes(node_.vote_key_mark));
     }
     TALLYMESH_CHECK(install(work.path));
+    notes_.push_back(from_.node + outlook());
     return restored{from_, node_.data, notes_};
   }
 
 private:
+  const char* outlook() const {
+    const auto& mesh = node_.config.mesh;
+    const auto epochs = configs::load_epochs(node_.config.epochs_file(), mesh);
+    const auto voters =
+        epochs && !epochs->empty() ? epochs->back().next.voters.size() : mesh.nodes.size();
+    if (voters == 1)
+      return " is the only voter, so it will serve reads but cannot write: backups have no "
+             "votes, and no other voter can accept a new vote key.";
+    return " will catch up and serve clients. A voter gets a new vote key by itself, within an "
+           "hour.";
+  }
+
   /// As the node will see it: files that exist take precedence.
   result<void> read_configuration() {
     TALLYMESH_TRY(node_, files_of(at_, from_.node, [&](const fs::path& file) {

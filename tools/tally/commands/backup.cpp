@@ -74,9 +74,6 @@ exit_code run_restore(const invocation& args, const backup_options& given) {
   auto done = backup::restore(given.locations());
   if (!done) return report(done.error());
   auto& notes = done->notes;
-  notes.push_back(done->from.node
-                  + " will catch up and serve clients. A voter gets a new vote key by itself, "
-                    "within an hour.");
   notes.push_back("Make sure that the old node is off, and that the user of tallyd owns "
                   + given.mesh + " and " + done->data.string() + ". Then start the node.");
   return print_backup(args, "Restored", done->from, notes);
