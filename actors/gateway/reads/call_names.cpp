@@ -38,8 +38,10 @@ bool call_names::may_know(const operation& what, const receipt& of) const {
   const auto rules = from_.node.rules();
   const auto* entry = rules->find_entry(what.contract);
   if (entry == nullptr) return false;
-  return entry->native != nullptr
-         || std::ranges::all_of(entry->declared.tables, [&](const auto& each) {
+  if (entry->native != nullptr) return true;
+  // An earlier version may have had other hidden fields.
+  return of.height > from_.version_height(what.contract)
+         && std::ranges::all_of(entry->declared.tables, [&](const auto& each) {
               return contracts::reconciliation::sees_everything(each, from_.reader());
             });
 }

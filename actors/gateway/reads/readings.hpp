@@ -20,12 +20,17 @@ struct reading_call {
 
   contracts::actor reader() const { return who.actor(); }
   const contracts::table* find_table(std::string_view full_name) const;
+  /// From this height on, the present version of the contract is in force. UINT64_MAX if that
+  /// cannot be read.
+  block_height version_height(const std::string& contract) const;
 };
 
 /// The rows and fields of a table that the reader may see.
 class visible_rows {
 public:
   visible_rows(const reading_call& from, const contracts::table& of);
+  /// Only for rows as they were after the block `at`. Makes seen_encoded faster.
+  visible_rows(const reading_call& from, const contracts::table& of, block_height at);
 
   const contracts::table& table() const { return of_; }
   /// True if the reader may see all rows, though perhaps not all fields.
@@ -58,6 +63,7 @@ private:
   const contracts::table& of_;
   bool by_list_; ///< the table's list of readers includes the reader
   bool author_matters_;
+  bool has_present_fields_ = false;    ///< no row has a field of an earlier version
   std::pair<change_place, bool> last_; ///< cache of is_own
 };
 

@@ -8,6 +8,16 @@ namespace tallymesh::gateway {
 
 using contracts::text_in;
 
+block_height reading_call::version_height(const std::string& contract) const {
+  const auto rules = node.rules ? node.rules() : nullptr;
+  const auto* versions = rules ? rules->find_table("mesh.contracts") : nullptr;
+  if (versions == nullptr) return UINT64_MAX;
+  const auto held =
+      node.ledger.row(versions->full_name, *contracts::key_of(*versions, value_list{contract}));
+  if (!held) return UINT64_MAX;
+  return held->row ? contracts::number_in(contracts::stored_row(*held->row), "height") : 0;
+}
+
 visible_rows::visible_rows(const reading_call& from, const contracts::table& of)
     : from_(from), of_(of), by_list_(contracts::may_read(of, from.reader())) {
   author_matters_ = !by_list_;
@@ -17,6 +27,14 @@ visible_rows::visible_rows(const reading_call& from, const contracts::table& of)
     };
     if (is_hidden(false) && !is_hidden(true)) author_matters_ = true;
   }
+}
+
+visible_rows::visible_rows(const reading_call& from, const contracts::table& of,
+                           block_height at)
+    : visible_rows(from, of) {
+  // An activation checks all rows against the new version.
+  has_present_fields_ =
+      at >= from.version_height(of.full_name.substr(0, of.full_name.find('.')));
 }
 
 bool visible_rows::is_own(change_place created) {
@@ -64,6 +82,9 @@ std::optional<value_map> visible_rows::seen(change_place created, bytes_view row
   auto fields = contracts::stored_row(row);
   const bool own = author_matters_ && (is_about_his(fields) || is_own(created));
   if (!by_list_ && !(own && contracts::author_may_read(of_))) return std::nullopt;
+  if (!has_present_fields_) // a removed field may have been hidden
+    std::erase_if(fields,
+                  [&](const auto& each) { return of_.find_field(each.first) == nullptr; });
   contracts::hide_fields(of_, fields, from_.reader(), own);
   if (of_.full_name == "reconciliation.discrepancies") {
     // Keys can be confidential, too.
@@ -76,7 +97,7 @@ std::optional<value_map> visible_rows::seen(change_place created, bytes_view row
 
 std::optional<shared_bytes> visible_rows::seen_encoded(change_place created,
                                                        const shared_bytes& row) {
-  if (by_list_ && of_.hidden.empty()) return row;
+  if (by_list_ && of_.hidden.empty() && has_present_fields_) return row;
   const auto fields = seen(created, row);
   if (!fields) return std::nullopt;
   return shared_bytes(encode(*fields));

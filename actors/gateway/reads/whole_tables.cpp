@@ -71,7 +71,7 @@ response answer_from(const reading_call& from, const contracts::table& table,
       parts.push_back(part);
   }
   out.symbols = sketch.symbols();
-  visible_rows visible(from, table);
+  visible_rows visible(from, table, height);
   comparison::responder wanted(asked);
   for (const auto i : parts) {
     if (wanted.held() > from.page_bytes) {
@@ -109,7 +109,7 @@ response read_snapshot(const reading_call& from) {
     if (!read) return problem(read.error());
     after = std::move(*read);
   }
-  visible_rows visible(from, table);
+  visible_rows visible(from, table, page.height);
   std::size_t held = 0;
   // Pages do not end at other authors' rows: see write_rows.
   for (std::size_t reads = 0; reads < most_reads && held < from.page_bytes; ++reads) {
@@ -158,7 +158,7 @@ response compare_rows(const reading_call& from, bytes_view question, hashed_tabl
   if (const auto known =
           after.empty() && !asked->wants_fingerprints ? hashed.find(name) : nullptr)
     return answer_from(from, table, *asked, height, *known, binding);
-  visible_rows visible(from, table);
+  visible_rows visible(from, table, height);
   comparison::responder out(*asked);
   const bool is_first = after.empty();
   const auto seen = std::make_shared<hashed_table>();

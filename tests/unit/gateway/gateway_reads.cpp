@@ -829,4 +829,28 @@ BOOST_AUTO_TEST_CASE(a_contract_is_described_with_its_types) {
   BOOST_TEST(at.get("/v1/openapi.json?contract=nothing").get().status == 404u);
 }
 
+BOOST_AUTO_TEST_CASE(removing_a_hidden_field_does_not_reveal_its_old_values) {
+  test_gateway at;
+  at.fill(
+      R"({"contract":"divisions","action":"store","arguments":{"table":"safes","row":{"id":"k1","pin":"unseen"}}})");
+  at.node.direct_changes = [](contracts::transaction& tx) {
+    const auto row = contracts::make_row({{"contract", "divisions"},
+                                          {"digest", bytes(32)},
+                                          {"height", std::int64_t{2}},
+                                          {"state", "active"},
+                                          {"version", std::int64_t{2}}});
+    BOOST_TEST_REQUIRE(tx.put("mesh.contracts", row).has_value());
+  };
+  at.node.make_block();
+  auto& tables = at.node.contract_list->front().tables;
+  auto& safes = *std::ranges::find(tables, "safes", &contracts::table::name);
+  safes.hidden.clear();
+  safes.fields.pop_back();
+  for (const std::string path : {"changes", "snapshot?at=1"}) {
+    const auto body = at.get("/v1/tables/divisions.safes/" + path, reader_token).get().body;
+    BOOST_TEST(body.find("k1") != std::string::npos, path);
+    BOOST_TEST(body.find("unseen") == std::string::npos, path);
+  }
+}
+
 BOOST_AUTO_TEST_SUITE_END()
