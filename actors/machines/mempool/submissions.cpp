@@ -1,5 +1,7 @@
 #include "actors/machines/mempool/submissions.hpp"
 
+#include "actors/machines/mempool/courier.hpp"
+
 #include <algorithm>
 
 namespace tallymesh::mempool {
@@ -29,7 +31,9 @@ bool submissions::carry(std::vector<operation> all, const amount& in_lane,
   auto used = accounts_[{{}, all.front().carried->node}].pending;
   for (const auto& each : all)
     used += {1, encode(each).size()};
-  if (used.operations > 2048 || used.bytes > 4 * limits::max_operation_bytes) return false;
+  if (used.operations > 2 * courier::most_operations
+      || used.bytes > 4 * limits::max_operation_bytes)
+    return false;
   // Most of the room stays free for this node's own clients. The offer of a key always fits.
   const bool is_crowded = queued_.operations + in_lane.operations > most_.operations / 4
                           || queued_.bytes + in_lane.bytes > most_.bytes / 4;
