@@ -11,6 +11,7 @@
 
 #include <atomic>
 #include <csignal>
+#include <cstdio>
 #include <fstream>
 #include <random>
 #include <thread>
@@ -147,6 +148,11 @@ BOOST_AUTO_TEST_CASE(operations_count_once_while_a_client_changes_between_two_no
   std::filesystem::remove(contract);
   const auto mesh = files.directory / "mesh";
   const auto key = (files.directory / "li-na.key").string();
+  // The nodes stop when this pipe closes, so also if the test fails or aborts.
+  const auto stop = "cat; " + std::string(TALLY_PROGRAM) + " down --within 10 --force --mesh "
+                    + mesh.string() + " > /dev/null";
+  const std::unique_ptr<FILE, int (*)(FILE*)> stopper(::popen(stop.c_str(), "we"), &::pclose);
+  BOOST_REQUIRE(stopper != nullptr);
   tally_says(files, "up --within 60");
   BOOST_REQUIRE(
       std::system((std::string(TALLY_PROGRAM) + " account key " + key + " > /dev/null").c_str())
@@ -154,7 +160,8 @@ BOOST_AUTO_TEST_CASE(operations_count_once_while_a_client_changes_between_two_no
   tally_says(files, "account add li-na --key " + key + ".pub");
   tally_says(files, "account admit li-na@hq --node coop");
   BOOST_REQUIRE(tally::poll_until(std::chrono::seconds(30), std::chrono::milliseconds(20), [&] {
-    return tally_says(files, "list mesh.accounts --node coop --where node=hq").find("coop") != std::string::npos;
+    return tally_says(files, "list mesh.accounts --node coop --where node=hq").find("coop")
+           != std::string::npos;
   }));
   client li_na(files);
   std::atomic<std::size_t> counted{0};
@@ -183,5 +190,4 @@ BOOST_AUTO_TEST_CASE(operations_count_once_while_a_client_changes_between_two_no
   BOOST_TEST_MESSAGE(counted << " operations, " << kills << " kills, " << li_na.changes
                              << " changes between the nodes");
   BOOST_TEST(li_na.changes > 0u);
-  tally_says(files, "down --within 10 --force");
 }
