@@ -247,6 +247,16 @@ checked<vote_count> count_votes(transaction& tx, const std::vector<value_map>& r
   return out;
 }
 
+/// S20.5: a thief can write to the lane of a rekeyed node until the closing block.
+checked<void> check_not_rekeyed(transaction& tx) {
+  TALLYMESH_TRY(const auto vm, gas_table_of(tx));
+  if (vm < gas_table::guarded_votes) return {};
+  TALLYMESH_TRY(const auto row, row_of(tx, std::string(tx.facts().who.node)));
+  // The sealing clears `rekeyed` a few blocks before the new key is in force.
+  if (find(row, is_newest_epoch(tx) ? "rekeyed" : "rekeyed_ms")) return refused("rekeyed");
+  return {};
+}
+
 checked<void> cast_vote(transaction& tx, const std::string& action, decision decide,
                         value_map given) {
   const auto& mesh = tx.rules().mesh();
@@ -256,6 +266,7 @@ checked<void> cast_vote(transaction& tx, const std::string& action, decision dec
   const auto* author = mesh.find_account(full_name(who));
   if (author == nullptr || !author->is_admin || !(alone || is_voter(mesh, who.node)))
     return refuse(outcome::forbidden, action);
+  TALLYMESH_CHECK(tx.without_gas([&] { return check_not_rekeyed(tx); }));
   if (find(given, "address") && !is_address(text_in(given, "address")))
     return refused("bad_address");
   // A flag that is false means the same as none.

@@ -167,6 +167,13 @@ public:
   checked<void> charge(std::uint64_t gas);
   std::uint64_t gas_used() const { return gas_used_; }
   std::uint64_t gas_limit() const { return gas_limit_; }
+  /// For a small read that older VMs do not pay for.
+  auto without_gas(const auto& reading) {
+    const auto used = gas_used_;
+    auto out = reading();
+    gas_used_ = used;
+    return out;
+  }
   /// Until it is destroyed, work is paid from a separate budget.
   class separate_gas {
   public:

@@ -472,6 +472,21 @@ BOOST_AUTO_TEST_CASE(s20_a_new_link_key_voids_the_votes_of_the_node) {
   BOOST_TEST(rows("mesh.survivors").empty());
 }
 
+BOOST_AUTO_TEST_CASE(s20_a_rekeyed_node_votes_again_only_after_the_closing_block) {
+  upgrade(carried_vms().back());
+  next_epoch({a, b, c});
+  const auto move_itself = [&] {
+    return act(d, "move_node", {{"name", "d"}, {"address", "x:1"}});
+  };
+  decide("rekey_node", {{"name", "d"}, {"link_key", public_of("new")}});
+  BOOST_TEST(move_itself() == "rekeyed");
+  BOOST_TEST(run(d, offer(d, "new")) == "done");
+  ready({a, b});
+  BOOST_TEST(move_itself() == "rekeyed");
+  ++now.epoch;
+  BOOST_TEST(move_itself() == "done");
+}
+
 BOOST_AUTO_TEST_CASE(s20_new_approval_rules_must_outlast_a_decided_removal) {
   add_voter();
   remove(e);

@@ -84,6 +84,7 @@ static std::string refusal_in(const json::value& receipt) {
       {"bad_name", "this name has a meaning in the rights of contracts; choose another one"},
       {"settlement_rules", "only this node may change the rules of settlement; give this right "
                            "to another one first"},
+      {"rekeyed", "a rekeyed node can vote again when its new vote key is in force"},
       {"key_taken", "a node already has this key"},
       {"unsettled_money", "the node has unsettled money; see `tally settle --help`, or let all "
                           "voters use --force"},
