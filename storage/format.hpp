@@ -5,6 +5,6 @@
 
 namespace tallymesh::storage {
 
-constexpr std::uint32_t store_format = 11;
+constexpr std::uint32_t store_format = 12;
 
 } // namespace tallymesh::storage

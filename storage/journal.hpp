@@ -13,7 +13,7 @@ namespace tallymesh::storage {
 /// content of all earlier entries, which are then overwritten.
 class journal {
 public:
-  static constexpr std::size_t page_bytes = 4096, most_entries = 32;
+  static constexpr std::size_t page_bytes = 4096, most_entries = 128;
 
   journal(std::string_view store, std::filesystem::path file)
       : kind_{store, "journal", hex_name}, file_(std::move(file)) {}

@@ -24,9 +24,10 @@ std::optional<bytes_view> journaled::snapshot::get(const bytes& key) const {
   return at == newest.end() ? std::nullopt : std::optional<bytes_view>(at->second);
 }
 
-std::shared_ptr<const journaled::record_map> journaled::newest() const {
+void journaled::load() const {
+  if (const std::shared_lock lock(mutex_); newest_) return;
   const std::lock_guard lock(mutex_);
-  if (newest_) return newest_;
+  if (newest_) return;
   record_map found;
   if (const auto generation = read_generation(read_transaction(env_)); generation > 0)
     for (const auto& entry : file_.read(generation))
@@ -36,12 +37,7 @@ std::shared_ptr<const journaled::record_map> journaled::newest() const {
           fail(errc::damaged, env_.where() + ": an entry of the journal is too short");
         found.emplace(to_bytes(key), value);
       }
-  return newest_ = std::make_shared<const record_map>(std::move(found));
-}
-
-void journaled::set_newest(record_map x) {
-  const std::lock_guard lock(mutex_);
-  newest_ = std::make_shared<const record_map>(std::move(x));
+  newest_ = std::move(found);
 }
 
 result<void> journaled::add(const record_map& fresh, const change_function& also) {
@@ -59,20 +55,19 @@ result<void> journaled::add(const record_map& fresh, const change_function& also
         t.put(records, key, value);
       if (also) also(t);
     });
-  auto all = *newest();
-  all.insert(fresh.begin(), fresh.end());
-  set_newest(std::move(all));
+  const std::lock_guard lock(mutex_);
+  newest_->insert(fresh.begin(), fresh.end());
   return {};
 }
 
 result<void> journaled::commit(const change_function& also) {
-  TALLYMESH_TRY(const auto held, environment::guarded([&] { return newest(); }));
+  TALLYMESH_CHECK(environment::guarded([&] { load(); }));
   // An interrupted entry of an earlier process must not mix with a new one in its generation.
   const bool renew = !file_.is_unused();
   std::uint64_t generation = 0;
   file_.end(); // after an error it is unknown which generation is on disk
   TALLYMESH_CHECK(env_.write([&](write_transaction& t) {
-    for (const auto& [key, value] : *held)
+    for (const auto& [key, value] : *newest_)
       t.put(records, key, value);
     if (also) also(t);
     generation = read_generation(t);
@@ -81,7 +76,8 @@ result<void> journaled::commit(const change_function& also) {
     const auto key = as_bytes(generation_key);
     t.put(generations, key, seal_record(generation_kind, key, height_key(generation)));
   }));
-  set_newest({});
+  const std::lock_guard lock(mutex_);
+  newest_->clear();
   file_.begin(generation);
   return {};
 }

@@ -6,6 +6,7 @@
 #include "storage/journal.hpp"
 
 #include <map>
+#include <shared_mutex>
 
 namespace tallymesh::storage {
 
@@ -27,9 +28,10 @@ public:
   template <class F>
   auto read(F&& body) const {
     return environment::guarded([&] {
-      const auto held = newest(); // first, because a commit moves them to LMDB
+      load();
+      const std::shared_lock lock(mutex_); // first, because a commit moves records to LMDB
       const read_transaction t(env_);
-      return body(snapshot{t, *held});
+      return body(snapshot{t, *newest_});
     });
   }
 
@@ -45,13 +47,12 @@ public:
   result<void> wipe();
 
 private:
-  std::shared_ptr<const record_map> newest() const;
-  void set_newest(record_map x);
+  void load() const;
 
   environment& env_;
   journal file_;
-  mutable std::mutex mutex_;
-  mutable std::shared_ptr<const record_map> newest_; ///< read on first use
+  mutable std::shared_mutex mutex_;
+  mutable std::optional<record_map> newest_; ///< read on first use
 };
 
 } // namespace tallymesh::storage

@@ -75,7 +75,7 @@ public:
 
 private:
   void check(const ledger_commit& x) const;
-  void put_block(const ledger_commit& x);
+  void put_block(const ledger_commit& x, bytes_view packed);
   void collect(const ledger_commit& x);
   table_record& table(const std::string& name);
   void put_operations();
@@ -119,17 +119,20 @@ void appender::check(const ledger_commit& x) const {
     refuse(x, "does not name the voters that this node expects for the next epoch");
 }
 
-void appender::put_block(const ledger_commit& x) {
-  const auto key = height_key(x.block->content.height);
+void appender::put_block(const ledger_commit& x, bytes_view packed) {
+  const auto height = x.block->content.height;
+  const auto key = height_key(height);
   auto record = record_of(*x.block);
   // Observers have numbers between those of voters. Their empty lanes are left out.
   for (const auto& tip : x.full_cut)
     if (tip.seq > 0 || &tip == &x.full_cut.back()) record.full_cut.push_back(tip);
   record.execution = x.execution;
-  cursor(t_, blocks).append(key, seal_record(block_kind, key, encode(record)));
+  cursor at(t_, blocks);
+  at.append(part_key(height, block_part::execution), packed);
   if (x.finalization)
-    cursor(t_, finalizations)
-        .append(key, seal_record(finalization_kind, key, encode(*x.finalization)));
+    at.append(part_key(height, block_part::finalization),
+              seal_record(finalization_kind, key, encode(*x.finalization)));
+  at.append(part_key(height, block_part::block), seal_record(block_kind, key, encode(record)));
   if (x.handover) t_.put(epochs, key, seal_record(handover_kind, key, encode(*x.handover)));
 }
 
@@ -181,8 +184,7 @@ void appender::collect(const ledger_commit& x) {
 
 void appender::append(const ledger_commit& x, bytes_view packed) {
   check(x);
-  put_block(x);
-  cursor(t_, executions).append(height_key(x.block->content.height), packed);
+  put_block(x, packed);
   collect(x);
   head_ = head_of(*x.block, x.full_cut, x.execution);
 }

@@ -27,16 +27,16 @@ public:
   void finish() {
     if (!std::exchange(changed_, false)) return;
     const auto key = height_key(what_.height);
-    const auto block = t_.get(blocks, key);
+    const auto block = t_.get(blocks, part_key(what_.height, block_part::block));
     if (!block || to_block(key, *block).execution != execution_digest(what_))
       fail_damaged(execution_kind, key, "it does not match its digest");
-    t_.put(executions, key, pack(what_));
+    t_.put(blocks, part_key(what_.height, block_part::execution), pack(what_));
   }
 
 private:
   void load(block_height height) {
     const auto key = height_key(height);
-    const auto value = t_.get(executions, key);
+    const auto value = t_.get(blocks, part_key(height, block_part::execution));
     if (!value) fail_damaged(execution_kind, key, "a change names it and it is not there");
     what_ =
         decode_record<execution>(execution_kind, key, execution_view(height, *value).encoded());

@@ -56,7 +56,7 @@ stored_block to_block(bytes_view key, bytes_view value) {
 ledger_head read_head(const transaction& t, const ledger_head& genesis) {
   cursor at(t, blocks);
   if (!at.last()) return genesis;
-  auto x = to_block(at.key(), at.value());
+  auto x = to_block(height_key(field_reader{at.key()}.integer<block_height>()), at.value());
   return head_of(*x.block, std::move(x.full_cut), x.execution);
 }
 
@@ -71,30 +71,30 @@ namespace {
 
 stored_block read_block(const transaction& t, block_height height) {
   const auto key = height_key(height);
-  const auto value = t.get(blocks, key);
+  const auto value = t.get(blocks, part_key(height, block_part::block));
   if (!value) fail_no_height(height);
   return to_block(key, *value);
 }
 
 std::optional<certificate> read_finalization(const transaction& t, block_height height) {
   const auto key = height_key(height);
-  const auto value = t.get(finalizations, key);
+  const auto value = t.get(blocks, part_key(height, block_part::finalization));
   if (!value) return std::nullopt;
   return decode_record<certificate>(finalization_kind, key,
                                     open_record(finalization_kind, key, *value));
 }
 
 execution_view view_execution(const transaction& t, block_height height) {
-  const auto value = t.get(executions, height_key(height));
+  const auto value = t.get(blocks, part_key(height, block_part::execution));
   if (!value) fail_no_height(height);
   return {height, *value};
 }
 
 constexpr block_height no_height = UINT64_MAX;
 
-/// The first height in `of` at or above `from`.
-block_height next_height(const transaction& t, database of, block_height from) {
-  cursor at(t, of);
+/// Of the first closing block at or above `from`.
+block_height next_closing_height(const transaction& t, block_height from) {
+  cursor at(t, epochs);
   return at.seek(height_key(from)) ? field_reader{at.key()}.integer<std::uint64_t>()
                                    : no_height;
 }
@@ -106,17 +106,17 @@ handover to_handover(bytes_view key, bytes_view value) {
 /// The last height of a range: see `ledger::range`.
 block_height end_of_range(const transaction& t, block_height from, std::size_t max_blocks,
                           std::size_t max_bytes) {
-  block_height end = 0;
-  std::size_t taken = 0, count = 0;
-  cursor at(t, blocks);
-  for (bool more = at.seek(height_key(from)); more && count < max_blocks; more = at.next()) {
-    taken += at.value().size();
-    if (taken > max_bytes) break;
-    const auto height = from + count++;
-    if (t.get(finalizations, height_key(height))) end = height;
+  const auto closing = next_closing_height(t, from);
+  auto end = no_height;
+  std::size_t taken = 0;
+  for (auto height = from; height <= closing; ++height) {
+    const auto record = t.get(blocks, part_key(height, block_part::block));
+    if (!record) break;
+    taken += record->size();
+    if (end != no_height && (taken > max_bytes || height - from >= max_blocks)) break;
+    if (height == closing || t.get(blocks, part_key(height, block_part::finalization)))
+      end = height;
   }
-  if (end == 0) end = next_height(t, finalizations, from);
-  end = std::min(end, next_height(t, epochs, from));
   if (end == no_height)
     fail(errc::not_found,
          "ledger: no finalized block from height " + std::to_string(from) + " on");
@@ -329,8 +329,8 @@ result<std::unique_ptr<ledger>> ledger::open(const std::filesystem::path& direct
                                              const signing_domain& domain, durability how) {
   environment::description about;
   about.store = "ledger";
-  about.databases = {"blocks", "finalizations", "executions", "operations", "rows",  "indexes",
-                     "tables", "hidden",        "erasing",    "changed",    "epochs"};
+  about.databases = {"blocks", "operations", "rows",    "indexes", "tables",
+                     "hidden", "erasing",    "changed", "epochs"};
   about.chain = domain.chain;
   about.sync_every_commit = how == durability::synced;
   TALLYMESH_TRY(auto env, environment::open(directory, std::move(about)));

@@ -13,8 +13,15 @@ extern template result<handover> decode<handover>(bytes_view);
 
 namespace tallymesh::storage::ledger_records {
 
-constexpr database blocks = 0, finalizations = 1, executions = 2, operations = 3, rows = 4,
-                   indexes = 5, tables = 6, hidden = 7, erasing = 8, changed = 9, epochs = 10;
+constexpr database blocks = 0, operations = 1, rows = 2, indexes = 3, tables = 4, hidden = 5,
+                   erasing = 6, changed = 7, epochs = 8;
+/// The records of a height are neighbours in `blocks`, so that a small block changes few pages.
+enum class block_part : std::uint8_t { execution, finalization, block };
+inline bytes part_key(block_height height, block_part part) {
+  auto key = height_key(height);
+  key.push_back(static_cast<std::uint8_t>(part));
+  return key;
+}
 /// The one key of `erasing`.
 inline constexpr std::string_view through_key = "through";
 
