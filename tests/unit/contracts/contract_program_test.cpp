@@ -542,7 +542,7 @@ BOOST_AUTO_TEST_CASE(the_digest_of_the_gas_table_is_fixed) {
   // then update the digest here and in configs/examples.
 #ifdef __x86_64__
   BOOST_TEST(vm_digest().hex()
-             == "0a3a8b3528312733b737ed8c24ab8ffaf1f77c2803bb2a4356c4dc8de5852bef");
+             == "1e8a2a87089a4df895b1c9aa6853b541437ef42f12f4d3e6c9b01b99c25b254b");
 #endif
 }
 

@@ -2,6 +2,7 @@
 #include "actors/gateway/api/answers.hpp"
 #include "actors/gateway/api/cursor.hpp"
 #include "contracts/comparison/comparison.hpp"
+#include "contracts/execution/builtin_rows.hpp"
 #include "gateway_fixture.hpp"
 #include "messages/encoding.hpp"
 
