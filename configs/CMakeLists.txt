@@ -13,7 +13,7 @@ add_library(tallymesh_configs STATIC
   tokens.cpp
   xml_config.cpp
 )
-tallymesh_cold_target(tallymesh_configs)
+tallymesh_warm_target(tallymesh_configs)
 target_link_libraries(tallymesh_configs
   PUBLIC tallymesh_messages tallymesh_text
   PRIVATE tomlplusplus::tomlplusplus cereal::cereal Boost::json PkgConfig::sodium)

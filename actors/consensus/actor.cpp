@@ -9,7 +9,7 @@ namespace {
 constexpr std::size_t range_blocks = 256;
 constexpr std::size_t range_bytes = 1024 * 1024;
 
-struct actor_state : node::machine_state<machine, effect> {
+struct actor_state : node::machine_state<machine, effect, persist> {
   static inline const char* name = "consensus";
   std::deque<view_number> prunes; ///< of the last blocks, not yet carried out
   bool logged_survivors = false;
@@ -120,6 +120,7 @@ settings machine_settings(const node::context& context, const node::epoch_state&
   x.keys = epoch.keys;
   x.retired = epoch.retired;
   x.delta_ms = context.config.consensus.delta.count();
+  x.follow_batch_delay(context.config.mempool.batch_delay.count());
   return x;
 }
 

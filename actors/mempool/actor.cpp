@@ -10,7 +10,7 @@ namespace {
 constexpr std::size_t served_bytes = 2 * 1024 * 1024;
 constexpr std::size_t served_batches = 64;
 
-struct actor_state : node::machine_state<machine, effect> {
+struct actor_state : node::machine_state<machine, effect, persist> {
   static inline const char* name = "mempool";
   /// Submissions that are not answered yet, by ticket.
   struct client {

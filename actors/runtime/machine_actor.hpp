@@ -1,6 +1,6 @@
 // What the actors of consensus and the mempool have in common. Each runs a machine, and carries
-// out its effects in order. Effects wait until all messages in the mailbox are handled, so that
-// one commit stores what they persist (S15).
+// out its effects in order. From the first one that persists something, effects wait until all
+// messages in the mailbox are handled, so that one commit stores all of it (S15).
 #pragma once
 
 #include "actors/machines/events.hpp"
@@ -8,11 +8,11 @@
 #include "actors/runtime/wiring.hpp"
 #include "messages/overload.hpp"
 
-#include <spdlog/spdlog.h>
+#include "actors/runtime/log.hpp"
 
 namespace tallymesh::node {
 
-template <class Machine, class Effect>
+template <class Machine, class Effect, class Persist>
 struct machine_state {
   context_ptr context;
   wiring_ptr wired;
@@ -22,6 +22,12 @@ struct machine_state {
   class alarm alarm;
   std::vector<Effect> effects; ///< not carried out yet
   bool flush_due = false;
+  std::function<void()> flush;
+
+  bool needs_commit() const {
+    return std::ranges::any_of(
+        effects, [](const auto& x) { return std::holds_alternative<Persist>(x); });
+  }
 };
 
 template <class Self, class Event>
@@ -30,7 +36,10 @@ void apply(Self* self, Event x) {
   if (!state.machine) return; // peers repeat what matters
   auto effects = state.machine->handle({now(), std::move(x)});
   std::move(effects.begin(), effects.end(), std::back_inserter(state.effects));
-  if (!std::exchange(state.flush_due, true)) self->send(self, flush_atom::value);
+  if (state.flush_due) return;
+  if (!state.needs_commit()) return state.flush();
+  state.flush_due = true;
+  self->send(self, flush_atom::value);
 }
 
 /// Passes all items of the `Persist` effects to `store`, then each effect to `carry_out`.
@@ -73,6 +82,7 @@ void report_peer(Self* self, node_index peer) {
 /// stored.
 template <class Self, class MakeMachine, class Flush>
 caf::message_handler common_messages(Self* self, MakeMachine make_machine, Flush flush) {
+  self->state.flush = [=] { flush(self); };
   const auto start = [=] {
     self->state.epoch = self->state.context->epoch();
     make_machine(self->state);

@@ -28,6 +28,11 @@ struct settings {
   std::size_t undelivered_blocks = 64;      ///< passed to the executor, not yet executed
   bool trusts_every_vote = false;           ///< ignores S16.4; for attackers in the simulator
   bool retired = false; ///< this node has left the mesh, so it asks for no more blocks (S28)
+
+  /// A node that collects operations only briefly does not wait long for batches either.
+  void follow_batch_delay(std::int64_t delay_ms) {
+    gather_ms = std::min(gather_ms, delay_ms / 2);
+  }
 };
 
 using tallymesh::kept_block;

@@ -738,8 +738,8 @@ void machine::on(const cut_finalized& x) {
   expected_operations_ = unfinal + submitted_.queued().operations;
   // The more is queued already, the less there is to gain, and the more operations would wait.
   expected_until_ms_ = now_ms_
-                       + settings_.regroup_ms * unfinal * unfinal
-                             / (expected_operations_ * expected_operations_);
+                       + std::min(settings_.regroup_ms, settings_.batch_delay_ms / 3) * unfinal
+                             * unfinal / (expected_operations_ * expected_operations_);
 }
 
 // --- fetching

@@ -119,6 +119,8 @@ void tallymesh::tally::add_scaling(command& program) {
   added.option("--uplink-mbit", x->uplink_mbit, "Outgoing Mbit/s of each node", 10, 1'000'000);
   added.option("--km-ns", x->km_ns, "Delay for each kilometre of distance", 0, 100'000);
   added.option("--hop-us", x->hop_us, "Delay within a city", 0, 100'000);
+  added.option("--batch-delay-ms", x->batch_delay_ms, "As mempool.batch_delay_ms in node.toml",
+               0, 1000);
   added.option("--svg", x->svg, "Draw the results into this file");
   added.on_run([x](const invocation& args) { return scaling::run(*x, args); });
 }

@@ -56,11 +56,15 @@ public:
     for (node_index i = 0; i < count; ++i) {
       batches_.add_key(domain_.epoch, simulation::quick_vote_key(i, 0));
       const auto keys = charged(simulation::quick_credentials(i, count, domain_));
-      nodes_.push_back({i,
-                        {consensus::machine({members, keys}, batches_.recover_agreement(i))},
-                        {mempool::machine({members, keys},
-                                          batches_.recover_lanes(mempool::lane_trust::unsure))},
-                        simulation::empty_cut(count)});
+      consensus::settings agreement{members, keys};
+      mempool::settings lanes{members, keys};
+      lanes.batch_delay_ms = static_cast<std::int64_t>(costs_.batch_delay_ms);
+      agreement.follow_batch_delay(lanes.batch_delay_ms);
+      nodes_.push_back(
+          {i,
+           {consensus::machine(agreement, batches_.recover_agreement(i))},
+           {mempool::machine(lanes, batches_.recover_lanes(mempool::lane_trust::unsure))},
+           simulation::empty_cut(count)});
       for (node_index to = 0; to < count; ++to)
         nodes_[i].delay_us.push_back(costs_.hop_us + distance_km(i, to) * costs_.km_ns / 1000);
     }
