@@ -5,6 +5,29 @@ foreach(name settlement distribution lifecycle erasure reconciliation)
 endforeach()
 configure_file(builtin/sources.cpp.in builtin/sources.cpp @ONLY)
 
+# What runs when contracts, accounts or members change, and not for ordinary operations.
+add_library(tallymesh_contracts_cold OBJECT
+  lua/code_check.cpp
+  lua/constructors.cpp
+  lua/explain_access.cpp
+  lua/parser.cpp
+  lua/program_tests.cpp
+  lua/source_map.cpp
+  execution/activation.cpp
+  execution/members.cpp
+  execution/rules_in_force.cpp
+  execution/test_runner.cpp
+  builtin/accounts.cpp
+  builtin/erasure.cpp
+  builtin/lifecycle.cpp
+  builtin/membership.cpp
+  builtin/reconciliation.cpp
+  builtin/settlement_periods.cpp
+  ${CMAKE_CURRENT_BINARY_DIR}/builtin/sources.cpp
+)
+tallymesh_cold_target(tallymesh_contracts_cold)
+target_link_libraries(tallymesh_contracts_cold PRIVATE tallymesh_messages lua::cxx)
+
 # Folders from the lowest layer to the highest; README.md says what each holds.
 add_library(tallymesh_contracts STATIC
   model/contract.cpp
@@ -20,44 +43,28 @@ add_library(tallymesh_contracts STATIC
   comparison/comparison.cpp
   comparison/set_sketch.cpp
   lua/arena.cpp
-  lua/code_check.cpp
-  lua/constructors.cpp
-  lua/explain_access.cpp
   lua/host.cpp
   lua/library.cpp
   lua/library_decimals.cpp
   lua/library_strings.cpp
   lua/library_tables.cpp
-  lua/parser.cpp
   lua/pattern.cpp
   lua/program.cpp
   lua/program_context.cpp
-  lua/program_tests.cpp
   lua/program_values.cpp
   lua/sandbox.cpp
-  lua/source_map.cpp
   lua/vm_version.cpp
-  execution/activation.cpp
   execution/builtin_rows.cpp
   execution/engine.cpp
-  execution/members.cpp
-  execution/rules_in_force.cpp
   execution/transaction.cpp
   execution/transaction_host.cpp
-  execution/test_runner.cpp
-  builtin/accounts.cpp
   builtin/builtins.cpp
   builtin/distribution.cpp
-  builtin/erasure.cpp
-  builtin/lifecycle.cpp
-  builtin/membership.cpp
   builtin/netting.cpp
-  builtin/reconciliation.cpp
   builtin/settlement.cpp
   builtin/settlement_book.cpp
-  builtin/settlement_periods.cpp
   builtin/zero_sum.cpp
-  ${CMAKE_CURRENT_BINARY_DIR}/builtin/sources.cpp
+  $<TARGET_OBJECTS:tallymesh_contracts_cold>
 )
 tallymesh_target(tallymesh_contracts)
 target_link_libraries(tallymesh_contracts PUBLIC tallymesh_messages PRIVATE lua::cxx)

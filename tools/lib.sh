@@ -40,7 +40,7 @@ install_packages() {
   mapfile -t missing < <(missing_packages "$@")
   if [ "${#missing[@]}" -eq 0 ]; then return; fi
   say "installing ${missing[*]}"
-  as_root apt-get update -qq
+  as_root apt-get update -qq -o Acquire::Languages=none
   as_root env DEBIAN_FRONTEND=noninteractive \
     apt-get install -y -qq --no-install-recommends "${missing[@]}" > /dev/null
 }

@@ -7,8 +7,8 @@
 #include "contracts/builtin/zero_sum.hpp"
 #include "contracts/execution/rules_in_force.hpp"
 
+#include "actors/runtime/log.hpp"
 #include <algorithm>
-#include <spdlog/spdlog.h>
 
 namespace tallymesh::contract_executor {
 

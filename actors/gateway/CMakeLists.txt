@@ -11,7 +11,7 @@ target_link_libraries(tallymesh_gateway_json PUBLIC tallymesh_contracts PRIVATE 
 # XML messages of other systems, also to try out a mapping.
 add_library(tallymesh_gateway_xml STATIC xml/documents.cpp xml/elements.cpp xml/exchange.cpp
   xml/verdict.cpp)
-tallymesh_cold_target(tallymesh_gateway_xml)
+tallymesh_warm_target(tallymesh_gateway_xml)
 target_link_libraries(tallymesh_gateway_xml
   PUBLIC tallymesh_gateway_json tallymesh_configs tallymesh_text PRIVATE Boost::json)
 
@@ -26,7 +26,7 @@ add_library(tallymesh_http STATIC
   http/transport.cpp
   http/worker_pool.cpp
 )
-tallymesh_cold_target(tallymesh_http)
+tallymesh_warm_target(tallymesh_http)
 target_link_libraries(tallymesh_http
   PUBLIC tallymesh_gateway_json PRIVATE OpenSSL::SSL OpenSSL::Crypto spdlog::spdlog Threads::Threads ZLIB::ZLIB)
 
@@ -82,7 +82,7 @@ add_library(tallymesh_gateway STATIC
   xml_messages.cpp
   ${CMAKE_CURRENT_BINARY_DIR}/openapi.cpp
 )
-tallymesh_cold_target(tallymesh_gateway operations.cpp)
+tallymesh_warm_target(tallymesh_gateway operations.cpp)
 target_link_libraries(tallymesh_gateway
   PUBLIC tallymesh_http tallymesh_gateway_xml tallymesh_text tallymesh_configs tallymesh_storage
     tallymesh_ledger_tables

@@ -4,7 +4,7 @@
 #include "actors/gateway/reads/readings.hpp"
 #include "actors/gateway/server.hpp"
 
-#include <spdlog/spdlog.h>
+#include "actors/runtime/log.hpp"
 
 CAF_ALLOW_UNSAFE_MESSAGE_TYPE(tallymesh::gateway::report_function)
 

@@ -2,7 +2,7 @@
 
 #include "actors/introspector/sessions.hpp"
 
-#include <spdlog/spdlog.h>
+#include "actors/runtime/log.hpp"
 
 namespace tallymesh::introspector {
 

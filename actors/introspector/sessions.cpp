@@ -1,6 +1,6 @@
 #include "actors/introspector/sessions.hpp"
 
-#include <spdlog/spdlog.h>
+#include "actors/runtime/log.hpp"
 
 namespace tallymesh::introspector {
 

@@ -2,8 +2,8 @@
 #include "actors/introspector/sessions.hpp"
 #include "actors/runtime/log_tap.hpp"
 
+#include "actors/runtime/log.hpp"
 #include <span>
-#include <spdlog/spdlog.h>
 
 namespace tallymesh::introspector {
 

@@ -1,6 +1,6 @@
 #include "actors/ledger_writer/actor.hpp"
 
-#include <spdlog/spdlog.h>
+#include "actors/runtime/log.hpp"
 
 namespace tallymesh::ledger_writer {
 

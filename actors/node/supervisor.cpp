@@ -10,8 +10,8 @@
 #include "actors/runtime/switchboard.hpp"
 #include "actors/steward/actor.hpp"
 
+#include "actors/runtime/log.hpp"
 #include <deque>
-#include <spdlog/spdlog.h>
 
 namespace tallymesh::node {
 

@@ -10,7 +10,7 @@ add_library(tallymesh_peer_link STATIC
   session.cpp
   tls_session.cpp
 )
-tallymesh_cold_target(tallymesh_peer_link)
+tallymesh_warm_target(tallymesh_peer_link)
 target_precompile_headers(tallymesh_peer_link REUSE_FROM tallymesh_runtime)
 target_link_libraries(tallymesh_peer_link PUBLIC tallymesh_runtime
   PRIVATE OpenSSL::SSL OpenSSL::Crypto spdlog::spdlog)

@@ -2,9 +2,9 @@
 
 #include "actors/peer_link/resolver.hpp"
 
+#include "actors/runtime/log.hpp"
 #include <caf/all.hpp>
 #include <caf/io/middleman.hpp>
-#include <spdlog/spdlog.h>
 
 #include <cerrno>
 #include <cstring>

@@ -1,7 +1,7 @@
 // Connections of operators: how many there may be, and which keys are blocked.
 #include "actors/peer_link/hub.hpp"
 
-#include <spdlog/spdlog.h>
+#include "actors/runtime/log.hpp"
 
 #include <algorithm>
 

@@ -2,11 +2,11 @@
 
 #include "actors/reconciler/child_process.hpp"
 
+#include "actors/runtime/log.hpp"
 #include <boost/json.hpp>
 #include <cstdlib>
 #include <ctime>
 #include <poll.h>
-#include <spdlog/spdlog.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 

@@ -11,9 +11,9 @@ add_library(tallymesh_runtime STATIC
   switchboard.cpp
   vote_keys.cpp
 )
-tallymesh_cold_target(tallymesh_runtime)
+tallymesh_warm_target(tallymesh_runtime)
 target_compile_definitions(tallymesh_runtime PUBLIC TALLYMESH_VERSION="${PROJECT_VERSION}")
-target_precompile_headers(tallymesh_runtime PRIVATE <caf/all.hpp> <spdlog/spdlog.h>)
+target_precompile_headers(tallymesh_runtime PRIVATE <caf/all.hpp> log.hpp)
 target_link_libraries(tallymesh_runtime
   PUBLIC tallymesh_ledger_tables tallymesh_configs CAF::core CAF::io
   PRIVATE spdlog::spdlog)

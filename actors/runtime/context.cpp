@@ -3,10 +3,10 @@
 #include "actors/runtime/ledger_tables.hpp"
 #include "contracts/execution/rules_in_force.hpp"
 
+#include "actors/runtime/log.hpp"
 #include <chrono>
 #include <cstdlib>
 #include <ctime>
-#include <spdlog/spdlog.h>
 #include <unistd.h>
 
 namespace tallymesh::node {

@@ -3,7 +3,7 @@
 #include "actors/runtime/context.hpp"
 #include "messages/overload.hpp"
 
-#include <spdlog/spdlog.h>
+#include "actors/runtime/log.hpp"
 
 namespace tallymesh::node {
 

@@ -2,7 +2,7 @@
 
 #include "actors/runtime/running.hpp"
 
-#include <spdlog/spdlog.h>
+#include "actors/runtime/log.hpp"
 
 namespace tallymesh::introspector {
 

@@ -1,6 +1,6 @@
 #include "actors/runtime/switchboard.hpp"
 
-#include <spdlog/spdlog.h>
+#include "actors/runtime/log.hpp"
 
 namespace tallymesh::node {
 

@@ -1,8 +1,8 @@
 #include "actors/runtime/vote_keys.hpp"
 
+#include "actors/runtime/log.hpp"
 #include <fcntl.h>
 #include <fstream>
-#include <spdlog/spdlog.h>
 #include <unistd.h>
 
 namespace tallymesh::node {

@@ -1,7 +1,7 @@
 #include "actors/steward/actor.hpp"
 
+#include "actors/runtime/log.hpp"
 #include <algorithm>
-#include <spdlog/spdlog.h>
 
 namespace tallymesh::steward {
 

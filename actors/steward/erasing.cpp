@@ -3,10 +3,10 @@
 #include "contracts/builtin/erasure.hpp"
 #include "contracts/execution/members.hpp"
 
+#include "actors/runtime/log.hpp"
 #include <algorithm>
 #include <map>
 #include <set>
-#include <spdlog/spdlog.h>
 
 namespace tallymesh::steward {
 

@@ -2,7 +2,7 @@
 
 #include "contracts/builtin/membership.hpp"
 
-#include <spdlog/spdlog.h>
+#include "actors/runtime/log.hpp"
 
 namespace tallymesh::steward {
 

@@ -3,8 +3,8 @@
 #include "actors/runtime/ledger_tables.hpp"
 #include "actors/steward/candidates.hpp"
 
+#include "actors/runtime/log.hpp"
 #include <algorithm>
-#include <spdlog/spdlog.h>
 
 namespace tallymesh::steward {
 

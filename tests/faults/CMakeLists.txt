@@ -9,7 +9,7 @@ add_library(tallymesh_fault_scripts OBJECT
   reduction.cpp
   simulated.cpp
 )
-tallymesh_cold_target(tallymesh_fault_scripts)
+tallymesh_warm_target(tallymesh_fault_scripts)
 target_link_libraries(tallymesh_fault_scripts PUBLIC tallymesh_faults_language Threads::Threads)
 
 add_library(tallymesh_faults STATIC $<TARGET_OBJECTS:tallymesh_fault_scripts>)
@@ -35,7 +35,7 @@ add_library(tallymesh_faults_power_loss STATIC
   power_loss_checks.cpp
   power_loss_recording.cpp
 )
-tallymesh_cold_target(tallymesh_faults_power_loss)
+tallymesh_warm_target(tallymesh_faults_power_loss)
 target_link_libraries(tallymesh_faults_power_loss PUBLIC tallymesh_faults tallymesh_faults_real
   tallymesh_machines tallymesh_storage tallymesh_configs)
 # On an idle machine it takes 15 s.

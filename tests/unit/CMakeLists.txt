@@ -67,6 +67,10 @@ target_compile_definitions(unit_program_differential PRIVATE
 
 tallymesh_test(unit_lifecycle LABEL unit SANITIZE LINK tallymesh_contracts SOURCES contracts/contract_lifecycle_test.cpp)
 
+foreach(test unit_contracts unit_program unit_settlement)
+  tallymesh_link_first(${test} messages contracts)
+endforeach()
+
 # The tests that the contracts of the library hold themselves, as a person runs them.
 foreach(name divisions orders interconnect)
   add_test(NAME unit_library_${name}

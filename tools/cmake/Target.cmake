@@ -13,7 +13,7 @@ function(tallymesh_target name)
     # in the included files of a unity build.
     target_compile_options(${name} PRIVATE -Wno-restrict -Wno-subobject-linkage)
     # The compiler collects its garbage less often.
-    target_compile_options(${name} PRIVATE --param=ggc-min-heapsize=524288)
+    target_compile_options(${name} PRIVATE --param=ggc-min-heapsize=1048576)
   endif()
   if(TALLYMESH_SANITIZE)
     target_compile_options(${name} PUBLIC -fsanitize=${TALLYMESH_SANITIZE}
@@ -26,15 +26,28 @@ function(tallymesh_target name)
   endif()
 endfunction()
 
-# For code that takes little time to run: less optimisation saves a third of the time to compile it.
-# Further arguments are sources that are fully optimised all the same.
-function(tallymesh_cold_target name)
+# For code that takes a small part of the time of an operation: less optimisation saves a third of the time to
+# compile it. Further arguments are sources that are fully optimised all the same.
+function(tallymesh_warm_target name)
   tallymesh_target(${name})
   target_compile_options(${name} PRIVATE $<IF:$<CONFIG:Debug>,-O0,-O1>)
-  set_target_properties(${name} PROPERTIES UNITY_BUILD_BATCH_SIZE 32)
   if(ARGN AND CMAKE_BUILD_TYPE STREQUAL Release)
     set_source_files_properties(${ARGN} PROPERTIES COMPILE_OPTIONS -O2)
   endif()
+endfunction()
+
+# For code that does not run for each operation or row. With g++, -Og compiles faster than any other level.
+function(tallymesh_cold_target name)
+  tallymesh_target(${name})
+  target_compile_options(${name} PRIVATE $<IF:$<CONFIG:Debug>,-O0,-Og>)
+endfunction()
+
+# tallymesh_link_first(PROGRAM LAYER...): the linker keeps the first copy of each inline function, so the most
+# optimised layers must come first.
+function(tallymesh_link_first name)
+  foreach(layer ${ARGN})
+    target_sources(${name} PRIVATE $<TARGET_OBJECTS:tallymesh_${layer}>)
+  endforeach()
 endfunction()
 
 # A program that asks for memory as a node does: with jemalloc, which costs a node a tenth less processor

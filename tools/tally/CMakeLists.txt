@@ -1,3 +1,8 @@
+# Options, help and output; also for tallyd.
+add_library(tallymesh_command_line STATIC command.cpp output.cpp)
+tallymesh_cold_target(tallymesh_command_line)
+target_link_libraries(tallymesh_command_line PUBLIC tallymesh_configs PRIVATE CLI11::CLI11)
+
 # What runs for each row of a large file.
 add_library(tallymesh_tally_rows OBJECT
   loader.cpp
@@ -9,25 +14,30 @@ add_library(tallymesh_tally_rows OBJECT
   source/column_form.cpp
   source/json_rows.cpp
   source/lines.cpp
+  source/query.cpp
+  source/xlsx.cpp
 )
-tallymesh_target(tallymesh_tally_rows)
-target_compile_options(tallymesh_tally_rows PRIVATE $<$<CONFIG:Debug>:-O0>) # halves the time with sanitizers
-target_link_libraries(tallymesh_tally_rows PRIVATE tallymesh_configs Boost::json)
+tallymesh_warm_target(tallymesh_tally_rows)
+target_link_libraries(tallymesh_tally_rows PRIVATE tallymesh_configs Boost::json PkgConfig::mariadb PkgConfig::odbc)
 
 # What the commands are made of, apart from them so that tests can drive it.
 add_library(tallymesh_tally STATIC $<TARGET_OBJECTS:tallymesh_tally_rows>
   certificates/consistency.cpp
   certificates/erasure.cpp
   certificates/parts.cpp
-  command.cpp
   comparison.cpp
   contract_draft.cpp
   contract_files.cpp
   http_client.cpp
   inbox_file.cpp
+  membership/change.cpp
+  membership/commands.cpp
+  membership/directory.cpp
+  membership/invitation.cpp
+  membership/overview.cpp
+  membership/upgrade.cpp
   mesh.cpp
   operations.cpp
-  output.cpp
   processes.cpp
   proposals.cpp
   reconcile/causes.cpp
@@ -37,14 +47,12 @@ add_library(tallymesh_tally STATIC $<TARGET_OBJECTS:tallymesh_tally_rows>
   reconcile/table_snapshot.cpp
   reconcile/workbook.cpp
   request_signer.cpp
-  source/query.cpp
-  source/xlsx.cpp
   subscriber.cpp
 )
 tallymesh_cold_target(tallymesh_tally)
 target_link_libraries(tallymesh_tally
-  PUBLIC tallymesh_configs tallymesh_gateway_json tallymesh_text Boost::json
-  PRIVATE CLI11::CLI11 PkgConfig::expat PkgConfig::libzip PkgConfig::mariadb PkgConfig::odbc soci::soci PkgConfig::sodium PkgConfig::utf8proc PkgConfig::xlsxwriter tallymesh_http Threads::Threads)
+  PUBLIC tallymesh_command_line tallymesh_gateway_json tallymesh_text Boost::json
+  PRIVATE spdlog::spdlog PkgConfig::expat PkgConfig::libzip PkgConfig::mariadb PkgConfig::odbc soci::soci PkgConfig::sodium PkgConfig::utf8proc PkgConfig::xlsxwriter tallymesh_http Threads::Threads)
 
 # The shell: an operator's end of the links, and all commands of it.
 add_library(tallymesh_shell STATIC
@@ -61,21 +69,10 @@ add_library(tallymesh_shell STATIC
   shell/tables.cpp
 )
 tallymesh_cold_target(tallymesh_shell)
+target_precompile_headers(tallymesh_shell REUSE_FROM tallymesh_runtime)
 target_link_libraries(tallymesh_shell
   PUBLIC tallymesh_tally tallymesh_health tallymesh_peer_link
   PRIVATE PkgConfig::libedit spdlog::spdlog)
-
-# `tally node` and `tally upgrade`.
-add_library(tallymesh_tally_membership STATIC
-  membership/change.cpp
-  membership/commands.cpp
-  membership/directory.cpp
-  membership/invitation.cpp
-  membership/overview.cpp
-  membership/upgrade.cpp
-)
-tallymesh_cold_target(tallymesh_tally_membership)
-target_link_libraries(tallymesh_tally_membership PUBLIC tallymesh_tally PRIVATE spdlog::spdlog)
 
 # One file a group of commands.
 add_executable(tally
@@ -112,6 +109,7 @@ add_executable(tally
   commands/webhook.cpp
 )
 tallymesh_cold_target(tally)
+tallymesh_link_first(tally messages contracts tally_rows)
 target_compile_definitions(tally PRIVATE TALLYMESH_VERSION="${PROJECT_VERSION}")
 target_link_libraries(tally PRIVATE tallymesh_tally tallymesh_shell tallymesh_contracts tallymesh_gateway_xml
-  tallymesh_tally_membership tallymesh_storage PkgConfig::sodium)
+  tallymesh_storage PkgConfig::sodium)

@@ -135,6 +135,12 @@ void command::on_listing(action what) {
   state_->what = std::move(what);
 }
 
+void command::on_start(std::string footer, action what) {
+  state_->app->require_subcommand(0, 0);
+  state_->app->footer(std::move(footer));
+  state_->what = std::move(what);
+}
+
 void command::on_anything(action what) {
   state_->app->prefix_command();
   state_->app->set_help_flag();

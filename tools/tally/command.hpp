@@ -63,6 +63,9 @@ public:
   /// For a command that another program runs. Accepts any arguments.
   void on_anything(action what);
 
+  /// For a program without subcommands. `footer` ends its help.
+  void on_start(std::string footer, action what);
+
   /// Parses the command line and runs the command. Prints help, version and usage errors. Only
   /// for the top-level program.
   int run(int argc, const char* const* argv);

@@ -6,8 +6,9 @@
 #include "actors/reconciler/reconciler.hpp"
 #include "actors/runtime/log_tap.hpp"
 #include "actors/runtime/wiring.hpp"
+#include "tools/tally/command.hpp"
 
-#include <CLI/CLI.hpp>
+#include "actors/runtime/log.hpp"
 #include <caf/all.hpp>
 #include <caf/io/middleman.hpp>
 #include <csignal>
@@ -16,7 +17,6 @@
 #include <spdlog/pattern_formatter.h>
 #include <spdlog/sinks/basic_file_sink.h>
 #include <spdlog/sinks/stdout_color_sinks.h>
-#include <spdlog/spdlog.h>
 #include <sys/resource.h>
 #include <systemd/sd-daemon.h>
 #include <unistd.h>
@@ -25,7 +25,7 @@ namespace tallymesh {
 
 namespace {
 
-constexpr int exit_usage = 64, exit_software = 70, exit_config = 78;
+constexpr int exit_software = 70, exit_config = 78;
 /// Extension of systemd's start timeout; renewed every few seconds.
 constexpr unsigned long long start_patience_us = 120'000'000;
 constexpr auto drain_deadline =
@@ -256,6 +256,18 @@ int run(configs::node_config config, const arguments& given) {
   return 0;
 }
 
+int start(const arguments& given) {
+  initialise_crypto();
+  auto config = read_config(given);
+  if (!config) return config_error(config.error());
+  if (const auto known = configs::resolve_listening(*config); !known) {
+    config_error(known.error());
+    // DNS may work later, so a service manager should try again.
+    return given.check_only ? exit_config : exit_software;
+  }
+  return given.check_only ? check(*config) : run(std::move(*config), given);
+}
+
 } // namespace
 
 } // namespace tallymesh
@@ -263,22 +275,22 @@ int run(configs::node_config config, const arguments& given) {
 int main(int argc, char** argv) {
   using namespace tallymesh;
   arguments given;
-  CLI::App app{"Run one node of a Tallymesh mesh.", "tallyd"};
-  app.add_option("--config", given.config, "Config file of the node")->required();
-  app.add_flag("--check-config", given.check_only,
+  tally::command program("tallyd", "Run one node of a Tallymesh mesh.",
+                         "tallyd " TALLYMESH_VERSION);
+  program.required_option("--config", given.config, "Config file of the node");
+  program.flag("--check-config", given.check_only,
                "Only check config, genesis, keys, contracts and tokens");
-  app.add_option("--log-level", given.log_level,
+  program.option("--log-level", given.log_level,
                  "Log level: trace, debug, info, warning, error or critical");
-  app.add_option("--log-format", given.log_format, "Log format: text or json");
-  app.add_option("--data", given.data, "Data directory");
-  app.add_option("--link-listen", given.link_listen,
+  program.option("--log-format", given.log_format, "Log format: text or json");
+  program.option("--data", given.data, "Data directory");
+  program.option("--link-listen", given.link_listen,
                  "Address for connections from other nodes, host:port");
-  app.add_option("--gateway-listen", given.gateway_listen,
+  program.option("--gateway-listen", given.gateway_listen,
                  "Address of the REST interface, host:port");
-  app.add_option("--ledger-durability", given.durability,
+  program.option("--ledger-durability", given.durability,
                  "Durability of the ledger: synced or lazy");
-  app.set_version_flag("--version", std::string("tallyd ") + TALLYMESH_VERSION);
-  app.footer(R"(Signals:
+  const auto footer = R"(Signals:
   TERM, INT   Answer waiting clients, then stop, within 5 s
   HUP         Reload log level, operators and certificates, or keep them if something is invalid
 
@@ -290,19 +302,9 @@ Exit codes:
   78          Invalid config, genesis, key or contract
 
 Examples:
-  tallyd --config mesh/hq/node.toml)");
-  try {
-    app.parse(argc, argv);
-  } catch (const CLI::ParseError& stop) {
-    return app.exit(stop) == 0 ? 0 : exit_usage;
-  }
-  initialise_crypto();
-  auto config = read_config(given);
-  if (!config) return config_error(config.error());
-  if (const auto known = configs::resolve_listening(*config); !known) {
-    config_error(known.error());
-    // DNS may work later, so a service manager should try again.
-    return given.check_only ? exit_config : exit_software;
-  }
-  return given.check_only ? check(*config) : run(std::move(*config), given);
+  tallyd --config mesh/hq/node.toml)";
+  program.on_start(footer, [&](const tally::invocation&) {
+    return static_cast<tally::exit_code>(start(given));
+  });
+  return program.run(argc, argv);
 }

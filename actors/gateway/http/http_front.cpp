@@ -2,12 +2,12 @@
 
 #include "actors/gateway/http/connection.hpp"
 
+#include "actors/runtime/log.hpp"
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/strand.hpp>
-#include <spdlog/spdlog.h>
 #include <thread>
 
 namespace tallymesh::gateway {

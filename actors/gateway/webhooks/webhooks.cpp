@@ -1,11 +1,11 @@
 #include "actors/gateway/webhooks/webhooks.hpp"
 
+#include "actors/runtime/log.hpp"
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <sodium.h>
-#include <spdlog/spdlog.h>
 
 namespace tallymesh::gateway {
 

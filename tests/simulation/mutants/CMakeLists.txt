@@ -56,3 +56,6 @@ tallymesh_test(simulation_mutants LABEL simulation TIMEOUT_S 300 SOURCES mutants
 target_compile_definitions(simulation_mutants PRIVATE MUTANTS="${CMAKE_CURRENT_SOURCE_DIR}/mutants.txt"
   UNIT_MUTANTS="$<TARGET_FILE:unit_mutants>")
 add_dependencies(simulation_mutants unit_mutants)
+foreach(program hunt_mutants simulation_mutants)
+  tallymesh_link_first(${program} messages mutant_machines simulator)
+endforeach()

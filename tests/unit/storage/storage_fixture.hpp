@@ -193,10 +193,15 @@ inline std::string read_file(const fs::path& file) {
 /// may contain it too. Returns their number.
 inline int flip_byte_of(const fs::path& file, std::string_view pattern, std::size_t at = 0) {
   const auto whole = read_file(file);
+  const auto find =
+      [&](std::size_t from) { // std::string::find stops at each zero of a sparse file
+        const auto* x = static_cast<const char*>(
+            ::memmem(whole.data() + from, whole.size() - from, pattern.data(), pattern.size()));
+        return x ? static_cast<std::size_t>(x - whole.data()) : std::string::npos;
+      };
   std::fstream out(file, std::ios::binary | std::ios::in | std::ios::out);
   int flipped = 0;
-  for (auto found = whole.find(pattern); found != std::string::npos;
-       found = whole.find(pattern, found + 1)) {
+  for (auto found = find(0); found != std::string::npos; found = find(found + 1)) {
     out.seekp(static_cast<std::streamoff>(found + at));
     out.put(static_cast<char>(whole[found + at] ^ 0x40));
     ++flipped;

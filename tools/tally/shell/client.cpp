@@ -2,13 +2,13 @@
 
 #include "actors/peer_link/links.hpp"
 
+#include "actors/runtime/log.hpp"
 #include <caf/all.hpp>
 #include <caf/io/middleman.hpp>
 #include <condition_variable>
 #include <mutex>
 #include <set>
 #include <spdlog/sinks/base_sink.h>
-#include <spdlog/spdlog.h>
 
 namespace tallymesh::tally {
 
