@@ -191,6 +191,8 @@ constexpr once_failed regressions[] = {
      "after another crash, the checker expected a vote that was lost with the vote log"},
     {4, 36, with_epochs, true, "a retired node requested parts of the next epoch forever"},
     {4, 19851, with_epochs, true, "the check for quiet began during a handover on a slow disk"},
+    {10, 298, with_epochs, true,
+     "the checker did not count replayed mandates as bad signatures"},
     {4, 3094, with_epochs, true, "a failed request to a later voter was counted out of bounds"},
 };
 } // namespace
