@@ -14,6 +14,7 @@ add_library(tallymesh_machines STATIC
   machines/steward/machine.cpp
 )
 tallymesh_target(tallymesh_machines)
+target_compile_options(tallymesh_machines PRIVATE $<$<CONFIG:Debug>:-O0>) # halves the time with sanitizers
 # Numbers of peers are used as indexes, so bounds are checked in releases, too.
 target_compile_definitions(tallymesh_machines PRIVATE _GLIBCXX_ASSERTIONS)
 target_link_libraries(tallymesh_machines PUBLIC tallymesh_messages tallymesh_contracts)

@@ -1,5 +1,6 @@
 // Submitting operations and waiting for them.
 #include "actors/gateway/api/answers.hpp"
+#include "actors/gateway/api/clock.hpp"
 #include "actors/gateway/service.hpp"
 #include "storage/ledger.hpp"
 
@@ -15,12 +16,6 @@ constexpr std::uint64_t default_timeout_ms = 30'000;
 constexpr std::uint64_t longest_timeout_ms = 300'000;
 /// If more blocks are waiting to be handled, the ledger writer's thread handles them itself.
 constexpr std::size_t most_fresh = 256;
-
-std::int64_t now_ms() {
-  return std::chrono::duration_cast<std::chrono::milliseconds>(
-             std::chrono::system_clock::now().time_since_epoch())
-      .count();
-}
 
 std::optional<refusal> read_waiting(const call& from, waiting_request& out, bool& waits) {
   waits = false;
@@ -129,7 +124,7 @@ std::optional<response> service::read_operations(const admitted& what, const req
     return problem(refuse_as(errc::malformed, "blank can only be missing"));
   const auto contracts = node_.contracts();
   operation_reader reader(
-      {*contracts, what.who, node_.lane, node_.chain, now_ms(), blank != nullptr});
+      {*contracts, what.who, node_.lane, node_.chain, unix_ms(), blank != nullptr});
   if (who.many) {
     if (read_lines(reader, from.body, who, out)) return std::nullopt;
     return problem(

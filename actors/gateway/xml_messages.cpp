@@ -1,5 +1,6 @@
 // XML messages of other systems, at the paths that [[xml]] in node.toml names.
 #include "actors/gateway/api/answers.hpp"
+#include "actors/gateway/api/clock.hpp"
 #include "actors/gateway/server.hpp"
 #include "actors/gateway/service.hpp"
 #include "actors/gateway/xml/exchange.hpp"
@@ -8,16 +9,6 @@
 #include <algorithm>
 
 namespace tallymesh::gateway {
-
-namespace {
-
-std::int64_t clock_ms() {
-  return std::chrono::duration_cast<std::chrono::milliseconds>(
-             std::chrono::system_clock::now().time_since_epoch())
-      .count();
-}
-
-} // namespace
 
 std::variant<call, misrouted> service::route_to(const request& head) const {
   auto routed = route(head.method, head.target);
@@ -42,7 +33,7 @@ answer_function service::in_envelope(const admitted& what, answer_function answe
           answer = std::move(answer)](response made) {
     if (made.content_type.starts_with("application/xml")) return answer(std::move(made));
     auto why = xml::verdict_of(made);
-    why.time_ms = clock_ms();
+    why.time_ms = unix_ms();
     answer(xml::exchange(by, sender, {}).answer(why));
   };
 }
@@ -53,7 +44,7 @@ void service::take_message(const admitted& what, const request& from,
   const auto given = std::make_shared<const xml::exchange>(by, what.who.name, from);
   if (given->refused()) {
     auto why = *given->refused();
-    why.time_ms = clock_ms();
+    why.time_ms = unix_ms();
     return answer(given->answer(why));
   }
   admitted submitted{{}, what.who};
@@ -66,7 +57,7 @@ void service::take_message(const admitted& what, const request& from,
   submit(submitted, operation,
          [self = shared_from_this(), given, answer](const response& made) {
            auto result = xml::verdict_of(made);
-           result.time_ms = clock_ms();
+           result.time_ms = unix_ms();
            // The block's time, so that a repeated message gets the same answer.
            if (result.height)
              if (const auto stored = self->node_.ledger.block(*result.height))

@@ -12,7 +12,7 @@ check_all_hold_the_same(const std::vector<tallymesh::tally::gateway>& gateways) 
   namespace tally = tallymesh::tally;
   auto clients = tally::clients_of(gateways);
   std::vector<tally::node_digest> said;
-  tally::comparison verdict;
+  tally::node_comparison verdict;
   BOOST_TEST(tally::poll_until(std::chrono::seconds(60), std::chrono::milliseconds(50), [&] {
     said.clear();
     const auto answers = tally::ask_all(clients, "/v1/digest");

@@ -59,11 +59,10 @@ function(tallymesh_allocator name)
 endfunction()
 
 # Test cases are compiled without optimisation, which takes half the time; what they test has its own
-# flags. Their files define helpers of the same names, so a unity build leaves them alone.
+# flags. The files of one executable are compiled together, so each has a namespace of its own.
 function(tallymesh_test_code name)
   tallymesh_target(${name})
   target_compile_options(${name} PRIVATE -O0 $<$<BOOL:${TALLYMESH_FUZZ}>:-fno-sanitize=fuzzer-no-link>)
-  set_target_properties(${name} PROPERTIES UNITY_BUILD OFF)
   if(NOT name STREQUAL tallymesh_test_main)
     target_precompile_headers(${name} REUSE_FROM tallymesh_test_main)
   endif()

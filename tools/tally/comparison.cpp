@@ -64,8 +64,8 @@ bool have_same_salt(const std::vector<node_digest>& nodes) {
 
 } // namespace
 
-comparison compare(std::vector<node_digest> nodes) {
-  comparison out;
+node_comparison compare(std::vector<node_digest> nodes) {
+  node_comparison out;
   for (const auto& each : nodes)
     if (each.failure)
       out.differences.push_back(each.node + " did not answer: " + each.failure->context);

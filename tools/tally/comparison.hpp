@@ -26,7 +26,7 @@ struct node_digest {
   static node_digest from(std::string node, const result<json::value>& answer);
 };
 
-struct comparison {
+struct node_comparison {
   bool identical = false;
   /// Otherwise the tables could not be compared: fewer than two nodes answered, or their
   /// heights or salts differ.
@@ -35,7 +35,7 @@ struct comparison {
 };
 
 /// Reports the nodes that differ from the majority.
-comparison compare(std::vector<node_digest> nodes);
+node_comparison compare(std::vector<node_digest> nodes);
 
 /// The sum of all balances in one currency, such as "0.0000". Nothing if a balance is not a
 /// number or the sum overflows.

@@ -1,5 +1,6 @@
 // Reads blocks, traces of operations, and the node's status.
 #include "actors/gateway/api/answers.hpp"
+#include "actors/gateway/api/clock.hpp"
 #include "actors/gateway/reads/call_names.hpp"
 #include "actors/gateway/reads/readings.hpp"
 #include "actors/peer_link/framing.hpp"
@@ -16,12 +17,6 @@ namespace {
 
 constexpr std::uint64_t usual_blocks = 20;
 constexpr std::uint64_t most_blocks = 100;
-
-std::int64_t now_ms() {
-  return std::chrono::duration_cast<std::chrono::milliseconds>(
-             std::chrono::system_clock::now().time_since_epoch())
-      .count();
-}
 
 result<void> write_block(json_out& out, const reading_call& from, block_height height) {
   TALLYMESH_TRY(const auto stored, from.node.ledger.block(height));
@@ -145,7 +140,7 @@ response read_status(const reading_call& from) {
     out.null().key("last_block_age_ms").null();
   else {
     out.number(now.last_block_ms);
-    out.field("last_block_age_ms", std::max<std::int64_t>(0, now_ms() - now.last_block_ms));
+    out.field("last_block_age_ms", std::max<std::int64_t>(0, unix_ms() - now.last_block_ms));
   }
   out.field("executed_height", now.executed_height)
       .field("attested_height", now.attested_height);

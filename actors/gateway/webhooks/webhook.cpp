@@ -39,12 +39,6 @@ retry_count::failed(double jitter, std::optional<std::chrono::seconds> asked_for
   return pause;
 }
 
-std::int64_t unix_ms() {
-  return std::chrono::duration_cast<std::chrono::milliseconds>(
-             std::chrono::system_clock::now().time_since_epoch())
-      .count();
-}
-
 result<std::vector<webhook>> load_webhooks(const std::filesystem::path& file) {
   if (!std::filesystem::exists(file)) return std::vector<webhook>{};
   TALLYMESH_TRY(const auto raw, configs::read_bounded(file));

@@ -2,6 +2,7 @@
 // thread.
 #pragma once
 
+#include "actors/gateway/api/clock.hpp"
 #include "actors/gateway/events/event_reader.hpp"
 #include "messages/keys.hpp"
 
@@ -59,9 +60,6 @@ struct webhook {
     a(id, url, account, filter, at, oldest_ms, keys, former_key_until_ms, retries, disabled);
   }
 };
-
-/// Milliseconds since 1970.
-std::int64_t unix_ms();
 
 /// None if there is no such file. Errors: damaged; those of read_bounded.
 result<std::vector<webhook>> load_webhooks(const std::filesystem::path& file);

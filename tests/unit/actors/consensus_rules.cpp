@@ -7,6 +7,8 @@
 #include <boost/test/unit_test.hpp>
 #include <set>
 
+namespace consensus_rules_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::consensus;
 
@@ -1329,3 +1331,5 @@ BOOST_AUTO_TEST_CASE(s25_4_evidence_of_another_epoch_is_not_kept) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace consensus_rules_tests

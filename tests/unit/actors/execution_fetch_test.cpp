@@ -6,6 +6,8 @@
 #include <boost/test/unit_test.hpp>
 #include <random>
 
+namespace execution_fetch_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::contract_executor;
 using contracts::make_row;
@@ -458,3 +460,5 @@ BOOST_AUTO_TEST_CASE(a_disconnected_peer_is_not_answered) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace execution_fetch_tests

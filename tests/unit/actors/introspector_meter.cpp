@@ -4,6 +4,8 @@
 #include <boost/test/unit_test.hpp>
 #include <caf/scheduler/test_coordinator.hpp>
 
+namespace introspector_meter_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::introspector;
 
@@ -227,3 +229,5 @@ BOOST_FIXTURE_TEST_CASE(a_trace_holds_incoming_messages_up_to_its_limit, system_
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace introspector_meter_tests

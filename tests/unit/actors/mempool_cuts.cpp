@@ -1,6 +1,8 @@
 // Building cuts, fetching their batches, and several nodes working together.
 #include "mempool_fixture.hpp"
 
+namespace mempool_cuts_tests {
+
 using namespace mempool_test;
 
 namespace {
@@ -496,3 +498,5 @@ BOOST_AUTO_TEST_CASE(the_same_events_give_the_same_effects) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace mempool_cuts_tests

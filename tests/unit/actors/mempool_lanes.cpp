@@ -1,6 +1,8 @@
 // Lanes of other nodes: storing, fetching and announcing their batches, and evidence of forks.
 #include "mempool_fixture.hpp"
 
+namespace mempool_lanes_tests {
+
 using namespace mempool_test;
 
 BOOST_AUTO_TEST_SUITE(mempool_lanes)
@@ -767,3 +769,5 @@ BOOST_AUTO_TEST_CASE(a_fork_is_detected_even_if_one_of_its_batches_was_dropped) 
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace mempool_lanes_tests

@@ -1,6 +1,8 @@
 // A node's own lane: admission of operations, sealing of batches, and recovery.
 #include "mempool_fixture.hpp"
 
+namespace mempool_own_lane_tests {
+
 using namespace mempool_test;
 
 BOOST_AUTO_TEST_SUITE(mempool_own_lane)
@@ -502,3 +504,5 @@ BOOST_AUTO_TEST_CASE(s25_2_batches_from_before_a_new_link_key_are_not_sealed_aga
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace mempool_own_lane_tests

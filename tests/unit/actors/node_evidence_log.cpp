@@ -2,6 +2,8 @@
 #include "actors/runtime/evidence_log.hpp"
 #include "tests/unit/storage/storage_fixture.hpp"
 
+namespace node_evidence_log_tests {
+
 using namespace tallymesh;
 using node::evidence_log;
 
@@ -57,3 +59,5 @@ BOOST_FIXTURE_TEST_CASE(a_flood_of_evidence_does_not_fill_the_disk, log_fixture)
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace node_evidence_log_tests

@@ -3,6 +3,8 @@
 
 #include <boost/test/unit_test.hpp>
 
+namespace node_mesh_clock_tests {
+
 using tallymesh::node::mesh_clock;
 
 BOOST_AUTO_TEST_SUITE(node_mesh_clock)
@@ -32,3 +34,5 @@ BOOST_AUTO_TEST_CASE(one_wrong_clock_of_four_does_not_affect_the_others) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace node_mesh_clock_tests

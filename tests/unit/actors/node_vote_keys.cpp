@@ -2,6 +2,8 @@
 #include "actors/runtime/vote_keys.hpp"
 #include "tests/unit/storage/storage_fixture.hpp"
 
+namespace node_vote_keys_tests {
+
 using namespace tallymesh;
 
 namespace {
@@ -69,3 +71,5 @@ BOOST_AUTO_TEST_CASE(s27_a_key_without_its_log_is_destroyed) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace node_vote_keys_tests

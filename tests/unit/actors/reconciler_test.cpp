@@ -7,6 +7,8 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+namespace reconciler_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::reconciler;
 using way = child_end::way;
@@ -101,3 +103,5 @@ BOOST_AUTO_TEST_CASE(only_a_valid_result_counts_as_compared) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace reconciler_tests

@@ -2,6 +2,8 @@
 
 #include <boost/test/unit_test.hpp>
 
+namespace token_bucket_tests {
+
 using tallymesh::token_bucket;
 
 BOOST_AUTO_TEST_SUITE(token_buckets)
@@ -62,3 +64,5 @@ BOOST_AUTO_TEST_CASE(a_clock_that_stands_still_or_goes_back_refills_nothing) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace token_bucket_tests

@@ -2,6 +2,7 @@
 #include "actors/runtime/ledger_tables.hpp"
 #include "actors/steward/candidates.hpp"
 #include "contracts/execution/test_runner.hpp"
+#include "tests/unit/contracts/print_outcome.hpp"
 #include "tests/unit/storage/storage_fixture.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -9,10 +10,6 @@
 using namespace tallymesh;
 using namespace tallymesh::steward;
 using storage::testing::temporary_directory;
-
-namespace tallymesh {
-static std::ostream& operator<<(std::ostream& out, outcome x) { return out << to_string(x); }
-} // namespace tallymesh
 
 namespace {
 

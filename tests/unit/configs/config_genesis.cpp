@@ -4,6 +4,8 @@
 #include <boost/test/unit_test.hpp>
 #include <fstream>
 
+namespace config_genesis_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::configs;
 using namespace tallymesh::configs::fixture;
@@ -225,3 +227,5 @@ BOOST_AUTO_TEST_CASE(survivors_do_not_change_the_chain) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace config_genesis_tests

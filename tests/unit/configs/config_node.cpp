@@ -7,6 +7,8 @@
 #include <sys/stat.h>
 #include <thread>
 
+namespace config_node_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::configs;
 using namespace tallymesh::configs::fixture;
@@ -348,3 +350,5 @@ BOOST_AUTO_TEST_CASE(a_file_that_others_can_read_is_refused) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace config_node_tests

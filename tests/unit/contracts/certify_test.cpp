@@ -3,6 +3,8 @@
 
 #include "contracts/builtin/reconciliation.hpp"
 
+namespace certify_tests {
+
 using namespace settlement_test;
 
 namespace {
@@ -66,3 +68,5 @@ BOOST_AUTO_TEST_CASE(an_account_orders_again_when_a_quorum_has_signed_or_an_hour
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace certify_tests

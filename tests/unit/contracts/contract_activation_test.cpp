@@ -6,6 +6,8 @@
 #include <boost/test/unit_test.hpp>
 #include <set>
 
+namespace contract_activation_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::contracts;
 
@@ -286,3 +288,5 @@ BOOST_AUTO_TEST_CASE(the_activation_of_a_large_table_does_not_use_the_gas_of_the
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace contract_activation_tests

@@ -6,6 +6,8 @@
 #include <boost/test/unit_test.hpp>
 #include <ctime>
 
+namespace contract_attack_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::contracts;
 
@@ -416,3 +418,5 @@ BOOST_AUTO_TEST_CASE(a_file_that_keeps_state_between_runs_is_refused_with_its_li
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace contract_attack_tests

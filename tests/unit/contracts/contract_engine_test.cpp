@@ -8,6 +8,8 @@
 #include <random>
 #include <set>
 
+namespace contract_engine_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::contract_executor;
 
@@ -411,3 +413,5 @@ BOOST_AUTO_TEST_CASE(two_nodes_get_the_same_bytes_whatever_they_executed_before)
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace contract_engine_tests

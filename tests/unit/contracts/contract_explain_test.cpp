@@ -3,6 +3,8 @@
 
 #include <boost/test/unit_test.hpp>
 
+namespace contract_explain_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::contracts;
 
@@ -60,3 +62,5 @@ BOOST_AUTO_TEST_CASE(the_author_of_a_row_has_the_rights_given_to_authors) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace contract_explain_tests

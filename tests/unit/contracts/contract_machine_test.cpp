@@ -4,17 +4,16 @@
 #include "contracts/rows/memory_source.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/encoding.hpp"
+#include "tests/unit/contracts/print_outcome.hpp"
 
 #include <boost/test/unit_test.hpp>
 #include <random>
 #include <set>
 
+namespace contract_machine_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::contract_executor;
-
-namespace tallymesh {
-static std::ostream& operator<<(std::ostream& out, outcome x) { return out << to_string(x); }
-} // namespace tallymesh
 
 namespace {
 
@@ -599,3 +598,5 @@ BOOST_AUTO_TEST_CASE(an_operation_cannot_stay_valid_for_longer_than_a_day) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace contract_machine_tests

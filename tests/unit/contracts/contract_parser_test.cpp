@@ -6,6 +6,8 @@
 #include <fstream>
 #include <sstream>
 
+namespace contract_parser_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::contracts;
 
@@ -417,3 +419,5 @@ BOOST_AUTO_TEST_CASE(the_most_expensive_files_are_read_within_seconds) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace contract_parser_tests

@@ -3,6 +3,8 @@
 
 #include <boost/test/unit_test.hpp>
 
+namespace contract_program_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::contracts;
 
@@ -567,3 +569,5 @@ BOOST_AUTO_TEST_CASE(changing_a_limit_changes_the_digest_of_the_vm) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace contract_program_tests

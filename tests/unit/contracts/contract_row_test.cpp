@@ -3,6 +3,7 @@
 #include "contracts/rows/index_change.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/encoding.hpp"
+#include "tests/unit/contracts/print_outcome.hpp"
 
 #include <boost/test/unit_test.hpp>
 #include <ctime>
@@ -10,12 +11,10 @@
 #include <map>
 #include <random>
 
+namespace contract_row_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::contracts;
-
-namespace tallymesh {
-static std::ostream& operator<<(std::ostream& out, outcome x) { return out << to_string(x); }
-} // namespace tallymesh
 
 namespace {
 
@@ -663,3 +662,5 @@ BOOST_AUTO_TEST_CASE(only_indexes_whose_values_change_get_entries) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace contract_row_tests

@@ -5,6 +5,8 @@
 
 #include <boost/test/unit_test.hpp>
 
+namespace contract_rules_in_force_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::contracts;
 
@@ -97,3 +99,5 @@ BOOST_AUTO_TEST_CASE(tables_that_name_a_missing_source_are_damaged) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace contract_rules_in_force_tests

@@ -2,6 +2,8 @@
 
 #include <boost/test/unit_test.hpp>
 
+namespace contract_source_map_tests {
+
 using tallymesh::contracts::source_map;
 
 namespace {
@@ -67,3 +69,5 @@ BOOST_AUTO_TEST_CASE(invalid_text_is_mapped_as_far_as_possible) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace contract_source_map_tests

@@ -5,6 +5,8 @@
 #include <boost/test/unit_test.hpp>
 #include <random>
 
+namespace contract_transaction_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::contracts;
 
@@ -337,3 +339,5 @@ BOOST_AUTO_TEST_CASE(ranges_over_stored_and_pending_rows_equal_those_of_one_tabl
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace contract_transaction_tests

@@ -3,6 +3,8 @@
 
 #include "messages/encoding.hpp"
 
+namespace distribution_tests {
+
 using namespace settlement_test;
 
 namespace {
@@ -204,3 +206,5 @@ BOOST_AUTO_TEST_CASE(an_account_cannot_take_rows_that_it_may_not_read) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace distribution_tests

@@ -3,6 +3,8 @@
 
 #include "contracts/execution/test_runner.hpp"
 
+namespace erasure_tests {
+
 using namespace settlement_test;
 
 namespace {
@@ -147,3 +149,5 @@ BOOST_AUTO_TEST_CASE(a_contract_can_erase_rows_and_test_it) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace erasure_tests

@@ -8,6 +8,8 @@
 
 #include <boost/test/unit_test.hpp>
 
+namespace membership_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::contracts;
 
@@ -500,3 +502,5 @@ BOOST_AUTO_TEST_CASE(s20_new_approval_rules_must_outlast_a_decided_removal) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace membership_tests

@@ -6,6 +6,8 @@
 #include <map>
 #include <random>
 
+namespace netting_tests {
+
 using namespace tallymesh::contracts;
 
 namespace {
@@ -104,3 +106,5 @@ BOOST_AUTO_TEST_CASE(the_order_of_positions_does_not_matter) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace netting_tests

@@ -8,11 +8,11 @@
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/rows/memory_source.hpp"
 #include "tests/unit/actors/five_nodes.hpp"
+#include "tests/unit/contracts/print_outcome.hpp"
 
 #include <boost/test/unit_test.hpp>
 
 namespace tallymesh {
-inline std::ostream& operator<<(std::ostream& out, outcome x) { return out << to_string(x); }
 namespace contracts {
 inline std::ostream& operator<<(std::ostream& out, const refusal& x) {
   return out << x.why << ' ' << x.detail;

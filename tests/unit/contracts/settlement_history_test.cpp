@@ -5,6 +5,8 @@
 
 #include <random>
 
+namespace settlement_history_tests {
+
 using namespace settlement_test;
 
 namespace {
@@ -355,3 +357,5 @@ BOOST_AUTO_TEST_CASE(random_histories_match_a_simple_reference_model) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace settlement_history_tests

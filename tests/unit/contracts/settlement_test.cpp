@@ -6,6 +6,8 @@
 
 #include "messages/encoding.hpp"
 
+namespace settlement_tests {
+
 using namespace settlement_test;
 
 namespace {
@@ -601,3 +603,5 @@ BOOST_AUTO_TEST_CASE(the_request_of_a_contract_is_parsed_or_refused) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace settlement_tests

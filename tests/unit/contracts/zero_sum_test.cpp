@@ -3,6 +3,8 @@
 #include "messages/encoding.hpp"
 #include "tests/unit/contracts/settlement_fixture.hpp"
 
+namespace zero_sum_tests {
+
 using namespace settlement_test;
 
 namespace {
@@ -62,3 +64,5 @@ BOOST_FIXTURE_TEST_CASE(the_stored_accounts_must_be_balanced, mesh_in_memory) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace zero_sum_tests

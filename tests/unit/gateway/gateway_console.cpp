@@ -4,6 +4,8 @@
 #include "contracts/execution/builtin_rows.hpp"
 #include "gateway_fixture.hpp"
 
+namespace gateway_console_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::gateway;
 using namespace tallymesh::gateway::testing;
@@ -141,3 +143,5 @@ BOOST_AUTO_TEST_CASE(a_voter_that_is_behind_does_not_count_as_voting) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace gateway_console_tests

@@ -3,6 +3,8 @@
 #include "contracts/execution/builtin_rows.hpp"
 #include "gateway_fixture.hpp"
 
+namespace gateway_deliveries_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::gateway;
 using namespace tallymesh::gateway::testing;
@@ -321,3 +323,5 @@ BOOST_AUTO_TEST_CASE(waiting_subscribers_are_limited_and_answered_when_the_node_
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace gateway_deliveries_tests

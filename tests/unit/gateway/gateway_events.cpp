@@ -1,6 +1,8 @@
 // Event streams: nothing is missed or repeated, wherever a client continues.
 #include "gateway_fixture.hpp"
 
+namespace gateway_events_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::gateway;
 using namespace tallymesh::gateway::testing;
@@ -152,3 +154,5 @@ BOOST_AUTO_TEST_CASE(wrong_places_and_filters_are_refused) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace gateway_events_tests

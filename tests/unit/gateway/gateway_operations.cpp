@@ -4,6 +4,14 @@
 #include <cstring>
 #include <ctime>
 
+namespace std {
+static ostream& operator<<(ostream& out, const pair<unsigned, string>& x) {
+  return out << x.first << ' ' << x.second;
+}
+} // namespace std
+
+namespace gateway_operations_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::gateway;
 using namespace tallymesh::gateway::testing;
@@ -25,12 +33,6 @@ std::string with_row(const std::string& row) {
          + row + "}}";
 }
 } // namespace
-
-namespace std {
-static ostream& operator<<(ostream& out, const status_and_code& x) {
-  return out << x.first << ' ' << x.second;
-}
-} // namespace std
 
 BOOST_AUTO_TEST_SUITE(gateway_operations)
 
@@ -686,3 +688,5 @@ BOOST_AUTO_TEST_CASE(a_node_that_replays_the_chain_refuses_writes_at_once) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace gateway_operations_tests

@@ -10,6 +10,8 @@
 #include <future>
 #include <thread>
 
+namespace gateway_reads_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::gateway;
 using namespace tallymesh::gateway::testing;
@@ -855,3 +857,5 @@ BOOST_AUTO_TEST_CASE(removing_a_hidden_field_does_not_reveal_its_old_values) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace gateway_reads_tests

@@ -2,6 +2,8 @@
 #include "gateway_fixture.hpp"
 #include "messages/text/xml.hpp"
 
+namespace gateway_soap_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::gateway;
 using namespace tallymesh::gateway::testing;
@@ -270,3 +272,5 @@ BOOST_AUTO_TEST_CASE(attacks_are_refused_early) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace gateway_soap_tests

@@ -13,6 +13,8 @@
 #include <thread>
 #include <unistd.h>
 
+namespace gateway_sockets_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::gateway;
 using namespace tallymesh::gateway::testing;
@@ -742,3 +744,5 @@ BOOST_AUTO_TEST_CASE(a_body_without_a_token_in_the_header_is_short_and_comes_soo
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace gateway_sockets_tests

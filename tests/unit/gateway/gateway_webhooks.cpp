@@ -4,6 +4,8 @@
 
 #include <sodium.h>
 
+namespace gateway_webhooks_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::gateway;
 using namespace tallymesh::gateway::testing;
@@ -153,3 +155,5 @@ BOOST_AUTO_TEST_CASE(only_administrators_change_webhooks) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace gateway_webhooks_tests

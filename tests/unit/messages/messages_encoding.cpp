@@ -4,6 +4,8 @@
 
 #include <boost/test/unit_test.hpp>
 
+namespace messages_encoding_tests {
+
 using namespace tallymesh;
 using testing::sampler;
 
@@ -391,3 +393,5 @@ BOOST_AUTO_TEST_CASE(digests_are_fixed) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace messages_encoding_tests

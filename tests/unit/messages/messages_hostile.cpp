@@ -19,6 +19,8 @@ static thread_local std::size_t allocated_bytes = 0;
   std::free(memory);
 }
 
+namespace messages_hostile_tests {
+
 using namespace tallymesh;
 using testing::sampler;
 
@@ -183,3 +185,5 @@ BOOST_AUTO_TEST_CASE(memory_for_a_batch_full_of_nulls_is_limited_even_inside_a_f
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace messages_hostile_tests

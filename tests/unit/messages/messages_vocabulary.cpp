@@ -10,6 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+namespace messages_vocabulary_tests {
+
 using namespace tallymesh;
 using testing::sampler;
 
@@ -486,7 +488,7 @@ BOOST_AUTO_TEST_CASE(a_certificate_with_any_error_is_refused) {
   const auto refusal = [&](auto change) {
     auto x = good;
     change(x);
-    return ::refusal(verify(x, mesh.nodes, mesh.of(0)));
+    return messages_vocabulary_tests::refusal(verify(x, mesh.nodes, mesh.of(0)));
   };
   BOOST_TEST(refusal([](auto&) {}) == "accepted");
   BOOST_TEST(refusal([](auto& x) { std::swap(x.votes[0], x.votes[1]); }) == "malformed");
@@ -966,3 +968,5 @@ BOOST_AUTO_TEST_CASE(s25_2_a_new_link_key_does_not_own_the_old_vote_key) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace messages_vocabulary_tests

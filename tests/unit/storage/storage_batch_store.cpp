@@ -3,6 +3,8 @@
 #include "messages/wire.hpp"
 #include "storage_fixture.hpp"
 
+namespace storage_batch_store_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::storage;
 using namespace tallymesh::storage::testing;
@@ -185,3 +187,5 @@ BOOST_AUTO_TEST_CASE(void_batches_stay_replaced_after_a_restart) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace storage_batch_store_tests

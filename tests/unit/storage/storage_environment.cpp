@@ -14,6 +14,8 @@
 #include <thread>
 #include <unistd.h>
 
+namespace storage_environment_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::storage;
 using namespace tallymesh::storage::testing;
@@ -368,3 +370,5 @@ BOOST_AUTO_TEST_CASE(a_killed_vote_log_and_batch_store_keep_every_completed_appe
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace storage_environment_tests

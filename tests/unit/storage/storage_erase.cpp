@@ -14,6 +14,8 @@
 #include <sys/wait.h>
 #include <thread>
 
+namespace storage_erase_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::storage;
 using namespace tallymesh::storage::testing;
@@ -337,3 +339,5 @@ BOOST_AUTO_TEST_CASE(
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace storage_erase_tests

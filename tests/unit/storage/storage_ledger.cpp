@@ -5,6 +5,8 @@
 
 #include <thread>
 
+namespace storage_ledger_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::storage;
 using namespace tallymesh::storage::testing;
@@ -706,3 +708,5 @@ BOOST_AUTO_TEST_CASE(a_range_ends_with_the_closing_block_and_its_proof) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace storage_ledger_tests

@@ -3,6 +3,8 @@
 #include "storage/journal.hpp"
 #include "storage_fixture.hpp"
 
+namespace storage_vote_log_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::storage;
 using namespace tallymesh::storage::testing;
@@ -198,3 +200,5 @@ BOOST_AUTO_TEST_CASE(each_epoch_has_its_own_views) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace storage_vote_log_tests

@@ -5,6 +5,8 @@
 
 #include <boost/test/unit_test.hpp>
 
+namespace cli_certificate_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::tally;
 
@@ -153,3 +155,5 @@ BOOST_AUTO_TEST_CASE(a_voter_that_was_rekeyed_after_the_order_signs_with_its_new
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace cli_certificate_tests

@@ -7,6 +7,8 @@
 #include <boost/test/unit_test.hpp>
 #include <sstream>
 
+namespace cli_client_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::tally;
 using namespace tallymesh::tally::fixture;
@@ -105,7 +107,7 @@ node_digest at(const std::string& node, std::uint64_t height, const std::string&
   return {node, {}, height, execution, {{"divisions.cities", {cities, digest}}}};
 }
 
-std::string all(const comparison& x) {
+std::string all(const node_comparison& x) {
   std::string out = x.identical ? "identical" : x.complete ? "different" : "not compared";
   for (const auto& each : x.differences)
     out += "|" + each;
@@ -212,3 +214,5 @@ BOOST_AUTO_TEST_CASE(balances_are_added_up_exactly) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace cli_client_tests

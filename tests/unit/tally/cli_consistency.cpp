@@ -5,6 +5,8 @@
 
 #include <boost/test/unit_test.hpp>
 
+namespace cli_consistency_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::tally;
 
@@ -136,3 +138,5 @@ BOOST_AUTO_TEST_CASE(handovers_prove_the_voters_of_a_later_epoch) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace cli_consistency_tests

@@ -4,6 +4,8 @@
 
 #include <boost/test/unit_test.hpp>
 
+namespace cli_contract_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::tally;
 
@@ -148,3 +150,5 @@ BOOST_AUTO_TEST_CASE(two_texts_are_compared_like_diff_does) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace cli_contract_tests

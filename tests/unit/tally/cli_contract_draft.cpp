@@ -7,6 +7,8 @@
 #include <fstream>
 #include <unistd.h>
 
+namespace cli_contract_draft_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::tally;
 
@@ -71,3 +73,5 @@ BOOST_AUTO_TEST_CASE(two_fields_are_the_key_if_one_is_not_unique) {
   BOOST_TEST(made.key() == "day place ");
   BOOST_TEST(draft("a,b\n1,1\n1,1\n").asks_about("key: no one or two fields"));
 }
+
+} // namespace cli_contract_draft_tests

@@ -9,6 +9,8 @@
 #include <sstream>
 #include <unistd.h>
 
+namespace cli_inbox_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::tally;
 
@@ -217,3 +219,5 @@ BOOST_FIXTURE_TEST_CASE(
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace cli_inbox_tests

@@ -7,6 +7,8 @@
 #include <atomic>
 #include <boost/test/unit_test.hpp>
 
+namespace cli_loader_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::tally;
 using namespace tallymesh::tally::fixture;
@@ -241,3 +243,5 @@ BOOST_AUTO_TEST_CASE(a_table_is_named_by_contract_and_table) {
   for (const auto* bad : {"", "cities", ".cities", "divisions.", "a.b.c"})
     BOOST_TEST(!table_name::from_text(bad), bad);
 }
+
+} // namespace cli_loader_tests

@@ -8,6 +8,8 @@
 #include <sstream>
 #include <unistd.h>
 
+namespace cli_mapping_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::tally;
 
@@ -189,3 +191,5 @@ BOOST_AUTO_TEST_CASE(refused_rows_are_copied_with_the_reason_and_can_be_read_aga
   BOOST_TEST((**rows->next()).object == R"({"b":2})");
   std::filesystem::remove_all(folder);
 }
+
+} // namespace cli_mapping_tests

@@ -7,6 +7,8 @@
 #include <soci/soci.h>
 #include <unistd.h>
 
+namespace cli_query_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::tally;
 
@@ -68,3 +70,5 @@ BOOST_AUTO_TEST_CASE(a_password_on_the_command_line_is_refused) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace cli_query_tests

@@ -6,6 +6,8 @@
 #include <boost/test/unit_test.hpp>
 #include <iconv.h>
 
+namespace cli_rows_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::tally;
 
@@ -311,3 +313,5 @@ BOOST_AUTO_TEST_CASE(tables_for_spreadsheets_keep_text_and_hold_no_formulas) {
   for (const auto* text : {"+86 138", "-1+1", "@SUM(A1)", "\t=1", "＝1"})
     BOOST_TEST(csv_text({{"a"}}, {{text}}).find(std::string("'") + text) != std::string::npos);
 }
+
+} // namespace cli_rows_tests

@@ -6,6 +6,8 @@
 #include <unistd.h>
 #include <zip.h>
 
+namespace cli_xlsx_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::tally;
 
@@ -139,3 +141,5 @@ BOOST_AUTO_TEST_CASE(hostile_workbooks_are_refused) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace cli_xlsx_tests

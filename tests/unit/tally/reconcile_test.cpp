@@ -8,12 +8,14 @@
 
 #include <boost/test/unit_test.hpp>
 
-using namespace tallymesh;
-using namespace tallymesh::tally;
-
 namespace tallymesh::tally {
 static std::ostream& operator<<(std::ostream& out, cause x) { return out << to_string(x); }
 } // namespace tallymesh::tally
+
+namespace reconcile_tests {
+
+using namespace tallymesh;
+using namespace tallymesh::tally;
 
 namespace {
 
@@ -209,3 +211,5 @@ BOOST_AUTO_TEST_CASE(causes_are_named) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace reconcile_tests

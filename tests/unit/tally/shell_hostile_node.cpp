@@ -8,6 +8,8 @@
 
 #include <iostream>
 
+namespace shell_hostile_node_tests {
+
 using namespace tallymesh;
 using peer_link_test::node;
 namespace tally = tallymesh::tally;
@@ -288,3 +290,5 @@ BOOST_AUTO_TEST_CASE(json_for_a_terminal_contains_no_control_characters) {
                                   "2J\x7f\xe2\x80\xae\"}")
              == "{\"a\":\"x\\u009b2J\\u007f\\u202e\"}");
 }
+
+} // namespace shell_hostile_node_tests

@@ -3,6 +3,8 @@
 
 #include <boost/test/unit_test.hpp>
 
+namespace shell_tables_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::tally;
 
@@ -106,3 +108,5 @@ BOOST_AUTO_TEST_CASE(a_page_that_contradicts_itself_is_refused) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace shell_tables_tests

@@ -8,6 +8,8 @@
 
 #include <sstream>
 
+namespace shell_why_tests {
+
 using namespace tallymesh;
 using namespace tallymesh::health;
 using namespace tallymesh::tally;
@@ -323,3 +325,5 @@ BOOST_AUTO_TEST_CASE(a_wide_character_is_not_cut_in_two) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace shell_why_tests

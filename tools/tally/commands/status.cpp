@@ -144,7 +144,7 @@ void print_tables(const std::vector<node_digest>& nodes, const std::set<std::str
   std::cout << '\n';
 }
 
-void print_comparison(const std::vector<node_digest>& nodes, const comparison& verdict) {
+void print_comparison(const std::vector<node_digest>& nodes, const node_comparison& verdict) {
   std::set<std::string> tables;
   for (const auto& each : nodes)
     for (const auto& [name, ignored] : each.tables)
@@ -181,7 +181,7 @@ void print_comparison(const std::vector<node_digest>& nodes, const comparison& v
     std::cout << "  " << printable(each) << '\n';
 }
 
-json::value as_json(const std::vector<node_digest>& nodes, const comparison& verdict) {
+json::value as_json(const std::vector<node_digest>& nodes, const node_comparison& verdict) {
   json::array list;
   for (const auto& each : nodes) {
     json::array tables;
@@ -232,7 +232,7 @@ exit_code run_compare(const compare_options& options, const invocation& args) {
   if (!gateways) return report(gateways.error());
   auto clients = clients_of(*gateways);
   std::vector<node_digest> nodes;
-  comparison verdict;
+  node_comparison verdict;
   std::ptrdiff_t answered = 0;
   {
     progress bar("asked", 0);

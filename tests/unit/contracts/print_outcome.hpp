@@ -1,0 +1,10 @@
+// Lets Boost.Test print an outcome.
+#pragma once
+
+#include "messages/receipt.hpp"
+
+#include <ostream>
+
+namespace tallymesh {
+inline std::ostream& operator<<(std::ostream& out, outcome x) { return out << to_string(x); }
+} // namespace tallymesh
