@@ -13,7 +13,6 @@
 #include <caf/io/middleman.hpp>
 #include <csignal>
 #include <iostream>
-#include <sched.h>
 #include <spdlog/pattern_formatter.h>
 #include <spdlog/sinks/basic_file_sink.h>
 #include <spdlog/sinks/stdout_color_sinks.h>
@@ -203,10 +202,6 @@ int run(configs::node_config config, const arguments& given) {
     sigaddset(&signals, each);
   pthread_sigmask(SIG_BLOCK, &signals,
                   nullptr); // inherited by all threads, so that only this one handles signals
-  // An actor that wakes another one keeps its core until it has finished. With few cores, this
-  // saves many thread switches.
-  if (const sched_param none{}; sched_getscheduler(0) == SCHED_OTHER)
-    sched_setscheduler(0, SCHED_BATCH, &none);
   std::signal(SIGPIPE, SIG_IGN);
   std::signal(SIGXFSZ,
               SIG_IGN); // report a file size limit as an error, like a full disk
