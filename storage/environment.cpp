@@ -449,6 +449,13 @@ void environment::open_for_writing(const std::filesystem::path& directory) {
   cover_map();
 }
 
+/// The same order as LMDB's own, but faster for short keys.
+static int compare_keys(const MDB_val* a, const MDB_val* b) {
+  const auto order = order_of({static_cast<const std::uint8_t*>(a->mv_data), a->mv_size},
+                              {static_cast<const std::uint8_t*>(b->mv_data), b->mv_size});
+  return order < 0 ? -1 : order > 0;
+}
+
 void environment::open_databases(bool fresh) {
   write_locked([&](write_transaction& t) {
     databases_.clear();
@@ -456,6 +463,7 @@ void environment::open_databases(bool fresh) {
       MDB_dbi handle = 0;
       if (const int code = mdb_dbi_open(t.raw_, name, MDB_CREATE, &handle))
         check_write(*this, code);
+      check_write(*this, mdb_set_compare(t.raw_, handle, compare_keys));
       databases_.push_back(handle);
     };
     for (const auto& name : about_.databases)

@@ -11,6 +11,18 @@ constexpr std::size_t most_kept = 12;
 constexpr std::chrono::seconds keep_for{10};
 constexpr std::size_t most_blocks_read = 200;
 
+/// Large blocks take much memory, so they are kept only while somebody reads events.
+void event_source::executed(std::shared_ptr<const execution> what) {
+  {
+    const std::lock_guard lock(mutex_);
+    if (read_until_ < std::chrono::steady_clock::now()) {
+      newest_ = std::max(newest_, what->height);
+      return kept_.clear();
+    }
+  }
+  keep(std::move(what));
+}
+
 void event_source::keep(std::shared_ptr<const execution> what) const {
   const std::lock_guard lock(mutex_);
   newest_ = std::max(newest_, what->height);
@@ -26,6 +38,7 @@ block_height event_source::newest() const {
 result<std::shared_ptr<const execution>> event_source::block(block_height height) const {
   {
     const std::lock_guard lock(mutex_);
+    read_until_ = std::chrono::steady_clock::now() + keep_for;
     while (!kept_.empty() && kept_.front().until < std::chrono::steady_clock::now())
       kept_.pop_front();
     for (const auto& each : kept_)

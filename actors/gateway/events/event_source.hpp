@@ -23,7 +23,7 @@ public:
   explicit event_source(const backend& node) : node_(node) {}
 
   /// Call it when a block is stored. Fast.
-  void executed(std::shared_ptr<const execution> what) { keep(std::move(what)); }
+  void executed(std::shared_ptr<const execution> what);
   /// Height of the last block for which `executed` was called; 0 if there was none.
   block_height newest() const;
 
@@ -48,7 +48,8 @@ private:
   void keep(std::shared_ptr<const execution> what) const;
 
   const backend& node_;
-  mutable std::mutex mutex_; // guards the two below
+  mutable std::mutex mutex_;                                 // guards the members below
+  mutable std::chrono::steady_clock::time_point read_until_; ///< somebody follows the blocks
   mutable std::deque<kept_block> kept_;
   mutable block_height newest_ = 0;
 };
