@@ -180,10 +180,20 @@ result<bool> batch_store::contains(const lane_tip& tip) const {
       [&](const journaled::snapshot& now) { return now.get(key_of(tip)).has_value(); });
 }
 
-result<batch_ptr> batch_store::get(const lane_tip& tip) const {
-  return records_->read([&](const journaled::snapshot& now) {
-    const auto key = key_of(tip);
+/// Writes wait for reads, so batches are decoded from a copy.
+static std::optional<bytes> copy_of(const journaled& records, const bytes& key) {
+  auto found = records.read([&](const journaled::snapshot& now) {
     const auto value = now.get(key);
+    return value ? std::optional(to_bytes(*value)) : std::nullopt;
+  });
+  if (!found) throw failure{found.error()};
+  return std::move(*found);
+}
+
+result<batch_ptr> batch_store::get(const lane_tip& tip) const {
+  return environment::guarded([&] {
+    const auto key = key_of(tip);
+    const auto value = copy_of(*records_, key);
     if (!value) fail_missing(tip);
     return open_stored(key, *value);
   });
@@ -192,12 +202,12 @@ result<batch_ptr> batch_store::get(const lane_tip& tip) const {
 result<std::vector<batch_ptr>>
 batch_store::descend(const lane_tip& from, std::uint64_t after_seq, std::size_t max_bytes,
                      std::size_t max_count, contents wanted) const {
-  return records_->read([&](const journaled::snapshot& now) {
+  return environment::guarded([&] {
     std::vector<batch_ptr> found;
     std::size_t taken = 0;
     for (auto tip = from; tip.seq > after_seq || found.empty();) {
       const auto key = key_of(tip);
-      const auto value = now.get(key);
+      const auto value = copy_of(*records_, key);
       if (!value && found.empty()) fail_missing(tip);
       if (!value || (!found.empty() && found.size() >= max_count)) break;
       auto next = wanted == contents::sealed ? undecoded(key, *value) : take_recent(tip);

@@ -24,7 +24,7 @@ public:
     const record_map& newest; ///< they can also be in `committed`
     std::optional<bytes_view> get(const bytes& key) const;
   };
-  /// Calls `body` with a snapshot.
+  /// Calls `body` with a snapshot. Writes wait for it, so it should be short.
   template <class F>
   auto read(F&& body) const {
     return environment::guarded([&] {
