@@ -53,9 +53,8 @@ private:
   const char* outlook() const {
     const auto& mesh = node_.config.mesh;
     const auto epochs = configs::load_epochs(node_.config.epochs_file(), mesh);
-    const auto voters =
-        epochs && !epochs->empty() ? epochs->back().next.voters.size() : mesh.nodes.size();
-    if (voters == 1)
+    const auto last = epochs && !epochs->empty() ? epochs->back().next : mesh.first_roster();
+    if (last.voters.size() == 1 && last.voters.front().name == from_.node)
       return " is the only voter, so it will serve reads but cannot write: backups have no "
              "votes, and no other voter can accept a new vote key.";
     return " will catch up and serve clients. A voter gets a new vote key by itself, within an "
