@@ -73,18 +73,6 @@ const caf::actor& reader_of(const core_actors& core, const bytes& frame) {
              : core.consensus;
 }
 
-/// S28.5. A later voter is a candidate or unknown in the tables of a node that lags.
-bool may_decode(const context& node, node_index from, const bytes& frame) {
-  using contracts::node_role;
-  if (frame.empty()) return true;
-  if (frame.front() == carry_kind && node.role_of(from) == node_role::retired) return false;
-  if (frame.size() <= observer_frame_bytes(frame.front()) || node.epoch()->nodes.votes(from))
-    return true;
-  const auto role = node.role_of(from);
-  return role != node_role::observer && role != node_role::invited
-         && role != node_role::retired;
-}
-
 template <class... Ts>
 void tell_all(self_ptr self, const Ts&... xs) {
   const auto& core = self->state.core;
@@ -106,7 +94,8 @@ caf::behavior behaviour(self_ptr self, context_ptr context) {
       },
       [=](frame_atom, node_index from, const shared_frame& frame) {
         const auto& to = reader_of(self->state.core, *frame);
-        if (to && may_decode(*self->state.context, from, *frame))
+        const auto& node = *self->state.context;
+        if (to && (node.epoch()->nodes.votes(from) || may_decode(node.role_of(from), *frame)))
           self->send(to, frame_atom::value, from, frame);
       },
       [=](up_atom, node_index peer, const caf::actor& handle) {
@@ -128,6 +117,15 @@ caf::behavior behaviour(self_ptr self, context_ptr context) {
 }
 
 } // namespace
+
+bool may_decode(std::optional<contracts::node_role> sender, bytes_view frame) {
+  using enum contracts::node_role;
+  // A later voter is a candidate or unknown in the tables of a node that lags.
+  if (frame.empty() || (sender != observer && sender != invited && sender != retired))
+    return true;
+  if (sender == retired && frame.front() == carry_kind) return false;
+  return frame.size() <= observer_frame_bytes(frame.front());
+}
 
 caf::actor spawn_switchboard(caf::actor_system& system, context_ptr context) {
   return system.spawn(behaviour, std::move(context));

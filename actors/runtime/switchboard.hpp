@@ -8,6 +8,9 @@
 
 namespace tallymesh::node {
 
+/// S28.5: whether a frame of a peer that does not vote in this epoch is worth decoding.
+bool may_decode(std::optional<contracts::node_role> sender, bytes_view frame);
+
 /// The sink of peer links. Also understands (wired_atom, wiring_ptr).
 caf::actor spawn_switchboard(caf::actor_system& system, context_ptr context);
 

@@ -252,6 +252,13 @@ BOOST_AUTO_TEST_CASE(a_node_with_a_damaged_vote_log_opens_without_votes) {
   BOOST_TEST(!context->epoch()->has_key);
 }
 
+BOOST_AUTO_TEST_CASE(s27_a_key_that_was_given_up_is_gone_after_a_restart) {
+  const made_mesh files{four_names};
+  BOOST_TEST(open_node(files, "hq")->epoch()->has_key);
+  BOOST_REQUIRE(node::give_up_vote(*open_node(files, "hq"), "a peer has an unknown vote"));
+  BOOST_TEST(!open_node(files, "hq")->epoch()->has_key);
+}
+
 BOOST_AUTO_TEST_CASE(four_nodes_connected_by_handles_execute_the_same) {
   four_nodes mesh;
   mesh.store(2000, [](std::uint64_t) {});
