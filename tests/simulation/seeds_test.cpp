@@ -64,8 +64,8 @@ BOOST_AUTO_TEST_CASE(the_same_seed_gives_the_same_trace) {
   }
 }
 
-BOOST_AUTO_TEST_CASE(a_mesh_of_four_has_no_violation) { check_seeds(4, 1000); }
-BOOST_AUTO_TEST_CASE(a_mesh_of_seven_has_no_violation) { check_seeds(7, 400); }
+BOOST_AUTO_TEST_CASE(a_mesh_of_four_has_no_violation) { check_seeds(4, 1500); }
+BOOST_AUTO_TEST_CASE(a_mesh_of_seven_has_no_violation) { check_seeds(7, 600); }
 BOOST_AUTO_TEST_CASE(a_mesh_of_five_has_no_violation) { check_seeds(5, 100); }
 BOOST_AUTO_TEST_CASE(a_mesh_of_ten_has_no_violation) { check_seeds(10, 40); }
 BOOST_AUTO_TEST_CASE(forged_messages_cause_no_violation) {

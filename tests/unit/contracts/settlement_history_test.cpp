@@ -11,11 +11,7 @@ using namespace settlement_test;
 
 namespace {
 
-#ifdef TALLYMESH_SANITIZED
-constexpr int histories = 500; // enough to reach all code; the release build runs all of them
-#else
 constexpr int histories = 10'000;
-#endif
 constexpr int steps = 30;
 
 /// The reference model. It stores only entries, payments and holds, and computes everything
