@@ -69,11 +69,11 @@ continue_as_owner() {
     env HOME="$home" USER="$(id -un "$owner" 2> /dev/null || printf '%s' "$owner")" "$@"
 }
 
-# Number of parallel compilers: one per core, each with 2 GiB of free memory.
+# Number of parallel compilers: one per core, each with 2.5 GiB of free memory.
 build_jobs() {
   local cores slots
   cores=$(nproc)
-  slots=$(awk '/^MemAvailable:/ { print int($2 / 2097152) }' /proc/meminfo)
+  slots=$(awk '/^MemAvailable:/ { print int($2 / 2621440) }' /proc/meminfo)
   if [ "${slots:-1}" -lt 1 ]; then slots=1; fi
   printf '%d\n' "$((cores < slots ? cores : slots))"
 }
