@@ -181,8 +181,8 @@ result<bool> batch_store::contains(const lane_tip& tip) const {
 }
 
 /// Writes wait for reads, so batches are decoded from a copy.
-static std::optional<bytes> copy_of(const journaled& records, const bytes& key) {
-  auto found = records.read([&](const journaled::snapshot& now) {
+static std::optional<bytes> copy_of(const journaled& from, const bytes& key) {
+  auto found = from.read([&](const journaled::snapshot& now) {
     const auto value = now.get(key);
     return value ? std::optional(to_bytes(*value)) : std::nullopt;
   });
