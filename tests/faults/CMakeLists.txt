@@ -102,6 +102,7 @@ fault_scripts(
   long_absence
   lossy_network
   lost_vote_log
+  lost_vote_log_when_idle
   majority_stands_still
   members_change
   minority_cut_off
@@ -158,6 +159,7 @@ real_fault_scripts(
   flood_of_garbage
   killed_all_the_time
   leader_stands_still
+  lost_vote_log_when_idle
   members_change
   power_loss_in_mid_commit
   restored_from_last_night

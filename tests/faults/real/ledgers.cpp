@@ -8,16 +8,13 @@ namespace tallymesh::faults {
 
 namespace {
 
-result<void> read_blocks(tally::http_client& over, ledger_copy& into) {
-  for (std::uint64_t from = 1;;) {
+result<void> each_block(tally::http_client& over, std::uint64_t from, const auto& visit) {
+  for (;;) {
     const auto page =
         tally::get_json(over, "/v1/blocks?limit=100&from=" + std::to_string(from));
     if (!page) return page.error();
     for (const auto& each : tally::list_at(*page, "blocks"))
-      into.blocks.push_back(
-          {static_cast<std::uint64_t>(tally::number_at(each, "height")),
-           tally::text_at(each, "digest") + " " + tally::text_at(each, "execution"),
-           {}});
+      visit(each);
     const auto next = static_cast<std::uint64_t>(tally::number_at(*page, "next"));
     if (next <= from) return {};
     from = next;
@@ -62,8 +59,13 @@ result<ledger_copy> read_one(const node_gateway& whose) {
   tally::http_client over(whose.at);
   ledger_copy made;
   made.node = whose.node;
-  if (auto done = read_blocks(over, made); !done) return done.error();
-  if (auto done = read_rows(over, made); !done) return done.error();
+  TALLYMESH_CHECK(each_block(over, 1, [&](const auto& block) {
+    made.blocks.push_back(
+        {static_cast<std::uint64_t>(tally::number_at(block, "height")),
+         tally::text_at(block, "digest") + " " + tally::text_at(block, "execution"),
+         {}});
+  }));
+  TALLYMESH_CHECK(read_rows(over, made));
   return made;
 }
 
@@ -83,6 +85,16 @@ result<std::vector<ledger_copy>> read_ledgers(const std::vector<node_gateway>& g
     made.push_back(std::move(*each));
   }
   return made;
+}
+
+result<std::uint64_t> count_operations(const tally::http_target& at,
+                                       std::uint64_t from_height) {
+  tally::http_client over(at);
+  std::uint64_t count = 0;
+  TALLYMESH_CHECK(each_block(over, from_height, [&](const auto& block) {
+    count += tally::number_at(block, "operations");
+  }));
+  return count;
 }
 
 } // namespace tallymesh::faults

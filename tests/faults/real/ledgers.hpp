@@ -14,4 +14,7 @@ struct node_gateway {
 };
 result<std::vector<ledger_copy>> read_ledgers(const std::vector<node_gateway>& gateways);
 
+/// The number of operations in the blocks of a node from this height on.
+result<std::uint64_t> count_operations(const tally::http_target& at, std::uint64_t from_height);
+
 } // namespace tallymesh::faults

@@ -38,6 +38,8 @@ constexpr auto restarted_after = 300ms;
 constexpr auto look_at_actor_every = 200ms, actor_runs_within = 5000ms;
 /// How often the time for healing starts again if the mesh makes progress.
 constexpr int most_extensions = 10;
+/// How often the time of `after idle` may start.
+constexpr int most_idle_rounds = 3;
 constexpr std::uint32_t slow_ms = 400;
 constexpr std::uint64_t most_memory_bytes = std::uint64_t{768} * 1024 * 1024;
 
@@ -756,21 +758,33 @@ void real_run::settle() {
                          + duration_text(script_.settle_within()));
 }
 
-/// Checks that no node adds a block during the time of `after idle`.
+/// Checks that no node adds a block during the time of `after idle`. Nodes submit operations of
+/// their own, for example a new vote key, so blocks with operations start this time again.
 void real_run::watch_silence() {
   duration idle{0};
   for (const auto& each : script_.statements)
     if (each.what == statement::kind::after_idle) idle = std::max(idle, each.when);
-  const auto before = heights_in_the_end();
-  const auto end = clock::now() + idle;
-  while (clock::now() < end && !stopped())
-    pace_.sleep_until(clock::now() + 4 * look_every);
-  const auto after = heights_in_the_end();
-  if (stopped()) return;
-  if (before.empty() || after.empty())
-    report(check::quiet, "a node does not answer");
-  else if (after != before)
-    report(check::quiet, "there are new blocks without new operations");
+  for (int round = 0; round < most_idle_rounds; ++round) {
+    const auto before = heights_in_the_end();
+    const auto end = clock::now() + idle;
+    while (clock::now() < end && !stopped())
+      pace_.sleep_until(clock::now() + 4 * look_every);
+    const auto after = heights_in_the_end();
+    if (stopped()) return;
+    if (before.empty() || after.empty()) return report(check::quiet, "a node does not answer");
+    if (after == before) return;
+    const auto operations =
+        count_operations(mesh_->gateway(std::ranges::max(after, {}, &place::height).node),
+                         std::ranges::min(before, {}, &place::height).height + 1);
+    if (!operations) return report(check::quiet, operations.error().context);
+    if (*operations == 0)
+      return report(check::quiet, "there are new blocks without new operations");
+    tell("the nodes have submitted " + std::to_string(*operations)
+         + " operations of their own");
+    settle();
+    if (!made_.passed()) return;
+  }
+  report(check::quiet, "the nodes do not stop submitting operations of their own");
 }
 
 void real_run::check_ledgers() {
