@@ -10,12 +10,18 @@ using contracts::text_in;
 
 block_height reading_call::version_height(const std::string& contract) const {
   const auto rules = node.rules ? node.rules() : nullptr;
-  const auto* versions = rules ? rules->find_table("mesh.contracts") : nullptr;
-  if (versions == nullptr) return UINT64_MAX;
-  const auto held =
-      node.ledger.row(versions->full_name, *contracts::key_of(*versions, value_list{contract}));
-  if (!held) return UINT64_MAX;
-  return held->row ? contracts::number_in(contracts::stored_row(*held->row), "height") : 0;
+  const auto row_of = [&](std::string_view table, const value_list& key) -> result<value_map> {
+    const auto* of = rules ? rules->find_table(table) : nullptr;
+    if (of == nullptr) return make_error(errc::not_found, "");
+    TALLYMESH_TRY(const auto held, node.ledger.row(table, *contracts::key_of(*of, key)));
+    return held.row ? contracts::stored_row(*held.row) : value_map();
+  };
+  const auto state = row_of("mesh.contracts", {contract});
+  if (!state) return UINT64_MAX;
+  if (state->empty()) return 0; // unchanged since genesis
+  // The height in `state` also changes when the contract is frozen.
+  const auto version = row_of("mesh.versions", {contract, *find(*state, "digest")});
+  return version && !version->empty() ? contracts::number_in(*version, "height") : UINT64_MAX;
 }
 
 visible_rows::visible_rows(const reading_call& from, const contracts::table& of)

@@ -837,11 +837,12 @@ BOOST_AUTO_TEST_CASE(removing_a_hidden_field_does_not_reveal_its_old_values) {
   at.fill(
       R"({"contract":"divisions","action":"store","arguments":{"table":"safes","row":{"id":"k1","pin":"unseen"}}})");
   at.node.direct_changes = [](contracts::transaction& tx) {
-    const auto row = contracts::make_row({{"contract", "divisions"},
-                                          {"digest", bytes(32)},
-                                          {"height", std::int64_t{2}},
-                                          {"state", "active"},
-                                          {"version", std::int64_t{2}}});
+    auto row = contracts::make_row({{"contract", "divisions"},
+                                    {"digest", bytes(32)},
+                                    {"height", std::int64_t{2}},
+                                    {"version", std::int64_t{2}}});
+    BOOST_TEST_REQUIRE(tx.put("mesh.versions", row).has_value());
+    put(row, "state", "active");
     BOOST_TEST_REQUIRE(tx.put("mesh.contracts", row).has_value());
   };
   at.node.make_block();
