@@ -38,7 +38,7 @@ constexpr auto restarted_after = 300ms;
 constexpr auto look_at_actor_every = 200ms, actor_runs_within = 5000ms;
 /// How often the time for healing starts again if the mesh makes progress.
 constexpr int most_extensions = 10;
-/// How often the time of `after idle` may start.
+/// How often a check that needs an idle mesh may start.
 constexpr int most_idle_rounds = 3;
 constexpr std::uint32_t slow_ms = 400;
 constexpr std::uint64_t most_memory_bytes = std::uint64_t{768} * 1024 * 1024;
@@ -121,7 +121,7 @@ private:
   void settle();
   std::string why_not_settled();
   void watch_silence();
-  void check_ledgers();
+  void check_ledgers(int rounds_left = most_idle_rounds);
   void check_memory();
   bool honest(std::uint16_t node) const { return mesh_->honest(node); }
   bool has_all_blocks(std::uint16_t node) const {
@@ -787,11 +787,18 @@ void real_run::watch_silence() {
   report(check::quiet, "the nodes do not stop submitting operations of their own");
 }
 
-void real_run::check_ledgers() {
+void real_run::check_ledgers(int rounds_left) {
   std::vector<node_gateway> of_the_honest;
   for (std::uint16_t i = 0; i < mesh_->size(); ++i)
     if (has_all_blocks(i)) of_the_honest.push_back({i, mesh_->gateway(i)});
+  const auto before = heights_in_the_end();
   const auto copies = read_ledgers(of_the_honest);
+  // Operations of the nodes themselves can add blocks while the ledgers are read.
+  if (rounds_left > 1 && heights_in_the_end() != before) {
+    settle();
+    if (made_.passed()) check_ledgers(rounds_left - 1);
+    return;
+  }
   if (!copies) return report(std::nullopt, copies.error().context);
   for (const auto& each : *copies)
     made_.blocks = std::max<std::uint64_t>(made_.blocks, each.blocks.size());
