@@ -1,7 +1,7 @@
 #include "configs/document.hpp"
 
-#include "messages/bytes.hpp"
-#include "messages/limits.hpp"
+#include "messages/base/bytes.hpp"
+#include "messages/base/limits.hpp"
 
 #include <algorithm>
 #include <cerrno>

@@ -3,7 +3,7 @@
 // toml++. Any thread.
 #pragma once
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 
 #include <cstdint>
 #include <filesystem>

@@ -1,6 +1,6 @@
 #include "configs/node_config.hpp"
 
-#include "messages/limits.hpp"
+#include "messages/base/limits.hpp"
 
 #include <memory>
 #include <netdb.h>

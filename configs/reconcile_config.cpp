@@ -1,6 +1,6 @@
 #include "configs/reconcile_config.hpp"
 
-#include "messages/bytes.hpp"
+#include "messages/base/bytes.hpp"
 
 #include <algorithm>
 #include <charconv>

@@ -1,6 +1,6 @@
 #include "configs/tokens.hpp"
 
-#include "messages/keys.hpp"
+#include "messages/base/keys.hpp"
 
 #include <algorithm>
 #include <charconv>

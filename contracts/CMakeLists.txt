@@ -7,12 +7,12 @@ configure_file(builtin/sources.cpp.in builtin/sources.cpp @ONLY)
 
 # What runs when contracts, accounts or members change, and not for ordinary operations.
 add_library(tallymesh_contracts_cold OBJECT
-  lua/code_check.cpp
-  lua/constructors.cpp
-  lua/explain_access.cpp
-  lua/parser.cpp
+  lua/loading/code_check.cpp
+  lua/loading/constructors.cpp
+  lua/loading/explain_access.cpp
+  lua/loading/parser.cpp
   lua/program_tests.cpp
-  lua/source_map.cpp
+  lua/loading/source_map.cpp
   execution/activation.cpp
   execution/members.cpp
   execution/rules_in_force.cpp

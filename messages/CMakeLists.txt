@@ -1,17 +1,17 @@
 add_library(tallymesh_messages STATIC
+  base/bytes.cpp
+  base/digest.cpp
+  base/json_keys.cpp
+  base/keys.cpp
+  base/result.cpp
   batch.cpp
   block.cpp
-  bytes.cpp
   consistency.cpp
-  digest.cpp
   epoch.cpp
   erasure.cpp
   introspection.cpp
-  json_keys.cpp
-  keys.cpp
   operation.cpp
   receipt.cpp
-  result.cpp
   signed_item.cpp
   table_page.cpp
   value.cpp

@@ -2,7 +2,7 @@
 // folder that includes CAF. Any thread.
 #pragma once
 
-#include "messages/bytes.hpp"
+#include "messages/base/bytes.hpp"
 #include "messages/signed_item.hpp"
 
 #include <caf/allowed_unsafe_message_type.hpp>

@@ -5,8 +5,8 @@
 // and add TALLYMESH_ENCODING(type) to its source file, see encoding_archive.hpp. Any thread.
 #pragma once
 
-#include "messages/bytes.hpp"
-#include "messages/result.hpp"
+#include "messages/base/bytes.hpp"
+#include "messages/base/result.hpp"
 
 namespace tallymesh {
 

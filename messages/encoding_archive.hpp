@@ -4,10 +4,10 @@
 // in TALLYMESH_ENCODING(type) lines. Any thread.
 #pragma once
 
+#include "messages/base/limits.hpp"
+#include "messages/base/little_endian.hpp"
+#include "messages/base/shared_bytes.hpp"
 #include "messages/encoding.hpp"
-#include "messages/limits.hpp"
-#include "messages/little_endian.hpp"
-#include "messages/shared_bytes.hpp"
 #include "messages/value.hpp"
 
 #include <array>

@@ -2,9 +2,9 @@
 // (ARCHITECTURE.md describes its life). Value types; any thread.
 #pragma once
 
-#include "messages/digest.hpp"
+#include "messages/base/digest.hpp"
+#include "messages/base/limits.hpp"
 #include "messages/encoding.hpp"
-#include "messages/limits.hpp"
 #include "messages/signed_item.hpp"
 #include "messages/value.hpp"
 

@@ -2,8 +2,8 @@
 // that covers both and all earlier results. Value types; any thread.
 #pragma once
 
+#include "messages/base/shared_bytes.hpp"
 #include "messages/batch.hpp"
-#include "messages/shared_bytes.hpp"
 
 namespace tallymesh {
 

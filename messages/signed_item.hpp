@@ -4,9 +4,9 @@
 // Value types; any thread.
 #pragma once
 
-#include "messages/digest.hpp"
+#include "messages/base/digest.hpp"
+#include "messages/base/keys.hpp"
 #include "messages/encoding.hpp"
-#include "messages/keys.hpp"
 
 #include <functional>
 

@@ -2,7 +2,7 @@
 // nodes must compute the same results. Value types; any thread.
 #pragma once
 
-#include "messages/bytes.hpp"
+#include "messages/base/bytes.hpp"
 
 #include <compare>
 #include <utility>

@@ -1,6 +1,6 @@
 #include "storage/batch_store.hpp"
 
-#include "messages/little_endian.hpp"
+#include "messages/base/little_endian.hpp"
 #include "storage/journaled.hpp"
 
 #include <algorithm>

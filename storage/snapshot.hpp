@@ -3,7 +3,7 @@
 // Any thread.
 #pragma once
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 #include "messages/signed_item.hpp"
 
 #include <filesystem>

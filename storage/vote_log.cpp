@@ -1,6 +1,6 @@
 #include "storage/vote_log.hpp"
 
-#include "messages/overload.hpp"
+#include "messages/base/overload.hpp"
 #include "storage/journaled.hpp"
 
 namespace tallymesh::storage {

@@ -3,7 +3,7 @@
 // time.
 #pragma once
 
-#include "messages/keys.hpp"
+#include "messages/base/keys.hpp"
 #include "messages/vote_record.hpp"
 
 #include <atomic>

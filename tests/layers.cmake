@@ -2,7 +2,7 @@
 #   cmake -D SOURCE_DIR=. -P tests/layers.cmake
 # From the lowest to the highest. A folder counts with its subfolders, unless they are listed too.
 set(layers
-  messages
+  messages/base messages
   contracts/model contracts/rows contracts/comparison contracts/lua contracts/execution contracts/builtin
   storage
   configs

@@ -1,5 +1,5 @@
 // main() of every Boost.Test executable.
-#include "messages/keys.hpp"
+#include "messages/base/keys.hpp"
 
 #include <boost/test/unit_test.hpp>
 

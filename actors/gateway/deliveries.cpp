@@ -4,7 +4,7 @@
 #include "actors/gateway/service.hpp"
 #include "contracts/builtin/distribution.hpp"
 #include "contracts/execution/builtin_rows.hpp"
-#include "messages/json_keys.hpp"
+#include "messages/base/json_keys.hpp"
 #include "storage/ledger.hpp"
 
 #include <algorithm>

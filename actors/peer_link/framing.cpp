@@ -1,6 +1,6 @@
 #include "actors/peer_link/framing.hpp"
 
-#include "messages/little_endian.hpp"
+#include "messages/base/little_endian.hpp"
 
 #include <algorithm>
 

@@ -3,9 +3,9 @@
 // Value types; one thread at a time.
 #pragma once
 
-#include "messages/digest.hpp"
-#include "messages/limits.hpp"
-#include "messages/result.hpp"
+#include "messages/base/digest.hpp"
+#include "messages/base/limits.hpp"
+#include "messages/base/result.hpp"
 
 #include <array>
 #include <optional>

@@ -4,8 +4,8 @@
 #pragma once
 
 #include "actors/peer_link/queues.hpp"
-#include "messages/digest.hpp"
-#include "messages/keys.hpp"
+#include "messages/base/digest.hpp"
+#include "messages/base/keys.hpp"
 
 #include <caf/actor.hpp>
 #include <caf/actor_system.hpp>

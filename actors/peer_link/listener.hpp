@@ -3,7 +3,7 @@
 // wait in the backlog. Owned by the hub; its thread only.
 #pragma once
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 
 #include <caf/io/network/default_multiplexer.hpp>
 #include <caf/io/network/doorman_impl.hpp>

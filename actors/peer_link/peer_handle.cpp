@@ -1,7 +1,7 @@
 #include "actors/peer_link/peer_handle.hpp"
 
 #include "actors/runtime/inspected.hpp"
-#include "messages/limits.hpp"
+#include "messages/base/limits.hpp"
 
 #include <caf/all.hpp>
 

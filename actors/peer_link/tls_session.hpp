@@ -3,7 +3,7 @@
 // which keys are admitted. Used by one thread.
 #pragma once
 
-#include "messages/keys.hpp"
+#include "messages/base/keys.hpp"
 
 #include <functional>
 #include <memory>

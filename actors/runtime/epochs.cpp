@@ -1,7 +1,7 @@
 #include "actors/runtime/epochs.hpp"
 
 #include "actors/runtime/context.hpp"
-#include "messages/overload.hpp"
+#include "messages/base/overload.hpp"
 
 #include "actors/runtime/log.hpp"
 

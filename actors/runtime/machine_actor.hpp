@@ -6,7 +6,7 @@
 #include "actors/machines/events.hpp"
 #include "actors/runtime/context.hpp"
 #include "actors/runtime/wiring.hpp"
-#include "messages/overload.hpp"
+#include "messages/base/overload.hpp"
 
 #include "actors/runtime/log.hpp"
 

@@ -2,7 +2,7 @@
 // thread.
 #pragma once
 
-#include "messages/digest.hpp"
+#include "messages/base/digest.hpp"
 #include "messages/signed_item.hpp"
 
 #include <optional>

@@ -3,7 +3,7 @@
 // `verify_proposals`; one thread.
 #pragma once
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 
 #include <filesystem>
 #include <set>

@@ -6,7 +6,7 @@
 #include "contracts/execution/engine.hpp"
 #include "contracts/execution/rules_in_force.hpp"
 #include "contracts/execution/test_runner.hpp"
-#include "contracts/lua/constructors.hpp"
+#include "contracts/lua/loading/constructors.hpp"
 
 #include <algorithm>
 #include <cstdlib>

@@ -2,7 +2,7 @@
 // types; any thread.
 #pragma once
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 
 #include <functional>
 #include <optional>

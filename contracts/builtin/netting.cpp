@@ -1,6 +1,6 @@
 #include "contracts/builtin/netting.hpp"
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 
 #include <algorithm>
 #include <bit>

@@ -1,11 +1,11 @@
 #include "contracts/lua/library.hpp"
 
-#include "contracts/lua/code_check.hpp"
-#include "contracts/lua/constructors.hpp"
+#include "contracts/lua/loading/code_check.hpp"
+#include "contracts/lua/loading/constructors.hpp"
 #include "contracts/lua/sandbox.hpp"
 #include "contracts/lua/vm_gas.hpp"
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 
 #include <algorithm>
 #include <cstring>

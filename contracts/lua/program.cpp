@@ -2,9 +2,9 @@
 #include "contracts/lua/program.hpp"
 
 #include "contracts/lua/library.hpp"
+#include "contracts/lua/loading/reading.hpp"
 #include "contracts/lua/program_run.hpp"
 #include "contracts/lua/program_values.hpp"
-#include "contracts/lua/reading.hpp"
 
 #include <algorithm>
 #include <functional>

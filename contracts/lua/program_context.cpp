@@ -1,6 +1,6 @@
 // Implements `ctx`, the object through which actions and migrations call the host.
-#include "contracts/lua/constructors.hpp"
 #include "contracts/lua/library.hpp"
+#include "contracts/lua/loading/constructors.hpp"
 #include "contracts/lua/program_run.hpp"
 #include "contracts/lua/program_values.hpp"
 

@@ -1,7 +1,7 @@
 // Implements `t`, the object that a contract's own tests use. A failed expectation ends the
 // test with a message and its line.
-#include "contracts/lua/constructors.hpp"
 #include "contracts/lua/library.hpp"
+#include "contracts/lua/loading/constructors.hpp"
 #include "contracts/lua/program_run.hpp"
 #include "contracts/lua/program_values.hpp"
 

@@ -1,9 +1,9 @@
 #include "contracts/lua/program_values.hpp"
 
-#include "contracts/lua/constructors.hpp"
 #include "contracts/lua/library.hpp"
+#include "contracts/lua/loading/constructors.hpp"
 #include "contracts/lua/sandbox.hpp"
-#include "messages/limits.hpp"
+#include "messages/base/limits.hpp"
 
 #include <algorithm>
 #include <lua.hpp>

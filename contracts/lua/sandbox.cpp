@@ -1,7 +1,7 @@
 #include "contracts/lua/sandbox.hpp"
 
 #include "contracts/lua/vm_gas.hpp"
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 
 #include <algorithm>
 #include <bit>

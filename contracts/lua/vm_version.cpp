@@ -2,8 +2,8 @@
 // sandbox.cpp and code_check.cpp depend.
 #include "contracts/lua/vm_version.hpp"
 
-#include "contracts/lua/code_check.hpp"
 #include "contracts/lua/gas.hpp"
+#include "contracts/lua/loading/code_check.hpp"
 #include "contracts/lua/program.hpp"
 #include "contracts/lua/sandbox.hpp"
 #include "contracts/lua/vm_gas.hpp"

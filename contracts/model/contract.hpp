@@ -2,9 +2,9 @@
 // `parse`. Value types, immutable once parsed; any thread.
 #pragma once
 
-#include "messages/digest.hpp"
-#include "messages/limits.hpp"
-#include "messages/result.hpp"
+#include "messages/base/digest.hpp"
+#include "messages/base/limits.hpp"
+#include "messages/base/result.hpp"
 #include "messages/value.hpp"
 
 #include <cstdint>

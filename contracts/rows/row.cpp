@@ -2,8 +2,8 @@
 
 #include "contracts/rows/dates.hpp"
 #include "contracts/rows/table_source.hpp"
+#include "messages/base/little_endian.hpp"
 #include "messages/encoding.hpp"
-#include "messages/little_endian.hpp"
 
 #include <algorithm>
 #include <charconv>

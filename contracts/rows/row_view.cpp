@@ -1,7 +1,7 @@
 #include "contracts/rows/row_view.hpp"
 
+#include "messages/base/little_endian.hpp"
 #include "messages/encoding.hpp"
-#include "messages/little_endian.hpp"
 
 namespace tallymesh::contracts {
 

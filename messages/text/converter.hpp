@@ -1,7 +1,7 @@
 // Converts text from other encodings to UTF-8 with the iconv of the C library. One thread.
 #pragma once
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 
 #include <cstdint>
 #include <memory>

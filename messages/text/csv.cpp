@@ -1,6 +1,6 @@
 #include "messages/text/csv.hpp"
 
-#include "messages/bytes.hpp"
+#include "messages/base/bytes.hpp"
 
 #include <algorithm>
 #include <set>

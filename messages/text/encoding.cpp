@@ -1,6 +1,6 @@
 #include "messages/text/encoding.hpp"
 
-#include "messages/bytes.hpp"
+#include "messages/base/bytes.hpp"
 
 #include <algorithm>
 #include <array>

@@ -1,6 +1,6 @@
 #include "messages/text/percent.hpp"
 
-#include "messages/bytes.hpp"
+#include "messages/base/bytes.hpp"
 
 namespace tallymesh::text {
 

@@ -1,6 +1,6 @@
 #include "messages/text/xml.hpp"
 
-#include "messages/bytes.hpp"
+#include "messages/base/bytes.hpp"
 #include "messages/text/converter.hpp"
 
 #include <algorithm>

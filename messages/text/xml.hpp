@@ -3,7 +3,7 @@
 // types; any thread.
 #pragma once
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 
 #include <vector>
 

@@ -211,7 +211,7 @@ class Screens(unittest.TestCase):
         codes = {
             "finding": findings, "advice": findings,
             "code": listed("messages/receipt.hpp", "enum class outcome(.*?)};", r"^  (\w+)")
-            + listed("messages/result.hpp", "enum class errc(.*?)};", r"^  (\w+)"),
+            + listed("messages/base/result.hpp", "enum class errc(.*?)};", r"^  (\w+)"),
             "cause": listed("tools/tally/reconcile/causes.cpp", "cause_count(.*?)};", '"(.+?)"')
             + listed("tools/tally/reconcile/report.cpp", "title_of(.*?)}", '"(.+?)"'),
             "comparison": listed("actors/runtime/comparisons.hpp", r"names\[\](.*?)}", '"(.+?)"'),

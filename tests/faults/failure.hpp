@@ -2,7 +2,7 @@
 // with its seed, and a readable timeline. One thread.
 #pragma once
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 #include "tests/faults/simulated.hpp"
 
 #include <filesystem>

@@ -4,7 +4,7 @@
 // that, each page and name may be on the disk or not. One thread.
 #pragma once
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 #include "tests/faults/preload/control.hpp"
 #include "tests/simulation/random.hpp"
 

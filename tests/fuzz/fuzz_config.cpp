@@ -1,7 +1,7 @@
 // Parsing config files: genesis, node.toml and the tokens file.
 #include "configs/node_config.hpp"
 #include "configs/tokens.hpp"
-#include "messages/keys.hpp"
+#include "messages/base/keys.hpp"
 
 using namespace tallymesh;
 using namespace tallymesh::configs;

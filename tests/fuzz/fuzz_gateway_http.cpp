@@ -2,7 +2,7 @@
 // pieces, and all limits must hold.
 #include "actors/gateway/console/headers.hpp"
 #include "actors/gateway/http/request_parser.hpp"
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 
 using namespace tallymesh::gateway;
 

@@ -1,5 +1,5 @@
 // A workbook: the first byte says which of its parts the input is, or that it is the archive.
-#include "messages/bytes.hpp"
+#include "messages/base/bytes.hpp"
 #include "tools/tally/source/xlsx.hpp"
 
 #include <array>

@@ -1,6 +1,6 @@
 // XML of unknown senders. What is accepted keeps its limits, and means the same when it is
 // written again.
-#include "messages/bytes.hpp"
+#include "messages/base/bytes.hpp"
 #include "messages/text/xml.hpp"
 #include "messages/text/xml_out.hpp"
 

@@ -1,6 +1,6 @@
 #include "tests/simulation/process.hpp"
 
-#include "messages/overload.hpp"
+#include "messages/base/overload.hpp"
 #include "tests/simulation/quick_credentials.hpp"
 #include "tests/simulation/world.hpp"
 

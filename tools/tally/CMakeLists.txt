@@ -10,11 +10,11 @@ add_library(tallymesh_tally_rows OBJECT
   reconcile/own_rows.cpp
   reconcile/reconciliation.cpp
   reconcile/table_difference.cpp
-  rows.cpp
   source/column_form.cpp
   source/json_rows.cpp
   source/lines.cpp
   source/query.cpp
+  source/rows.cpp
   source/xlsx.cpp
 )
 tallymesh_warm_target(tallymesh_tally_rows)
@@ -26,10 +26,12 @@ add_library(tallymesh_tally STATIC $<TARGET_OBJECTS:tallymesh_tally_rows>
   certificates/erasure.cpp
   certificates/parts.cpp
   comparison.cpp
-  contract_draft.cpp
-  contract_files.cpp
+  contract/contract_draft.cpp
+  contract/contract_files.cpp
+  contract/proposals.cpp
+  deliveries/inbox_file.cpp
+  deliveries/subscriber.cpp
   http_client.cpp
-  inbox_file.cpp
   membership/change.cpp
   membership/commands.cpp
   membership/directory.cpp
@@ -39,7 +41,6 @@ add_library(tallymesh_tally STATIC $<TARGET_OBJECTS:tallymesh_tally_rows>
   mesh.cpp
   operations.cpp
   processes.cpp
-  proposals.cpp
   reconcile/causes.cpp
   reconcile/corrections.cpp
   reconcile/lost_zeros.cpp
@@ -47,7 +48,6 @@ add_library(tallymesh_tally STATIC $<TARGET_OBJECTS:tallymesh_tally_rows>
   reconcile/table_snapshot.cpp
   reconcile/workbook.cpp
   request_signer.cpp
-  subscriber.cpp
 )
 tallymesh_cold_target(tallymesh_tally)
 target_link_libraries(tallymesh_tally

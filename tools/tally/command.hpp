@@ -3,7 +3,7 @@
 // to add one. Only command.cpp includes CLI11. Main thread only.
 #pragma once
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 #include "tools/tally/output.hpp"
 
 #include <cstdint>

@@ -2,7 +2,7 @@
 // Each object belongs to one thread at a time.
 #pragma once
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 
 #include <chrono>
 #include <cstdint>

@@ -5,7 +5,7 @@
 
 #include "messages/operation.hpp"
 #include "tools/tally/mesh.hpp"
-#include "tools/tally/rows.hpp"
+#include "tools/tally/source/rows.hpp"
 
 #include <condition_variable>
 #include <deque>

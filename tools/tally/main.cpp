@@ -1,5 +1,5 @@
 // tally, the command-line client.
-#include "messages/keys.hpp"
+#include "messages/base/keys.hpp"
 #include "tools/tally/mesh.hpp"
 
 #include <cerrno>

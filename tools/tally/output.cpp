@@ -1,6 +1,6 @@
 #include "tools/tally/output.hpp"
 
-#include "messages/bytes.hpp"
+#include "messages/base/bytes.hpp"
 
 #include <algorithm>
 #include <cstdio>

@@ -2,7 +2,7 @@
 // directories. Main thread.
 #pragma once
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 
 #include <chrono>
 #include <filesystem>

@@ -2,7 +2,7 @@
 // this, and so does every node but the account's own. Any thread.
 #pragma once
 
-#include "messages/keys.hpp"
+#include "messages/base/keys.hpp"
 #include "tools/tally/http_client.hpp"
 
 #include <mutex>

@@ -1,6 +1,6 @@
 // tally-lab: commands of `tally` for developers of Tallymesh. A separate program, because it
 // links the simulator and the fault runner.
-#include "messages/keys.hpp"
+#include "messages/base/keys.hpp"
 #include "tools/tally_lab/commands.hpp"
 
 #include <csignal>

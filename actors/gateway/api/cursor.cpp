@@ -1,7 +1,7 @@
 #include "actors/gateway/api/cursor.hpp"
 
 #include "actors/gateway/api/answers.hpp"
-#include "messages/keys.hpp"
+#include "messages/base/keys.hpp"
 
 #include <sodium.h>
 

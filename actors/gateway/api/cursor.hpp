@@ -3,8 +3,8 @@
 // (XChaCha20-Poly1305). Any thread.
 #pragma once
 
+#include "messages/base/result.hpp"
 #include "messages/receipt.hpp"
-#include "messages/result.hpp"
 
 namespace tallymesh::gateway {
 

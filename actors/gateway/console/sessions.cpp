@@ -1,7 +1,7 @@
 #include "actors/gateway/console/sessions.hpp"
 
 #include "actors/gateway/api/answers.hpp"
-#include "messages/keys.hpp"
+#include "messages/base/keys.hpp"
 
 namespace tallymesh::gateway::console {
 

@@ -3,7 +3,7 @@
 // thread.
 #pragma once
 
-#include "messages/digest.hpp"
+#include "messages/base/digest.hpp"
 
 #include <chrono>
 #include <map>

@@ -1,6 +1,6 @@
 #include "actors/gateway/http/content.hpp"
 
-#include "messages/digest.hpp"
+#include "messages/base/digest.hpp"
 
 #include <array>
 #include <cctype>

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "actors/gateway/http/http.hpp"
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 
 #include <chrono>
 #include <filesystem>

@@ -1,6 +1,6 @@
 #include "actors/gateway/http/transport.hpp"
 
-#include "messages/bytes.hpp"
+#include "messages/base/bytes.hpp"
 
 #include <boost/asio/post.hpp>
 #include <boost/asio/ssl.hpp>

@@ -2,7 +2,7 @@
 // its strand only.
 #pragma once
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 
 #include <array>
 #include <boost/asio/ip/tcp.hpp>

@@ -1,8 +1,8 @@
 #include "actors/gateway/json/json_in.hpp"
 
 #include "contracts/rows/row.hpp"
+#include "messages/base/json_keys.hpp"
 #include "messages/encoding.hpp"
-#include "messages/json_keys.hpp"
 
 #include <algorithm>
 #include <array>

@@ -3,7 +3,7 @@
 #include "actors/gateway/api/answers.hpp"
 #include "actors/gateway/reads/readings.hpp"
 #include "contracts/execution/builtin_rows.hpp"
-#include "contracts/lua/explain_access.hpp"
+#include "contracts/lua/loading/explain_access.hpp"
 #include "contracts/rows/row.hpp"
 #include "storage/ledger.hpp"
 

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "contracts/comparison/comparison.hpp"
-#include "messages/digest.hpp"
+#include "messages/base/digest.hpp"
 
 #include <deque>
 #include <memory>

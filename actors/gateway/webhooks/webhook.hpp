@@ -4,7 +4,7 @@
 
 #include "actors/gateway/api/clock.hpp"
 #include "actors/gateway/events/event_reader.hpp"
-#include "messages/keys.hpp"
+#include "messages/base/keys.hpp"
 
 #include <algorithm>
 #include <chrono>

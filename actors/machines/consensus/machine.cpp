@@ -1,6 +1,6 @@
 #include "actors/machines/consensus/machine.hpp"
 
-#include "messages/overload.hpp"
+#include "messages/base/overload.hpp"
 
 #include <algorithm>
 

@@ -1,6 +1,6 @@
 #include "actors/machines/health/finding.hpp"
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 #include "messages/text/duration.hpp"
 
 #include <algorithm>

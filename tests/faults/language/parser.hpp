@@ -2,7 +2,7 @@
 // The size of the input is limited. Pure; any thread.
 #pragma once
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 #include "tests/faults/language/script.hpp"
 
 namespace tallymesh::faults {

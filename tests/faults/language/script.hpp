@@ -2,7 +2,7 @@
 // grammar. Values; any thread.
 #pragma once
 
-#include "messages/digest.hpp"
+#include "messages/base/digest.hpp"
 
 #include <chrono>
 #include <cstdint>

@@ -2,7 +2,7 @@
 // each block. Uses one thread for each node.
 #pragma once
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 #include "tests/faults/history.hpp"
 #include "tools/tally/http_client.hpp"
 

@@ -3,7 +3,7 @@
 // all lines. Public functions: any thread.
 #pragma once
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 #include "tests/faults/language/script.hpp"
 
 #include <map>

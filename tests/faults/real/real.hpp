@@ -3,7 +3,7 @@
 // were told with all ledgers, read over REST. Main thread.
 #pragma once
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 #include "tests/faults/history.hpp"
 
 #include <chrono>

@@ -1,7 +1,7 @@
 // Helpers for sockets on loopback, and a pipe that wakes a thread from poll. Any thread.
 #pragma once
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 
 #include <cstdint>
 #include <netinet/in.h>

@@ -4,7 +4,7 @@
 // notice it. Has its own thread. Public functions: any thread.
 #pragma once
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 #include "messages/signed_item.hpp"
 #include "tests/faults/language/script.hpp"
 

@@ -1,7 +1,7 @@
 // Two nodes of one process, each with an actor system of its own, over loopback.
 #include "tests/unit/actors/peer_link_fixture.hpp"
 
-#include "messages/limits.hpp"
+#include "messages/base/limits.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,5 +1,5 @@
 // Explaining access rights: each right, the entry that gives it, and its line.
-#include "contracts/lua/explain_access.hpp"
+#include "contracts/lua/loading/explain_access.hpp"
 
 #include <boost/test/unit_test.hpp>
 

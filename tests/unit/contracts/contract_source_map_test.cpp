@@ -1,4 +1,4 @@
-#include "contracts/lua/source_map.hpp"
+#include "contracts/lua/loading/source_map.hpp"
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,6 +1,6 @@
 // The messages of `tally contract` about contract files.
 #include "contracts/execution/test_runner.hpp"
-#include "tools/tally/contract_files.hpp"
+#include "tools/tally/contract/contract_files.hpp"
 
 #include <boost/test/unit_test.hpp>
 

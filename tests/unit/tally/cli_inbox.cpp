@@ -1,7 +1,7 @@
 // `tally take`: the file that it writes, also after a crash, and its acknowledgements.
 #include "tests/unit/tally/cli_server.hpp"
-#include "tools/tally/inbox_file.hpp"
-#include "tools/tally/subscriber.hpp"
+#include "tools/tally/deliveries/inbox_file.hpp"
+#include "tools/tally/deliveries/subscriber.hpp"
 
 #include <boost/test/unit_test.hpp>
 #include <filesystem>

@@ -1,6 +1,6 @@
 // Mappings: how columns of people's files become fields.
-#include "tools/tally/rows.hpp"
 #include "tools/tally/source/column_form.hpp"
+#include "tools/tally/source/rows.hpp"
 
 #include <boost/test/unit_test.hpp>
 #include <filesystem>

@@ -1,8 +1,8 @@
 // Comparing own rows with those of a table: no false "equal", no false "different", and causes
 // in the user's terms.
 #include "contracts/rows/row.hpp"
+#include "messages/base/keys.hpp"
 #include "messages/encoding.hpp"
-#include "messages/keys.hpp"
 #include "tools/tally/reconcile/causes.hpp"
 #include "tools/tally/reconcile/table_difference.hpp"
 

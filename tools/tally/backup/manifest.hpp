@@ -3,7 +3,7 @@
 // Main thread.
 #pragma once
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 
 #include <filesystem>
 #include <functional>

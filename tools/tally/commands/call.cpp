@@ -1,5 +1,5 @@
 // `tally call`: calls an action of a contract.
-#include "messages/json_keys.hpp"
+#include "messages/base/json_keys.hpp"
 #include "tools/tally/operations.hpp"
 #include "tools/tally/output.hpp"
 

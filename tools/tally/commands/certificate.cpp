@@ -1,5 +1,5 @@
 // `tally certificate`: proves to anyone that the nodes had the same table.
-#include "messages/keys.hpp"
+#include "messages/base/keys.hpp"
 #include "tools/tally/certificates/consistency.hpp"
 #include "tools/tally/loader.hpp"
 #include "tools/tally/operations.hpp"

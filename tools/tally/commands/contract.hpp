@@ -2,7 +2,7 @@
 #pragma once
 
 #include "tools/tally/mesh.hpp"
-#include "tools/tally/rows.hpp"
+#include "tools/tally/source/rows.hpp"
 
 namespace tallymesh::tally {
 

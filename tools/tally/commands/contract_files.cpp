@@ -1,8 +1,8 @@
 // `tally contract new`, `check` and `test`.
-#include "tools/tally/contract_files.hpp"
+#include "tools/tally/contract/contract_files.hpp"
 #include "contracts/execution/test_runner.hpp"
 #include "tools/tally/commands/contract.hpp"
-#include "tools/tally/contract_draft.hpp"
+#include "tools/tally/contract/contract_draft.hpp"
 #include "tools/tally/output.hpp"
 
 #include <fstream>

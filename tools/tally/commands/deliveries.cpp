@@ -3,7 +3,7 @@
 #include "tools/tally/loader.hpp"
 #include "tools/tally/operations.hpp"
 #include "tools/tally/output.hpp"
-#include "tools/tally/rows.hpp"
+#include "tools/tally/source/rows.hpp"
 
 #include <algorithm>
 #include <iostream>

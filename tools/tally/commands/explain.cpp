@@ -2,7 +2,7 @@
 #include "tools/tally/loader.hpp"
 #include "tools/tally/mesh.hpp"
 #include "tools/tally/output.hpp"
-#include "tools/tally/rows.hpp"
+#include "tools/tally/source/rows.hpp"
 
 #include <iostream>
 

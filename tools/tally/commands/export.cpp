@@ -4,7 +4,7 @@
 #include "tools/tally/operations.hpp"
 #include "tools/tally/output.hpp"
 #include "tools/tally/reconcile/table_snapshot.hpp"
-#include "tools/tally/rows.hpp"
+#include "tools/tally/source/rows.hpp"
 
 #include <filesystem>
 #include <fstream>

@@ -1,6 +1,6 @@
 // `tally map guess`: a first mapping of a file's columns to the fields of a table.
 #include "contracts/rows/row.hpp"
-#include "tools/tally/contract_files.hpp"
+#include "tools/tally/contract/contract_files.hpp"
 #include "tools/tally/loader.hpp"
 #include "tools/tally/output.hpp"
 #include "tools/tally/source/column_form.hpp"

@@ -1,5 +1,5 @@
 // `tally get`, `list`, `tables`, `history` and `trace`.
-#include "contracts/lua/source_map.hpp"
+#include "contracts/lua/loading/source_map.hpp"
 #include "tools/tally/loader.hpp"
 #include "tools/tally/output.hpp"
 

@@ -1,5 +1,5 @@
 // `tally status` and `tally compare`.
-#include "messages/limits.hpp"
+#include "messages/base/limits.hpp"
 #include "tools/tally/comparison.hpp"
 #include "tools/tally/operations.hpp"
 #include "tools/tally/output.hpp"

@@ -1,6 +1,6 @@
 // `tally take`: receives the rows that were distributed to a node.
 #include "tools/tally/command.hpp"
-#include "tools/tally/subscriber.hpp"
+#include "tools/tally/deliveries/subscriber.hpp"
 
 namespace tallymesh::tally {
 

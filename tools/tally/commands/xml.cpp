@@ -2,7 +2,7 @@
 #include "actors/gateway/json/json_in.hpp"
 #include "actors/gateway/xml/exchange.hpp"
 #include "configs/mapping/mapping.hpp"
-#include "tools/tally/contract_files.hpp"
+#include "tools/tally/contract/contract_files.hpp"
 #include "tools/tally/mesh.hpp"
 #include "tools/tally/output.hpp"
 

@@ -1,6 +1,6 @@
 #include "tools/tally/reconcile/causes.hpp"
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 
 #include <memory>
 #include <utf8proc.h>

@@ -2,7 +2,7 @@
 // It does not explain what is wrong with a row; row_reader::read does. One thread.
 #pragma once
 
-#include "tools/tally/rows.hpp"
+#include "tools/tally/source/rows.hpp"
 
 namespace tallymesh::tally {
 

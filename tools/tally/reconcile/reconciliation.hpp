@@ -4,7 +4,7 @@
 
 #include "tools/tally/mesh.hpp"
 #include "tools/tally/reconcile/causes.hpp"
-#include "tools/tally/rows.hpp"
+#include "tools/tally/source/rows.hpp"
 
 #include "contracts/model/contract.hpp"
 

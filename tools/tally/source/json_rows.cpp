@@ -1,6 +1,6 @@
 #include "tools/tally/source/json_rows.hpp"
 
-#include "messages/bytes.hpp"
+#include "messages/base/bytes.hpp"
 #include "messages/text/csv.hpp"
 #include "tools/tally/mesh.hpp"
 

@@ -1,7 +1,7 @@
 #include "tools/tally/source/query.hpp"
 
 #include "configs/document.hpp"
-#include "messages/bytes.hpp"
+#include "messages/base/bytes.hpp"
 
 #include <algorithm>
 #include <array>

@@ -1,6 +1,6 @@
 #include "tools/tally/source/xlsx.hpp"
 
-#include "messages/bytes.hpp"
+#include "messages/base/bytes.hpp"
 
 #include <algorithm>
 #include <charconv>

@@ -1,6 +1,6 @@
 #include "tools/tally_lab/scaling/model.hpp"
 
-#include "messages/overload.hpp"
+#include "messages/base/overload.hpp"
 #include "tests/simulation/disk.hpp"
 #include "tests/simulation/quick_credentials.hpp"
 #include "tools/tally_lab/scaling/capitals.hpp"

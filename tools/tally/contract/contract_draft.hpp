@@ -1,7 +1,7 @@
 // Proposes a contract for the rows of a file. Main thread.
 #pragma once
 
-#include "tools/tally/rows.hpp"
+#include "tools/tally/source/rows.hpp"
 
 namespace tallymesh::tally {
 

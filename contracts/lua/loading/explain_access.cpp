@@ -1,6 +1,6 @@
-#include "contracts/lua/explain_access.hpp"
+#include "contracts/lua/loading/explain_access.hpp"
 
-#include "contracts/lua/source_map.hpp"
+#include "contracts/lua/loading/source_map.hpp"
 
 namespace tallymesh::contracts {
 

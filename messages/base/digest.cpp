@@ -1,7 +1,7 @@
-#include "messages/digest.hpp"
+#include "messages/base/digest.hpp"
 
-#include "messages/little_endian.hpp"
-#include "messages/result.hpp"
+#include "messages/base/little_endian.hpp"
+#include "messages/base/result.hpp"
 
 #include <algorithm>
 #include <sodium.h>

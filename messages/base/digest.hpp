@@ -2,7 +2,7 @@
 // block and a batch with the same bytes have different digests. Value types; any thread.
 #pragma once
 
-#include "messages/bytes.hpp"
+#include "messages/base/bytes.hpp"
 
 #include <array>
 #include <compare>

@@ -2,8 +2,8 @@
 // its connections, and a vote key, which signs batches, blocks and votes. Any thread.
 #pragma once
 
-#include "messages/bytes.hpp"
-#include "messages/result.hpp"
+#include "messages/base/bytes.hpp"
+#include "messages/base/result.hpp"
 
 #include <array>
 #include <compare>

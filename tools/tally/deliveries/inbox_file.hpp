@@ -3,7 +3,7 @@
 // again. Owned by the command; one thread.
 #pragma once
 
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 
 #include <map>
 #include <string>

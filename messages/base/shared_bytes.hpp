@@ -1,7 +1,7 @@
 // An immutable, shared byte string. Value type; any thread.
 #pragma once
 
-#include "messages/bytes.hpp"
+#include "messages/base/bytes.hpp"
 
 #include <algorithm>
 #include <concepts>

@@ -1,4 +1,4 @@
-#include "messages/keys.hpp"
+#include "messages/base/keys.hpp"
 
 #include <cerrno>
 #include <cstring>

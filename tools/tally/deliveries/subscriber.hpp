@@ -3,8 +3,8 @@
 // nothing twice. Used by `tally take`; one thread.
 #pragma once
 
+#include "tools/tally/deliveries/inbox_file.hpp"
 #include "tools/tally/http_client.hpp"
-#include "tools/tally/inbox_file.hpp"
 #include "tools/tally/mesh.hpp"
 
 #include <chrono>

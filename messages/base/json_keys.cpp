@@ -1,4 +1,4 @@
-#include "messages/json_keys.hpp"
+#include "messages/base/json_keys.hpp"
 
 #include <algorithm>
 #include <charconv>

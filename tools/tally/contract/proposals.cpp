@@ -1,6 +1,6 @@
-#include "tools/tally/proposals.hpp"
+#include "tools/tally/contract/proposals.hpp"
 
-#include "messages/limits.hpp"
+#include "messages/base/limits.hpp"
 #include "tools/tally/output.hpp"
 
 #include <algorithm>

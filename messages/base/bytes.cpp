@@ -1,6 +1,6 @@
-#include "messages/bytes.hpp"
+#include "messages/base/bytes.hpp"
 
-#include "messages/limits.hpp"
+#include "messages/base/limits.hpp"
 
 #include <algorithm>
 #include <array>

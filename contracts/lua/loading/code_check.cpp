@@ -1,7 +1,7 @@
-#include "contracts/lua/code_check.hpp"
+#include "contracts/lua/loading/code_check.hpp"
 
-#include "contracts/lua/constructors.hpp"
-#include "messages/result.hpp"
+#include "contracts/lua/loading/constructors.hpp"
+#include "messages/base/result.hpp"
 
 #include <algorithm>
 #include <cstdint>

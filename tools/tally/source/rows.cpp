@@ -1,4 +1,4 @@
-#include "tools/tally/rows.hpp"
+#include "tools/tally/source/rows.hpp"
 
 #include "tools/tally/command.hpp"
 #include "tools/tally/mesh.hpp"

@@ -1,4 +1,4 @@
-#include "messages/result.hpp"
+#include "messages/base/result.hpp"
 
 #include <cstdio>
 #include <cstdlib>

@@ -1,7 +1,7 @@
 // Loads a contract file, for `parse` and for `program`.
 #pragma once
 
-#include "contracts/lua/constructors.hpp"
+#include "contracts/lua/loading/constructors.hpp"
 #include "contracts/lua/sandbox.hpp"
 
 #include <functional>

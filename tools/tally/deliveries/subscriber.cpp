@@ -1,4 +1,4 @@
-#include "tools/tally/subscriber.hpp"
+#include "tools/tally/deliveries/subscriber.hpp"
 
 #include "tools/tally/loader.hpp"
 

@@ -1,4 +1,4 @@
-#include "contracts/lua/constructors.hpp"
+#include "contracts/lua/loading/constructors.hpp"
 
 #include "contracts/lua/library.hpp"
 #include "contracts/lua/sandbox.hpp"

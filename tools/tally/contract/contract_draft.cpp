@@ -1,6 +1,6 @@
-#include "tools/tally/contract_draft.hpp"
+#include "tools/tally/contract/contract_draft.hpp"
 
-#include "tools/tally/contract_files.hpp"
+#include "tools/tally/contract/contract_files.hpp"
 #include "tools/tally/mesh.hpp"
 #include "tools/tally/output.hpp"
 

@@ -1,7 +1,7 @@
-#include "tools/tally/contract_files.hpp"
+#include "tools/tally/contract/contract_files.hpp"
 
+#include "contracts/lua/loading/source_map.hpp"
 #include "contracts/lua/program.hpp"
-#include "contracts/lua/source_map.hpp"
 #include "tools/tally/output.hpp"
 
 #include <algorithm>

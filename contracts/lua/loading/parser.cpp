@@ -1,7 +1,7 @@
 // Parses a contract file: runs it, and checks the table that it returns.
-#include "contracts/lua/constructors.hpp"
 #include "contracts/lua/library.hpp"
-#include "contracts/lua/reading.hpp"
+#include "contracts/lua/loading/constructors.hpp"
+#include "contracts/lua/loading/reading.hpp"
 #include "contracts/lua/sandbox.hpp"
 #include "contracts/model/contract.hpp"
 #include "contracts/rows/dates.hpp"
