@@ -29,14 +29,17 @@ server::state::state(const settings& how, backend node)
       workers(
           std::make_shared<worker_pool>(how.readers, 2 * how.front.requests_in_flight + 16)),
       front(how.front, {[this](const request& head) { return core->screen(head); },
-                        [this](unsigned status) { core->count_answer(status); }}) {
+                        [this](unsigned status) { core->count_answer(status); },
+                        [this] { workers->wake(); }}) {
   service_settings limits;
   limits.waiting_operations = how.waiting_operations;
   limits.webhooks = how.webhooks;
   core = std::make_shared<service>(
       std::move(node), limits,
       service_hooks{[pool = workers](const std::string& account, std::function<void()> task) {
-                      return pool->run(account, std::move(task));
+                      const bool taken = pool->add(account, std::move(task));
+                      if (!http_front::is_network_thread()) pool->wake();
+                      return taken;
                     },
                     [this](auto when) { wake_at(when); }});
 }

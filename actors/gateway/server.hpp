@@ -1,5 +1,5 @@
 // The gateway: the REST interface of a node, see README.md. Owned by the gateway actor. Has its
-// own threads: `front.threads` for the network, `readers` for parsing and reading the ledger.
+// own threads: one for the network, `readers` for parsing and reading the ledger.
 // Any thread can call it.
 #pragma once
 

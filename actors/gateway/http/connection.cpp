@@ -85,7 +85,7 @@ class connection : public std::enable_shared_from_this<connection> {
 public:
   connection(std::shared_ptr<shared_parts> parts, std::unique_ptr<transport> bytes)
       : parts_(std::move(parts)), bytes_(std::move(bytes)),
-        deadline_(bytes_->socket().get_executor()) {
+        timer_(bytes_->socket().get_executor()) {
     error_code failure;
     const auto remote = bytes_->socket().remote_endpoint(failure);
     if (!failure) address_ = client_of(remote.address());
@@ -106,11 +106,13 @@ public:
   }
 
 private:
+  using clock = std::chrono::steady_clock;
+  static constexpr auto no_deadline = clock::time_point::max();
   enum class phase : std::uint8_t { greeting, head, body, handled, writing, lingering };
 
   template <class F>
   void post(F&& task) {
-    net::post(deadline_.get_executor(), [self = shared_from_this(), task] { task(); });
+    net::post(timer_.get_executor(), [self = shared_from_this(), task] { task(); });
   }
   transport::done_function then(void (connection::*next)(error_code, std::size_t)) {
     return [self = shared_from_this(), next](error_code failure, std::size_t count) {
@@ -119,18 +121,24 @@ private:
   }
   void drop() {
     error_code ignored;
-    deadline_.cancel();
+    timer_.cancel();
     bytes_->socket().close(ignored);
   }
   /// Closes the connection if this is not called again within this time.
   void must_end_within(std::chrono::milliseconds time) {
-    deadline_.expires_after(time);
-    deadline_.async_wait([weak = weak_from_this()](error_code stopped) {
+    deadline_ = clock::now() + time;
+    if (!timer_runs_ || deadline_ < timer_.expiry()) start_timer();
+  }
+  /// Each request moves the deadline several times. That is cheaper than restarting the timer.
+  void start_timer() {
+    timer_runs_ = true;
+    timer_.expires_at(deadline_);
+    timer_.async_wait([weak = weak_from_this()](error_code stopped) {
       const auto self = weak.lock();
-      // The timer may have fired just before it was reset.
-      if (stopped || !self || self->deadline_.expiry() > std::chrono::steady_clock::now())
-        return;
-      self->drop();
+      if (stopped || !self) return;
+      self->timer_runs_ = false;
+      if (self->deadline_ <= clock::now()) return self->drop();
+      if (self->deadline_ != no_deadline) self->start_timer();
     });
   }
 
@@ -231,13 +239,13 @@ private:
     parser_->result().has_body = true;
     if (!handle_ && !screen()) return; // now with the token in the body
     phase_ = phase::handled;
-    deadline_.cancel(); // the client now waits for us
+    deadline_ = no_deadline; // the client now waits for us
     std::exchange(handle_, nullptr)(std::move(parser_->result()),
                                     answer_to(&connection::write));
   }
   answer_function answer_to(void (connection::*next)(response)) {
     return [self = shared_from_this(), next](response made) {
-      net::post(self->deadline_.get_executor(), [self, next, made = std::move(made)]() mutable {
+      net::post(self->timer_.get_executor(), [self, next, made = std::move(made)]() mutable {
         (self.get()->*next)(std::move(made));
       });
     };
@@ -245,7 +253,7 @@ private:
 
   /// Nothing is read meanwhile, so TCP slows the client down.
   void handle_part() {
-    deadline_.cancel();
+    deadline_ = no_deadline;
     auto body = std::exchange(parser_->result().body, {});
     auto part = parser_->result();
     part.has_body = part.is_partial = true;
@@ -295,9 +303,9 @@ private:
     return part.empty() || !parser_->takes_chunks() ? part : chunk_of(part);
   }
   void continue_stream() {
-    deadline_.cancel();
+    deadline_ = no_deadline;
     more_([self = shared_from_this()](std::optional<std::string> part) {
-      net::post(self->deadline_.get_executor(), [self, part = std::move(part)] {
+      net::post(self->timer_.get_executor(), [self, part = std::move(part)] {
         if (part)
           self->write_part(self->framed(*part));
         else
@@ -350,7 +358,9 @@ private:
   std::shared_ptr<shared_parts> parts_;
   fair_quota::share body_place_, answer_place_, in_flight_place_, stream_place_;
   std::unique_ptr<transport> bytes_;
-  net::steady_timer deadline_;
+  net::steady_timer timer_; ///< never expires after the deadline
+  clock::time_point deadline_ = no_deadline;
+  bool timer_runs_ = false;
   phase phase_ = phase::greeting;
   beast::flat_buffer buffer_;
   std::string address_;

@@ -1,6 +1,6 @@
 // A client's connection: reads requests, has them handled one at a time, and writes the
-// responses. Keeps itself alive while it waits for something. Runs on its own strand, so only
-// the functions marked below may be called from other threads.
+// responses. Keeps itself alive while it waits for something. Runs on the network thread, so
+// only the functions marked below may be called from other threads.
 #pragma once
 
 #include "actors/gateway/http/connection_list.hpp"

@@ -7,7 +7,6 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
-#include <boost/asio/strand.hpp>
 #include <thread>
 
 namespace tallymesh::gateway {
@@ -21,15 +20,15 @@ struct http_front::state {
       : parts(std::make_shared<shared_parts>(std::move(settings), std::move(hooks))) {}
 
   std::shared_ptr<shared_parts> parts;
-  net::io_context io;
+  net::io_context io{1};
   std::optional<net::executor_work_guard<net::io_context::executor_type>> work;
-  tcp::acceptor acceptor{net::make_strand(io)};
+  tcp::acceptor acceptor{io};
   net::steady_timer retry{acceptor.get_executor()};
-  net::steady_timer alarm{net::make_strand(io)};
-  std::optional<std::chrono::steady_clock::time_point> alarm_at; // on the alarm's strand
+  net::steady_timer alarm{io};
+  std::optional<std::chrono::steady_clock::time_point> alarm_at; // network thread only
   std::mutex tls_mutex;
   std::shared_ptr<net::ssl::context> tls; // null: plain HTTP
-  std::vector<std::thread> threads;
+  std::thread thread;
   std::uint16_t port = 0;
   std::chrono::steady_clock::time_point logged_full{};
 
@@ -37,6 +36,7 @@ struct http_front::state {
     const std::lock_guard lock(tls_mutex);
     return tls;
   }
+  void run();
   void accept();
   void on_accept(error_code failure, tcp::socket socket);
   void log_full();
@@ -64,8 +64,22 @@ result<void> http_front::state::listen() {
   return {};
 }
 
+static thread_local bool on_network_thread = false;
+
+bool http_front::is_network_thread() { return on_network_thread; }
+
+void http_front::state::run() {
+  constexpr int most_events = 64; // under a flood, there is always another one
+  on_network_thread = true;
+  while (io.run_one() > 0) {
+    for (int i = 1; i < most_events && io.poll_one() > 0; ++i) {
+    }
+    parts->hooks.after_events();
+  }
+}
+
 void http_front::state::accept() {
-  acceptor.async_accept(net::make_strand(io), [this](error_code failure, tcp::socket socket) {
+  acceptor.async_accept([this](error_code failure, tcp::socket socket) {
     on_accept(failure, std::move(socket));
   });
 }
@@ -117,8 +131,7 @@ result<void> http_front::start() {
   TALLYMESH_CHECK(state_->listen());
   state_->work.emplace(state_->io.get_executor());
   net::post(state_->acceptor.get_executor(), [raw = state_.get()] { raw->accept(); });
-  for (unsigned i = 0; i < std::max(1u, from.threads); ++i)
-    state_->threads.emplace_back([raw = state_.get()] { raw->io.run(); });
+  state_->thread = std::thread([raw = state_.get()] { raw->run(); });
   return {};
 }
 
@@ -165,16 +178,14 @@ void http_front::stop_accepting() {
 }
 
 void http_front::close(std::chrono::milliseconds grace) {
-  if (state_->threads.empty()) return;
+  if (!state_->thread.joinable()) return;
   stop_accepting();
   state_->parts->open.wait_until_empty(grace);
   for (const auto& each : state_->parts->open.all())
     abort(each);
   net::post(state_->alarm.get_executor(), [raw = state_.get()] { raw->alarm.cancel(); });
   state_->work.reset();
-  for (auto& each : state_->threads)
-    each.join();
-  state_->threads.clear();
+  state_->thread.join();
 }
 
 } // namespace tallymesh::gateway

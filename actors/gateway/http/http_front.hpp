@@ -1,5 +1,5 @@
 // The HTTP server: sockets, TLS, limits and deadlines of connections. Each connection serves
-// one request at a time. Owned by `server`; has its own threads; any thread can call it.
+// one request at a time. Owned by `server`; has its own thread; any thread can call it.
 #pragma once
 
 #include "actors/gateway/http/http.hpp"
@@ -18,7 +18,6 @@ struct front_settings {
   /// PEM files of the certificate chain and its key. Both empty: HTTP without TLS.
   std::filesystem::path tls_certificate, tls_key;
   bool client_certificates = false; ///< clients are asked for one
-  unsigned threads = 1;
 
   /// At this number, a new connection replaces an idle one.
   std::size_t connections = 1024;
@@ -40,6 +39,8 @@ struct front_hooks {
   /// Called before the body is read, so that clients without a token cannot use memory.
   std::function<screened(const request& head)> screen;
   std::function<void(unsigned status)> answered; ///< for the metrics
+  /// Called on the network thread when it has handled the events that were ready.
+  std::function<void()> after_events = [] {};
 };
 
 class http_front {
@@ -49,23 +50,26 @@ public:
   http_front(const http_front&) = delete;
   http_front& operator=(const http_front&) = delete;
 
-  /// Binds, listens and starts the threads. Errors: bad_config (address, certificate),
+  /// Binds, listens and starts the thread. Errors: bad_config (address, certificate),
   /// unavailable (the port is taken).
   result<void> start();
   std::uint16_t bound_port() const;
+  /// Whether the caller runs on the thread of an http_front.
+  static bool is_network_thread();
 
   /// Reads the certificate files again, for new connections.
   result<void> reload_certificates();
   /// Of the certificate in use; none without TLS.
   std::optional<std::chrono::sys_seconds> certificate_expiry() const;
 
-  /// Runs `task` on a network thread at that time. Of several calls, only the earliest counts.
+  /// Runs `task` on the network thread at that time. Of several calls, only the earliest
+  /// counts.
   void call_at(std::chrono::steady_clock::time_point when, std::function<void()> task);
 
   /// Accepts no more connections, and closes those without a request.
   void stop_accepting();
   /// Waits up to `grace` until all responses are written, closes all connections and joins the
-  /// threads.
+  /// thread.
   void close(std::chrono::milliseconds grace);
 
 private:

@@ -1,5 +1,5 @@
 // A connection with or without TLS, behind one interface. Owned by one connection; used on
-// its strand only.
+// its thread only.
 #pragma once
 
 #include "messages/base/result.hpp"

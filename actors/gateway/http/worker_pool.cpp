@@ -13,19 +13,28 @@ worker_pool::worker_pool(unsigned threads, std::size_t max_waiting)
 
 worker_pool::~worker_pool() { stop(); }
 
-bool worker_pool::run(const std::string& account, std::function<void()> task) {
-  {
-    const std::lock_guard lock(mutex_);
-    if (stopped_ || waiting_ >= max_waiting_) return false;
-    auto at = std::find_if(lines_.begin(), lines_.end(),
-                           [&](const line& x) { return x.account == account; });
-    if (at == lines_.end())
-      at = lines_.insert(account.empty() ? lines_.begin() : lines_.end(), {account, {}, 0});
-    at->waiting.push_back(std::move(task));
-    ++waiting_;
-  }
-  changed_.notify_one();
+bool worker_pool::add(const std::string& account, std::function<void()> task) {
+  const std::lock_guard lock(mutex_);
+  if (stopped_ || waiting_ >= max_waiting_) return false;
+  auto at = std::find_if(lines_.begin(), lines_.end(),
+                         [&](const line& x) { return x.account == account; });
+  if (at == lines_.end())
+    at = lines_.insert(account.empty() ? lines_.begin() : lines_.end(), {account, {}, 0});
+  at->waiting.push_back(std::move(task));
+  ++waiting_;
   return true;
+}
+
+void worker_pool::wake() {
+  std::unique_lock lock(mutex_);
+  wake_if_needed(lock);
+}
+
+/// Unlocks first, because the woken thread needs the lock.
+void worker_pool::wake_if_needed(std::unique_lock<std::mutex>& lock) {
+  const bool needed = next_line() != lines_.end();
+  lock.unlock();
+  if (needed) changed_.notify_one();
 }
 
 void worker_pool::stop() {
@@ -61,13 +70,12 @@ void worker_pool::work() {
     ++of->running;
     --waiting_;
     --idle_;
-    lock.unlock();
+    wake_if_needed(lock); // this task may take long
     task();
     task = nullptr;
     lock.lock();
     ++idle_;
     if (--of->running == 0 && of->waiting.empty()) lines_.erase(of);
-    changed_.notify_one(); // an account that had reached its limit may continue
   }
 }
 

@@ -1,6 +1,6 @@
-// A few threads for work that would block the network threads: parsing and reading tables.
+// A few threads for work that would block the network thread: parsing and reading tables.
 // Accounts take turns, and none can use all threads. The queue is bounded. Owned by `server`;
-// any thread can call `run`.
+// any thread can call it.
 #pragma once
 
 #include <condition_variable>
@@ -21,9 +21,11 @@ public:
   worker_pool(const worker_pool&) = delete;
   worker_pool& operator=(const worker_pool&) = delete;
 
-  /// Runs `task` for this account. Without an account, it is run before all others. Returns
+  /// Queues `task` for this account. Without an account, it is run before all others. Returns
   /// false, and does not run it, if too many tasks are waiting or the pool has stopped.
-  bool run(const std::string& account, std::function<void()> task);
+  bool add(const std::string& account, std::function<void()> task);
+  /// Must follow `add`. One call for many tasks saves context switches.
+  void wake();
   /// Drops the waiting tasks and waits for the running ones.
   void stop();
 
@@ -34,6 +36,7 @@ private:
     std::size_t running = 0;
   };
   void work();
+  void wake_if_needed(std::unique_lock<std::mutex>& lock);
   std::list<line>::iterator next_line();
 
   const std::size_t max_waiting_;

@@ -1,10 +1,12 @@
 // The gateway over real sockets: limits, timeouts, keep-alive, TLS and shutdown.
+#include "actors/gateway/http/worker_pool.hpp"
 #include "actors/gateway/server.hpp"
 #include "gateway_fixture.hpp"
 
 #include <arpa/inet.h>
 #include <condition_variable>
 #include <cstdio>
+#include <future>
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
 #include <openssl/x509.h>
@@ -414,6 +416,35 @@ BOOST_AUTO_TEST_CASE(slow_and_silent_clients_are_disconnected) {
   BOOST_TEST(cut);
   BOOST_TEST(silent.ended());
   BOOST_TEST(half.ended());
+}
+
+BOOST_AUTO_TEST_CASE(the_idle_time_begins_after_the_answer) {
+  server::settings how;
+  how.front.idle_timeout = 600ms;
+  running_gateway at(how);
+  for (const auto wait : {300ms, 900ms}) {
+    client c(at.gateway.bound_port());
+    const auto sent = std::chrono::steady_clock::now();
+    c.send(get("/v1/operations/" + std::string(32, '1')
+               + "?wait=finalized&timeout_ms=" + std::to_string(wait.count())));
+    BOOST_TEST(is(c.receive(), 404));
+    BOOST_TEST(c.ended());
+    BOOST_TEST((std::chrono::steady_clock::now() - sent >= wait + how.front.idle_timeout));
+  }
+}
+
+BOOST_AUTO_TEST_CASE(a_slow_task_does_not_delay_one_that_arrived_with_it) {
+  worker_pool pool(3, 16);
+  for (int round = 0; round < 100; ++round) { // at first, the threads may not be asleep yet
+    const auto quick = std::make_shared<std::promise<void>>();
+    const auto slow = std::make_shared<std::promise<bool>>();
+    pool.add("a", [slow, done = quick->get_future().share()] {
+      slow->set_value(done.wait_for(10s) == std::future_status::ready);
+    });
+    pool.add("b", [quick] { quick->set_value(); });
+    pool.wake();
+    BOOST_TEST_REQUIRE(slow->get_future().get());
+  }
 }
 
 BOOST_AUTO_TEST_CASE(idle_connections_do_not_block_new_ones) {
