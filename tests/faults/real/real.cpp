@@ -168,6 +168,7 @@ private:
   std::uint16_t admitted_ = script_.founders(), next_voter_ = 0;
   std::set<std::uint16_t> removed_;
   bool healed_ = false;
+  std::vector<place> settled_; ///< heights at the end of the last `settle`; all equal
   pace pace_;
   std::vector<live_check> live_checks_; ///< that are not decided yet
   clock::time_point reported_;
@@ -722,7 +723,9 @@ std::string real_run::why_not_settled() {
     if (tally::get_json(over, "/v1/tables/mesh.epochs/rows/" + next, {2000ms}))
       return "epoch " + next + " is sealed, but has not begun";
   }
-  return heights() == all ? "" : "there are still new blocks";
+  if (heights() != all) return "there are still new blocks";
+  settled_ = all;
+  return {};
 }
 
 /// Waits until all operations are final on all nodes. The time starts again as long as the mesh
@@ -765,36 +768,33 @@ void real_run::watch_silence() {
   for (const auto& each : script_.statements)
     if (each.what == statement::kind::after_idle) idle = std::max(idle, each.when);
   for (int round = 0; round < most_idle_rounds; ++round) {
-    const auto before = heights_in_the_end();
     const auto end = clock::now() + idle;
     while (clock::now() < end && !stopped())
       pace_.sleep_until(clock::now() + 4 * look_every);
     const auto after = heights_in_the_end();
     if (stopped()) return;
-    if (before.empty() || after.empty()) return report(check::quiet, "a node does not answer");
-    if (after == before) return;
+    if (after.empty()) return report(check::quiet, "a node does not answer");
+    if (after == settled_) return;
     const auto operations =
         count_operations(mesh_->gateway(std::ranges::max(after, {}, &place::height).node),
-                         std::ranges::min(before, {}, &place::height).height + 1);
+                         settled_.front().height + 1);
     if (!operations) return report(check::quiet, operations.error().context);
     if (*operations == 0)
       return report(check::quiet, "there are new blocks without new operations");
-    tell("the nodes have submitted " + std::to_string(*operations)
-         + " operations of their own");
+    tell(std::to_string(*operations) + " operations came after those of the clients");
     settle();
     if (!made_.passed()) return;
   }
-  report(check::quiet, "the nodes do not stop submitting operations of their own");
+  report(check::quiet, "there are still new operations");
 }
 
 void real_run::check_ledgers(int rounds_left) {
   std::vector<node_gateway> of_the_honest;
   for (std::uint16_t i = 0; i < mesh_->size(); ++i)
     if (has_all_blocks(i)) of_the_honest.push_back({i, mesh_->gateway(i)});
-  const auto before = heights_in_the_end();
   const auto copies = read_ledgers(of_the_honest);
   // Operations of the nodes themselves can add blocks while the ledgers are read.
-  if (rounds_left > 1 && heights_in_the_end() != before) {
+  if (rounds_left > 1 && heights_in_the_end() != settled_) {
     settle();
     if (made_.passed()) check_ledgers(rounds_left - 1);
     return;
