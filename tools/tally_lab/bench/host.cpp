@@ -41,6 +41,15 @@ void add_process(usage& sum, const fs::path& process) {
   }
 }
 
+/// The eighth number in /proc/stat.
+double steal_s() {
+  std::istringstream counters(read_text("/proc/stat"));
+  std::string field;
+  for (int i = 0; i <= 8; ++i)
+    counters >> field;
+  return number_after(field, "") / ::sysconf(_SC_CLK_TCK) / ::sysconf(_SC_NPROCESSORS_ONLN);
+}
+
 } // namespace
 
 void fail(const std::string& why) { throw std::runtime_error(why); }
@@ -206,6 +215,7 @@ usage workspace::used() const {
   read_text(directory_ / "syncs").copy(reinterpret_cast<char*>(&syncs), sizeof syncs);
   sum.syncs = syncs;
   sum.loopback_bytes = number_after(read_text("/proc/net/dev"), " lo:");
+  sum.steal_s = steal_s();
   sum.client_cpu_s = static_cast<double>(std::clock()) / CLOCKS_PER_SEC;
   return sum;
 }

@@ -39,6 +39,7 @@ struct usage {
   std::map<std::string, double> cpu_s; ///< by name of the thread
   double client_cpu_s = 0, loopback_bytes = 0, disk_bytes = 0, syncs = 0;
   double peak_memory_bytes = 0; ///< of the largest process
+  double steal_s = 0; ///< for which a hypervisor ran other machines, on average for each core
 };
 
 /// A temporary directory and the processes that work in it. All end with this object.

@@ -82,6 +82,7 @@ figures observe(database& target, double nodes, const std::function<load_result(
               {"client_cpu_us", (after.client_cpu_s - before.client_cpu_s) * 1e6 / count},
               {"wire_bytes", (after.loopback_bytes - before.loopback_bytes) / count},
               {"disk_bytes", (after.disk_bytes - before.disk_bytes) / count / nodes},
+              {"steal_percent", (after.steal_s - before.steal_s) * 100 / seconds},
               {"peak_memory_mib", after.peak_memory_bytes / (1 << 20)}};
   if (after.syncs > 0) out["syncs"] = (after.syncs - before.syncs) / count / nodes;
   for (const auto& [thread, cpu_s] : after.cpu_s) {
