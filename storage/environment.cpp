@@ -336,7 +336,8 @@ void environment::check_mark(bytes_view value) const {
   if (written != format)
     fail(errc::unsupported, where() + " has format " + std::to_string(written)
                                 + ", this program reads " + std::to_string(format)
-                                + "; run the version that wrote it");
+                                + "; run the version that wrote it, or move the data directory "
+                                  "away and let the node catch up from its peers");
   if (chain != about_.chain)
     fail(errc::conflict, where() + " belongs to the chain " + chain.short_hex() + ", not to "
                              + about_.chain.short_hex()
