@@ -761,8 +761,16 @@ void real_run::settle() {
                          + duration_text(script_.settle_within()));
 }
 
-/// Checks that no node adds a block during the time of `after idle`. Nodes submit operations of
-/// their own, for example a new vote key, so blocks with operations start this time again.
+/// Whether nodes may offer new vote keys (S21), which can happen after the clients are done.
+bool may_change_keys(const script& what) {
+  return !what.byzantine().empty() || std::ranges::any_of(what.statements, [](const auto& x) {
+    return x.does.what == verb::lose_vote_log || x.does.what == verb::restore
+           || changes_members(x.does.what);
+  });
+}
+
+/// Checks that no node adds a block during the time of `after idle`. If keys may change, blocks
+/// with operations start this time again.
 void real_run::watch_silence() {
   duration idle{0};
   for (const auto& each : script_.statements)
@@ -779,8 +787,8 @@ void real_run::watch_silence() {
         count_operations(mesh_->gateway(std::ranges::max(after, {}, &place::height).node),
                          settled_.front().height + 1);
     if (!operations) return report(check::quiet, operations.error().context);
-    if (*operations == 0)
-      return report(check::quiet, "there are new blocks without new operations");
+    if (*operations == 0 || !may_change_keys(script_))
+      return report(check::quiet, "there are new blocks without new operations of clients");
     tell(std::to_string(*operations) + " operations came after those of the clients");
     settle();
     if (!made_.passed()) return;
