@@ -38,6 +38,7 @@ server::state::state(const settings& how, backend node)
       std::move(node), limits,
       service_hooks{[pool = workers](const std::string& account, std::function<void()> task) {
                       const bool taken = pool->add(account, std::move(task));
+                      // The network thread does this once for many tasks, in after_events.
                       if (!http_front::is_network_thread()) pool->wake();
                       return taken;
                     },
