@@ -18,11 +18,31 @@ constexpr std::size_t max_fields = 1024;
 /// Columns with such a name are not part of the data.
 inline bool is_remark(std::string_view column) { return column.starts_with('#'); }
 
+/// What a workbook or a database knows about a cell, and the form that its text then has. The
+/// notations of a mapping apply only to the first two.
+enum class cell_type : std::uint8_t {
+  untyped,        ///< as a person wrote it; if it is empty, the value may be missing
+  text,           ///< of a database; an empty text is a value
+  null,           ///< no value; the text is empty
+  number,         ///< -1234.5: exact, without exponent and separators
+  boolean,        ///< true or false
+  bytes,          ///< in lower-case hexadecimal
+  date,           ///< 2026-11-05
+  local_datetime, ///< 2026-11-05T08:30:00, perhaps with a fraction; its time zone is unknown
+  datetime,       ///< the same in UTC, with a Z at the end
+  unreadable,     ///< the text says why. It refuses the row unless its column is ignored
+};
+
 /// A row of a table whose cells are text.
 struct text_row {
   std::size_t line = 0;                ///< first line of the row, from 1
   std::vector<std::string_view> cells; ///< as the columns; valid until the next row is read
   std::string problem;                 ///< why the row is invalid
+  std::vector<cell_type> types;        ///< as the cells; empty if all are untyped
+
+  cell_type type(std::size_t column) const {
+    return types.empty() ? cell_type::untyped : types[column];
+  }
 };
 
 /// How a CSV file is written.
