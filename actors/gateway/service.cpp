@@ -277,6 +277,8 @@ response service::read(const admitted& what) {
     return read_block(from);
   case resource::discrepancies:
     return read_discrepancies(from);
+  case resource::discrepancy:
+    return read_discrepancy(from);
   case resource::contracts:
     return read_contracts(from);
   case resource::contract:

@@ -48,7 +48,7 @@ struct moment {
 };
 
 /// The operations whose arguments must be erased: those that changed one of the rows, and those
-/// that tried to store one of them.
+/// that tried to store one of them or to attach values to it.
 class operations_to_erase {
 public:
   operations_to_erase(const contracts::contract_set& rules, const storage::ledger& from)
@@ -65,8 +65,7 @@ public:
   }
 
   bool contains(const batch& of, const operation& what) const {
-    return origins_.contains({author_of(what, of.lane), what.id})
-           || stores_such_a_row(of, what);
+    return origins_.contains({author_of(what, of.lane), what.id}) || names_such_a_row(of, what);
   }
 
 private:
@@ -82,18 +81,26 @@ private:
     return made;
   }
 
-  bool stores_such_a_row(const batch& of, const operation& what) const {
-    if (what.action != "store") return false;
-    const auto* name = find(what.arguments, "table");
-    const auto* row = find(what.arguments, "row");
-    if (name == nullptr || row == nullptr || name->as<std::string>() == nullptr
-        || row->as<value_map>() == nullptr)
-      return false;
+  /// The table and key of the row whose values the operation carries.
+  std::optional<std::pair<std::string, bytes>> row_of(const operation& what) const {
+    const bool attaches = what.contract == "reconciliation" && what.action == "attach";
+    if (!attaches && what.action != "store") return std::nullopt;
+    const auto* name = find(what.arguments, attaches ? "subject" : "table");
+    const auto* row = find(what.arguments, attaches ? "row_key" : "row");
+    if (name == nullptr || row == nullptr || name->as<std::string>() == nullptr)
+      return std::nullopt;
+    if (attaches && row->as<bytes>() != nullptr)
+      return std::pair(*name->as<std::string>(), *row->as<bytes>());
     const auto* table = rules_.find_table(what.contract + "." + *name->as<std::string>());
-    if (table == nullptr) return false;
-    const auto key = contracts::key_of(*table, *row->as<value_map>());
-    if (!key) return false;
-    const auto at = orders_.find({table->full_name, *key});
+    if (table == nullptr || row->as<value_map>() == nullptr) return std::nullopt;
+    auto key = contracts::key_of(*table, *row->as<value_map>());
+    if (!key) return std::nullopt;
+    return std::pair(table->full_name, std::move(*key));
+  }
+
+  bool names_such_a_row(const batch& of, const operation& what) const {
+    const auto row = row_of(what);
+    const auto at = row ? orders_.find(*row) : orders_.end();
     return at != orders_.end()
            && std::any_of(at->second.begin(), at->second.end(), [&](const erasure& x) {
                 return moments_.at(x.height).is_before(x, of, what);

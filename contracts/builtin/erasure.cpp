@@ -1,5 +1,6 @@
 #include "contracts/builtin/erasure.hpp"
 
+#include "contracts/builtin/reconciliation.hpp"
 #include "contracts/builtin/sources.hpp"
 #include "contracts/execution/engine.hpp"
 #include "contracts/execution/members.hpp"
@@ -59,12 +60,26 @@ static checked<void> order(transaction& tx, const table& from, const value_list&
                                         {"state", "ordered"}}));
 }
 
+/// Also erases the values that nodes have attached to the row in discrepancies.
+static checked<void> order_with_attachments(transaction& tx, const table& subject,
+                                            const value_list& key, std::string_view reason) {
+  TALLYMESH_CHECK(order(tx, subject, key, reason));
+  const auto& attachments = *tx.rules().find_table(reconciliation::attachments_table);
+  const auto row = reconciliation::attached_row(*key_of(subject, key));
+  TALLYMESH_TRY(const auto attached, tx.range(attachments.full_name, {subject.full_name, row},
+                                              tx.rules().mesh().nodes.size()));
+  for (const auto& each : attached)
+    TALLYMESH_CHECK(
+        order(tx, attachments, {subject.full_name, row, text_in(each, "node")}, reason));
+  return {};
+}
+
 checked<void> erase(transaction& tx, const table& from, const value_list& key,
                     std::string_view reason) {
   if (reason.empty() || reason.size() > most_reason_bytes)
     return refuse(outcome::out_of_range, "reason");
   const auto before = tx.mark();
-  auto done = order(tx, from, key, reason);
+  auto done = order_with_attachments(tx, from, key, reason);
   if (!done) tx.rewind(before); // the calling action may continue
   return done;
 }

@@ -49,6 +49,27 @@ checked<value_map> held_by(transaction& tx, const value_map& given) {
   return *held;
 }
 
+/// Only for rows that are on the chain, because only their erasure reaches the values.
+checked<void> attach(transaction& tx, const value_map& discrepancy, const value_map& given) {
+  const auto& who = tx.facts().who;
+  const auto& name = text_in(given, "subject");
+  if (text_in(discrepancy, "from") != who.node)
+    return refuse(outcome::forbidden, "discrepancies");
+  const auto* subject = tx.rules().find_table(name);
+  if (subject == nullptr || name != text_in(discrepancy, "subject"))
+    return refuse(outcome::unknown_table, name);
+  if (!tx.facts().caller.empty() || !may_read(*subject, who))
+    return refuse(outcome::forbidden, name);
+  const auto& key = *find(given, "row_key")->as<bytes>();
+  TALLYMESH_TRY(const auto held, tx.held(*subject, key));
+  if (!held.row) return refuse(outcome::not_found, subject->name);
+  return tx.put(attachments_table, make_row({{"subject", name},
+                                             {"row", attached_row(key)},
+                                             {"node", std::string(who.node)},
+                                             {"discrepancy", text_in(given, "id")},
+                                             {"values", text_in(given, "values")}}));
+}
+
 /// Older lines remain in the history of the row.
 checked<void> add_corrections(value_map& row, bytes_view ids, const actor& who) {
   constexpr std::size_t id_bytes = 16, most_bytes = 20'000;
@@ -150,6 +171,7 @@ checked<void> perform(transaction& tx, std::string_view action, const value_map&
   if (action == "certify") return certify(tx, given);
   if (action == "attest") return attest(tx, given);
   TALLYMESH_TRY(auto row, held_by(tx, given));
+  if (action == "attach") return attach(tx, row, given);
   if (const auto* note = find(given, "note")) put(row, "note", *note);
   TALLYMESH_CHECK(advance(row, action, given, tx.facts().who));
   return store(tx, std::move(row));
@@ -162,6 +184,8 @@ bool sees_everything(const table& of, const actor& who) {
   return std::none_of(of.hidden.begin(), of.hidden.end(),
                       [&](const auto& each) { return is_hidden(of, each.first, who, false); });
 }
+
+value attached_row(bytes_view row_key) { return raw_value(hash(digest_kind::row, row_key)); }
 
 builtin contract() {
   return {.name = "reconciliation", .source = reconciliation_source, .perform = perform};

@@ -8,6 +8,7 @@
 namespace tallymesh::contracts::reconciliation {
 
 constexpr std::string_view discrepancies_table = "reconciliation.discrepancies";
+constexpr std::string_view attachments_table = "reconciliation.attachments";
 constexpr std::string_view certificates_table = "reconciliation.certificates";
 constexpr std::string_view signatures_table = "reconciliation.signatures";
 /// The indexes of `certificates_table`.
@@ -17,6 +18,9 @@ constexpr std::int64_t longest_order_ms = 3'600'000;
 
 /// Whether `who` may read all rows and all fields.
 bool sees_everything(const table& of, const actor& who);
+
+/// The field `row` of `attachments_table`, for an encoded key.
+value attached_row(bytes_view row_key);
 
 /// Discrepancies that one node may have open.
 constexpr std::size_t most_open = 1000;

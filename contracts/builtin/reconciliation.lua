@@ -11,19 +11,21 @@ local note  = text{max=1000, min=1}
 local hash  = bytes{max=32, min=32}
 local count = int64{min=0}
 local signature = bytes{max=64, min=64}
+local values = text{max=60000} -- a JSON object of texts and nulls, by field
 local anyone = { "anyone" }
 local answer = one_of{"ours_is_wrong", "yours_is_wrong", "explained"} -- said by the answering node
 
 return {
   contract = "reconciliation", version = 1,
   tables = {
-    -- Only accounts of the two nodes see a row. Values of the rows concerned are not stored here, because
-    -- the other node might not be allowed to read them.
+    -- Only accounts of the two nodes see a row. Values of the rows concerned are not stored here: each
+    -- viewer reads them from their table, with their own rights.
     discrepancies = {
       key    = { "id" },
       fields = { id = id, subject = text{max=130, min=3}, -- a table, "contract.table"
                  height = int64{min=0}, cause = text{max=400, min=1}, rows = int64{min=1},
                  keys = optional(text{max=20000}), -- of the first rows, a line each
+                 fields = optional(text{max=20000}), -- that differ, a line each
                  from = node, opened_by = party, opened_ms = int64, due_ms = optional(int64),
                  to = node, owner = optional(party), answer = optional(answer),
                  state = one_of{"open", "answered", "corrected", "closed", "withdrawn"},
@@ -33,6 +35,13 @@ return {
                  changed_ms = int64, changed_by = party },
       index  = { {"from", "state"}, {"to", "state"} },
       read   = { "author" },
+    },
+    -- The newest own values that a node has attached to a row of another table. They are erased with that
+    -- row. Only GET /v1/discrepancies/ID shows them, as far as the viewer may read their fields.
+    attachments = {
+      key    = { "subject", "row", "node" }, -- `row` is a digest of its key
+      fields = { subject = text{max=130, min=3}, row = hash, node = node, discrepancy = id, values = values },
+      read   = {},
     },
     -- Only the account that ordered a certificate sees the salt. It may read the whole table, so it learns
     -- nothing from the digest. Without the salt, nobody can test guesses of rows.
@@ -53,8 +62,10 @@ return {
   actions = {
     open = { may = anyone, doc = "Ask another node to explain or correct a difference.",
       params = { subject = text{max=130, min=3}, height = int64{min=0}, cause = text{max=400, min=1},
-                 rows = int64{min=1}, keys = optional(text{max=20000}), to = node,
-                 due_ms = optional(int64), note = optional(note) } },
+                 rows = int64{min=1}, keys = optional(text{max=20000}), fields = optional(text{max=20000}),
+                 to = node, due_ms = optional(int64), note = optional(note) } },
+    attach = { may = anyone, doc = "Show the asked node one's own values of a row that is on the chain.",
+      params = { id = id, subject = text{max=130, min=3}, row_key = bytes{max=255, min=1}, values = values } },
     take = { may = anyone, doc = "Say that one takes care of a discrepancy, for the asked node.",
       params = { id = id } },
     answer = { may = anyone, doc = "Answer for the asked node.",

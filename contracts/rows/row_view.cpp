@@ -9,6 +9,8 @@ namespace tallymesh::contracts {
 static std::size_t value_bytes(bytes_view raw) {
   constexpr std::size_t kind = 1, size = 4;
   switch (raw[0]) {
+  case value_kind<std::monostate>: // a field that a gateway hides; never in a stored row
+    return kind;
   case value_kind<bool>:
     return kind + 1;
   case value_kind<std::int64_t>:

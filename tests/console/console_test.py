@@ -293,6 +293,17 @@ class Screens(unittest.TestCase):
         self.submit()
         browser.find(".badge", "Closed")
 
+    def test_a_discrepancy_shows_the_values_of_both_sides(self):
+        height = mesh.store("items", {"id": "V", "count": 41})["height"]
+        mesh.call("reconciliation.open", {"subject": "shop.items", "height": height, "cause": "count: another value",
+                                          "rows": 1, "keys": "V", "fields": "count", "to": "hq"}, node="coop", id="f" * 32)
+        mesh.call("reconciliation.attach", {"id": "f" * 32, "subject": "shop.items", "row_key": "560001",
+                                            "values": '{"count": "40"}'}, node="coop")
+        mesh.store("items", {"id": "V", "count": 42})
+        browser.go("discrepancy/" + "f" * 32)
+        for count in "40", "41", "42":
+            browser.find("td", count)
+
     def test_a_correction_is_linked_to_a_discrepancy(self):
         ask_hq("e" * 32)
         mesh.call("reconciliation.answer", {"id": "e" * 32, "answer": "ours_is_wrong"})

@@ -30,6 +30,7 @@ enum class resource : std::uint8_t {
   block,
   digests,
   discrepancies,
+  discrepancy,
   deliveries,
   acknowledgement,
   contracts,

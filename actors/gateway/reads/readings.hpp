@@ -46,7 +46,10 @@ public:
   bool possible(const change& x);
   /// Returns the visible fields; none if the row is not visible.
   std::optional<value_map> seen(change_place created, bytes_view row);
-  /// The same in the encoding of rows. `row` itself if the reader may see all of it.
+  /// The fields that the reader may not see in this row, whether it has them or not.
+  std::vector<std::string> hidden_fields(change_place created, bytes_view row);
+  /// Like `seen`, in the encoding of rows, and with null for each hidden field. `row` itself if
+  /// the reader may see all of it.
   std::optional<shared_bytes> seen_encoded(change_place created, const shared_bytes& row);
   /// Writes the same as JSON; null if the row is not visible.
   void write(json_out& out, change_place created, const std::optional<shared_bytes>& row);
@@ -101,6 +104,7 @@ response renew_token(const reading_call& from);
 
 // discrepancies.cpp
 response read_discrepancies(const reading_call& from);
+response read_discrepancy(const reading_call& call);
 
 // contracts.cpp
 response read_contracts(const reading_call& from);

@@ -1,6 +1,7 @@
 // Decides which rows and fields of a table an account may see.
 #include "actors/gateway/api/answers.hpp"
 #include "actors/gateway/reads/readings.hpp"
+#include "contracts/builtin/reconciliation.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "storage/ledger.hpp"
 
@@ -71,9 +72,15 @@ bool visible_rows::is_about_his(const value_map& row) const {
   // An entry refers to the row as "contract.table key".
   const auto& place = text_in(row, entry ? "row" : "table");
   const auto* subject = from_.find_table(std::string_view(place).substr(0, place.find(' ')));
+  const auto* key = find(row, "row_key");
+  if (place == contracts::reconciliation::attachments_table && key != nullptr) {
+    // Attached values are erased with a row of the table that their key begins with.
+    const auto parts = contracts::decode_key(*subject, subject->key, *key->as<bytes>());
+    subject = parts ? from_.find_table(parts->front().to_text()) : nullptr;
+    key = nullptr;
+  }
   if (subject == nullptr) return false;
   if (contracts::may_read(*subject, who)) return true;
-  const auto* key = find(row, "row_key");
   if (key == nullptr || !contracts::author_may_read(*subject)) return false;
   const auto held = from_.node.ledger.row(subject->full_name, *key->as<bytes>());
   return held && is_by(held->created, who);
@@ -101,11 +108,23 @@ std::optional<value_map> visible_rows::seen(change_place created, bytes_view row
   return fields;
 }
 
+std::vector<std::string> visible_rows::hidden_fields(change_place created, bytes_view row) {
+  const bool own =
+      author_matters_ && (is_own(created) || is_about_his(contracts::stored_row(row)));
+  std::vector<std::string> names;
+  for (const auto& [number, readers] : of_.hidden)
+    if (contracts::is_hidden(of_, number, from_.reader(), own))
+      names.push_back(of_.fields[number].name);
+  return names;
+}
+
 std::optional<shared_bytes> visible_rows::seen_encoded(change_place created,
                                                        const shared_bytes& row) {
   if (by_list_ && of_.hidden.empty() && has_present_fields_) return row;
-  const auto fields = seen(created, row);
+  auto fields = seen(created, row);
   if (!fields) return std::nullopt;
+  for (const auto& name : hidden_fields(created, row))
+    put(*fields, name, value());
   return shared_bytes(encode(*fields));
 }
 

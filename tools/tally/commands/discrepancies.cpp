@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <charconv>
 #include <iostream>
+#include <set>
 
 namespace tallymesh::tally {
 
@@ -116,30 +117,91 @@ void print_lines(std::string_view title, std::string_view rest) {
   }
 }
 
+/// The discrepancy, with all pages of its rows.
+result<json::value> read_discrepancy(http_client& client, const std::string& id) {
+  const auto path = "/v1/discrepancies/" + url_encoded(id);
+  TALLYMESH_TRY(auto first, get_json(client, path));
+  auto rows = list_at(first, "rows");
+  for (auto next = number_at(first, "next"); next > 0;) {
+    TALLYMESH_TRY(const auto page, get_json(client, path + "?after=" + std::to_string(next)));
+    rows.insert(rows.end(), list_at(page, "rows").begin(), list_at(page, "rows").end());
+    next = number_at(page, "next") > next ? number_at(page, "next") : 0;
+  }
+  const auto* found = member(first, "discrepancy");
+  if (found == nullptr || !found->is_object())
+    return make_error(errc::malformed, "the node's answer has no discrepancy");
+  auto out = found->get_object();
+  out["differences"] = std::move(rows);
+  return json::value(std::move(out));
+}
+
+/// One line for each field: the opener's value, and the chain's when it was compared and now.
+void add_difference(const json::value& row, std::vector<std::vector<cell>>& lines) {
+  std::set<std::string> fields, hidden;
+  for (const auto& name : list_at(row, "hidden"))
+    hidden.insert(*fields.insert(shown(name)).first);
+  for (const auto* side : {"attached", "compared", "current"})
+    if (const auto* values = member(row, side); values != nullptr && values->is_object())
+      for (const auto& each : values->get_object())
+        fields.emplace(each.key());
+  if (fields.empty()) fields.insert("");
+  for (const auto& field : fields) {
+    const auto value_in = [&](const char* side, const cell& otherwise) -> cell {
+      const auto* values = member(row, side);
+      if (values == nullptr || !values->is_object()) return "(no such row)";
+      if (hidden.contains(field)) return "(hidden)";
+      const auto* held = member(*values, field);
+      return held == nullptr ? otherwise : held->is_null() ? cell::missing() : shown(*held);
+    };
+    lines.push_back({text_at(row, "key"), field, value_in("attached", "(not attached)"),
+                     value_in("compared", cell::missing()),
+                     value_in("current", cell::missing())});
+  }
+}
+
+void print_differences(const json::value& discrepancy) {
+  const auto& rows = list_at(discrepancy, "differences");
+  std::vector<std::vector<cell>> lines;
+  for (const auto& each : rows)
+    add_difference(each, lines);
+  std::cout << '\n';
+  if (rows.empty()) {
+    std::cout << "it names no rows that you may read\n";
+    return;
+  }
+  print_table(std::cout,
+              {{"key"},
+               {"field"},
+               {printable(text_at(discrepancy, "from")) + " has"},
+               {"chain at height " + std::to_string(number_at(discrepancy, "height"))},
+               {"chain now"}},
+              lines);
+  if (const auto more = number_at(discrepancy, "rows") - std::ssize(rows); more > 0)
+    std::cout << "and " << grouped(more) << " more rows, which it does not name\n";
+}
+
 exit_code show_discrepancy(const discrepancy_options& options, const invocation& args) {
   const auto at = find_gateway(options.where);
   if (!at) return report(at.error());
   http_client client(at->target);
-  const auto found = find_row(client, all_discrepancies, {options.id});
-  if (!found) return report(found.error());
-  if (!*found)
-    return report_absence(make_error(errc::not_found, "there is no such discrepancy"));
+  const auto found = read_discrepancy(client, options.id);
+  if (!found) return report_absence(found.error());
   if (args.json()) {
-    print_json(**found);
+    print_json(*found);
     return exit_code::ok;
   }
   std::vector<std::vector<cell>> lines;
-  for (const auto& member : (*found)->as_object()) {
+  for (const auto& member : found->as_object()) {
     const std::string name(member.key());
     const bool is_time = name.ends_with("_ms");
-    if (name != "keys" && name != "corrections")
+    if (name != "keys" && name != "fields" && name != "differences" && name != "corrections")
       lines.push_back(
           {is_time ? name.substr(0, name.size() - 3) : name,
-           is_time ? time_text(number_at(**found, name)) : printable(shown(member.value()))});
+           is_time ? time_text(number_at(*found, name)) : printable(shown(member.value()))});
   }
   print_table(std::cout, {{""}, {""}}, lines);
-  print_lines("rows", text_at(**found, "keys"));
-  print_lines("correcting operations", text_at(**found, "corrections"));
+  print_differences(*found);
+  print_lines("correcting operations", text_at(*found, "corrections"));
   return exit_code::ok;
 }
 
@@ -174,7 +236,7 @@ void add_discrepancies(command& program) {
   const auto listed = std::make_shared<discrepancy_options>();
   auto& list = program.add("discrepancies",
                            "List the differences that your node and others work off.\n`tally "
-                           "reconcile --open NODE` opens them.",
+                           "reconcile --open` opens them.",
                            {"tally discrepancies",
                             "tally discrepancies --state open --party coop --older-than 7d",
                             "tally discrepancies --all -o json"});
@@ -209,7 +271,7 @@ void add_discrepancies(command& program) {
       return run_act(options, args, action);
     };
   };
-  sub("show", "Show a discrepancy with the keys of its rows.", "tally discrepancy show ID",
+  sub("show", "Show a discrepancy with the values that differ.", "tally discrepancy show ID",
       show_discrepancy);
   sub("take", "Say that you take care of it, for the node that was asked.",
       "tally discrepancy take ID --node coop", acting("take"));

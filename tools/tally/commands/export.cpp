@@ -36,7 +36,7 @@ std::string json_line(const value_map& row, const std::vector<std::string>& colu
   json::object out;
   for (const auto& name : columns) {
     const auto* held = find(row, name);
-    if (held == nullptr) continue;
+    if (held == nullptr || held->is_null()) continue;
     if (const auto* number = held->as<std::int64_t>())
       out[name] = *number;
     else if (const auto* flag = held->as<bool>())
@@ -70,7 +70,17 @@ exit_code export_table(export_options& options, const std::string& full_name) {
   const auto* table = contract->find_table(name->table);
   if (table == nullptr)
     return report_absence(make_error(errc::not_found, "there is no table " + full_name));
-  const auto columns = columns_of(*table);
+  auto columns = columns_of(*table);
+  const auto hidden = hidden_parts_of(client, *table);
+  if (!hidden) return report(hidden.error());
+  // An empty cell would say that there is no value, and remove it when the file is stored.
+  if (csv) std::erase_if(columns, [&](const auto& x) { return !hidden->is_always_visible(x); });
+  if (!hidden->in_all_rows.empty())
+    std::cerr << "left out, because you may not read them: " << joined(hidden->in_all_rows)
+              << '\n';
+  if (!hidden->in_rows_of_others.empty())
+    std::cerr << "only in NDJSON, and only in the rows that you have created: "
+              << joined(hidden->in_rows_of_others) << '\n';
   const auto path = options.directory + "/" + full_name + "." + options.format;
   std::ofstream file;
   if (!options.directory.empty()) {

@@ -1,6 +1,7 @@
 // Reads a whole table as it was after one block. Main thread.
 #pragma once
 
+#include "contracts/model/contract.hpp"
 #include "messages/table_page.hpp"
 #include "tools/tally/mesh.hpp"
 
@@ -12,5 +13,17 @@ namespace tallymesh::tally {
 result<block_height> read_snapshot(http_client& client, const std::string& table,
                                    std::optional<block_height> height,
                                    const std::function<result<void>(const table_page&)>& visit);
+
+/// What the client's account does not see of a table. In a snapshot, a hidden field is null.
+struct hidden_parts {
+  bool has_hidden_rows = false;
+  std::vector<std::string> in_all_rows;
+  std::vector<std::string> in_rows_of_others; ///< fields that only their author may read
+
+  bool is_partly_hidden(std::string_view field) const;
+  bool is_always_visible(std::string_view field) const;
+};
+/// Errors: those of get_json.
+result<hidden_parts> hidden_parts_of(http_client& client, const contracts::table& table);
 
 } // namespace tallymesh::tally

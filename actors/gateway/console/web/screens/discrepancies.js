@@ -1,15 +1,16 @@
 // Differences between an organisation's own data and the chain, and how two nodes resolve one.
-import { get, rowPath, rowsOf } from '../api.js';
+import { get } from '../api.js';
 import { hasText, number, t, time } from '../format.js';
 import { live, now, useLoad } from '../live.js';
 import { Action, TextInput } from '../parts/action.js';
-import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Loaded, Page, Table, Tabs } from '../parts/basics.js';
+import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Loaded, Page, Pager, Table, Tabs, Value } from '../parts/basics.js';
+import { fieldOf } from '../parts/changes.js';
 import { to, toOperation } from '../routes.js';
 import { html } from '../ui.js';
 
 const table = 'reconciliation.discrepancies';
 const answers = ['ours_is_wrong', 'yours_is_wrong', 'explained'];
-const mostOfState = 250;
+const maxLoaded = 5000;
 
 const hasEnded = (x) => x.state === 'closed' || x.state === 'withdrawn';
 const ownSide = (x) => (x.to === live.session.home ? 'to' : 'from');
@@ -26,11 +27,14 @@ export function nextStep(x) {
 
 /** Those of the account's node, newest first, and the scheduled comparisons. */
 export async function loadDiscrepancies(ended = false) {
-  const inState = (state) => ['from', 'to'].map((side) => rowsOf(table, { [side]: live.session.home, state }, mostOfState));
-  const [current, ...lists] = await Promise.all([get('/v1/discrepancies'), ...(ended ? ['closed', 'withdrawn'] : ['corrected']).flatMap(inState)]);
-  const discrepancies = [...(ended ? [] : current.discrepancies), ...lists.flat()].sort((a, b) => b.opened_ms - a.opened_ms);
-  const isCut = !ended && new Blob([JSON.stringify(current)]).size > 4e6; // the node ends this response at 4 MiB
-  return { discrepancies, comparisons: current.comparisons, complete: !isCut && lists.every((x) => x.length < mostOfState) };
+  const discrepancies = [];
+  let page;
+  do {
+    page = await get('/v1/discrepancies', { ended: ended || undefined, after: page?.next });
+    discrepancies.push(...page.discrepancies);
+  } while (page.next && discrepancies.length < maxLoaded);
+  discrepancies.sort((a, b) => b.opened_ms - a.opened_ms);
+  return { discrepancies, comparisons: page.comparisons, complete: !page.next };
 }
 
 export function DiscrepancyState({ of }) {
@@ -112,19 +116,39 @@ const factsOf = (x) => [
   ...linesOf(x.corrections).map((line) => [t('discrepancy.correction'), html`<a href=${toOperation(...line.split(' '))}><code>${line}</code></a>`]),
 ];
 
-export function Discrepancy({ parts: [id] }) {
-  const loaded = useLoad(async () => (await get(rowPath(table, [id]))).row);
+/** One line for each field that differs. */
+function Differences({ discrepancy, rows }) {
+  const fieldsIn = (row) => [...new Set([...row.hidden, ...Object.keys({ ...row.attached, ...row.compared, ...row.current })])].sort();
+  const lines = rows.flatMap((row) => (fieldsIn(row).length ? fieldsIn(row) : ['']).map((field) => ({ ...row, field })));
+  const remark = (key) => html`<i class="muted">${t(`discrepancy.${key}`)}</i>`;
+  const valueIn = (side) => (x) => {
+    if (!x[side]) return remark('no_row');
+    if (x.hidden.includes(x.field)) return remark('hidden');
+    if (side === 'attached' && !Object.hasOwn(x.attached, x.field)) return remark('not_attached');
+    return html`<${Value} of=${fieldOf(x[side], x.field)} />`;
+  };
   return html`
-    <${Page} title=${t('discrepancy')} about=${loaded.data && causeOf(loaded.data)} back=${['#/discrepancies', t('discrepancies')]}
-      actions=${loaded.data && html`<${Steps} of=${loaded.data} />`}>
-      <${Loaded} from=${loaded}>${(x) => html`
-        <div class="halves">
-          <${Card} title=${t('details')}><${Facts} of=${factsOf(x)} /><//>
-          <${Card} title=${t('discrepancy.rows', { n: number(x.rows) })}>
-            ${linesOf(x.keys).map((q) => html`<${Line} href=${to(['find'], { q })}>${q}<//>`)}
-            ${!x.keys && html`<${Empty}>${t('discrepancy.no_keys')}<//>`}
-          <//>
-        </div>`}
+    <${Table} rows=${lines} columns=${[
+      [t('discrepancy.key'), (x) => html`<a href=${to(['find'], { q: x.key })}>${x.key}</a>`],
+      [t('discrepancy.field'), (x) => x.field],
+      [t('discrepancy.attached', discrepancy), valueIn('attached'), 'wrapped'],
+      [t('discrepancy.compared'), valueIn('compared'), 'wrapped'],
+      [t('discrepancy.current'), valueIn('current'), 'wrapped'],
+    ]} />`;
+}
+
+export function Discrepancy({ parts: [id], query: { after } }) {
+  const loaded = useLoad(() => get(`/v1/discrepancies/${encodeURIComponent(id)}`, { after }));
+  const shown = loaded.data?.discrepancy;
+  return html`
+    <${Page} title=${t('discrepancy')} about=${shown && causeOf(shown)} back=${['#/discrepancies', t('discrepancies')]}
+      actions=${shown && html`<${Steps} of=${shown} />`}>
+      <${Loaded} from=${loaded}>${({ discrepancy, rows, next }) => html`
+        <${Card} title=${t('details')}><${Facts} of=${factsOf(discrepancy)} /><//>
+        <${Card} title=${t('discrepancy.rows', { n: number(discrepancy.rows) })}>
+          ${rows.length ? html`<${Differences} discrepancy=${discrepancy} rows=${rows} />` : html`<${Empty}>${t('discrepancy.no_keys')}<//>`}
+          <${Pager} name="after" next=${next} />
+        <//>`}
       <//>
     <//>`;
 }
