@@ -7,6 +7,7 @@ add_library(tallymesh_configs STATIC
   mapping/mapping.cpp
   mapping/message_mapping.cpp
   mapping/read_rules.cpp
+  mapping/times.cpp
   network.cpp
   node_config.cpp
   reconcile_config.cpp
@@ -16,4 +17,4 @@ add_library(tallymesh_configs STATIC
 tallymesh_warm_target(tallymesh_configs)
 target_link_libraries(tallymesh_configs
   PUBLIC tallymesh_messages tallymesh_text
-  PRIVATE tomlplusplus::tomlplusplus cereal::cereal Boost::json PkgConfig::sodium)
+  PRIVATE tomlplusplus::tomlplusplus cereal::cereal Boost::json PkgConfig::sodium cctz::cctz)

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "configs/document.hpp"
+#include "configs/mapping/times.hpp"
 
 #include <map>
 #include <memory>
@@ -26,42 +27,47 @@ enum class reading_as {
   date,
   datetime,
 };
-enum class day_order { ymd, dmy, mdy };
+/// What an empty text means.
+enum class blank_as {
+  automatic, ///< missing, except in a database, which has NULL for that
+  missing,
+  empty,
+};
 
 struct field_rule {
   std::string field;
   std::string column;   ///< or the element of a message; empty: a constant
   std::string constant; ///< for every row
   reading_as as = reading_as::automatic;
-  bool trim = false;            ///< remove blanks around the text
-  bool blank_is_missing = true; ///< otherwise an empty text is a value
-  bool decimal_comma = false;   ///< 1.234,50 instead of 1,234.50
-  std::size_t decimals = 0;     ///< of a whole number: 2 if 1250 is 12.50
+  bool trim = false; ///< remove blanks around the text
+  blank_as blank = blank_as::automatic;
+  bool decimal_comma = false; ///< 1.234,50 instead of 1,234.50
+  std::size_t decimals = 0;   ///< of a whole number: 2 if 1250 is 12.50
   day_order order = day_order::ymd;
-  std::string zone;                          ///< offset of a datetime from UTC: "+08:00"
+  std::string zone;                          ///< of a datetime without an offset
   std::shared_ptr<const translation> values; ///< null: no translation
 };
 
-/// The value in the form that nodes take; nothing if it cannot be read. "2026/11/5" becomes
-/// 2026-11-05, and "1,234.50" becomes 1234.50. Does not check whether there is such a day.
-std::optional<std::string> read_value(const field_rule& how, std::string_view text);
+/// The value in the form that nodes take: "2026/11/5" becomes 2026-11-05, "1,234.50" becomes
+/// 1234.50, and a datetime becomes UTC. Errors: malformed, with the text and what is wrong.
+result<std::string> read_value(const field_rule& how, std::string_view text);
+
+/// Whether the text is empty or only whitespace.
+bool is_blank(std::string_view text);
 
 /// Appends the value as JSON. Returns what is wrong with the text, otherwise an empty text.
 std::string append_value(const field_rule& how, std::string_view text, std::string& json);
 
 /// Whether this is a number that a spreadsheet has rounded, such as 1.10101E+17.
 bool is_rounded_number(std::string_view text);
-constexpr std::string_view rounded_number_fault =
-    "was rounded by a spreadsheet; format the column as text there and enter it again";
 
 /// Appends `text` as a JSON string with quotes.
 void append_quoted(std::string& out, std::string_view text);
 
-/// Seconds east of UTC for "Z" or "+08:00"; nothing for another text.
-std::optional<int> zone_offset_s(std::string_view text);
-
 // Reading a mapping. Errors are in `state`.
 
+/// The key `zone`, if the section has it.
+void read_zone(section& settings, std::string& out);
 /// A table whose values are texts.
 translation read_texts(reading& state, const std::string& name, const toml_value& from);
 /// `held`: the value of `tables`. `read` gets the files that it names.

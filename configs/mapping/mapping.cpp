@@ -10,11 +10,8 @@ constexpr std::size_t most_files = 256;
 
 std::vector<bound_rule> bound(const std::vector<field_rule>& rules) {
   std::vector<bound_rule> out;
-  for (const auto& each : rules) {
-    auto& made = out.emplace_back(bound_rule{each, 0, {}});
-    append_quoted(made.key, each.field);
-    made.key += ':';
-  }
+  for (const auto& each : rules)
+    out.push_back({each, 0});
   return out;
 }
 
@@ -128,7 +125,7 @@ result<void> mapping::bind(const std::vector<std::string>& columns) {
   std::erase_if(unused, text::is_remark);
   for (const auto& each : ignored_)
     std::erase(unused, each);
-  for (auto& [rule, column, key] : rules_) {
+  for (auto& [rule, column] : rules_) {
     if (rule.column.empty()) continue;
     const auto found = std::find(columns.begin(), columns.end(), rule.column);
     if (found == columns.end())
@@ -142,19 +139,6 @@ result<void> mapping::bind(const std::vector<std::string>& columns) {
   return make_error(errc::bad_config,
                     file_ + ": the column " + in_quotes(unused.front())
                         + " is not mapped; add it to [fields], or to `ignore`");
-}
-
-std::string mapping::apply(const text::text_row& row, std::string& object) const {
-  char separator = '{';
-  for (const auto& [rule, column, key] : rules_) {
-    (object += separator) += key;
-    separator = ',';
-    const auto text = rule.column.empty() ? std::string_view() : row.cells[column];
-    if (const auto fault = append_value(rule, text, object); !fault.empty())
-      return "column " + rule.column + ": " + fault;
-  }
-  object += '}';
-  return {};
 }
 
 } // namespace tallymesh::configs

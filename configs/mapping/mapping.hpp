@@ -12,7 +12,6 @@ namespace tallymesh::configs {
 struct bound_rule {
   field_rule rule;
   std::size_t column = 0;
-  std::string key; ///< as JSON: `"name":`
 };
 
 class mapping {
@@ -26,9 +25,6 @@ public:
   const file_form* use_for(std::string_view file_name);
   /// Finds the columns. Errors: bad_config if one is missing, or is neither used nor ignored.
   result<void> bind(const std::vector<std::string>& columns);
-  /// Appends the row as a JSON object of fields. Returns what is wrong with a value, otherwise
-  /// an empty text.
-  std::string apply(const text::text_row& row, std::string& object) const;
 
   const std::vector<bound_rule>& rules() const { return rules_; }
   /// Null if it has no [message].

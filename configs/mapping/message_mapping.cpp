@@ -133,12 +133,7 @@ message_mapping read_messages(section from) {
   std::int64_t wait_ms = out.wait.count();
   from.number("wait_ms", wait_ms, 1, 300'000);
   out.wait = std::chrono::milliseconds(wait_ms);
-  std::string zone = "Z";
-  from.text("zone", zone, presence::optional);
-  if (const auto offset = zone_offset_s(zone))
-    out.zone_offset_s = *offset;
-  else
-    from.fail("zone", "expected the offset from UTC such as \"+08:00\"");
+  read_zone(from, out.zone);
   read_senders(from, out);
   read_codes(from, out);
   if (auto answer = template_at(from, "answer"))

@@ -40,7 +40,7 @@ struct message_mapping {
   translation expect;          ///< element = the only text that it may have
   std::map<std::string, translation, std::less<>> senders; ///< by account, like `expect`
   std::chrono::milliseconds wait{2500};
-  int zone_offset_s = 0; ///< of times in answers
+  std::string zone = "Z"; ///< of times in answers
   std::array<translation, answer_codes.size()> codes;
   answer_template answer;
   std::vector<transaction_rule> transactions;

@@ -22,7 +22,12 @@ std::shared_ptr<const translation> translation_file(reading& state, const std::s
     for (text::text_row row;;) {
       TALLYMESH_TRY(const bool more, csv.next(row));
       if (!more) return {};
-      if (row.problem.empty()) out->emplace(row.cells[0], row.cells[1]);
+      if (row.problem.empty()
+          && out->emplace(row.cells[0], row.cells[1]).first->second != row.cells[1])
+        row.problem = in_quotes(row.cells[0]) + " has another meaning in an earlier line";
+      if (!row.problem.empty())
+        return make_error(errc::bad_config,
+                          path.string() + ":" + std::to_string(row.line) + ": " + row.problem);
     }
   };
   if (const auto done = fill(); !done) state.fail(line, name, done.error().context);
@@ -74,12 +79,11 @@ field_rule read_rule(reading& state, const std::string& name, const std::string&
   rule.choice("order", out.order, presence::optional,
               {{"ymd", day_order::ymd}, {"dmy", day_order::dmy}, {"mdy", day_order::mdy}});
   rule.choice("decimal", out.decimal_comma, presence::optional, {{".", false}, {",", true}});
-  rule.choice("blank", out.blank_is_missing, presence::optional,
-              {{"missing", true}, {"empty", false}});
-  rule.text("zone", out.zone, presence::optional, 6);
-  if ((out.as == reading_as::datetime) != rule.has("zone")
-      || (!out.zone.empty() && !zone_offset_s(out.zone)))
-    rule.fail("zone", "expected the offset from UTC such as \"+08:00\", for a datetime only");
+  rule.choice("blank", out.blank, presence::optional,
+              {{"missing", blank_as::missing}, {"empty", blank_as::empty}});
+  read_zone(rule, out.zone);
+  if (rule.has("zone") && out.as != reading_as::datetime)
+    rule.fail("zone", R"(is only for as = "datetime")");
   std::string table, unit;
   rule.text("unit", unit, presence::optional);
   read_number_form(rule, unit, out);
@@ -102,6 +106,14 @@ field_rule read_rule(reading& state, const std::string& name, const std::string&
 }
 
 } // namespace
+
+void read_zone(section& settings, std::string& out) {
+  settings.text("zone", out, presence::optional, 64);
+  if (settings.has("zone") && !is_time_zone(out))
+    settings.fail("zone", "is " + in_quotes(out)
+                              + R"(, expected a name such as "Asia/Shanghai" (of the package )"
+                                R"(tzdata), or an offset from UTC such as "+08:00")");
+}
 
 translation read_texts(reading& state, const std::string& name, const toml_value& from) {
   translation out;

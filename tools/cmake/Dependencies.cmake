@@ -28,11 +28,14 @@ set_target_properties(lmdb::lmdb PROPERTIES IMPORTED_LOCATION "${LMDB_LIBRARY}"
 
 pkg_check_modules(mariadb REQUIRED IMPORTED_TARGET libmariadb)
 pkg_check_modules(odbc REQUIRED IMPORTED_TARGET odbc)
-find_path(SOCI_INCLUDE_DIR soci/soci.h REQUIRED)
-find_library(SOCI_LIBRARY soci_core REQUIRED)
-add_library(soci::soci UNKNOWN IMPORTED)
-set_target_properties(soci::soci PROPERTIES IMPORTED_LOCATION "${SOCI_LIBRARY}"
-  INTERFACE_INCLUDE_DIRECTORIES "${SOCI_INCLUDE_DIR}")
+pkg_check_modules(libpq REQUIRED IMPORTED_TARGET libpq)
+pkg_check_modules(sqlite3 REQUIRED IMPORTED_TARGET sqlite3)
+
+find_path(CCTZ_INCLUDE_DIR cctz/time_zone.h REQUIRED)
+find_library(CCTZ_LIBRARY cctz REQUIRED)
+add_library(cctz::cctz UNKNOWN IMPORTED)
+set_target_properties(cctz::cctz PROPERTIES IMPORTED_LOCATION "${CCTZ_LIBRARY}"
+  INTERFACE_INCLUDE_DIRECTORIES "${CCTZ_INCLUDE_DIR}")
 
 # Lua compiled as C++: its errors are exceptions, so they run destructors on the way.
 find_path(LUA54_INCLUDE_DIR lua.h PATH_SUFFIXES lua5.4 REQUIRED)

@@ -26,10 +26,8 @@ set(CPACK_PACKAGE_CONTACT "Tallymesh maintainers")
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "Replicated database for organisations that do not fully trust each other")
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION database)
-set(CPACK_DEBIAN_PACKAGE_DEPENDS adduser)
+set(CPACK_DEBIAN_PACKAGE_DEPENDS "adduser, tzdata")
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
-# `tally store --db` loads the library for its database when it runs.
-set(CPACK_DEBIAN_PACKAGE_RECOMMENDS "libsoci-mysql4.0, libsoci-odbc4.0, libsoci-postgresql4.0, libsoci-sqlite3-4.0")
 set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA ${CMAKE_CURRENT_SOURCE_DIR}/postinst ${CMAKE_CURRENT_SOURCE_DIR}/prerm
   ${CMAKE_CURRENT_SOURCE_DIR}/postrm)
 include(CPack)

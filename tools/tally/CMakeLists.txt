@@ -3,6 +3,18 @@ add_library(tallymesh_command_line STATIC command.cpp output.cpp)
 tallymesh_cold_target(tallymesh_command_line)
 target_link_libraries(tallymesh_command_line PUBLIC tallymesh_configs PRIVATE CLI11::CLI11)
 
+# The organisations' own databases.
+add_library(tallymesh_database STATIC
+  database/connection.cpp
+  database/mariadb.cpp
+  database/odbc.cpp
+  database/postgresql.cpp
+  database/sqlite.cpp
+)
+tallymesh_warm_target(tallymesh_database)
+target_link_libraries(tallymesh_database
+  PUBLIC tallymesh_configs PRIVATE PkgConfig::libpq PkgConfig::mariadb PkgConfig::odbc PkgConfig::sqlite3)
+
 # What runs for each row of a large file.
 add_library(tallymesh_tally_rows OBJECT
   loader.cpp
@@ -10,6 +22,7 @@ add_library(tallymesh_tally_rows OBJECT
   reconcile/own_rows.cpp
   reconcile/reconciliation.cpp
   reconcile/table_difference.cpp
+  source/cells.cpp
   source/column_form.cpp
   source/json_rows.cpp
   source/lines.cpp
@@ -18,7 +31,7 @@ add_library(tallymesh_tally_rows OBJECT
   source/xlsx.cpp
 )
 tallymesh_warm_target(tallymesh_tally_rows)
-target_link_libraries(tallymesh_tally_rows PRIVATE tallymesh_configs Boost::json PkgConfig::mariadb PkgConfig::odbc)
+target_link_libraries(tallymesh_tally_rows PRIVATE tallymesh_configs Boost::json)
 
 # What the commands are made of, apart from them so that tests can drive it.
 add_library(tallymesh_tally STATIC $<TARGET_OBJECTS:tallymesh_tally_rows>
@@ -43,16 +56,19 @@ add_library(tallymesh_tally STATIC $<TARGET_OBJECTS:tallymesh_tally_rows>
   processes.cpp
   reconcile/causes.cpp
   reconcile/corrections.cpp
+  reconcile/erased_rows.cpp
   reconcile/lost_zeros.cpp
+  reconcile/questions.cpp
   reconcile/report.cpp
   reconcile/table_snapshot.cpp
+  reconcile/tolerance.cpp
   reconcile/workbook.cpp
   request_signer.cpp
 )
 tallymesh_cold_target(tallymesh_tally)
 target_link_libraries(tallymesh_tally
   PUBLIC tallymesh_command_line tallymesh_gateway_json tallymesh_text Boost::json
-  PRIVATE spdlog::spdlog PkgConfig::expat PkgConfig::libzip PkgConfig::mariadb PkgConfig::odbc soci::soci PkgConfig::sodium PkgConfig::utf8proc PkgConfig::xlsxwriter tallymesh_http Threads::Threads)
+  PRIVATE spdlog::spdlog PkgConfig::expat PkgConfig::libzip tallymesh_database PkgConfig::sodium PkgConfig::utf8proc PkgConfig::xlsxwriter tallymesh_http Threads::Threads)
 
 # The shell: an operator's end of the links, and all commands of it.
 add_library(tallymesh_shell STATIC

@@ -96,6 +96,13 @@ void command::option(std::string name, std::string& out, std::string help,
       ->option_text(with_default("TEXT", out) + " (or " + environment + ")");
 }
 
+void command::option(std::string name, std::optional<std::string>& out, std::string help) {
+  const auto assign = [&out](const std::string& given) { out = given; };
+  state_->app->add_option_function<std::string>(name, assign, help)
+      ->expected(0, 1)
+      ->option_text("[TEXT]");
+}
+
 void command::required_option(std::string name, std::string& out, std::string help) {
   state_->app->add_option(name, out, help)->required()->option_text("TEXT (required)");
 }

@@ -50,6 +50,8 @@ public:
   void optional_arguments(std::string name, std::vector<std::string>& out, std::string help);
   void option(std::string name, std::string& out, std::string help,
               std::string environment = "");
+  /// Its value can be left out; `out` is then an empty text.
+  void option(std::string name, std::optional<std::string>& out, std::string help);
   void required_option(std::string name, std::string& out, std::string help);
   void option(std::string name, std::vector<std::string>& out, std::string help);
   /// Values out of range are usage errors.

@@ -21,10 +21,12 @@ std::string with_zeros(std::uint64_t number, const std::string& width) {
   return std::string(wanted - std::min(wanted, digits.size()), '0') + digits;
 }
 
-std::string time_text(std::int64_t time_ms, int offset_s, const std::string& form) {
+std::string time_text(std::int64_t time_ms, const std::string& zone, const std::string& form) {
+  const int offset_s = configs::utc_offset_s(zone, time_ms / 1000);
   const std::time_t seconds = time_ms / 1000 + offset_s;
   std::tm parts{};
   ::gmtime_r(&seconds, &parts);
+  parts.tm_gmtoff = offset_s; // for %z
   char out[128];
   return {out, std::strftime(out, sizeof out, form.c_str(), &parts)};
 }
@@ -214,7 +216,7 @@ std::optional<std::string> exchange::value_of(const configs::placeholder& x,
 std::optional<std::string> exchange::node_value_of(const configs::placeholder& x,
                                                    const verdict& what) const {
   if (x.name == "$reason") return what.reason;
-  if (x.name == "$time") return time_text(what.time_ms, by_->zone_offset_s, x.form);
+  if (x.name == "$time") return time_text(what.time_ms, by_->zone, x.form);
   if (x.name == "$id" && id_) return id_->hex();
   if (x.name == "$uuid" && id_) return as_uuid(*id_);
   if (x.name == "$height" && what.height) return with_zeros(*what.height, x.form);

@@ -24,7 +24,7 @@ std::string mapped(const std::string& map, const std::string& csv) {
   auto rows = row_reader::open(std::move(*table), std::move(*parsed));
   if (!rows) return rows.error().context;
   const auto row = rows->next();
-  return (*row)->problem + (*row)->object;
+  return (*row)->problem.empty() ? (*row)->object : (*row)->problem;
 }
 
 std::string quoted(const std::string& value) { return R"({"x":")" + value + R"("})"; }
@@ -65,8 +65,8 @@ BOOST_AUTO_TEST_CASE(dates_are_written_as_iso_8601) {
        {"01/12/2026", "2026/11", "2026/11/5 8:30", "45966", "soon", "2026/11/005"})
     BOOST_TEST(one(date, other) == "column a: \"" + std::string(other) + "\" is not a date");
   const std::string time = R"(as = "datetime", zone = "+08:00")";
-  BOOST_TEST(one(time, "2026/11/5 8:30") == quoted("2026-11-05T08:30:00.000+08:00"));
-  BOOST_TEST(one(time, "2026-11-05 08:30:01.25") == quoted("2026-11-05T08:30:01.250+08:00"));
+  BOOST_TEST(one(time, "2026/11/5 8:30") == quoted("2026-11-05T00:30:00.000Z"));
+  BOOST_TEST(one(time, "2026-11-05 08:30:01.25") == quoted("2026-11-05T00:30:01.250Z"));
 }
 
 BOOST_AUTO_TEST_CASE(numbers_lose_their_thousands_separators_only) {
@@ -76,7 +76,7 @@ BOOST_AUTO_TEST_CASE(numbers_lose_their_thousands_separators_only) {
   BOOST_TEST(one(comma, "1.234,50") == quoted("1234.50"));
   BOOST_TEST(one(comma, "0,5") == quoted("0.5"));
   for (const auto* other :
-       {"1,23", "12,3456", "1.", ",5", "1,234,5", "1.10101E+17", "1 234", "-"})
+       {"1,23", "0,125", "12,3456", "1.", ",5", "1,234,5", "1.10101E+17", "1 234", "-"})
     BOOST_TEST(one(number, other)
                == "column a: \"" + std::string(other) + "\" is not a number");
 }
@@ -117,7 +117,8 @@ BOOST_AUTO_TEST_CASE(a_mistake_in_a_mapping_is_named_with_its_line) {
   BOOST_TEST(mapped("[fields]\nx = { from = \"a\", az = \"date\" }", "a\n1\n")
                  .find("m.toml:2: fields.x.az: unknown key")
              == 0u);
-  BOOST_TEST(mapped("[fields]\nx = { from = \"a\", as = \"datetime\" }", "a\n1\n")
+  BOOST_TEST(mapped("[fields]\nx = { from = \"a\", as = \"datetime\", zone = \"Asia/Peking\" }",
+                    "a\n1\n")
                  .find("m.toml:2: fields.x.zone: ")
              == 0u);
   BOOST_TEST(mapped("[fields]\nx = { from = \"a\", table = \"t\" }", "a\n1\n")

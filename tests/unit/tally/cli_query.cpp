@@ -4,7 +4,7 @@
 #include <boost/test/unit_test.hpp>
 #include <cstdlib>
 #include <filesystem>
-#include <soci/soci.h>
+#include <sqlite3.h>
 #include <unistd.h>
 
 namespace cli_query_tests {
@@ -14,15 +14,19 @@ using namespace tallymesh::tally;
 
 namespace {
 
-struct database {
-  database() {
+struct orders_file {
+  orders_file() {
     std::filesystem::remove(path);
-    soci::session made("sqlite3://" + path);
-    made << "create table orders (id integer, amount decimal, name text, code text)";
-    made << "insert into orders values (9007199254740993, '0.1', '北京', '007')";
-    made << "insert into orders values (2, 12.5, null, '')";
+    sqlite3* made = nullptr;
+    sqlite3_open(path.c_str(), &made);
+    sqlite3_exec(made,
+                 "create table orders (id integer, amount decimal, name text, code text);"
+                 "insert into orders values (9007199254740993, '0.1', '北京', '007'),"
+                 "(2, 12.5, null, '')",
+                 nullptr, nullptr, nullptr);
+    sqlite3_close(made);
   }
-  ~database() { std::filesystem::remove(path); }
+  ~orders_file() { std::filesystem::remove(path); }
   row_source select(const std::string& sql) const {
     row_source out;
     out.query = {"sqlite3://" + path, sql, ""};
@@ -41,19 +45,19 @@ std::string failure(const row_source& from) {
 
 BOOST_AUTO_TEST_SUITE(databases)
 
-BOOST_AUTO_TEST_CASE(columns_are_read_as_text) {
-  const database held;
+BOOST_AUTO_TEST_CASE(no_digit_is_lost_and_null_is_not_an_empty_text) {
+  const orders_file held;
   auto rows = row_reader::open(held.select("select * from orders order by id desc"));
   BOOST_TEST_REQUIRE(rows.has_value(), rows.error().context);
   BOOST_TEST((**rows->next()).object
              == R"({"id":"9007199254740993","amount":"0.1","name":"北京","code":"007"})");
-  BOOST_TEST((**rows->next()).object == R"({"id":"2","amount":"12.5","name":"","code":""})");
+  BOOST_TEST((**rows->next()).object == R"({"id":"2","amount":"12.5","name":null,"code":""})");
   BOOST_TEST(!rows->next()->has_value());
-  BOOST_TEST(rows->has_blank_cells());
+  BOOST_TEST(!rows->has_blank_cells());
 }
 
 BOOST_AUTO_TEST_CASE(mistakes_are_reported) {
-  const database held;
+  const orders_file held;
   BOOST_TEST(failure(held.select("select * from absent")).find("no such table")
              != std::string::npos);
   BOOST_TEST(failure(held.select("select id, id from orders"))
@@ -64,9 +68,13 @@ BOOST_AUTO_TEST_CASE(mistakes_are_reported) {
 }
 
 BOOST_AUTO_TEST_CASE(a_password_on_the_command_line_is_refused) {
-  row_source from;
-  from.query = {"postgresql://dbname=erp password=secret", "select 1", ""};
-  BOOST_TEST(failure(from).find("do not write the password into --db") == 0u);
+  for (const auto* target :
+       {"postgresql://dbname=erp password=secret", "postgresql://me:secret@db/erp",
+        "mysql://db=erp password=secret", "odbc://DSN=erp; Pwd=secret"}) {
+    row_source from;
+    from.query = {target, "select 1", ""};
+    BOOST_TEST(failure(from).find("do not write the password into --db") == 0u, target);
+  }
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -4,6 +4,7 @@
 #include "tools/tally/output.hpp"
 #include "tools/tally/reconcile/corrections.hpp"
 #include "tools/tally/reconcile/lost_zeros.hpp"
+#include "tools/tally/reconcile/questions.hpp"
 #include "tools/tally/reconcile/report.hpp"
 #include "tools/tally/reconcile/workbook.hpp"
 
@@ -17,10 +18,11 @@ namespace {
 struct reconcile_options {
   place where;
   reconcile_request what;
-  std::string report, corrections, to;
+  std::string report, corrections;
+  std::optional<std::string> asked_node;
   std::vector<std::string> conditions, tolerance;
   std::uint64_t height = 0, rows = 20, days = 0;
-  bool summary = false;
+  bool summary = false, attaches_values = false;
 };
 
 using pairs = std::vector<std::pair<std::string, std::string>>;
@@ -93,6 +95,8 @@ result<void> write_corrections(const reconcile_options& options, const reconcile
 }
 
 result<reconcile_result> run(reconcile_options options) {
+  if (!options.asked_node && (options.attaches_values || options.days > 0))
+    return make_error(errc::bad_config, "--attach-values and --days need --open");
   TALLYMESH_TRY(auto where, pairs_of(options.conditions, "--where"));
   TALLYMESH_TRY(auto tolerance, pairs_of(options.tolerance, "--tolerance"));
   options.what.where = std::move(where);
@@ -105,32 +109,10 @@ result<reconcile_result> run(reconcile_options options) {
   return done;
 }
 
-/// One discrepancy for each cause, at most ten.
-result<void> open_discrepancies(const reconcile_options& options, const reconcile_result& x) {
-  constexpr std::size_t most = 10;
-  TALLYMESH_TRY(const auto at, find_gateway(options.where));
-  http_client client(at.target);
-  auto all = as_discrepancies(x);
-  if (all.size() > most)
-    std::cerr << "opening only the " << most << " most frequent of " << all.size()
-              << " causes\n";
-  all.resize(std::min(all.size(), most));
-  for (auto& each : all) {
-    each["to"] = options.to;
-    if (options.days > 0)
-      each["due_ms"] = std::chrono::duration_cast<std::chrono::milliseconds>(
-                           std::chrono::system_clock::now().time_since_epoch()
-                           + std::chrono::hours(24 * options.days))
-                           .count();
-    const auto cause = std::string(each["cause"].as_string());
-    TALLYMESH_TRY(const auto receipt,
-                  perform(client, "reconciliation", "open", std::move(each)));
-    if (!is_done(receipt))
-      return make_error(errc::conflict, "not opened: " + reason_of(receipt));
-    std::cerr << "asked " << options.to << ", discrepancy " << text_at(receipt, "id") << ": "
-              << printable(cause) << '\n';
-  }
-  return {};
+result<void> ask_nodes(const reconcile_options& options, const reconcile_result& compared) {
+  TALLYMESH_TRY(const auto own_node, find_gateway(options.where));
+  return open_discrepancies(own_node, compared,
+                            {*options.asked_node, options.days, options.attaches_values});
 }
 
 exit_code run_reconcile(const reconcile_options& options, const invocation& args) {
@@ -152,9 +134,8 @@ exit_code run_reconcile(const reconcile_options& options, const invocation& args
   if (!options.corrections.empty())
     if (const auto written = write_corrections(options, *done); !written)
       return report(written.error());
-  if (!options.to.empty())
-    if (const auto opened = open_discrepancies(options, *done); !opened)
-      return report(opened.error());
+  if (options.asked_node)
+    if (const auto opened = ask_nodes(options, *done); !opened) return report(opened.error());
   return done->is_equal() ? exit_code::ok : exit_code::differs;
 }
 
@@ -172,6 +153,7 @@ void add_reconcile(command& program) {
        "november.html",
        "tally reconcile orders.orders orders.ndjson --at 4711 --tolerance amount=0.01",
        "tally reconcile trade.orders erp.csv --map erp.toml --corrections load-into-erp.csv",
+       "tally reconcile divisions.areas areas.csv --open --attach-values",
        "tally reconcile divisions.areas areas.csv --open coop --days 7"});
   made.argument("TABLE", options->what.table, "contract.table");
   options->what.from.declare(made);
@@ -185,8 +167,12 @@ void add_reconcile(command& program) {
       "--corrections", options->corrections,
       "Write the chain's values of rows that differ or that you lack to this file, with "
       "the columns and forms of yours");
-  made.option("--open", options->to,
-              "Ask this node to explain or correct what differs; see `tally discrepancies`");
+  made.option(
+      "--open", options->asked_node,
+      "Ask this node to explain or correct what differs; without a name, the nodes that "
+      "changed the rows. See `tally discrepancies`");
+  made.flag("--attach-values", options->attaches_values,
+            "With --open: let the asked node see your values of the fields that differ");
   made.option("--days", options->days, "Days until it should have answered", 1, 3650);
   made.option("--rows", options->rows, "Rows to show", 0, 100'000);
   made.flag("--summary", options->summary, "With -o json: only causes, without rows");

@@ -2,6 +2,7 @@
 #include "tools/tally/loader.hpp"
 #include "tools/tally/operations.hpp"
 #include "tools/tally/output.hpp"
+#include "tools/tally/reconcile/erased_rows.hpp"
 #include "tools/tally/reconcile/lost_zeros.hpp"
 
 #include <charconv>
@@ -15,7 +16,7 @@ struct store_options {
   place where;
   row_source from;
   std::string table, call, part, refused, corrects;
-  bool all_nodes = false, is_trial = false;
+  bool all_nodes = false, is_trial = false, allows_erased = false;
   std::uint64_t window = load_settings{}.window;
   std::uint64_t request_rows = load_settings{}.request_rows;
   std::uint64_t give_up_s = 120, exported_at = 0;
@@ -175,6 +176,24 @@ result<void> link_correction(const std::string& id, const gateway& at,
                         + done.first_stored[0].hex());
 }
 
+/// Tries the gateways in turn until one answers, as long as the loader would wait for it.
+template <class Ask>
+std::invoke_result_t<Ask, http_client&> ask_any(std::vector<http_client>& clients,
+                                                std::uint64_t give_up_s, Ask ask) {
+  std::optional<std::invoke_result_t<Ask, http_client&>> answer;
+  const auto has_answered = [&](http_client& client) {
+    answer.emplace(ask(client));
+    return answer->has_value()
+           || (answer->error().code != errc::unavailable
+               && answer->error().code != errc::overloaded);
+  };
+  if (poll_until(std::chrono::seconds(give_up_s), std::chrono::milliseconds(250),
+                 [&] { return std::ranges::any_of(clients, has_answered); }))
+    return std::move(*answer);
+  return make_error(answer->error().code, answer->error().context + "; gave up after "
+                                              + std::to_string(give_up_s) + " s");
+}
+
 result<store_result> store(const store_options& options) {
   if (options.table.empty() == options.call.empty())
     return make_error(errc::bad_config, "use either --table or --call");
@@ -192,13 +211,28 @@ result<store_result> store(const store_options& options) {
     TALLYMESH_CHECK(check_discrepancy(options, gateways.front()));
   }
 
+  auto clients = clients_of(gateways);
+  const auto ask = [&](auto question) { return ask_any(clients, options.give_up_s, question); };
+  TALLYMESH_TRY(const auto contract, ask([&](http_client& client) {
+                  return contract_in_force(client, table->contract);
+                }));
+  auto from = options.from;
+  const auto* declared = options.call.empty() ? contract.find_table(table->table) : nullptr;
+  if (declared != nullptr)
+    from.fields = declared->fields;
+  else if (const auto* action = contract.find_action(table->table))
+    from.fields = action->params;
+  erased_rows erased;
+  if (declared != nullptr && !options.allows_erased) {
+    TALLYMESH_TRY(
+        erased, ask([&](http_client& client) { return erased_rows::read(client, *declared); }));
+  }
+
   // Read the file once to find errors before storing anything, and to know the total for the
   // progress bar.
   std::uint64_t total = 0;
-  auto from = options.from;
   if (is_file) {
-    http_client client(gateways.front().target);
-    lost_zeros codes(client, options.table);
+    lost_zeros codes(clients.front(), options.table);
     TALLYMESH_TRY(auto counted, count_rows(from, [&](const auto& rows, const auto& row) {
                     codes.look(rows, row);
                   }));
@@ -236,6 +270,8 @@ result<store_result> store(const store_options& options) {
     TALLYMESH_TRY(auto row, reader.next());
     if (!row || number >= part->last) break;
     if (number < part->first) continue;
+    TALLYMESH_CHECK(
+        ask([&](http_client& client) { return erased.refuse_if_erased(client, *row); }));
     const auto to = sent++ / settings.request_rows % gateways.size();
     if (!sending.add(to, std::move(*row), draw)) break;
     draw();
@@ -335,6 +371,8 @@ void add_store(command& program) {
       "Write the refused rows with line and reason to this file, to correct and store it");
   store.option("--corrects", options->corrects,
                "Id of the discrepancy that these rows correct");
+  store.flag("--allow-erased", options->allows_erased,
+             "Also store rows whose keys were erased; otherwise they are refused");
   store.flag("--all-nodes", options->all_nodes, "Distribute the rows over all nodes");
   store.option("--part", options->part,
                "Only part I of N equal parts of the file, written I/N");

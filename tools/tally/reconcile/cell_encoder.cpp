@@ -17,22 +17,20 @@ cell_encoder::cell_encoder(const contracts::table& of, const row_reader& from)
 
 bool cell_encoder::read(std::size_t field, const text::text_row& row) {
   const auto& declared = part_.fields[field];
-  const auto& rule = rules_[field].rule;
+  const auto column = rules_[field].column;
   auto& out = given_[field].what;
   auto& held = converted_[field];
-  auto cell =
-      rule.column.empty() ? std::string_view(rule.constant) : row.cells[rules_[field].column];
-  if (cell.empty()) {
-    out = {};
-    return !rule.column.empty() && rule.blank_is_missing;
-  }
-  if (is_mapped_) {
-    auto mapped = configs::read_value(rule, cell);
-    if (!mapped || mapped->empty() || cell.find_first_not_of(" \t\r\n\u3000") == cell.npos)
-      return false;
-    cell = held.data.emplace<std::string>(std::move(*mapped));
-  } else if (configs::is_rounded_number(cell)) {
-    return false;
+  std::string_view cell;
+  out = {};
+  if (!is_mapped_ && row.type(column) == text::cell_type::untyped) { // needs no copy
+    cell = row.cells[column];
+    if (cell.empty()) return true;
+    if (configs::is_rounded_number(cell) || cell == unreadable_mark) return false;
+  } else {
+    auto read = read_cell(rules_[field], declared.kind, row);
+    if (read && !*read) return true;
+    if (!read || (*read)->empty()) return false;
+    cell = held.data.emplace<std::string>(std::move(**read));
   }
   out = cell;
   if (declared.kind == contracts::field_kind::text) return true;

@@ -33,8 +33,8 @@ class csv_corrections {
 public:
   csv_corrections(const reconcile_result& x, const contracts::table& table, row_reader reader)
       : x_(x), table_(table), reader_(std::move(reader)), form_(reader_.form()) {
-    for (auto& each : reader_.rules())
-      columns_.push_back({column_form(std::move(each.rule)), each.column});
+    for (const auto& each : reader_.rules())
+      columns_.push_back({column_form(each.rule), each.column});
   }
 
   result<corrections> make() {
@@ -44,9 +44,8 @@ public:
       const auto wanted = wanted_in(x_, row);
       if (wanted.empty()) continue;
       ++(row.what == kind::different ? out_.changed : out_.added);
-      auto cells = row.what == kind::different
-                       ? std::move(own_[row.line])
-                       : std::vector<std::string>(reader_.columns().size());
+      auto cells = row.what == kind::different ? std::move(own_[row.line])
+                                               : own_cells(reader_.columns().size());
       TALLYMESH_CHECK(correct(cells, wanted, row.key));
       add(cells);
     }
@@ -55,9 +54,12 @@ public:
   }
 
 private:
+  using own_cells = std::vector<std::optional<std::string>>; ///< nothing: no value
+
   struct used_column {
     column_form form;
     std::size_t number;
+    text::cell_type type = text::cell_type::untyped; ///< of its last value
   };
 
   /// Learns the notations of the columns, and keeps the rows that differ.
@@ -65,33 +67,53 @@ private:
     for (const auto& each : x_.differences)
       if (each.what == kind::different) own_[each.line];
     for (;;) {
-      TALLYMESH_TRY(const auto row, reader_.next());
-      if (!row) return {};
-      const auto& cells = reader_.cells().cells;
-      if (!row->problem.empty()) continue;
-      for (auto& [form, number] : columns_)
-        if (!form.rule().column.empty()) form.learn(cells[number]);
-      if (const auto kept = own_.find(row->line); kept != own_.end())
-        kept->second.assign(cells.begin(), cells.end());
+      TALLYMESH_TRY(const bool any, reader_.next_cells());
+      if (!any) return {};
+      const auto& row = reader_.cells();
+      if (!row.problem.empty()) continue;
+      const auto cells = untyped_cells(reader_.rules(), row);
+      for (auto& [form, number, type] : columns_) {
+        if (form.rule().column.empty() || row.type(number) == text::cell_type::null) continue;
+        type = row.type(number);
+        if (type <= text::cell_type::number) form.learn(cells[number]);
+      }
+      const auto kept = own_.find(row.line);
+      for (std::size_t i = 0; kept != own_.end() && i < cells.size(); ++i)
+        kept->second.push_back(row.type(i) == text::cell_type::null ? std::nullopt
+                                                                    : std::optional(cells[i]));
     }
   }
 
-  result<void> correct(std::vector<std::string>& cells, const new_values& wanted,
+  result<void> correct(own_cells& cells, const new_values& wanted,
                        const std::string& key) const {
     for (const auto& [name, held] : wanted)
-      for (const auto& [form, number] : columns_) {
+      for (const auto& [form, number, type] : columns_) {
         if (form.rule().field != name || form.rule().column.empty()) continue;
-        auto text = held.is_null() ? std::string() : form.write(held.to_text());
+        cells[number].reset();
+        if (held.is_null()) continue;
+        auto text = form.write(held.to_text());
         if (!text) return failure(name, held, key, text.error().context);
         cells[number] = std::move(*text);
       }
-    return check(cells, wanted, key);
+    TALLYMESH_CHECK(check(cells, wanted, key));
+    for (const auto& [form, number, type] : columns_) { // a database would read `true` as 0
+      auto& cell = cells[number];
+      if (type == text::cell_type::number && (cell == "true" || cell == "false"))
+        cell = cell == "true" ? "1" : "0";
+    }
+    return {};
   }
 
   /// Whether the mapping reads the row as the chain has it.
-  result<void> check(const std::vector<std::string>& cells, const new_values& wanted,
+  result<void> check(const own_cells& cells, const new_values& wanted,
                      const std::string& key) const {
-    const auto row = reader_.read({0, {cells.begin(), cells.end()}, {}});
+    text::text_row written;
+    for (const auto& each : cells) {
+      written.cells.push_back(each ? std::string_view(*each) : "");
+      if (reader_.is_query())
+        written.types.push_back(each ? text::cell_type::text : text::cell_type::null);
+    }
+    const auto row = reader_.read(written);
     value_map found;
     auto problem = row.problem;
     if (problem.empty())
@@ -128,13 +150,16 @@ private:
     if (form_.is_marked) out_.text = "\xEF\xBB\xBF";
     if (std::string_view(",;\t").find(form_.separator) == std::string_view::npos)
       out_.text += "sep=" + std::string(1, form_.separator) + form_.line_end;
-    add(reader_.columns());
+    add({reader_.columns().begin(), reader_.columns().end()});
   }
 
-  void add(const std::vector<std::string>& cells) {
+  /// As in PostgreSQL's CSV, the empty text of a database has quotes, and NULL has none.
+  void add(const own_cells& cells) {
     for (const auto& each : cells) {
       if (&each != cells.data()) out_.text += form_.separator;
-      out_.text += csv_cell(each, form_.separator);
+      if (each)
+        out_.text +=
+            each->empty() && reader_.is_query() ? R"("")" : csv_cell(*each, form_.separator);
     }
     out_.text += form_.line_end;
   }
@@ -144,7 +169,7 @@ private:
   row_reader reader_;
   text::csv_form form_;
   std::vector<used_column> columns_;
-  std::map<std::size_t, std::vector<std::string>> own_; ///< cells by line
+  std::map<std::size_t, own_cells> own_; ///< by line
   corrections out_;
 };
 
@@ -180,7 +205,15 @@ result<corrections> json_corrections(const reconcile_result& x, row_reader reade
 
 result<corrections> corrections_of(const reconcile_result& x, const row_source& from,
                                    const contracts::table& table) {
-  TALLYMESH_TRY(auto reader, row_reader::open(from));
+  for (const auto& row : x.differences)
+    if (row.what == kind::unreadable && row.encoded_key.empty()
+        && x.count(kind::only_chain) > 0)
+      return make_error(errc::malformed,
+                        "no corrections: the key in line " + std::to_string(row.line)
+                            + " cannot be read, so it is not known which rows you lack");
+  auto source = from;
+  source.fields = table.fields;
+  TALLYMESH_TRY(auto reader, row_reader::open(source));
   if (!reader.has_columns()) return json_corrections(x, std::move(reader));
   return csv_corrections(x, table, std::move(reader)).make();
 }

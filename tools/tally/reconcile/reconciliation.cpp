@@ -10,9 +10,9 @@
 #include "tools/tally/reconcile/cell_encoder.hpp"
 #include "tools/tally/reconcile/table_difference.hpp"
 #include "tools/tally/reconcile/table_snapshot.hpp"
+#include "tools/tally/reconcile/tolerance.hpp"
 
 #include <algorithm>
-#include <cstdlib>
 #include <future>
 #include <iostream>
 #include <map>
@@ -66,6 +66,8 @@ private:
                                              + what_.table.substr(dot + 1));
     out_.table = what_.table;
     out_.file = what_.from.name();
+    what_.from.fields = table_->fields;
+    TALLYMESH_TRY(hidden_, hidden_parts_of(client_, *table_));
     return {};
   }
 
@@ -80,32 +82,36 @@ private:
     for (const auto& [name, text] : wanted_rows) {
       TALLYMESH_TRY(const auto field, field_named(name));
       TALLYMESH_TRY(auto wanted, contracts::value_from_text(*field, text));
+      if (wanted.is_null())
+        return make_error(errc::bad_config, "--where needs a value for " + name);
+      if (!hidden_.is_always_visible(name))
+        return make_error(errc::forbidden, "cannot select by " + name
+                                               + ", because you may not read it in all rows");
       put(where_, name, std::move(wanted));
     }
     for (const auto& [name, text] : what_.tolerance) {
       TALLYMESH_TRY(const auto field, field_named(name));
-      auto distance = *field; // the limits of the values do not apply to it
-      distance.min = 0, distance.max = INT64_MAX;
-      TALLYMESH_TRY(const auto most, contracts::value_from_text(distance, text));
-      const auto units = units_of(most);
-      if (!units)
+      if (!is_number_field(*field))
         return make_error(errc::bad_config, "--tolerance is for numbers, and " + name + " is "
                                                 + field->type_text());
-      tolerance_.emplace(name, *units);
+      if (!is_decimal_text(text) || text.starts_with('-'))
+        return make_error(errc::bad_config,
+                          "--tolerance of " + name + ": expected a number such as 0.01");
+      tolerance_.emplace(name, text);
     }
     return {};
   }
 
-  static std::optional<std::int64_t> units_of(const value& x) {
-    if (const auto* number = x.as<std::int64_t>()) return *number;
-    if (const auto* number = x.as<decimal>()) return number->units; // one scale for each field
-    return std::nullopt;
+  static bool is_number_field(const contracts::field& field) {
+    return field.kind == contracts::field_kind::int64
+           || field.kind == contracts::field_kind::decimal;
   }
 
-  bool is_wanted(const value_map& row) const {
+  /// `is_complete`: the row has no values besides these.
+  bool is_wanted(const value_map& row, bool is_complete = true) const {
     return std::all_of(where_.begin(), where_.end(), [&](const auto& each) {
       const auto* held = find(row, each.first);
-      return held != nullptr && *held == each.second;
+      return held == nullptr ? !is_complete : *held == each.second;
     });
   }
 
@@ -128,7 +134,9 @@ private:
     }
     for (const auto& name : names)
       TALLYMESH_CHECK(field_named(name));
-    TALLYMESH_CHECK(leave_out_hidden(names));
+    for (const auto& name : hidden_.in_all_rows)
+      if (names.erase(name) > 0) out_.hidden.push_back(name);
+    out_.ignored = reader.unused_columns();
     for (const auto& field : table_->fields)
       if (names.contains(field.name))
         out_.compared.push_back(field.name);
@@ -140,21 +148,6 @@ private:
                           what_.from.name() + " lacks " + table_->fields[number].name
                               + ", which is part of the key of " + what_.table);
     return std::vector<std::string>(names.begin(), names.end());
-  }
-
-  /// Fields that the account may read at most in its own rows.
-  result<void> leave_out_hidden(std::set<std::string>& names) {
-    if (table_->hidden.empty()) return {};
-    TALLYMESH_TRY(const auto session, get_json(client_, "/v1/session"));
-    const auto name = text_at(session, "name"), home = text_at(session, "home");
-    const contracts::actor reader{
-        name, home,
-        contracts::tier_named(text_at(session, "tier")).value_or(contracts::tier::service)};
-    for (const auto& [number, who] : table_->hidden)
-      if (contracts::is_hidden(*table_, number, reader, false)
-          && names.erase(table_->fields[number].name) > 0)
-        out_.hidden.push_back(table_->fields[number].name);
-    return {};
   }
 
   /// The next row in a line that is needed. Others are not converted.
@@ -171,8 +164,8 @@ private:
     }
   }
 
-  /// Calls `visit` with each readable row in a line that is needed, and `refuse` with the
-  /// problem of others.
+  /// Calls `visit` with each readable row in a line that is needed, and `refuse` with
+  /// others.
   template <class Needed, class Visit, class Refuse>
   result<void> each_own(row_reader& reader, Needed is_needed, Visit visit, Refuse refuse) {
     const bool blank_is_missing = reader.has_blank_cells();
@@ -180,23 +173,50 @@ private:
       TALLYMESH_TRY(auto row, next_needed(reader, is_needed));
       if (!row) return {};
       value_map fields;
-      if (row->problem.empty())
-        if (const auto refused =
-                tallymesh::gateway::read_fields(*table_, row->object, blank_is_missing, fields))
-          row->problem = refused->detail;
       if (!row->problem.empty())
-        refuse(row->line, std::move(row->problem));
+        refuse(*row, row->problem);
+      else if (const auto refused = tallymesh::gateway::read_fields(*table_, row->object,
+                                                                    blank_is_missing, fields))
+        refuse(*row, refused->detail);
       else if (is_wanted(fields))
         visit(row->line, fields);
     }
   }
 
-  void add_unreadable(std::size_t line, std::string problem) {
-    row_difference x;
+  row_difference& add_unreadable(std::size_t line, std::string problem) {
+    auto& x = out_.differences.emplace_back();
     x.what = kind::unreadable;
     x.line = line;
     x.problem = std::move(problem);
-    out_.differences.push_back(std::move(x));
+    return x;
+  }
+
+  /// Keeps the key of a row that does not fit the table, so that the chain's row does not count
+  /// as missing. A number that does not fit, such as 1.505 for two decimals, is still compared.
+  void add_unreadable(const input_row& row, std::string problem, bool blank_is_missing) {
+    value_map fields;
+    bool is_complete = row.problem.empty();
+    auto parsed = parse_json(row.object);
+    for (const auto& [name, given] :
+         parsed && parsed->is_object() ? std::move(parsed->get_object()) : json::object()) {
+      const auto* field = table_->find_field(name);
+      value_map one;
+      if (!tallymesh::gateway::read_fields(
+              *table_, json::serialize(json::object{{name, given}}), blank_is_missing, one))
+        put(fields, name, std::move(one[0].second));
+      else if (field != nullptr && is_number_field(*field) && given.is_string()
+               && is_decimal_text(given.get_string()))
+        put(fields, name, std::string(given.get_string()));
+      else
+        is_complete = false;
+    }
+    if (!is_wanted(fields, is_complete)) return;
+    auto& x = add_unreadable(row.line, std::move(problem));
+    auto key = contracts::key_of(*table_, fields);
+    if (!key) return;
+    x.key = key_of(fields);
+    x.encoded_key = std::move(*key);
+    if (is_complete) own_rows_.emplace(row.line, std::move(fields));
   }
 
   /// Both sides read their rows at the same time.
@@ -216,7 +236,7 @@ private:
         && own.repeated().empty())
       return make_error(errc::conflict, "the sums differ, but no row does; compare again");
     out_.height = found.height, out_.chain = found.rows;
-    out_.yours = own.size() + own.repeated().size();
+    out_.yours = own.size() + own.repeated().size() + out_.count(kind::unreadable);
     out_.equal = own.size() - found.only_own.size();
     TALLYMESH_CHECK(compare_fields(found, own));
     if (out_.height == 0) return {};
@@ -325,29 +345,41 @@ private:
             add_unreadable(line, std::string(describe(added.error().why)) + " ("
                                      + added.error().detail + ")");
         },
-        [&](std::size_t line, std::string problem) {
-          add_unreadable(line, std::move(problem));
+        [&](const input_row& row, const std::string& problem) {
+          add_unreadable(row, problem, reader.has_blank_cells());
         });
   }
 
   bool is_tolerated(const std::string& field, const value& a, const value& b) const {
-    const auto most = tolerance_.find(field);
-    const auto x = units_of(a), y = units_of(b);
-    std::int64_t apart = 0;
-    return most != tolerance_.end() && x && y && !__builtin_sub_overflow(*x, *y, &apart)
-           && std::abs(apart) <= most->second;
+    const auto allowed = tolerance_.find(field);
+    return allowed != tolerance_.end() && is_within(a.to_text(), b.to_text(), allowed->second);
   }
 
+  /// A field that is null in `chain` is hidden, and is not compared.
   std::vector<field_difference> differing(const value_map& yours,
                                           const value_map& chain) const {
     static const value nothing;
     std::vector<field_difference> found;
     for (const auto& name : out_.compared) {
       const auto *a = find(yours, name), *b = find(chain, name);
+      if (b != nullptr && b->is_null()) continue;
       const auto &x = a == nullptr ? nothing : *a, &y = b == nullptr ? nothing : *b;
       if (x != y && !is_tolerated(name, x, y)) found.push_back({name, x, y, cause_of(x, y)});
     }
     return found;
+  }
+
+  /// Compares a row that both sides have. False if it is equal as far as it can be compared.
+  bool compare_row(row_difference& x, const value_map& yours, bytes_view stored) {
+    const auto chain = contracts::stored_row(stored);
+    for (const auto& name : out_.compared)
+      if (const auto* held = find(chain, name); held != nullptr && held->is_null())
+        ++out_.hidden_in_rows[name];
+    x.what = kind::different;
+    x.problem.clear();
+    x.fields = differing(yours, chain);
+    out_.equal += x.fields.empty() ? 1 : 0;
+    return !x.fields.empty();
   }
 
   std::string key_of(const value_map& row) const {
@@ -370,6 +402,7 @@ private:
     const auto is_in = [](const std::vector<std::size_t>& lines, std::size_t line) {
       return std::binary_search(lines.begin(), lines.end(), line);
     };
+    auto unreadable = std::exchange(out_.differences, {});
     const auto compare = [&](std::size_t line, const value_map& row) {
       row_difference x;
       x.line = line;
@@ -380,15 +413,10 @@ private:
       if (!key || !print) return;
       if (x.what == kind::only_yours) seen.push_back(*print);
       const auto at = chain.find(*key);
-      if (x.what == kind::only_yours && at != chain.end()) {
-        x.what = kind::different;
-        x.fields = differing(row, contracts::stored_row(at->second));
-        chain.erase(at);
-        if (x.fields.empty()) { // within the tolerance
-          ++out_.equal;
-          return;
-        }
-      }
+      x.encoded_key = *key;
+      if (x.what == kind::only_yours && at != chain.end()
+          && !compare_row(x, row, chain.extract(at).mapped()))
+        return;
       own_rows_.emplace(line, row);
       out_.differences.push_back(std::move(x));
     };
@@ -399,7 +427,7 @@ private:
           [&](std::size_t line) {
             return is_in(found.only_own, line) || is_in(repeated, line);
           },
-          compare, [](std::size_t, const std::string&) {}));
+          compare, [](const input_row&, const std::string&) {}));
     }
     std::ranges::sort(seen);
     if (own.lines_of(seen) != found.only_own || out_.count(kind::repeated) != repeated.size())
@@ -407,6 +435,12 @@ private:
                         what_.from.name()
                             + ": the rows or their order changed during the comparison; use "
                               "ORDER BY in a query, or compare an export");
+    for (auto& x : unreadable) {
+      const auto stored = chain.extract(x.encoded_key);
+      const auto yours = own_rows_.find(x.line);
+      if (!stored || yours == own_rows_.end() || compare_row(x, yours->second, stored.mapped()))
+        out_.differences.push_back(std::move(x));
+    }
     std::stable_sort(out_.differences.begin(), out_.differences.end(),
                      [](const auto& a, const auto& b) { return a.line < b.line; });
     for (const auto& [key, row] : chain) {
@@ -414,6 +448,7 @@ private:
       x.what = kind::only_chain;
       x.chain = contracts::stored_row(row);
       x.key = key_of(x.chain);
+      x.encoded_key.assign(key.begin(), key.end());
       out_.differences.push_back(std::move(x));
     }
     return {};
@@ -431,18 +466,27 @@ private:
         continue;
       }
       TALLYMESH_CHECK(explain(each));
+      each.is_explained = true;
+      each.may_be_hidden =
+          hidden_.has_hidden_rows && each.what == kind::only_yours && !each.last;
       bar.update(++read);
     }
     return {};
   }
 
-  /// The state of the row before or after a change, as far as it is compared.
-  std::optional<value_map> state_in(const json::value& change, std::string_view when) const {
+  /// The state of the row before or after a change. JSON does not say whether a field is
+  /// missing or hidden, so it counts as hidden unless it is among `visible`.
+  std::optional<value_map> state_in(const json::value& change, std::string_view when,
+                                    const std::vector<field_difference>& visible = {}) const {
     const auto* row = member(change, when);
     value_map fields;
     if (row == nullptr || !row->is_object()
         || tallymesh::gateway::read_fields(*table_, json::serialize(*row), false, fields))
       return std::nullopt;
+    for (const auto& name : hidden_.in_rows_of_others)
+      if (find(fields, name) == nullptr
+          && std::ranges::count(visible, name, &field_difference::field) == 0)
+        put(fields, name, value());
     return fields;
   }
 
@@ -459,7 +503,7 @@ private:
       if (static_cast<block_height>(change.height) > out_.height) continue;
       if (!x.last) x.last = change;
       if (own == own_rows_.end()) return {};
-      const auto before = state_in(each, "before");
+      const auto before = state_in(each, "before", x.fields);
       if (before && differing(own->second, *before).empty()) {
         x.outdated_since = std::move(change);
         return {};
@@ -469,12 +513,13 @@ private:
   }
 
   http_client& client_;
-  const reconcile_request& what_;
+  reconcile_request what_;
   contracts::contract contract_;
   const contracts::table* table_ = nullptr;
   value_map where_;
-  std::map<std::string, std::int64_t> tolerance_; ///< in units of the last decimal place
-  std::map<std::size_t, value_map> own_rows_;     ///< by line; those that differ
+  hidden_parts hidden_;
+  std::map<std::string, std::string> tolerance_; ///< by field
+  std::map<std::size_t, value_map> own_rows_;    ///< by line; those that differ
   reconcile_result out_;
 };
 

@@ -8,6 +8,8 @@
 
 #include "contracts/model/contract.hpp"
 
+#include <map>
+
 namespace tallymesh::tally {
 
 struct reconcile_request {
@@ -41,11 +43,14 @@ struct row_difference {
     unreadable ///< `problem` says why
   };
   kind what{};
-  std::string key;      ///< "2026,17"
+  std::string key; ///< "2026,17"; empty if it cannot be read
+  bytes encoded_key;
   std::size_t line = 0; ///< in the file; 0: there is none
   std::vector<field_difference> fields;
   value_map chain; ///< the row, if it is only on the chain
   std::string problem;
+  bool is_explained = false;        ///< its history was read
+  bool may_be_hidden = false;       ///< only in yours, but the account does not see all rows
   std::optional<chain_change> last; ///< at the compared height
   /// Yours is an earlier state of the chain: right until this change.
   std::optional<chain_change> outdated_since;
@@ -58,7 +63,11 @@ struct reconcile_result {
   std::size_t yours = 0, chain = 0, equal = 0;
   std::vector<std::string> compared, not_in_file; ///< fields
   std::vector<std::string> hidden;                ///< fields that the account may not read
-  std::vector<row_difference> differences;        ///< by line; those only on the chain last
+  /// Fields that it may read only in its own rows, and in how many others they are not
+  /// compared.
+  std::map<std::string, std::size_t> hidden_in_rows;
+  std::vector<std::string> ignored;        ///< columns of the file
+  std::vector<row_difference> differences; ///< by line; those only on the chain last
   std::size_t not_explained = 0; ///< differences whose history was not read: there are too many
 
   bool is_equal() const { return differences.empty(); }

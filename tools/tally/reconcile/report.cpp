@@ -25,8 +25,10 @@ std::string story_of(const row_difference& x) {
            + (x.outdated_since->action == "delete" ? "deleted" : "changed") + " by "
            + x.outdated_since->author;
   if (!x.problem.empty()) return x.problem;
+  if (x.may_be_hidden) return "not among the rows that you may read";
   if (x.what == kind::repeated) return "an earlier line has the same key";
-  if (!x.last) return x.what == kind::only_yours ? "was never on the chain" : "";
+  if (!x.last)
+    return x.what == kind::only_yours && x.is_explained ? "was never on the chain" : "";
   return x.last->action + " " + change_text(*x.last);
 }
 
@@ -46,7 +48,7 @@ std::string_view title_of(kind x) {
   return "";
 }
 
-static std::string cause_text(const row_difference& x) {
+std::string cause_text(const row_difference& x) {
   std::string what;
   for (const auto& field : x.fields)
     what += (what.empty() ? "" : "; ") + field.field + ": " + std::string(to_string(field.why));
@@ -68,6 +70,27 @@ std::vector<std::pair<std::string, cause_group>> causes_of(const reconcile_resul
   return sorted;
 }
 
+/// The columns of the file that were not compared in all rows.
+static std::vector<std::string> not_compared(const reconcile_result& x) {
+  std::vector<std::string> names;
+  for (const auto& each : x.hidden)
+    names.push_back(each + " (you may not read it)");
+  for (const auto& [field, rows] : x.hidden_in_rows)
+    names.push_back(field + " (you may not read it in " + grouped(rows)
+                    + (rows == 1 ? " row)" : " rows)"));
+  for (const auto& each : x.ignored)
+    names.push_back(each + " (ignored)");
+  return names;
+}
+
+std::string verdict_of(const reconcile_result& x) {
+  const auto count = x.differences.size();
+  const auto verdict =
+      count == 0 ? "equal" : grouped(count) + (count == 1 ? " difference" : " differences");
+  const auto rest = not_compared(x);
+  return rest.empty() ? verdict : verdict + "; not compared: " + joined(rest);
+}
+
 json::value json_of(const value& x) {
   if (const auto* number = x.as<std::int64_t>()) return *number;
   if (const auto* flag = x.as<bool>()) return *flag;
@@ -77,12 +100,6 @@ json::value json_of(const value& x) {
 namespace {
 
 cell cell_of(const value& x) { return x.is_null() ? cell::missing() : cell(x.to_text()); }
-
-std::string verdict_of(const reconcile_result& x) {
-  if (x.is_equal()) return "equal";
-  return grouped(x.differences.size())
-         + (x.differences.size() == 1 ? " difference" : " differences");
-}
 
 std::string place_of(const reconcile_result& x) {
   return x.table + " at height " + std::to_string(x.height)
@@ -138,7 +155,7 @@ std::map<std::string, std::size_t> settled_by_trimming(const reconcile_result& x
   for (const auto& row : x.differences)
     for (const auto& field : row.fields)
       if (field.why == cause::blanks
-          && read_value(trimmed, field.yours.to_text()) == field.chain.to_text())
+          && *read_value(trimmed, field.yours.to_text()) == field.chain.to_text())
         ++counts[field.field];
   return counts;
 }
@@ -154,13 +171,15 @@ std::string html_row(const std::vector<cell>& cells, const char* tag = "td") {
 
 void print_reconciliation(std::ostream& out, const reconcile_result& x, std::size_t most_rows) {
   out << printable(x.file) << " and " << printable(place_of(x)) << ": "
-      << painted(x.is_equal() ? colour::green : colour::red, verdict_of(x)) << "\n"
+      << painted(!x.is_equal()             ? colour::red
+                 : not_compared(x).empty() ? colour::green
+                                           : colour::yellow,
+                 printable(verdict_of(x)))
+      << "\n"
       << grouped(x.equal) << " rows are equal, of " << grouped(x.yours) << " in yours and "
       << grouped(x.chain) << " on the chain\n";
   if (!x.not_in_file.empty())
     out << "not compared, because the file lacks them: " << joined(x.not_in_file) << '\n';
-  if (!x.hidden.empty())
-    out << "not compared, because you may not read them: " << joined(x.hidden) << '\n';
   if (x.is_equal()) return;
   std::vector<std::vector<cell>> causes, rows;
   for (const auto& [what, group] : causes_of(x))
@@ -183,26 +202,6 @@ void print_reconciliation(std::ostream& out, const reconcile_result& x, std::siz
         << " more; --report FILE writes all of them\n";
 }
 
-std::vector<json::object> as_discrepancies(const reconcile_result& x) {
-  constexpr std::size_t most_key_bytes = 19'000, most_cause_bytes = 400;
-  std::vector<json::object> all;
-  for (const auto& [what, group] : causes_of(x)) {
-    if (group.rows == group.outdated) continue;
-    std::string keys;
-    for (const auto& each : x.differences)
-      if (!each.outdated_since && cause_text(each) == what
-          && keys.size() + each.key.size() < most_key_bytes)
-        keys += each.key + "\n";
-    json::object made{{"subject", x.table},
-                      {"height", x.height},
-                      {"cause", what.substr(0, most_cause_bytes)},
-                      {"rows", group.rows - group.outdated}};
-    if (!keys.empty()) made["keys"] = std::move(keys);
-    all.push_back(std::move(made));
-  }
-  return all;
-}
-
 json::value summary_json(const reconcile_result& x) {
   json::array causes;
   for (const auto& [what, group] : causes_of(x))
@@ -221,6 +220,8 @@ json::value summary_json(const reconcile_result& x) {
           {"compared", names(x.compared)},
           {"not_in_file", names(x.not_in_file)},
           {"hidden", names(x.hidden)},
+          {"hidden_in_rows", json::object(x.hidden_in_rows.begin(), x.hidden_in_rows.end())},
+          {"ignored", names(x.ignored)},
           {"different", x.differences.size()},
           {"causes", std::move(causes)}};
 }
@@ -265,14 +266,11 @@ std::string as_html(const reconcile_result& x) {
         "padding:.3em .7em;text-align:left;vertical-align:top}th{background:#f3f3f3}"
         "@media(prefers-color-scheme:dark){body{background:#181818;color:#ddd}th{background:"
         "#2a2a2a}th,td{border-color:#444}}</style>\n<h1>"
-      + escaped(x.table) + ": " + verdict_of(x) + "</h1>\n<p>" + escaped(x.file) + " and "
+      + escaped(x.table + ": " + verdict_of(x)) + "</h1>\n<p>" + escaped(x.file) + " and "
       + escaped(place_of(x)) + ". " + grouped(x.equal) + " rows are equal, of "
       + grouped(x.yours) + " in yours and " + grouped(x.chain) + " on the chain.</p>\n";
   if (!x.not_in_file.empty())
     out += "<p>Not compared, because the file lacks them: " + escaped(joined(x.not_in_file))
-           + ".</p>\n";
-  if (!x.hidden.empty())
-    out += "<p>Not compared, because you may not read them: " + escaped(joined(x.hidden))
            + ".</p>\n";
   if (x.is_equal()) return out;
   out += "<h2>Causes</h2>\n<table>" + html_row({"rows", "outdated", "cause"}, "th");

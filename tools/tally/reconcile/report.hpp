@@ -11,6 +11,11 @@ std::string story_of(const row_difference& x);
 /// "different", "only on the chain"
 std::string_view title_of(row_difference::kind x);
 
+/// "name: only the letter case differs"
+std::string cause_text(const row_difference& x);
+/// "equal", "3 differences; not compared: price"
+std::string verdict_of(const reconcile_result& x);
+
 struct cause_group {
   std::size_t rows = 0, outdated = 0;
 };
@@ -20,10 +25,6 @@ std::vector<std::pair<std::string, cause_group>> causes_of(const reconcile_resul
 
 /// Causes first, then the first `most_rows` rows.
 void print_reconciliation(std::ostream& out, const reconcile_result& x, std::size_t most_rows);
-
-/// The arguments of `reconciliation.open`, for each cause, the most frequent first. Without
-/// outdated rows: there is nothing to ask.
-std::vector<json::object> as_discrepancies(const reconcile_result& x);
 
 /// Numbers and flags as such, all else as text.
 json::value json_of(const value& x);

@@ -1,39 +1,9 @@
 #include "tools/tally/source/column_form.hpp"
 
 #include <algorithm>
-#include <chrono>
-#include <cstdio>
+#include <array>
 
 namespace tallymesh::tally {
-
-namespace {
-
-/// Year, month, day, hour, minute, second and millisecond at the offset `zone`.
-std::optional<std::array<int, 7>> parts_of(std::string_view value, std::string_view zone) {
-  std::array<int, 7> x{};
-  const std::string text(value);
-  if (std::sscanf(text.c_str(), "%4d-%2d-%2dT%2d:%2d:%2d.%3dZ", &x[0], &x[1], &x[2], &x[3],
-                  &x[4], &x[5], &x[6])
-      < 3)
-    return std::nullopt;
-  if (zone.size() != 6) return x;
-  using namespace std::chrono;
-  const minutes ahead((zone[1] - '0') * 600 + (zone[2] - '0') * 60 + (zone[4] - '0') * 10
-                      + (zone[5] - '0'));
-  const auto there = sys_days(year(x[0]) / x[1] / x[2]) + hours(x[3]) + minutes(x[4])
-                     + (zone[0] == '-' ? -ahead : ahead);
-  const auto day = floor<days>(there);
-  const year_month_day date(day);
-  const auto time = there - day;
-  x[0] = int(date.year());
-  x[1] = static_cast<int>(unsigned(date.month()));
-  x[2] = static_cast<int>(unsigned(date.day()));
-  x[3] = static_cast<int>(time / hours(1));
-  x[4] = static_cast<int>(time % hours(1) / minutes(1));
-  return x;
-}
-
-} // namespace
 
 void column_form::learn(std::string_view text) {
   const bool is_time = how_.as == reading_as::date || how_.as == reading_as::datetime;
@@ -42,6 +12,9 @@ void column_form::learn(std::string_view text) {
     has_thousands_ |= text.find(how_.decimal_comma ? '.' : ',') != text.npos;
     return;
   }
+  // Values are written in the zone of the mapping, so an offset is not part of the form.
+  const auto time = configs::parse_time(text, how_.order);
+  if (time && time->offset_s) return;
   std::vector<time_part> found;
   for (const char c : text.substr(std::min(text.find_first_of("0123456789"), text.size()))) {
     if (is_digit(c) && (found.empty() || !found.back().after.empty())) found.emplace_back();
@@ -57,9 +30,12 @@ result<std::string> column_form::write(std::string_view value) const {
   if (how_.values) return translated(value);
   std::string text(value);
   if (how_.as == reading_as::number) text = number(value);
-  if (how_.as == reading_as::date || how_.as == reading_as::datetime)
-    for (const auto& form : {usual_time(), time_})
-      if (auto made = time(value, form)) text = std::move(*made);
+  if (how_.as != reading_as::date && how_.as != reading_as::datetime) return text;
+  // Only an offset tells the two times apart that a clock shows when it is put back.
+  auto in_utc = usual_time();
+  in_utc.back().after = "Z";
+  for (const auto& form : {time_, usual_time(), in_utc})
+    if (auto made = time(value, form)) return std::move(*made);
   return text;
 }
 
@@ -67,7 +43,7 @@ result<std::string> column_form::write(std::string_view value) const {
 result<std::string> column_form::translated(std::string_view value) const {
   std::vector<std::string> found;
   for (const auto& [text, meaning] : *how_.values)
-    if (read_value(how_, text) == value) found.push_back(text);
+    if (const auto read = read_value(how_, text); read && *read == value) found.push_back(text);
   if (found.size() == 1) return found.front();
   std::string why = "no value of the mapping means " + configs::in_quotes(value);
   if (!found.empty())
@@ -113,24 +89,21 @@ std::vector<column_form::time_part> column_form::usual_time() const {
 /// Nothing if the value cannot be written in this form.
 std::optional<std::string> column_form::time(std::string_view value,
                                              const std::vector<time_part>& form) const {
-  auto parts = parts_of(value, how_.zone);
-  if (!parts || form.empty()) return std::nullopt;
-  auto& x = *parts;
-  char expected[64];
-  std::snprintf(expected, sizeof expected,
-                how_.as == reading_as::date ? "%04d-%02d-%02d"
-                                            : "%04d-%02d-%02dT%02d:%02d:%02d.%03d",
-                x[0], x[1], x[2], x[3], x[4], x[5], x[6]);
+  const auto utc = configs::parse_time(value, day_order::ymd);
+  if (!utc || form.empty()) return std::nullopt;
+  const auto local =
+      configs::from_utc(utc->civil, form.back().after == "Z" ? "Z" : how_.zone).civil;
+  std::array parts{local.year,   local.month,  local.day,        local.hour,
+                   local.minute, local.second, local.millisecond};
+  if (how_.order == day_order::dmy) std::swap(parts[0], parts[2]);
+  if (how_.order == day_order::mdy) std::rotate(&parts[0], &parts[1], &parts[3]);
   std::vector<std::string> numbers;
-  const bool is_compact = form[0].width == 8; // 20261105
-  if (is_compact) {
-    numbers.push_back(std::to_string(x[0] * 10000 + x[1] * 100 + x[2]));
-  } else {
-    if (how_.order == day_order::dmy) std::swap(x[0], x[2]);
-    if (how_.order == day_order::mdy) x = {x[1], x[2], x[0], x[3], x[4], x[5], x[6]};
+  for (const int part : parts)
+    numbers.push_back(std::to_string(part));
+  if (form[0].width == 8 && how_.order == day_order::ymd) { // 20261105
+    numbers[0] = std::to_string(local.year * 10000 + local.month * 100 + local.day);
+    numbers.erase(numbers.begin() + 1, numbers.begin() + 3);
   }
-  for (std::size_t i = is_compact ? 3 : 0; i < x.size(); ++i)
-    numbers.push_back(std::to_string(x[i]));
   std::string text;
   for (std::size_t i = 0; i < std::min(form.size(), numbers.size()); ++i) {
     const bool is_fraction = i + 1 == numbers.size();
@@ -139,7 +112,8 @@ std::optional<std::string> column_form::time(std::string_view value,
             + form[i].after;
   }
   // A form without seconds cannot hold every time.
-  return read_value(how_, text) == expected + how_.zone ? std::optional(text) : std::nullopt;
+  const auto read = read_value(how_, text);
+  return read && *read == value ? std::optional(text) : std::nullopt;
 }
 
 } // namespace tallymesh::tally

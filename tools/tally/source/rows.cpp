@@ -91,21 +91,29 @@ static std::string base_name(const row_source& from) {
   return std::filesystem::path(from.file).filename().string();
 }
 
-result<row_reader> row_reader::open(const row_source& from) {
+static result<row_reader> open_with_mapping(const row_source& from) {
   if (from.map.empty()) {
     TALLYMESH_TRY(auto rows, open_table(from));
-    return open(std::move(rows));
+    return row_reader::open(std::move(rows));
   }
   TALLYMESH_TRY(auto map, mapping::open(from.map));
   if (const auto* form = map.use_for(base_name(from))) {
     TALLYMESH_TRY(auto text, open_text(from));
-    return open(table_reader(line_reader(std::move(text), *form)), std::move(map));
+    return row_reader::open(table_reader(line_reader(std::move(text), *form)), std::move(map));
   }
   if (map.rules().empty())
     return make_error(errc::bad_config,
                       from.map + ": has no [fields], and no [[file]] for " + base_name(from));
   TALLYMESH_TRY(auto rows, open_table(from));
-  return open(std::move(rows), std::move(map));
+  return row_reader::open(std::move(rows), std::move(map));
+}
+
+result<row_reader> row_reader::open(const row_source& from) {
+  TALLYMESH_TRY(auto out, open_with_mapping(from));
+  for (std::size_t i = 0; i < out.rules_.size(); ++i)
+    for (const auto& field : from.fields)
+      if (field.name == out.rules_[i].rule.field) out.targets_[i] = field.kind;
+  return out;
 }
 
 result<std::vector<std::pair<std::string, std::string>>> conditions_of(const row_source& from) {
@@ -125,12 +133,15 @@ result<row_reader> row_reader::open(table_reader rows, std::optional<mapping> ma
       out.rows_);
   if (map && !out.has_columns())
     return make_error(errc::unsupported, "--map needs a table with columns, not JSON");
+  out.is_mapped_ = map.has_value();
   if (map) {
     TALLYMESH_CHECK(map->bind(out.columns_));
+    out.rules_ = map->rules();
   }
-  out.map_ = std::move(map);
-  for (const auto& each : out.columns_)
-    out.keys_.push_back(text::is_remark(each) ? "" : json_quoted(each) + ":");
+  for (std::size_t i = 0; !map && i < out.columns_.size(); ++i)
+    if (const auto& name = out.columns_[i]; !text::is_remark(name))
+      out.rules_.push_back({{.field = name, .column = name}, i});
+  out.targets_.resize(out.rules_.size());
   return out;
 }
 
@@ -171,16 +182,11 @@ result<bool> row_reader::next_cells() {
       rows_);
 }
 
-std::vector<bound_rule> row_reader::rules() const {
-  if (map_) return map_->rules();
-  std::vector<bound_rule> all;
-  for (std::size_t i = 0; i < columns_.size(); ++i) {
-    if (text::is_remark(columns_[i])) continue;
-    auto& made = all.emplace_back();
-    made.rule.field = made.rule.column = columns_[i];
-    made.column = i;
-  }
-  return all;
+std::vector<std::string> row_reader::unused_columns() const {
+  auto names = columns_;
+  for (const auto& each : rules_)
+    std::erase(names, each.rule.column);
+  return names;
 }
 
 text::csv_form row_reader::form() const {
@@ -193,23 +199,21 @@ text::csv_form row_reader::form() const {
 input_row row_reader::read(const text::text_row& cells) const {
   input_row row{cells.line, {}, cells.problem};
   if (!row.problem.empty()) return row;
-  if (map_) {
-    row.problem = map_->apply(cells, row.object);
-    if (!row.problem.empty()) row.object.clear();
-    return row;
-  }
-  for (std::size_t i = 0; i < keys_.size(); ++i) {
-    const auto cell = cells.cells[i];
-    if (keys_[i].empty()) continue;
-    if (configs::is_rounded_number(cell)) {
-      row.problem = "column " + columns_[i] + ": " + configs::in_quotes(cell) + " "
-                    + std::string(configs::rounded_number_fault);
-      row.object.clear();
-      return row;
+  for (std::size_t i = 0; i < rules_.size(); ++i) {
+    const auto& [rule, column] = rules_[i];
+    // Without a mapping, the field decides whether an empty cell is missing or an empty text.
+    const auto value = has_blank_cells() && configs::is_blank(cells.cells[column])
+                           ? std::optional<std::string>(cells.cells[column])
+                           : read_cell(rules_[i], targets_[i], cells);
+    if (!value) {
+      if (row.problem.empty())
+        row.problem = "column " + rule.column + ": " + value.error().context;
+      continue;
     }
     row.object += row.object.empty() ? '{' : ',';
-    row.object += keys_[i];
-    configs::append_quoted(row.object, cell);
+    configs::append_quoted(row.object, rule.field);
+    row.object += ':';
+    *value ? configs::append_quoted(row.object, **value) : void(row.object += "null");
   }
   row.object += row.object.empty() ? "{}" : "}";
   return row;
@@ -238,8 +242,7 @@ namespace {
 
 using refused_rows = std::map<std::size_t, const refused_row*>; ///< by line
 
-template <class Table>
-result<void> copy_rows(Table& from, const refused_rows& which, std::ostream& out) {
+result<void> copy_rows(row_reader& from, const refused_rows& which, std::ostream& out) {
   out << "\xEF\xBB\xBF"; // spreadsheets need it to recognise UTF-8
   std::vector<std::size_t> kept;
   for (std::size_t i = 0; i < from.columns().size(); ++i) {
@@ -248,14 +251,14 @@ result<void> copy_rows(Table& from, const refused_rows& which, std::ostream& out
     out << csv_cell(from.columns()[i]) << ',';
   }
   out << "#line,#why\r\n";
-  text::text_row row;
   for (;;) {
-    TALLYMESH_TRY(const bool more, from.next(row));
+    TALLYMESH_TRY(const bool more, from.next_cells());
     if (!more) return {};
-    const auto found = which.find(row.line);
+    const auto found = which.find(from.cells().line);
     if (found == which.end()) continue;
+    const auto cells = untyped_cells(from.rules(), from.cells());
     for (const auto i : kept)
-      out << (i < row.cells.size() ? csv_cell(row.cells[i]) : "") << ',';
+      out << (i < cells.size() ? csv_cell(cells[i]) : "") << ',';
     out << found->second->line << ',' << csv_cell(found->second->why) << "\r\n";
   }
 }
@@ -285,9 +288,14 @@ result<void> write_refused(const row_source& from, const std::vector<refused_row
   refused_rows which;
   for (const auto& each : refused)
     which.emplace(each.line, &each);
-  TALLYMESH_TRY(auto rows, open_table(from));
+  TALLYMESH_TRY(auto reader, row_reader::open(from));
   std::ofstream out(to, std::ios::binary);
-  TALLYMESH_CHECK(std::visit([&](auto& x) { return copy_rows(x, which, out); }, rows));
+  if (reader.has_columns()) {
+    TALLYMESH_CHECK(copy_rows(reader, which, out));
+  } else {
+    TALLYMESH_TRY(auto objects, open_table(from));
+    TALLYMESH_CHECK(copy_rows(std::get<json_reader>(objects), which, out));
+  }
   if (!out.flush()) return make_error(errc::storage, to + ": " + std::strerror(errno));
   return {};
 }

@@ -6,6 +6,7 @@
 #include "configs/mapping/mapping.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/text/csv.hpp"
+#include "tools/tally/source/cells.hpp"
 #include "tools/tally/source/json_rows.hpp"
 #include "tools/tally/source/lines.hpp"
 #include "tools/tally/source/query.hpp"
@@ -23,8 +24,8 @@ enum class row_format { csv, ndjson, json };
 
 struct input_row {
   std::size_t line = 0; ///< first line of the row, or its place in an array; from 1
-  std::string object;   ///< the row as a JSON object; empty if there is a problem
-  std::string problem;  ///< why the row is invalid
+  std::string object;  ///< the row as a JSON object; with a problem, its readable part or empty
+  std::string problem; ///< why the row is invalid
 };
 
 /// Which rows to read, and how. Commands that read rows share its options.
@@ -35,6 +36,9 @@ struct row_source {
   std::string sheet;    ///< of a workbook; empty: the first
   std::string map;      ///< mapping file; empty: columns are named as the fields
   database_query query; ///< instead of a file
+  /// What the rows are for, if it is known. A 1 of a database is `true` for a bool, for
+  /// example.
+  std::vector<contracts::field> fields;
 
   /// Declares FILE and the options.
   void declare(command& to);
@@ -62,7 +66,8 @@ public:
   /// Whether all rows have the same fields.
   bool has_columns() const { return !std::holds_alternative<json_reader>(rows_); }
   /// Whether an empty text can mean that there is no value, as in an empty cell.
-  bool has_blank_cells() const { return has_columns() && !map_; }
+  bool has_blank_cells() const { return has_columns() && !is_mapped_ && !is_query(); }
+  bool is_query() const { return std::holds_alternative<query_reader>(rows_); }
 
   // For sources with columns:
   /// Like `next`, but only reads the cells. False at the end of the file.
@@ -73,7 +78,9 @@ public:
   input_row read(const text::text_row& cells) const;
   const std::vector<std::string>& columns() const { return columns_; }
   /// Which fields the columns are.
-  std::vector<bound_rule> rules() const;
+  const std::vector<bound_rule>& rules() const { return rules_; }
+  /// The columns that no rule reads.
+  std::vector<std::string> unused_columns() const;
   /// How a CSV file with these columns is written.
   text::csv_form form() const;
 
@@ -81,8 +88,9 @@ private:
   explicit row_reader(table_reader rows) : rows_(std::move(rows)) {}
   table_reader rows_;
   std::vector<std::string> columns_;
-  std::vector<std::string> keys_; ///< of the columns as JSON, `"name":`; empty: ignored
-  std::optional<mapping> map_;
+  bool is_mapped_ = false;
+  std::vector<bound_rule> rules_;
+  std::vector<std::optional<contracts::field_kind>> targets_; ///< of `rules_`
   text::text_row cells_;
 };
 

@@ -1,0 +1,217 @@
+// MariaDB and MySQL, through MariaDB Connector/C. It uses a prepared statement, because only
+// the binary protocol has all digits of a FLOAT.
+#include "tools/tally/database/drivers.hpp"
+
+#include <charconv>
+#include <cstring>
+#include <iomanip>
+#include <map>
+#include <mysql.h>
+#include <sstream>
+
+namespace tallymesh::tally::database {
+
+namespace {
+
+constexpr unsigned binary_charset = 63;
+
+constexpr const char* mariadb_session[] = {
+    "set time_zone = '+00:00'",
+    "set net_write_timeout = 3600",                // the server waits while rows are stored
+    "set sql_select_limit = 18446744073709551615", // a default could cut the result
+    "set session transaction read only", // also for statements that commit by themselves
+    "start transaction"};
+
+/// A column of a table has its bits in big-endian bytes. What an expression gives depends on
+/// the function and the server: MAX has digits, for example.
+cell mariadb_bits(const MYSQL_FIELD& field, std::string_view raw) {
+  if (field.org_table_length == 0)
+    return {cell_type::unreadable,
+            "an expression of the type BIT has several readings; use CAST(... AS UNSIGNED)"};
+  std::uint64_t number = 0;
+  for (const char c : raw)
+    number = number << 8 | static_cast<std::uint8_t>(c);
+  return {cell_type::number, std::to_string(number)};
+}
+
+template <class Float>
+cell mariadb_float(std::string_view raw) {
+  Float number;
+  std::memcpy(&number, raw.data(), sizeof number);
+  return float_cell(number);
+}
+
+/// `raw`: a float in memory, otherwise what the client library writes for the value.
+cell mariadb_cell(const MYSQL_FIELD& field, std::string_view raw) {
+  switch (field.type) {
+  case MYSQL_TYPE_TINY:
+  case MYSQL_TYPE_SHORT:
+  case MYSQL_TYPE_INT24:
+  case MYSQL_TYPE_LONG:
+  case MYSQL_TYPE_LONGLONG:
+  case MYSQL_TYPE_YEAR:
+  case MYSQL_TYPE_NEWDECIMAL:
+    return decimal_cell(raw);
+  case MYSQL_TYPE_FLOAT:
+    return mariadb_float<float>(raw);
+  case MYSQL_TYPE_DOUBLE:
+    return mariadb_float<double>(raw);
+  case MYSQL_TYPE_BIT:
+    return mariadb_bits(field, raw);
+  case MYSQL_TYPE_DATE:
+    return time_cell(cell_type::date, raw);
+  case MYSQL_TYPE_DATETIME:
+    return time_cell(cell_type::local_datetime, raw);
+  case MYSQL_TYPE_TIMESTAMP:
+    return time_cell(cell_type::datetime, raw);
+  case MYSQL_TYPE_TIME:
+  case MYSQL_TYPE_JSON:
+    return text_cell(raw);
+  case MYSQL_TYPE_STRING: // also ENUM and SET
+  case MYSQL_TYPE_VAR_STRING:
+  case MYSQL_TYPE_TINY_BLOB:
+  case MYSQL_TYPE_BLOB:
+  case MYSQL_TYPE_MEDIUM_BLOB:
+  case MYSQL_TYPE_LONG_BLOB:
+    return field.charsetnr == binary_charset ? bytes_cell(raw) : text_cell(raw);
+  case MYSQL_TYPE_GEOMETRY:
+    return unsupported_cell("GEOMETRY");
+  default:
+    return unsupported_cell("number " + std::to_string(field.type));
+  }
+}
+
+class mariadb final : public connection {
+public:
+  explicit mariadb(handle<MYSQL, mysql_close> session) : session_(std::move(session)) {}
+  /// Closing the statement would read all remaining rows.
+  ~mariadb() override { session_.reset(); }
+
+  result<std::vector<std::string>> query(const std::string& sql) override {
+    for (const auto* setting : mariadb_session)
+      if (mysql_query(session_.get(), setting) != 0)
+        return query_failed(mysql_error(session_.get()));
+    statement_.reset(mysql_stmt_init(session_.get()));
+    if (!statement_) return query_failed(mysql_error(session_.get()));
+    if (mysql_stmt_prepare(statement_.get(), sql.data(), sql.size()) != 0) return failure();
+    if (mysql_stmt_field_count(statement_.get()) == 0) return not_a_select();
+    if (mysql_stmt_execute(statement_.get()) != 0) return failure();
+    columns_.resize(mysql_stmt_field_count(statement_.get()));
+    fields_ = mariadb_stmt_fetch_fields(statement_.get());
+    std::vector<std::string> names;
+    for (std::size_t i = 0; i < columns_.size(); ++i)
+      names.emplace_back(fields_[i].name);
+    TALLYMESH_CHECK(bind_columns());
+    return names;
+  }
+
+  result<bool> next(std::vector<cell>& row) override {
+    const int code = mysql_stmt_fetch(statement_.get());
+    if (code == MYSQL_NO_DATA) return false;
+    if (code != 0 && code != MYSQL_DATA_TRUNCATED) return failure();
+    for (std::size_t i = 0; i < columns_.size(); ++i) {
+      auto& held = columns_[i];
+      if (held.is_null == 0 && held.length >= held.buffer.size()) {
+        held.buffer.resize(2 * held.length);
+        auto target = binding(i);
+        if (mysql_stmt_fetch_column(statement_.get(), &target, i, 0) != 0) return failure();
+        TALLYMESH_CHECK(bind_columns());
+      }
+      row[i] = held.is_null != 0 ? cell()
+                                 : mariadb_cell(fields_[i], {held.buffer.data(), held.length});
+    }
+    return true;
+  }
+
+private:
+  struct column {
+    std::vector<char> buffer = std::vector<char>(512); ///< grows with the values
+    unsigned long length = 0;
+    my_bool is_null = 0, is_truncated = 0;
+  };
+
+  /// An error between two rows belongs to the session.
+  error failure() const {
+    const std::string_view message = mysql_stmt_error(statement_.get());
+    return query_failed(message.empty() ? mysql_error(session_.get()) : message);
+  }
+
+  MYSQL_BIND binding(std::size_t i) {
+    const auto type = fields_[i].type;
+    MYSQL_BIND out{};
+    out.buffer_type =
+        type == MYSQL_TYPE_FLOAT || type == MYSQL_TYPE_DOUBLE ? type : MYSQL_TYPE_STRING;
+    out.buffer = columns_[i].buffer.data();
+    out.buffer_length = columns_[i].buffer.size();
+    out.length = &columns_[i].length;
+    out.is_null = &columns_[i].is_null;
+    out.error = &columns_[i].is_truncated;
+    return out;
+  }
+
+  result<void> bind_columns() {
+    std::vector<MYSQL_BIND> all;
+    for (std::size_t i = 0; i < columns_.size(); ++i)
+      all.push_back(binding(i));
+    if (mysql_stmt_bind_result(statement_.get(), all.data()) != 0) return failure();
+    return {};
+  }
+
+  handle<MYSQL, mysql_close> session_;
+  handle<MYSQL_STMT, mysql_stmt_close> statement_;
+  const MYSQL_FIELD* fields_ = nullptr; ///< of the statement
+  std::vector<column> columns_;
+};
+
+/// Reads "host=db db='my erp'". Each known key is in the result.
+result<std::map<std::string, std::string>> mariadb_settings(std::string_view text) {
+  std::map<std::string, std::string> all;
+  for (const auto* key :
+       {"host", "port", "unix_socket", "db", "user", "sslca", "sslcert", "sslkey"})
+    all[key];
+  std::istringstream in{std::string(text)};
+  for (std::string key; std::getline(in >> std::ws, key, '=');) {
+    if (key.starts_with("pass")) return password_in_target();
+    if (key == "dbname" || key == "database") key = "db";
+    if (!all.contains(key) || !(in >> std::quoted(all[key], '\'')))
+      return make_error(errc::bad_config,
+                        "--db: expected \"mysql://host=db db=erp user=tally\"; the other keys "
+                        "are port, unix_socket, sslca, sslcert and sslkey");
+  }
+  return all;
+}
+
+} // namespace
+
+result<std::unique_ptr<connection>> connect_mariadb(std::string_view settings,
+                                                    const std::string& password) {
+  TALLYMESH_TRY(auto given, mariadb_settings(settings));
+  const auto text = [&](const char* key) {
+    return given[key].empty() ? nullptr : given[key].c_str();
+  };
+  std::uint16_t port = 0;
+  if (const std::string_view digits = given["port"]; !digits.empty())
+    if (std::from_chars(digits.begin(), digits.end(), port).ptr != digits.end() || port == 0)
+      return make_error(errc::bad_config, "--db: expected a port from 1 to 65535");
+  handle<MYSQL, mysql_close> session(mysql_init(nullptr));
+  if (!session) return connection_failed("out of memory");
+  const unsigned timeout_s = 30, off = 0;
+  const my_bool on = 1;
+  mysql_options(session.get(), MYSQL_OPT_CONNECT_TIMEOUT, &timeout_s);
+  mysql_options(session.get(), MYSQL_OPT_LOCAL_INFILE,
+                &off); // a server could ask for our files
+  mysql_options(session.get(), MYSQL_SET_CHARSET_NAME, "utf8mb4");
+  if (text("sslca") || text("sslcert"))
+    mysql_ssl_set(session.get(), text("sslkey"), text("sslcert"), text("sslca"), nullptr,
+                  nullptr);
+  if (text("sslca")) mysql_options(session.get(), MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &on);
+  if (mysql_real_connect(session.get(), text("host"), text("user"), password.c_str(),
+                         text("db"), port, text("unix_socket"), 0)
+          == nullptr
+      || mysql_set_character_set(session.get(), "utf8mb4")
+             != 0) // a server can ignore the option
+    return connection_failed(mysql_error(session.get()));
+  return std::unique_ptr<connection>(std::make_unique<mariadb>(std::move(session)));
+}
+
+} // namespace tallymesh::tally::database

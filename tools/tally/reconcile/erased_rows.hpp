@@ -1,0 +1,26 @@
+// Recognises rows whose keys were erased, so that an old export does not bring them back. It
+// knows only the erasures whose keys the account may read. Main thread.
+#pragma once
+
+#include "tools/tally/mesh.hpp"
+#include "tools/tally/source/rows.hpp"
+
+#include <map>
+
+namespace tallymesh::tally {
+
+class erased_rows {
+public:
+  /// Reads the erasures of the table, which must outlive the result. Errors: those of get_json.
+  static result<erased_rows> read(http_client& client, const contracts::table& table);
+
+  /// Gives the row a problem if its key was erased and the table has no new row with this key.
+  /// Errors: those of get_json.
+  result<void> refuse_if_erased(http_client& client, input_row& row) const;
+
+private:
+  const contracts::table* table_ = nullptr;
+  std::map<bytes, std::string> orders_; ///< by encoded key: when and by whom
+};
+
+} // namespace tallymesh::tally

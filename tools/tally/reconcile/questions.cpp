@@ -1,0 +1,155 @@
+#include "tools/tally/reconcile/questions.hpp"
+
+#include "tools/tally/loader.hpp"
+#include "tools/tally/operations.hpp"
+#include "tools/tally/reconcile/report.hpp"
+
+#include <algorithm>
+#include <iostream>
+
+namespace tallymesh::tally {
+
+namespace {
+
+constexpr std::size_t max_causes_for_node = 10;
+// Limits of reconciliation.open, in characters.
+constexpr std::size_t max_keys_bytes = 20'000, max_cause_bytes = 400;
+
+struct question {
+  std::string node, cause;
+  std::vector<const row_difference*> rows;
+};
+
+std::string rows_text(std::size_t count) {
+  return grouped(count) + (count == 1 ? " row" : " rows");
+}
+
+/// The other node that has made the row differ; empty if there is none.
+std::string node_that_changed(const row_difference& row, const std::string& home) {
+  for (const auto* change : {&row.outdated_since, &row.last}) {
+    const auto node =
+        *change ? (*change)->author.substr((*change)->author.find('@') + 1) : home;
+    if (node != home) return node;
+  }
+  return {};
+}
+
+/// The largest first. Says why rows are in none of them.
+std::vector<question> questions_of(const reconcile_result& compared, const std::string& asked,
+                                   const std::string& home) {
+  std::map<std::pair<std::string, std::string>, question> groups;
+  std::map<std::string, std::size_t> left_out;
+  for (const auto& row : compared.differences) {
+    const auto node = asked.empty() ? node_that_changed(row, home) : asked;
+    if (row.what == row_difference::kind::unreadable
+        || row.what == row_difference::kind::repeated) {
+      ++left_out["they cannot be read or occur twice; correct your data first"];
+    } else if (node.empty()) {
+      ++left_out[row.is_explained
+                     ? "no other node has changed them; --open NODE names whom to ask"
+                     : "too many rows differ to find out who changed them; use --open NODE"];
+    } else {
+      const auto cause = cause_text(row);
+      groups.try_emplace({node, cause}, question{node, cause, {}})
+          .first->second.rows.push_back(&row);
+    }
+  }
+  std::vector<question> all;
+  for (auto& [name, each] : groups)
+    all.push_back(std::move(each));
+  std::ranges::stable_sort(all, std::greater(), [](const auto& x) { return x.rows.size(); });
+  std::map<std::string, std::size_t> causes; // by node
+  std::vector<question> chosen;
+  for (auto& each : all)
+    if (++causes[each.node] <= max_causes_for_node)
+      chosen.push_back(std::move(each));
+    else
+      left_out["a node is asked about its ten most frequent causes only"] += each.rows.size();
+  for (const auto& [why, count] : left_out)
+    std::cerr << "not asked about " << rows_text(count) << ": " << why << '\n';
+  return chosen;
+}
+
+/// The first rows, as many as a discrepancy can name in a line each.
+std::vector<const row_difference*> named_rows(const question& asked) {
+  std::vector<const row_difference*> rows;
+  std::size_t size = 0;
+  for (const auto* row : asked.rows)
+    if (!row->key.empty() && row->key.find('\n') == row->key.npos
+        && (size += row->key.size() + 1) <= max_keys_bytes)
+      rows.push_back(row);
+  return rows;
+}
+
+json::object open_arguments(const reconcile_result& compared, const question& asked,
+                            std::uint64_t days) {
+  std::string keys, fields;
+  for (const auto* row : named_rows(asked))
+    keys += row->key + "\n";
+  for (const auto& each : asked.rows.front()->fields) // the same in all rows with this cause
+    fields += each.field + "\n";
+  json::object out{{"subject", compared.table},
+                   {"height", compared.height},
+                   {"cause", asked.cause.substr(0, max_cause_bytes)},
+                   {"rows", asked.rows.size()},
+                   {"to", asked.node}};
+  if (!keys.empty()) out["keys"] = keys;
+  if (!fields.empty()) out["fields"] = fields;
+  if (days > 0) {
+    const auto due = std::chrono::system_clock::now() + std::chrono::days(days);
+    out["due_ms"] = due.time_since_epoch() / std::chrono::milliseconds(1);
+  }
+  return out;
+}
+
+/// Each row has an operation of its own, so that it can be erased alone.
+result<void> attach_values(const gateway& own_node, const std::string& table,
+                           const question& asked, const std::string& id) {
+  loader sending({own_node}, {"reconciliation", "attach"}, {.calls = true});
+  for (const auto* row : named_rows(asked)) {
+    json::object values;
+    for (const auto& each : row->fields)
+      values[each.field] =
+          each.yours.is_null() ? json::value() : json::value(each.yours.to_text());
+    if (values.empty()) continue; // only one side has the row
+    const json::object arguments{{"id", id},
+                                 {"subject", table},
+                                 {"row_key", to_hex(row->encoded_key)},
+                                 {"values", json::serialize(values)}};
+    if (!sending.add(0, {row->line, json::serialize(arguments), {}}, [] {})) break;
+  }
+  TALLYMESH_TRY(const auto done, sending.finish([] {}));
+  if (done.refused == 0) return {};
+  return make_error(errc::conflict, "the values of " + rows_text(done.refused)
+                                        + " are not attached, as in line "
+                                        + std::to_string(done.first_refused[0].line) + ": "
+                                        + done.first_refused[0].why);
+}
+
+} // namespace
+
+result<void> open_discrepancies(const gateway& own_node, const reconcile_result& compared,
+                                const question_options& options) {
+  http_client client(own_node.target);
+  TALLYMESH_TRY(const auto session, get_json(client, "/v1/session"));
+  const auto home = text_at(session, "home");
+  if (options.node == home)
+    return make_error(errc::bad_config,
+                      "--open names your own node; name another one, or none");
+  if (compared.is_equal()) std::cerr << "nothing differs, so nobody is asked\n";
+  for (const auto& each : questions_of(compared, options.node, home)) {
+    TALLYMESH_TRY(const auto receipt, perform(client, "reconciliation", "open",
+                                              open_arguments(compared, each, options.days)));
+    if (!is_done(receipt))
+      return make_error(errc::conflict, each.node + " is not asked: " + reason_of(receipt));
+    const auto id = text_at(receipt, "id");
+    std::cerr << "asked " << printable(each.node) << ", discrepancy " << id << ": "
+              << printable(each.cause) << " (" << rows_text(each.rows.size()) << ")\n";
+    if (options.attaches_values) {
+      TALLYMESH_CHECK(attach_values(own_node, compared.table, each, id));
+    }
+  }
+  return {};
+}
+
+} // namespace tallymesh::tally
