@@ -294,7 +294,8 @@ class Screens(unittest.TestCase):
         browser.find(".badge", "Closed")
 
     def test_a_discrepancy_shows_the_values_of_both_sides(self):
-        height = mesh.store("items", {"id": "V", "count": 41})["height"]
+        mesh.store("items", {"id": "V", "count": 41})
+        height = mesh.get("/v1/status")["height"]
         mesh.call("reconciliation.open", {"subject": "shop.items", "height": height, "cause": "count: another value",
                                           "rows": 1, "keys": "V", "fields": "count", "to": "hq"}, node="coop", id="f" * 32)
         mesh.call("reconciliation.attach", {"id": "f" * 32, "subject": "shop.items", "row_key": "560001",

@@ -130,7 +130,7 @@ function Differences({ discrepancy, rows }) {
   return html`
     <${Table} rows=${lines} columns=${[
       [t('discrepancy.key'), (x) => html`<a href=${to(['find'], { q: x.key })}>${x.key}</a>`],
-      [t('discrepancy.field'), (x) => x.field],
+      [t('discrepancy.field'), (x) => html`<span translate=${false}>${x.field}</span>`],
       [t('discrepancy.attached', discrepancy), valueIn('attached'), 'wrapped'],
       [t('discrepancy.compared'), valueIn('compared'), 'wrapped'],
       [t('discrepancy.current'), valueIn('current'), 'wrapped'],
