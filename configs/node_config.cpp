@@ -4,6 +4,8 @@
 
 #include <memory>
 #include <netdb.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 namespace tallymesh::configs {
 
@@ -281,8 +283,17 @@ result<void> set_gateway_listen(node_config& out, std::string_view text) {
   return {};
 }
 
+static bool is_own_address(const addrinfo& address) {
+  const int probe = ::socket(address.ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  if (probe < 0) return false;
+  const bool is_bound = ::bind(probe, address.ai_addr, address.ai_addrlen) == 0;
+  ::close(probe);
+  return is_bound;
+}
+
+/// Prefers an address of this machine.
 static result<std::string> first_address(const endpoint& of) {
-  std::string why;
+  std::string why, foreign;
   for (const int family : {AF_INET, AF_INET6}) {
     addrinfo hints{}, *found = nullptr;
     hints.ai_family = family;
@@ -294,12 +305,17 @@ static result<std::string> first_address(const endpoint& of) {
       continue;
     }
     const std::unique_ptr<addrinfo, void (*)(addrinfo*)> all{found, &::freeaddrinfo};
-    char text[NI_MAXHOST];
-    if (::getnameinfo(all->ai_addr, all->ai_addrlen, text, sizeof text, nullptr, 0,
-                      NI_NUMERICHOST)
-        == 0)
-      return std::string(text);
+    for (const auto* x = found; x != nullptr; x = x->ai_next) {
+      char text[NI_MAXHOST];
+      if (::getnameinfo(x->ai_addr, x->ai_addrlen, text, sizeof text, nullptr, 0,
+                        NI_NUMERICHOST)
+          != 0)
+        continue;
+      if (is_own_address(*x)) return std::string(text);
+      if (foreign.empty()) foreign = text;
+    }
   }
+  if (!foreign.empty()) return foreign;
   return make_error(errc::bad_config, "is " + in_quotes(of.to_text()) + ", and "
                                           + in_quotes(of.host) + " has no address here (" + why
                                           + "); write an IP address");

@@ -67,6 +67,8 @@ struct link_info {
   std::uint64_t dropped_frames = 0; ///< because the queue was full or the link was down
   std::uint64_t handshake_failures = 0;
   std::uint64_t times_up = 0;
+  bool peer_runs_twice = false; ///< two processes have just used the peer's key
+  bool we_run_twice = false;    ///< the peer has just reported the same about this node
 };
 
 } // namespace tallymesh

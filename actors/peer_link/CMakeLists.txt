@@ -9,6 +9,7 @@ add_library(tallymesh_peer_link STATIC
   resolver.cpp
   session.cpp
   tls_session.cpp
+  twins.cpp
 )
 tallymesh_warm_target(tallymesh_peer_link)
 target_precompile_headers(tallymesh_peer_link REUSE_FROM tallymesh_runtime)

@@ -14,13 +14,19 @@ std::array<std::uint8_t, frame_header_bytes> frame_header(frame_kind kind,
           static_cast<std::uint8_t>(kind)};
 }
 
-bytes hello_frame(const digest& chain) {
+bytes hello_frame(const digest& chain, std::uint64_t process) {
   const auto header = frame_header(frame_kind::hello, hello_body_bytes);
   bytes out(header.begin(), header.end());
   out.push_back(static_cast<std::uint8_t>(protocol_version));
   out.push_back(static_cast<std::uint8_t>(protocol_version >> 8));
   out.insert(out.end(), chain.raw.begin(), chain.raw.end());
+  out.resize(out.size() + sizeof process);
+  write_little_endian(out.data() + out.size() - sizeof process, process);
   return out;
+}
+
+std::uint64_t process_in(bytes_view hello_body) {
+  return read_little_endian<std::uint64_t>(hello_body.last(sizeof(std::uint64_t)).data());
 }
 
 bytes pong_frame(std::int64_t clock_ms) {
@@ -96,6 +102,7 @@ result<void> frame_reader::read_header() {
   if (header_bytes_ < frame_header_bytes) return {};
   frame_.kind = static_cast<frame_kind>(header_[4]);
   const bool control = (frame_.kind == frame_kind::ping && body_bytes_ == 0)
+                       || (frame_.kind == frame_kind::twin && body_bytes_ == 0)
                        || (frame_.kind == frame_kind::pong && body_bytes_ == pong_body_bytes);
   const bool refuses =
       frame_.kind == frame_kind::refusal && body_bytes_ > 0 && body_bytes_ <= max_refusal_bytes;

@@ -42,13 +42,23 @@ std::int64_t unix_ms() {
 /// read could keep them forever. CAF closes the file descriptor.
 void cut(io::connection_handle handle) { ::shutdown(static_cast<int>(handle.id()), SHUT_RDWR); }
 
+/// Whether the failure of an attempt to dial needs no log line.
+bool may_fail_silently(const connection& x) {
+  return x.is_probe
+         || (x.dialed
+             && (x.dialed->identity.is_retired
+                 || (!x.has_received && !x.dialed->untried.empty())));
+}
+
 } // namespace
 
 hub::hub(caf::actor_config& config, link_settings settings, caf::actor sink)
     : counted_broker(config), settings_(std::move(settings)), sink_(std::move(sink)),
       operators_(std::make_shared<const std::vector<operator_identity>>(settings_.operators)),
       log_(settings_.timing.log_every, [](const std::string& line) { spdlog::warn(line); }),
-      now_(steady_clock::now()), last_tick_(now_), jitter_(std::random_device{}()) {}
+      now_(steady_clock::now()), last_tick_(now_), jitter_(std::random_device{}()) {
+  random_bytes({reinterpret_cast<std::uint8_t*>(&process_), sizeof process_});
+}
 
 caf::behavior hub::make_behavior() {
   set_default_handler(caf::drop);
@@ -113,15 +123,15 @@ caf::behavior hub::make_behavior() {
           if (auto i = peers_.find(index); i != peers_.end()) dial(*i->second);
         });
       },
-      [=, this](resolved_atom, node_index index, const std::string& address) {
+      [=, this](resolved_atom, node_index index, const std::vector<std::string>& addresses) {
         timely([&] {
           auto i = peers_.find(index);
           if (i == peers_.end()) return;
           auto& peer = *i->second;
           const bool first = peer.resolved.empty();
-          if (!address.empty()) peer.resolved = address;
+          if (!addresses.empty()) peer.resolved = addresses;
           if (!first) return;
-          if (!address.empty()) return dial(peer);
+          if (!addresses.empty()) return dial(peer);
           log_.note(
               now_, "no such host", peer.name(),
               fmt::format("{} cannot be reached: no address found for host {}; trying again",
@@ -221,11 +231,12 @@ void hub::replace_peers(const std::vector<peer_identity>& all) {
       peer = std::make_shared<peer_session>(each, bounds, sink_);
       peer->backoff = settings_.timing.backoff_first;
       peer->totals.since_ms = unix_ms();
-      if (settings_.as_operator || settings_.own_index < each.index) // the lower index dials
-        send(this, dial_atom::value, each.index);
+      peer->next_probe = now_ + probe_interval();
+      if (is_dialed_by_us(*peer)) send(this, dial_atom::value, each.index);
     } else if (peer->identity.host != each.host || peer->identity.port != each.port) {
       // A link that is up stays: the node may not have moved yet.
       peer->resolved.clear();
+      peer->untried.clear();
       peer->backoff = settings_.timing.backoff_first;
       peer->totals.address = each.host + ":" + std::to_string(each.port);
     }
@@ -257,14 +268,14 @@ void hub::dial(peer_session& peer) {
   const auto port = peer.identity.port;
   auto size = numeric_address(peer.identity.host, port, to);
   if (size == 0) {
-    resolve(peer);                     // always, because the address may have changed
-    if (peer.resolved.empty()) return; // the answer dials
-    size = numeric_address(peer.resolved, port, to);
+    if (peer.untried.empty()) resolve(peer); // each time, because addresses may have changed
+    if (peer.resolved.empty()) return;       // the answer dials
+    size = numeric_address(peer.next_address(), port, to);
   }
   const int fd = ::socket(to.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   if (fd < 0
       || (::connect(fd, reinterpret_cast<sockaddr*>(&to), size) != 0 && errno != EINPROGRESS)) {
-    if (!peer.identity.is_retired)
+    if (!peer.identity.is_retired && peer.untried.empty() && is_dialed_by_us(peer))
       log_.note(now_, "dial", peer.name(),
                 fmt::format("{} cannot be reached at {}: {}; trying again", peer.name(),
                             peer.totals.address, std::strerror(errno)));
@@ -274,6 +285,7 @@ void hub::dial(peer_session& peer) {
   // The socket may still be connecting. The event loop writes as soon as it is connected.
   auto& x = add(add_scribe(fd), peer.totals.address);
   x.dialed = &peer;
+  x.is_probe = !is_dialed_by_us(peer);
   x.with = peers_.at(peer.identity.index);
   peer.dialing = true;
   x.tls = std::make_unique<tls_session>(
@@ -284,6 +296,9 @@ void hub::dial(peer_session& peer) {
 }
 
 void hub::dial_later(peer_session& peer) {
+  if (!peer.untried.empty() && now_ >= peer.kept_down_until)
+    return send(this, dial_atom::value, peer.identity.index);
+  if (!is_dialed_by_us(peer)) return; // send_probes repeats it
   const auto wait = peer.backoff * std::uniform_int_distribution{75, 125}(jitter_) / 100;
   peer.backoff =
       std::min(peer.backoff * 2,
@@ -337,13 +352,12 @@ void hub::limit_unauthenticated(const std::string& new_address) {
   refuse(*victim, "too many", fmt::format("more than {} unauthenticated connections", most));
 }
 
-/// The lower index dials, so accepted connections come from peers with a lower index or from
-/// operators.
+/// The lower index dials, so a connection from a peer with a higher index is only a probe.
 bool hub::admit(connection& x, const public_key& key) {
   if (x.dialed) return x.dialed->identity.link_key == key;
   for (const auto& [index, peer] : peers_)
-    if (index < settings_.own_index && peer->identity.link_key == key) {
-      if (now_ < peer->kept_down_until) return false;
+    if (peer->identity.link_key == key) {
+      x.is_probe = is_dialed_by_us(*peer);
       x.with = peer;
       return true;
     }
@@ -395,10 +409,17 @@ bool hub::take(connection& x, link_frame frame) {
   if (!with.within_rate(1, 0, now_)) return block(x, "it sends too much"), false;
   switch (frame.kind) {
   case frame_kind::hello:
-    if (auto good = check_hello(frame.body, settings_.chain); !good)
-      return refuse(x, "hello", good.error().context), false;
-    return come_up(x);
+    return take_hello(x, frame.body);
+  case frame_kind::twin:
+    if (auto* peer = dynamic_cast<peer_session*>(&with)) {
+      peer->own_twin_until = twin_expiry();
+      const auto line = "this node runs twice: " + peer->name()
+                        + " reports a second process with its key; stop one of them";
+      if (log_.allow(now_, "own twin", "", line)) spdlog::error(line);
+    }
+    break;
   case frame_kind::data:
+    if (x.is_probe) return finish(x, ending::at_once, "a probe carries no data"), false;
     ++with.totals.frames_in;
     with.deliver(x, x.credit->lend(std::move(frame.body)));
     if (!x.paused && x.credit->must_pause()) {
@@ -428,13 +449,27 @@ bool hub::take(connection& x, link_frame frame) {
   return true;
 }
 
+/// False if the connection has ended; then `x` is destroyed.
+bool hub::take_hello(connection& x, bytes_view body) {
+  if (auto good = check_hello(body, settings_.chain); !good)
+    return refuse(x, "hello", good.error().context), false;
+  x.process = process_in(body);
+  if (auto* peer = dynamic_cast<peer_session*>(x.with.get())) look_for_twin(x, *peer);
+  if (!x.is_probe) return come_up(x);
+  if (x.dialed) return true; // the other side may still report a twin
+  return finish(x, ending::let_finish, "it was a probe"), false;
+}
+
 /// False if the connection was refused; then `x` is destroyed.
 bool hub::come_up(connection& x) {
   auto& with = *x.with;
   // Checked again, because other operators may have connected since our hello.
   if (const auto why = reason_to_refuse(x); !why.empty()) return send_refusal(x, why), false;
   if (with.link != nullptr)
-    finish(*with.link, ending::at_once, "a newer connection replaces it");
+    finish(*with.link, ending::at_once,
+           with.link->process == x.process
+               ? "a newer connection replaces it"
+               : "a connection from another process with its key replaces it");
   x.at = connection::stage::up;
   x.went_up = now_;
   x.reader.set_limit(with.limits.frame_bytes);
@@ -449,7 +484,11 @@ bool hub::come_up(connection& x) {
       caf::actor_cast<caf::actor>(this), with.name(), x.serial, x.queue, with.dropped);
   configure_read(x.handle, io::receive_policy::at_most(link_read_bytes));
   with.link = &x;
-  if (x.dialed) x.dialed->dialing = false;
+  if (x.dialed) {
+    x.dialed->dialing = false;
+    x.dialed->untried.clear();
+    x.dialed->last_working = x.dialed->last_dialed;
+  }
   with.totals.up = true;
   with.totals.since_ms = unix_ms();
   with.totals.address = x.address;
@@ -475,7 +514,7 @@ void hub::resume_reading(connection& x) {
 bool hub::send_hello(connection& x) {
   x.sent_hello = true;
   if (const auto why = reason_to_refuse(x); !why.empty()) return send_refusal(x, why), false;
-  write_plain(x, hello_frame(settings_.chain));
+  write_plain(x, hello_frame(settings_.chain, process_));
   return true;
 }
 
@@ -561,8 +600,9 @@ void hub::flush_output(connection& x) {
 // --- ending
 
 void hub::refuse(connection& x, const std::string& kind, const std::string& why) {
-  if (x.with && x.at == connection::stage::handshake) ++x.with->totals.handshake_failures;
-  if (!x.dialed || !x.dialed->identity.is_retired)
+  if (x.with && x.at == connection::stage::handshake && !x.is_probe)
+    ++x.with->totals.handshake_failures;
+  if (!may_fail_silently(x))
     log_.note(now_, kind, x.address,
               fmt::format("{} {} refused: {}", x.dialed ? "link to" : "connection from",
                           x.with ? x.with->name() + " (" + x.address + ")" : x.address, why));
@@ -578,7 +618,7 @@ void hub::fail(connection& x, const error& why) {
 void hub::closed_by_other_side(connection& x) {
   if (x.at == connection::stage::up)
     return finish(x, ending::at_once, "the other side closed it");
-  if (!x.dialed || x.dialed->identity.is_retired) return finish(x, ending::at_once, "closed");
+  if (!x.dialed || may_fail_silently(x)) return finish(x, ending::at_once, "closed");
   const auto& name = x.dialed->name();
   if (x.has_received) ++x.dialed->totals.handshake_failures;
   log_.note(
@@ -622,7 +662,8 @@ void hub::take_down(connection& x, const std::string& why) {
   const auto lived = std::chrono::duration_cast<milliseconds>(now_ - x.went_up);
   if (x.dialed && lived >= settings_.timing.steady_after)
     x.dialed->backoff = settings_.timing.backoff_first;
-  log_link(with, spdlog::level::warn,
+  const bool is_expected = stopping_ || dynamic_cast<const operator_session*>(&with) != nullptr;
+  log_link(with, is_expected ? spdlog::level::info : spdlog::level::warn,
            fmt::format("link to {} down after {:.1f} s: {}", with.name(),
                        static_cast<double>(lived.count()) / 1000, why));
   with.report_down(x);
@@ -652,7 +693,7 @@ void hub::tick() {
         now_, "descriptors", "",
         "peer links: cannot accept connections, because no file descriptors or memory are "
         "left; raise LimitNOFILE");
-  log_drops();
+  send_probes();
   log_.flush(now_);
   delayed_anon_send(this, settings_.timing.tick, tick_atom::value);
 }
@@ -669,6 +710,7 @@ void hub::check_deadlines(connection& x) {
   }
   if (!x.with->limits.may_drop_frames && *x.with->dropped > 0)
     return finish(x, ending::at_once, "it does not read its answers");
+  log_overflows(x);
   resume_reading(x); // in case CAF's event loop has ignored an earlier attempt
   if (!x.paused && now_ - x.received > timing.silence)
     return finish(x, ending::at_once,
@@ -683,17 +725,17 @@ void hub::check_deadlines(connection& x) {
   }
 }
 
-void hub::log_drops() {
-  for (const auto& [index, peer] : peers_) {
-    const auto dropped = peer->dropped->load();
-    if (dropped == peer->dropped_logged) continue;
-    log_.note(
-        now_, "dropped", peer->name(),
-        fmt::format("{} receives too slowly: {} frames to it dropped so far; it fetches what "
-                    "it needs later",
-                    peer->name(), dropped));
-    peer->dropped_logged = dropped;
-  }
+/// The queue of a dead peer overflows, too. So this waits for a sign of life.
+void hub::log_overflows(connection& x) {
+  const auto overflows = x.queue->overflows();
+  if (std::exchange(x.overflows_seen, overflows) != overflows && !x.overflowed)
+    x.overflowed = now_;
+  if (!x.overflowed || x.received <= *x.overflowed) return;
+  x.overflowed.reset();
+  log_.note(now_, "dropped", x.with->name(),
+            fmt::format("{} receives too slowly: {} frames to it dropped so far; it fetches "
+                        "what it needs later",
+                        x.with->name(), overflows));
 }
 
 std::vector<link_info> hub::report() const {
@@ -701,6 +743,8 @@ std::vector<link_info> hub::report() const {
   for (const auto& [index, peer] : peers_) {
     auto& info = out.emplace_back(peer->totals);
     info.dropped_frames = peer->dropped->load();
+    info.peer_runs_twice = now_ < peer->peer_twin_until;
+    info.we_run_twice = now_ < peer->own_twin_until;
     if (peer->link != nullptr) info.queue_bytes = peer->link->queue->bytes();
   }
   return out;

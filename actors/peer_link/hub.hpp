@@ -34,6 +34,8 @@ struct connection {
   steady_clock::time_point opened, went_up, received, sent, pinged;
   bool has_received = false; ///< at least one byte
   bool sent_hello = false;
+  bool is_probe = false;     ///< dialed by the higher index; never comes up, see twins.cpp
+  std::uint64_t process = 0; ///< from the other side's hello
   bool pong_due = false;
   bool ping_open = false;
   bool paused = false;          ///< does not read, because the receiver has too many frames
@@ -41,6 +43,8 @@ struct connection {
   shared_frame sending; ///< taken from the queue; its first `sending_offset` bytes are written
   std::size_t sending_offset = 0;
   std::shared_ptr<send_queue> queue;
+  std::uint64_t overflows_seen = 0;                   ///< of `queue`
+  std::optional<steady_clock::time_point> overflowed; ///< and that is not logged yet
   std::shared_ptr<receive_credit> credit;
   caf::actor handle_actor; ///< see peer_handle; only while up
 };
@@ -83,6 +87,7 @@ private:
   void receive(connection& x, const std::vector<char>& wire);
   bool read_frames(connection& x, bytes_view plain);
   bool take(connection& x, link_frame frame);
+  bool take_hello(connection& x, bytes_view body);
   bool come_up(connection& x);
   void resume_reading(connection& x);
 
@@ -96,6 +101,13 @@ private:
   void block(connection& x, const std::string& why);
   std::string reason_to_refuse(const connection& x);
   std::string make_room_for_operator(const public_key& key);
+
+  // Nodes that run twice, see twins.cpp
+  bool is_dialed_by_us(const peer_session& peer) const;
+  std::chrono::milliseconds probe_interval() const;
+  steady_clock::time_point twin_expiry() const;
+  void send_probes();
+  void look_for_twin(connection& x, peer_session& peer);
 
   // Writing
   bool send_hello(connection& x);
@@ -116,7 +128,7 @@ private:
 
   void tick();
   void check_deadlines(connection& x);
-  void log_drops();
+  void log_overflows(connection& x);
   std::vector<link_info> report() const;
   connection* by_handle(caf::io::connection_handle handle);
   connection* by_serial(std::uint64_t serial);
@@ -137,6 +149,7 @@ private:
   node::limited_log log_;
   steady_clock::time_point now_, last_tick_; ///< now_: when the current message handler began
   std::minstd_rand jitter_;
+  std::uint64_t process_ = 0; ///< for hellos
   bool stopping_ = false;
   bytes plain_; ///< reused to save allocations
 };

@@ -35,8 +35,11 @@ void hub::block(connection& x, const std::string& why) {
   finish(x, ending::at_once, why);
 }
 
-/// Why an operator cannot connect now, as it is told; empty if it can. Peers always can.
+/// Why the other side cannot connect now, as it is told; empty if it can.
 std::string hub::reason_to_refuse(const connection& x) {
+  if (const auto* peer = dynamic_cast<const peer_session*>(x.with.get());
+      peer != nullptr && now_ < peer->kept_down_until)
+    return "an operator has cut this link";
   const auto* who = dynamic_cast<const operator_session*>(x.with.get());
   if (who == nullptr) return "";
   if (!operators_sink_) return "the node is still starting; try again";

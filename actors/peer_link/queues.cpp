@@ -7,7 +7,8 @@ send_queue::outcome send_queue::push(shared_frame frame) {
   const std::lock_guard lock{mutex_};
   const auto room =
       limits_.queue_bytes + (size <= limits_.small_frame_bytes ? limits_.reserve_bytes : 0);
-  if (closed_ || bytes() + size > room) return outcome::dropped;
+  if (closed_) return outcome::dropped;
+  if (bytes() + size > room) return ++overflows_, outcome::dropped;
   waiting_bytes_ += size;
   frames_.push_back(std::move(frame));
   return std::exchange(awake_, true) ? outcome::queued : outcome::queued_first;

@@ -41,6 +41,8 @@ public:
 
   /// Any thread.
   std::size_t bytes() const { return waiting_bytes_ + writing_bytes_; }
+  /// Any thread: the number of frames that found no room.
+  std::uint64_t overflows() const { return overflows_; }
 
 private:
   const queue_limits limits_;
@@ -50,6 +52,7 @@ private:
   bool closed_ = false;                        // by mutex_
   std::atomic<std::size_t> waiting_bytes_ = 0; // changed under mutex_
   std::atomic<std::size_t> writing_bytes_ = 0;
+  std::atomic<std::uint64_t> overflows_ = 0;
 };
 
 class receive_credit : public std::enable_shared_from_this<receive_credit> {

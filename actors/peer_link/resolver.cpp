@@ -11,19 +11,21 @@ namespace tallymesh::peer_link {
 
 namespace {
 
-std::string resolve(const std::string& host, int flags) {
+std::vector<std::string> resolve(const std::string& host, int flags) {
+  constexpr std::size_t max_addresses = 16;
   addrinfo hints{};
   hints.ai_socktype = SOCK_STREAM;
   hints.ai_flags = flags;
   addrinfo* found = nullptr;
   if (::getaddrinfo(host.c_str(), nullptr, &hints, &found) != 0) return {};
   const std::unique_ptr<addrinfo, void (*)(addrinfo*)> all{found, &::freeaddrinfo};
-  char text[NI_MAXHOST];
-  if (::getnameinfo(found->ai_addr, found->ai_addrlen, text, sizeof text, nullptr, 0,
-                    NI_NUMERICHOST)
-      != 0)
-    return {};
-  return text;
+  std::vector<std::string> addresses;
+  for (const auto* x = found; x != nullptr && addresses.size() < max_addresses; x = x->ai_next)
+    if (char text[NI_MAXHOST];
+        ::getnameinfo(x->ai_addr, x->ai_addrlen, text, sizeof text, nullptr, 0, NI_NUMERICHOST)
+        == 0)
+      addresses.emplace_back(text);
+  return addresses;
 }
 
 } // namespace

@@ -11,8 +11,7 @@ struct sockaddr_storage;
 namespace tallymesh::peer_link {
 
 /// To the resolver: (resolve_atom, std::uint16_t tag, std::string host). The answer:
-/// (resolved_atom, tag, std::string address), with a numeric address, or empty if none was
-/// found.
+/// (resolved_atom, tag, std::vector<std::string>), with the numeric addresses that were found.
 using resolve_atom = caf::atom_constant<caf::atom("resolve")>;
 using resolved_atom = caf::atom_constant<caf::atom("resolved")>;
 

@@ -2,6 +2,7 @@
 
 #include "actors/peer_link/hub.hpp"
 
+#include <algorithm>
 #include <caf/all.hpp>
 
 namespace tallymesh::peer_link {
@@ -24,6 +25,26 @@ void peer_session::report_clock(std::int64_t ahead_ms) const {
 }
 void peer_session::deliver(const connection&, shared_frame frame) const {
   caf::anon_send(sink_, frame_atom::value, identity.index, std::move(frame));
+}
+
+const std::string& peer_session::next_address() {
+  if (untried.empty()) {
+    untried = resolved;
+    std::stable_partition(untried.begin(), untried.end(),
+                          [&](const auto& x) { return x == last_working; });
+  }
+  last_dialed = std::move(untried.front());
+  untried.erase(untried.begin());
+  return last_dialed;
+}
+
+bool peer_session::has_returned(std::uint64_t process) {
+  constexpr std::size_t max_processes = 8;
+  if (!processes_.empty() && processes_.back() == process) return false;
+  const bool is_known = std::erase(processes_, process) > 0;
+  if (processes_.size() == max_processes) processes_.erase(processes_.begin());
+  processes_.push_back(process);
+  return is_known;
 }
 
 static token_bucket limit_a_second(std::size_t x) {

@@ -60,15 +60,26 @@ public:
   void report_clock(std::int64_t ahead_ms) const override;
   void deliver(const connection& x, shared_frame frame) const override;
 
+  /// Each attempt to connect tries all of `resolved`, first the one that has worked before.
+  const std::string& next_address();
+  /// Notes a process that has used the peer's key. True if it was there before another one:
+  /// after a restart, the former process never returns.
+  bool has_returned(std::uint64_t process);
+
   peer_identity identity;
-  std::string resolved; ///< numeric address of identity.host, once known
+  std::vector<std::string> resolved; ///< numeric addresses of identity.host, once known
+  std::vector<std::string> untried;  ///< those that the present attempt has not dialed yet
+  std::string last_dialed, last_working;
   bool dialing = false;
   std::chrono::milliseconds backoff{};
   steady_clock::time_point kept_down_until; ///< ordered by an operator
-  std::uint64_t dropped_logged = 0;
+  steady_clock::time_point next_probe;
+  /// Until then, link_info says that the peer, or this node, runs twice.
+  steady_clock::time_point peer_twin_until, own_twin_until;
 
 private:
   const caf::actor& sink_;
+  std::vector<std::uint64_t> processes_; ///< the newest last
 };
 
 /// One connection of an operator.

@@ -313,6 +313,15 @@ BOOST_AUTO_TEST_CASE(host_names_are_resolved) {
   BOOST_TEST(a.wait_up(1));
 }
 
+BOOST_AUTO_TEST_CASE(frames_to_a_closed_link_are_no_overflow) {
+  peer_link::send_queue queue({.queue_bytes = 1, .reserve_bytes = 0});
+  const auto frame = std::make_shared<const bytes>(bytes{1, 2});
+  queue.push(frame);
+  queue.close();
+  queue.push(frame);
+  BOOST_TEST(queue.overflows() == 1u);
+}
+
 BOOST_AUTO_TEST_CASE(a_port_in_use_ends_peer_links_with_an_error) {
   const genesis mesh{2};
   node b{mesh.settings(1)};

@@ -1,0 +1,49 @@
+// The part of the hub that detects a node that runs twice, for example from one backup on two
+// hosts. Each hello names the sender's process. README.md, "A node that runs twice".
+#include "actors/peer_link/hub.hpp"
+
+#include "actors/runtime/log.hpp"
+
+namespace tallymesh::peer_link {
+
+/// The lower index dials.
+bool hub::is_dialed_by_us(const peer_session& peer) const {
+  return settings_.as_operator || settings_.own_index < peer.identity.index;
+}
+
+/// Long enough that the link to an ended process is down before the next probe.
+std::chrono::milliseconds hub::probe_interval() const { return 2 * settings_.timing.silence; }
+
+/// While both copies run, one of them connects again before this time.
+steady_clock::time_point hub::twin_expiry() const {
+  return now_ + std::max(probe_interval(), settings_.timing.backoff_cap) * 3 / 2;
+}
+
+/// Nobody dials a copy at another address, so it would never be noticed without probes.
+void hub::send_probes() {
+  for (const auto& [index, peer] : peers_) {
+    if (is_dialed_by_us(*peer) || peer->identity.is_retired) continue;
+    if (peer->link == nullptr && now_ < peer->next_probe) continue;
+    peer->next_probe = now_ + probe_interval();
+    dial(*peer);
+  }
+}
+
+/// `x` has just sent its hello.
+void hub::look_for_twin(connection& x, peer_session& peer) {
+  // A probe does not replace the link, so the process of the link is still there.
+  const bool link_has_returned = peer.link != nullptr && peer.has_returned(peer.link->process);
+  if (!peer.has_returned(x.process) && !link_has_returned) return;
+  if (peer.link == nullptr || peer.link->process == x.process) return;
+  peer.peer_twin_until = twin_expiry();
+  const auto line = fmt::format("{} runs twice: two processes use its key, at {} and at {}; "
+                                "its operator must stop one of them",
+                                peer.name(), peer.link->address, x.address);
+  if (log_.allow(now_, "twin", peer.name(), line)) spdlog::error(line);
+  for (auto* each : {peer.link, &x}) {
+    write_control(*each, frame_header(frame_kind::twin, 0));
+    flush_output(*each);
+  }
+}
+
+} // namespace tallymesh::peer_link
