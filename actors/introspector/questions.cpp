@@ -34,6 +34,23 @@ static value_map describe_link(const link_info& x) {
   return out;
 }
 
+/// The nodes that run twice, and who has seen it.
+static value_list describe_twins(const node::context& context,
+                                 const std::vector<link_info>& links) {
+  value_list out;
+  const auto add = [&](const std::string& twin, const std::string& witness) {
+    value_map entry;
+    put(entry, "node", twin);
+    put(entry, "witness", witness);
+    out.emplace_back(std::move(entry));
+  };
+  for (const auto& each : links) {
+    if (each.peer_runs_twice) add(each.name, context.config.node);
+    if (each.we_run_twice) add(context.config.node, each.name);
+  }
+  return out;
+}
+
 void ask_links(const requester& from) {
   const auto self = from.self;
   if (!self->state.wired) return from.refuse("the node is still starting");
@@ -55,6 +72,7 @@ void ask_links(const requester& from) {
             value_map body;
             put(body, "now_ms", value(node::now().wall_ms));
             put(body, "peers", std::move(peers));
+            put(body, "twins", describe_twins(*self->state.context, all));
             put(body, "operators", *find(describe(self->state), "sessions"));
             from.answer(std::move(body));
           },
@@ -158,6 +176,20 @@ static void add_state(self_ptr self, const std::shared_ptr<value_map>& report,
           [=](const caf::error&) { next(); });
 }
 
+/// The same for the nodes that run twice.
+static void add_twins(self_ptr self, const std::shared_ptr<value_map>& report,
+                      const std::function<void()>& next) {
+  if (!self->state.wired) return next();
+  self->request<caf::message_priority::high>(self->state.wired->links, answer_timeout,
+                                             introspect_atom::value)
+      .then(
+          [=](const std::vector<link_info>& all) {
+            put(*report, "twins", describe_twins(*self->state.context, all));
+            next();
+          },
+          [=](const caf::error&) { next(); });
+}
+
 void report_to_gateway(self_ptr self) {
   const auto report = std::make_shared<value_map>();
   const std::function<void()> finish = [=, promise = self->make_response_promise()]() mutable {
@@ -165,7 +197,9 @@ void report_to_gateway(self_ptr self) {
     if (auto stored = ledger(*self->state.context)) put(*report, "ledger", std::move(*stored));
     promise.deliver(described(report));
   };
-  add_state(self, report, "mempool", [=] { add_state(self, report, "consensus", finish); });
+  add_twins(self, report, [=] {
+    add_state(self, report, "mempool", [=] { add_state(self, report, "consensus", finish); });
+  });
 }
 
 } // namespace tallymesh::introspector

@@ -188,6 +188,7 @@ private:
     own.consensus = map_at(report_, "consensus");
     own.mempool = map_at(report_, "mempool");
     own.ledger = map_at(report_, "ledger");
+    put(own.links, "twins", introspection::list_at(report_, "twins"));
     for (std::size_t i = 0; i < all.size(); ++i) {
       all[i].name = partners_[i].link.node;
       all[i].number = static_cast<std::int64_t>(i);
@@ -213,7 +214,7 @@ private:
         continue;
       const bool is_public = each.node != node_.node || each.code == "halted"
                              || each.code == "observing" || each.code == "behind"
-                             || each.code == "catching_up";
+                             || each.code == "catching_up" || each.code == "runs_twice";
       return is_public ? each.code : "impaired";
     }
     return "ok";

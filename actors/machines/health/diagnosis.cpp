@@ -15,6 +15,7 @@ constexpr std::int64_t stuck_us =
 constexpr std::int64_t little_room =
     256'000'000; ///< free bytes on the disk that cause a warning
 constexpr std::int64_t longest_silence_ms = 5000; ///< idle nodes report every second
+constexpr std::int64_t max_queued_ms = 15'000;    ///< more than any `mempool.batch_delay_ms`
 
 /// Whether an error message is about a full or broken disk.
 bool speaks_of_the_disk(std::string_view text) {
@@ -24,6 +25,18 @@ bool speaks_of_the_disk(std::string_view text) {
   return false;
 }
 
+/// The node runs: it has ended the TLS handshake when it saw the operator's key.
+bool refuses_key(const node_facts& x) {
+  return x.trouble.find("refused us: TLS") != std::string::npos;
+}
+
+std::string listed(const std::vector<std::pair<std::string, std::string>>& nodes) {
+  std::string names;
+  for (const auto& [node, why] : nodes)
+    names += (names.empty() ? "" : ", ") + node + " (" + why + ")";
+  return names;
+}
+
 class doctor {
 public:
   doctor(const std::vector<node_facts>& nodes, bool moved,
@@ -31,6 +44,7 @@ public:
       : nodes_(nodes), moved_(moved), differences_(differences) {}
 
   diagnosis examine() {
+    look_for_twins();
     for (const auto& each : nodes_)
       each.is_voter ? look_at(each) : look_at_observer(each);
     look_at_links();
@@ -46,6 +60,15 @@ private:
   void add(weight how, const std::string& node, std::string_view code,
            finding::parameter_list with = {}) {
     out_.findings.push_back(make_finding(how, node, code, std::move(with)));
+  }
+
+  void look_for_twins() {
+    for (const auto& each : nodes_)
+      for (const auto* twin : maps_at(each.links, "twins"))
+        if (const auto name = text_at(*twin, "node");
+            std::ranges::count(nodes_, name, &node_facts::name) > 0
+            && twins_.insert(name).second)
+          add(weight::stops, name, "runs_twice", {{"witness", text_at(*twin, "witness")}});
   }
 
   void look_at(const node_facts& x) {
@@ -103,6 +126,10 @@ private:
   }
 
   void look_at_absent(const node_facts& x) {
+    if (refuses_key(x)) {
+      unasked_.push_back({x.name, "refuses this operator key"});
+      return add(weight::harms, x.name, "key_refused");
+    }
     switch (x.process) {
     case process_state::stopped:
       lost_.push_back({x.name, "stopped by a signal"});
@@ -117,9 +144,6 @@ private:
       return add(weight::stops, x.name, "crashed", {{"reason", x.last_log_line}});
     default:
       break;
-    }
-    if (x.trouble.find("refused us") != std::string::npos) {
-      return add(weight::note, x.name, "key_refused");
     }
     look_at_unreachable(x);
   }
@@ -137,8 +161,11 @@ private:
     const auto seen = asked == 0 ? std::string()
                                  : "; " + std::to_string(lost) + " of " + std::to_string(asked)
                                        + " nodes have no link to it";
-    const bool is_lost = lost * 2 >= asked;
-    if (is_lost) lost_.push_back({x.name, "cannot be reached"});
+    const bool is_lost = asked > 0 && lost * 2 >= asked;
+    if (is_lost)
+      lost_.push_back({x.name, "cannot be reached"});
+    else
+      unasked_.push_back({x.name, "cannot be reached from here"});
     add(is_lost ? weight::stops : weight::harms, x.name,
         is_lost ? "unreachable" : "unreachable_from_here", {{"reason", x.trouble + seen}});
   }
@@ -216,14 +243,19 @@ private:
   }
 
   void look_at_links() {
-    std::set<std::string> reachable;
+    std::set<std::string> running;
     for (const auto& each : nodes_)
-      if (each.reachable) reachable.insert(each.name);
+      if (each.reachable) running.insert(each.name);
+    for (const auto& [name, why] : unasked_)
+      running.insert(name);
+    for (const auto& name : twins_) // their links come and go, whatever the network does
+      running.erase(name);
     std::set<std::pair<std::string, std::string>> reported; // report each link once
     for (const auto& each : nodes_)
       for (const auto* link : maps_at(each.links, "peers")) {
         const auto peer = text_at(*link, "peer");
-        if (flag_at(*link, "up") || !reachable.contains(peer)) continue;
+        if (flag_at(*link, "up") || !running.contains(peer) || !running.contains(each.name))
+          continue;
         cut_[each.name].insert(peer);
         cut_[peer].insert(each.name);
         if (!reported.insert(std::minmax(each.name, peer)).second) continue;
@@ -264,26 +296,37 @@ private:
     return "node " + std::to_string(index);
   }
 
-  /// The largest number of participating nodes that are connected with each other.
-  std::size_t largest_side(const std::set<std::string>& missing) const {
-    std::size_t most = 0;
-    for (const auto& each : nodes_) {
-      if (!each.is_voter || missing.contains(each.name)) continue;
-      std::size_t sees = 1;
-      const auto cuts = cut_.find(each.name);
-      for (const auto& other : nodes_)
-        if (other.is_voter && other.name != each.name && !missing.contains(other.name)
-            && (cuts == cut_.end() || !cuts->second.contains(other.name)))
-          ++sees;
-      most = std::max(most, sees);
-    }
-    return most;
+  /// The number of other voters that take part and have a link to this node.
+  std::size_t links_of(const node_facts& x, const std::set<std::string>& missing) const {
+    const auto cuts = cut_.find(x.name);
+    return std::ranges::count_if(nodes_, [&](const node_facts& other) {
+      return other.is_voter && other.name != x.name && !missing.contains(other.name)
+             && (cuts == cut_.end() || !cuts->second.contains(other.name));
+    });
   }
 
-  std::string lost_names() const {
+  /// The largest number of participating nodes that are connected with each other.
+  std::size_t largest_side(const std::set<std::string>& missing) const {
+    std::size_t largest = 0;
+    for (const auto& each : nodes_)
+      if (each.is_voter && !missing.contains(each.name))
+        largest = std::max(largest, 1 + links_of(each, missing));
+    return largest;
+  }
+
+  /// The voters whose cut links leave them without a quorum. Their clients wait, even if the
+  /// others continue.
+  std::string find_cut_off(const std::set<std::string>& missing) {
     std::string names;
-    for (const auto& [node, why] : lost_)
-      names += (names.empty() ? "" : ", ") + node + " (" + why + ")";
+    for (const auto& each : nodes_) {
+      const auto links = links_of(each, missing);
+      if (!each.is_voter || missing.contains(each.name) || !cut_.contains(each.name)
+          || links + 1 >= out_.quorum)
+        continue;
+      names += (names.empty() ? "" : ", ") + each.name;
+      add(weight::stops, each.name, "cut_off",
+          {{"links", number(links)}, {"needed", number(out_.quorum - 1)}});
+    }
     return names;
   }
 
@@ -310,42 +353,59 @@ private:
     std::set<std::string> missing;
     for (const auto& [node, why] : lost_)
       missing.insert(node);
-    const auto part = n - missing.size(), side = largest_side(missing);
-    const auto of = std::to_string(part) + " of " + std::to_string(n) + " nodes take part, "
-                    + std::to_string(quorum) + " are needed";
-    out_.taking_part = part;
+    const std::size_t unknown = std::ranges::count_if(nodes_, [&](const node_facts& x) {
+      return x.is_voter && !x.reachable && !missing.contains(x.name);
+    });
+    const auto possible = n - missing.size(), side = largest_side(missing);
+    out_.taking_part = possible - unknown;
     out_.quorum = quorum;
-    if (moved_) // despite other problems
-      judge_progress(of);
-    else if (part < quorum)
-      conclude("no_quorum", "does not finalize: " + of + "; missing: " + lost_names());
-    else if (side < quorum)
+    const auto counts =
+        std::to_string(out_.taking_part) + " of " + std::to_string(n)
+        + (unknown > 0 ? " nodes are known to take part, " : " nodes take part, ")
+        + std::to_string(quorum) + " are needed";
+    // A growing height proves that there is a quorum, despite other problems.
+    if (!moved_ && possible < quorum)
+      conclude("no_quorum", "does not finalize: " + counts + "; missing: " + listed(lost_));
+    else if (!moved_ && side < quorum)
       conclude("links_cut", "does not finalize: links are cut, and at most "
                                 + std::to_string(side)
                                 + " nodes are connected with each other, "
                                 + std::to_string(quorum) + " are needed");
+    else if (const auto names = find_cut_off(missing); !names.empty())
+      conclude("links_cut", "holds up writes at " + names + ": links are cut");
     else
-      judge_progress(of);
+      judge_progress(counts + (lost_.empty() ? "" : "; without " + listed(lost_)));
+    for (const auto& each : twins_)
+      out_.verdict = "is disturbed because " + each + " runs twice. It " + out_.verdict;
+    if (!unasked_.empty()) out_.verdict += "; could not ask " + listed(unasked_);
     out_.healthy = std::none_of(out_.findings.begin(), out_.findings.end(),
                                 [](const auto& x) { return x.how != weight::note; });
   }
 
-  void judge_progress(const std::string& of) {
-    const node_facts* pending = nullptr;
+  /// What the node has been waiting for, if that is for too long.
+  static std::optional<std::string> waits_for(const node_facts& x) {
+    if (flag_at(x.consensus, "pending")
+        && (number_at(x.consensus, "work_for_ms") > 1000
+            || number_at(x.consensus, "views_given_up") > 0))
+      return text_at(x.consensus, "waiting_for", "nothing");
+    if (number_at(x.mempool, "oldest_queued_ms") > max_queued_ms)
+      return "the other nodes to store its batches";
+    return std::nullopt;
+  }
+
+  void judge_progress(const std::string& counts) {
+    if (moved_) return conclude("finalizes", "finalizes: " + counts);
     for (const auto& each : nodes_)
-      if (each.reachable && flag_at(each.consensus, "pending")
-          && (number_at(each.consensus, "work_for_ms") > 1000
-              || number_at(each.consensus, "views_given_up") > 0))
-        pending = &each;
-    const auto spares = lost_.empty() ? "" : "; without " + lost_names();
-    if (moved_) return conclude("finalizes", "finalizes: " + of + spares);
-    if (pending == nullptr) return conclude("idle", "is idle and ready: " + of + spares);
-    conclude("no_progress", "has pending work but makes no progress: " + of + spares);
-    const auto leader = name_of(number_at(pending->consensus, "leader"));
-    add(weight::harms, pending->name, "waiting",
-        {{"view", number_at(pending->consensus, "view")},
-         {"leader", leader},
-         {"reason", text_at(pending->consensus, "waiting_for", "nothing")}});
+      if (const auto reason = waits_for(each)) {
+        conclude("no_progress", "has pending work but makes no progress: " + counts);
+        return add(weight::harms, each.name, "waiting",
+                   {{"view", number_at(each.consensus, "view")},
+                    {"leader", name_of(number_at(each.consensus, "leader"))},
+                    {"reason", *reason}});
+      }
+    if (out_.taking_part < out_.quorum)
+      return conclude("unknown", "is not known to be ready: " + counts);
+    conclude("idle", "is idle and ready: " + counts);
   }
 
   const std::vector<node_facts>& nodes_;
@@ -353,8 +413,9 @@ private:
   const std::vector<table_difference>& differences_;
   std::vector<std::pair<std::string, std::string>>
       lost_; ///< node, and why it does not participate
+  std::vector<std::pair<std::string, std::string>> unasked_; ///< may participate or not
   std::map<std::string, std::set<std::string>> cut_;
-  std::set<std::string> accused_;
+  std::set<std::string> accused_, twins_;
   diagnosis out_;
 };
 

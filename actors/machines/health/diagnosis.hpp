@@ -36,11 +36,12 @@ struct table_difference {
 };
 
 struct diagnosis {
-  /// "finalizes", "idle", "no_progress", "no_quorum" or "links_cut"
+  /// "finalizes", "idle", "no_progress", "no_quorum", "links_cut", or "unknown" if too few
+  /// nodes could be asked
   std::string_view code;
   std::size_t taking_part = 0, quorum = 0; ///< voters
-  std::string verdict; ///< whether the mesh finalizes blocks, and if not, why
-  bool healthy = false;
+  std::string verdict;           ///< whether the mesh finalizes blocks, and if not, why
+  bool healthy = false;          ///< all nodes were asked, and all findings are only notes
   std::vector<finding> findings; ///< most serious first
 };
 

@@ -37,6 +37,8 @@ constexpr wording wordings[] = {
      "set the clock and use NTP"},
     {"contradicts", "has signed contradicting statements; see `evidence` on {witness}",
      "its data was restored with old votes, or another process uses its keys"},
+    {"runs_twice", "runs twice: {witness} sees two processes with its key",
+     "stop one of them; the log of {witness} has their addresses"},
     {"actor_down", "its {actor} is down: {reason}"},
     {"actor_paused",
      "its {actor} is paused by an operator; {messages} messages waiting, the oldest for "
@@ -71,13 +73,16 @@ constexpr wording wordings[] = {
     {"not_running", "is not running", "run `tally up`"},
     {"crashed", "is not running; last error: {reason}", "run `tally up`"},
     {"key_refused", "does not accept this operator key, so its state is unknown",
-     "add the key to the [[operator]] entries in its node.toml"},
+     "ask its operator to run `why`, or to add this key to the [[operator]] entries in its "
+     "node.toml"},
     {"unreachable", "cannot be reached: {reason}", start_it},
     {"unreachable_from_here", "cannot be reached from here: {reason}",
-     "other nodes are connected to it: check the network from here, and its limit of operator "
-     "connections"},
+     "check the network from here, and its limit of operator connections"},
     {"link_cut",
      "has no link to {peer}, although both are running; check the network between them"},
+    {"cut_off",
+     "cannot confirm writes: it has links to {links} other voters, and needs {needed}",
+     "repair the links below; until then, its clients can use another node"},
     {"table_differs",
      "differs from the others in table {table}, first in record {key} ({digests})",
      "its data was modified outside of Tallymesh; stop it, move its data directory away and "

@@ -64,6 +64,11 @@ void absent(node_facts& x, process_state process, std::string last = "") {
   x.last_log_line = std::move(last);
 }
 
+void refuse_key(node_facts& x) {
+  absent(x, process_state::absent); // a service has no pid file
+  x.trouble = "the other side refused us: TLS: sslv3 alert bad certificate";
+}
+
 void change_actor(node_facts& x, const char* key, value what) {
   auto* list = const_cast<value_list*>(find(x.tree, "actors")->as<value_list>());
   put(*(*list)[0].as<value_map>(), key, std::move(what));
@@ -106,13 +111,42 @@ BOOST_AUTO_TEST_CASE(a_full_disk_is_reported_as_the_reason_of_a_stopped_node) {
   BOOST_TEST(says(diagnose(mesh, true, {}), "platform", "is not running"));
 }
 
-BOOST_AUTO_TEST_CASE(a_node_that_refuses_the_operator_key_does_not_make_the_mesh_unhealthy) {
+BOOST_AUTO_TEST_CASE(a_node_that_refuses_the_operator_key_is_named_and_not_counted) {
   auto mesh = good_mesh();
-  absent(mesh[2], process_state::unknown);
-  mesh[2].trouble = "the other side refused us: tlsv1 alert";
-  const auto found = diagnose(mesh, true, {});
-  BOOST_TEST(found.healthy);
-  BOOST_TEST(says(found, "platform", "does not accept this operator key"));
+  refuse_key(mesh[2]);
+  const auto found = diagnose(mesh, false, {});
+  BOOST_TEST(!found.healthy);
+  BOOST_TEST(found.verdict
+             == "is idle and ready: 3 of 4 nodes are known to take part, 3 are needed; could "
+                "not ask platform (refuses this operator key)");
+  refuse_key(mesh[3]);
+  BOOST_TEST(diagnose(mesh, false, {}).verdict.starts_with("is not known to be ready: 2 of 4"));
+}
+
+BOOST_AUTO_TEST_CASE(a_mesh_that_nobody_could_ask_is_not_called_stopped) {
+  auto mesh = good_mesh();
+  for (auto& each : mesh)
+    absent(each, process_state::unknown);
+  BOOST_TEST(diagnose(mesh, false, {}).code == "unknown");
+}
+
+BOOST_AUTO_TEST_CASE(a_node_without_links_to_a_quorum_comes_first_although_others_continue) {
+  auto mesh = good_mesh();
+  refuse_key(mesh[2]);
+  put(mesh[0].links, "peers",
+      value_list{link("coop", false), link("platform", false), link("service", true)});
+  for (const bool moved : {false, true}) {
+    const auto found = diagnose(mesh, moved, {});
+    BOOST_TEST(found.verdict.starts_with("holds up writes at hq"), found.verdict);
+    BOOST_TEST(found.findings.at(0).code == "cut_off");
+    BOOST_TEST(says(found, "hq", "has no link to platform"));
+  }
+}
+
+BOOST_AUTO_TEST_CASE(operations_that_never_get_into_a_batch_are_pending_work) {
+  auto mesh = good_mesh();
+  put(mesh[1].mempool, "oldest_queued_ms", number(60'000));
+  BOOST_TEST(diagnose(mesh, false, {}).code == "no_progress");
 }
 
 BOOST_AUTO_TEST_CASE(a_halted_node_is_named_with_its_reason) {

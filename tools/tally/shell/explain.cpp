@@ -309,6 +309,7 @@ bool explain_operation(shell_session& session, const std::string& id) {
     }
     lines.push_back({name, where.empty() ? "?" : where, says});
   }
+  session.has_found_problems |= asked < answers.size();
   if (session.json) {
     print_json(all);
     return true;
@@ -321,7 +322,7 @@ bool explain_operation(shell_session& session, const std::string& id) {
     std::cout << "the operation is final; the other nodes are behind\n";
   else if (known > 0)
     std::cout << "the operation is pending; state of the mesh:\n\n";
-  else if (unsure > 0)
+  else if (unsure > 0 || asked == 0)
     std::cout << "the operation was not found, but not all nodes could search completely; try "
                  "again\n";
   else
@@ -376,6 +377,7 @@ bool explain_why(shell_session& session, const words& args) {
   for (const auto& each : compared.unfinished)
     found.findings.push_back(
         make_finding(weight::note, "", "not_compared", {{"reason", each}}));
+  session.has_found_problems |= !found.healthy;
   if (session.json)
     print_json(as_json(found));
   else

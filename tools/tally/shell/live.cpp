@@ -119,7 +119,7 @@ void follow(shell_session& session, std::vector<following> streams, milliseconds
     if (std::none_of(streams.begin(), streams.end(), goes_on)) break;
     if (!session.json) print_notices(session);
     std::cout << std::flush;
-    if (keys.wait(milliseconds(100))) break;
+    if (!std::cout || keys.wait(milliseconds(100))) break;
   }
   for (const auto& each : streams)
     if (each.number) session.client.end(each.node, *each.number);
@@ -407,7 +407,8 @@ bool live_watch(shell_session& session, const words& given) {
     }
     std::cout << std::flush;
     const auto left = std::chrono::duration_cast<milliseconds>(end - steady::now());
-    if (left.count() <= 0 || keys.wait(std::min(left, milliseconds(500)))) return true;
+    if (!std::cout || left.count() <= 0 || keys.wait(std::min(left, milliseconds(500))))
+      return true;
   }
 }
 

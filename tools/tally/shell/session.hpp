@@ -33,6 +33,7 @@ struct shell_session {
       "gateway", "peer_links", "steward", "introspector"}; ///< known actors, for completion
 
   std::set<node_index> without_vote = {};
+  bool has_found_problems = false; ///< `why` has; decides the exit code
 
   /// Limits number and length, because names come from a node.
   void remember_actor(const std::string& name) {

@@ -103,11 +103,15 @@ exit_code converse(shell_session& session) {
   return exit_code::ok;
 }
 
+exit_code outcome_of(const shell_session& session) {
+  return session.has_found_problems ? exit_code::differs : exit_code::ok;
+}
+
 /// Runs a script from standard input and stops at the first error.
 exit_code run_script(shell_session& session) {
   for (std::string line; std::getline(std::cin, line) && !is_quit(line);)
     if (!run_line(session, line)) return exit_code::failed;
-  return exit_code::ok;
+  return outcome_of(session);
 }
 
 exit_code run_shell(const shell_options& options, const invocation& args) {
@@ -136,7 +140,7 @@ exit_code run_shell(const shell_options& options, const invocation& args) {
   session.json = args.json();
   session.terminal = ::isatty(STDOUT_FILENO) == 1;
   if (!options.commands.empty())
-    return run_line(session, options.commands) ? exit_code::ok : exit_code::failed;
+    return run_line(session, options.commands) ? outcome_of(session) : exit_code::failed;
   if (::isatty(STDIN_FILENO) == 1 && session.terminal) return converse(session);
   return run_script(session);
 }
@@ -172,7 +176,8 @@ void add_shell(command& program) {
       "shell",
       "Inspect running nodes and diagnose problems.\nConnects to the nodes with an operator "
       "key (default: operator.key in the mesh directory). Reads\ncommands from -c, the "
-      "terminal or standard input. Start with the command `why`; `help` lists all.",
+      "terminal or standard input. Start with the command `why`; `help` lists all.\nThe exit "
+      "code is 1 if `why` has found a problem or could not ask a node.",
       {"tally shell hq", "tally shell --all -c 'why'",
        "tally shell hq -c 'tree; ps --sort mailbox'", "tally shell hq -o json -c consensus",
        "tally shell coop --mesh genesis.toml --key my.key"});

@@ -7,7 +7,7 @@ import { withCode } from './basics.js';
 import { Icon } from './icons.js';
 
 const mostNamed = 3;
-const serious = ['disconnected', 'silent', 'halted', 'differs', 'contradicts'];
+const serious = ['disconnected', 'silent', 'halted', 'differs', 'contradicts', 'runs_twice'];
 
 export const toneOf = ({ state }) => (state === 'ok' ? 'good' : serious.includes(state) ? 'bad' : 'warn');
 export const sickFirst = (nodes) => ['bad', 'warn', 'good'].flatMap((tone) => nodes.filter((each) => toneOf(each) === tone));
