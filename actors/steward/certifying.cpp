@@ -1,5 +1,6 @@
 #include "actors/steward/certifying.hpp"
 
+#include "actors/runtime/log.hpp"
 #include "contracts/builtin/reconciliation.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "messages/consistency.hpp"
@@ -16,6 +17,74 @@ constexpr std::size_t part_bytes = std::size_t{4} << 20;
 constexpr std::size_t most_orders = 1000; ///< in one search
 
 bytes raw(bytes_view x) { return {x.begin(), x.end()}; }
+
+/// Computes the digests of all tables as they were after one block, a part at a time.
+class all_table_sums {
+public:
+  /// True when all tables are done.
+  result<bool> advance(const storage::ledger& ledger, block_height height) {
+    if (!tables_) {
+      TALLYMESH_TRY(const auto stored, ledger.tables());
+      tables_.emplace();
+      for (const auto& each : stored)
+        tables_->push_back({each.table, {}});
+    }
+    for (; next_ < tables_->size(); ++next_) {
+      auto& x = (*tables_)[next_];
+      const auto added = ledger.add_rows_at(x.name, height, x.sum, part_bytes);
+      if (!added && added.error().code != errc::damaged) return added.error();
+      x.is_damaged = !added;
+      if (x.is_damaged) spdlog::error("cannot compare {}: {}", x.name, added.error().context);
+      if (!x.is_damaged && !x.sum.done) return false;
+    }
+    return true;
+  }
+
+  std::uint64_t records() const {
+    std::uint64_t all = 0;
+    for (const auto& each : *tables_)
+      all += each.sum.records;
+    return all;
+  }
+
+  /// In the form of GET /v1/digest, and salted like it with a signature that only nodes know.
+  std::string to_json(const storage::stored_block& block) const {
+    constexpr std::size_t max_listed_bytes = 60'000; // reconciliation.lua limits the text
+    const auto& salt = block.block->signed_by.raw;
+    const auto entry = [&](std::string_view name, std::uint64_t records, const digest& content,
+                           bool is_damaged) {
+      return fmt::format(R"({{"table":"{}","records":{},"digest":"{}"}},)", name, records,
+                         is_damaged ? "damaged"
+                                    : hash(digest_kind::table, {salt, content.raw}).hex());
+    };
+    std::string list;
+    storage::table_sum_at rest;
+    for (const auto& [name, sum, is_damaged] : *tables_) {
+      if (sum.records == 0 && !is_damaged) continue; // it may be newer than the block
+      if (list.size() < max_listed_bytes) {
+        list += entry(name, sum.records, sum.content, is_damaged);
+        continue;
+      }
+      rest.records += sum.records;
+      rest.content = hash(digest_kind::table, {rest.content.raw, sum.content.raw});
+    }
+    if (!rest.content.is_zero())
+      list += entry("other tables", rest.records, rest.content, false);
+    if (!list.empty()) list.pop_back();
+    return fmt::format(R"({{"height":{},"salt_digest":"{}","execution":"{}","tables":[{}]}})",
+                       block.block->content.height, hash(digest_kind::record, salt).hex(),
+                       block.execution.hex(), list);
+  }
+
+private:
+  struct table {
+    std::string name;
+    storage::table_sum_at sum;
+    bool is_damaged = false;
+  };
+  std::optional<std::vector<table>> tables_;
+  std::size_t next_ = 0;
+};
 
 class certifier {
 public:
@@ -40,6 +109,7 @@ private:
     bytes salt;
     credentials signer;
     storage::table_sum_at sum;
+    all_table_sums all = {}; ///< if all tables are ordered
   };
 
   static bool is_among(const std::vector<order>& all, const std::string& id) {
@@ -100,9 +170,19 @@ private:
 
   result<void> continue_with(const node::context& context) {
     auto& x = *begun_;
-    TALLYMESH_CHECK(context.ledger->add_rows_at(x.table, x.height, x.sum, part_bytes));
+    const bool covers_all = x.table == reconciliation::all_tables;
+    if (covers_all) {
+      TALLYMESH_TRY(x.sum.done, x.all.advance(*context.ledger, x.height));
+    } else {
+      TALLYMESH_CHECK(context.ledger->add_rows_at(x.table, x.height, x.sum, part_bytes));
+    }
     if (!x.sum.done) return {};
     TALLYMESH_TRY(const auto block, context.ledger->block(x.height));
+    const auto digests = covers_all ? x.all.to_json(block) : "";
+    if (covers_all) {
+      x.sum.records = x.all.records();
+      x.sum.content = hash(digest_kind::table, as_bytes(digests));
+    }
     const certified_table what{x.table,         x.height,
                                block.block->id, block.block->content.time_ms,
                                x.sum.records,   salted_content(x.salt, x.sum.content)};
@@ -114,6 +194,7 @@ private:
                         {"content", raw(what.content.raw)},
                         {"signature", raw(attest(x.signer, what).signed_by.raw)}}),
                    .purpose = "certificate " + x.id};
+    if (covers_all) put(statement.arguments, "digests", digests);
     statements_.emplace(x.id, std::move(statement));
     begun_.reset();
     return {};

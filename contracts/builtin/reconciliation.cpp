@@ -132,10 +132,15 @@ checked<bool> is_busy(transaction& tx) {
 checked<void> certify(transaction& tx, const value_map& given) {
   const auto& facts = tx.facts();
   const auto& name = text_in(given, "table");
-  const auto* of = tx.rules().find_table(name);
-  if (of == nullptr) return refuse(outcome::unknown_table, name);
-  if (!facts.caller.empty() || !sees_everything(*of, facts.who))
-    return refuse(outcome::forbidden, name);
+  if (!facts.caller.empty()) return refuse(outcome::forbidden, name);
+  if (name == all_tables) {
+    // Anyone may: the nodes salt these digests with a secret of the newest block.
+    if (find(given, "height")) return refuse(outcome::out_of_range, "height");
+  } else {
+    const auto* of = tx.rules().find_table(name);
+    if (of == nullptr) return refuse(outcome::unknown_table, name);
+    if (!sees_everything(*of, facts.who)) return refuse(outcome::forbidden, name);
+  }
   const auto now = static_cast<std::int64_t>(facts.height);
   const auto height = find(given, "height") ? number_in(given, "height") : now;
   if (height > now) return refuse(outcome::out_of_range, "height");

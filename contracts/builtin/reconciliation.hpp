@@ -11,6 +11,8 @@ constexpr std::string_view discrepancies_table = "reconciliation.discrepancies";
 constexpr std::string_view attachments_table = "reconciliation.attachments";
 constexpr std::string_view certificates_table = "reconciliation.certificates";
 constexpr std::string_view signatures_table = "reconciliation.signatures";
+/// The subject of a certificate that covers all tables, for `tally compare`.
+constexpr std::string_view all_tables = "*.*";
 /// The indexes of `certificates_table`.
 constexpr std::uint8_t by_time = 0, by_account = 1;
 /// Nodes sign an order during this time.

@@ -12,6 +12,7 @@ local hash  = bytes{max=32, min=32}
 local count = int64{min=0}
 local signature = bytes{max=64, min=64}
 local values = text{max=60000} -- a JSON object of texts and nulls, by field
+local digests = optional(text{max=65000}) -- of each table, if all were ordered; JSON
 local anyone = { "anyone" }
 local answer = one_of{"ours_is_wrong", "yours_is_wrong", "explained"} -- said by the answering node
 
@@ -55,7 +56,7 @@ return {
     signatures = {
       key    = { "id", "by" },
       fields = { id = id, by = node, records = count, content = hash, signature = signature,
-                 signed_ms = int64 },
+                 signed_ms = int64, digests = digests },
       read   = anyone,
     },
   },
@@ -70,10 +71,10 @@ return {
       params = { id = id } },
     answer = { may = anyone, doc = "Answer for the asked node.",
       params = { id = id, answer = answer, note = optional(note) } },
-    certify = { may = anyone, doc = "Order a certificate of consistency for a table.",
+    certify = { may = anyone, doc = "Order a certificate of consistency for a table, or for all: *.*",
       params = { table = text{max=130, min=3}, height = optional(int64{min=1}), salt = hash } },
     attest = { may = anyone, doc = "Sign a certificate; by nodes only.",
-      params = { id = id, records = count, content = hash, signature = signature } },
+      params = { id = id, records = count, content = hash, signature = signature, digests = digests } },
     link = { may = anyone, doc = "Name own operations that have corrected the rows.",
       params = { id = id, operations = bytes{max=1600, min=16} } }, -- their ids, 16 bytes each
     withdraw = { may = anyone, doc = "Withdraw a discrepancy, for the node that opened it.",

@@ -50,6 +50,12 @@ BOOST_AUTO_TEST_CASE(only_who_may_read_all_of_a_table_can_have_it_certified) {
   BOOST_TEST(number_in(rows("reconciliation.certificates").at(0), "height") == 1);
 }
 
+BOOST_AUTO_TEST_CASE(anyone_can_order_all_tables_but_only_at_the_newest_block) {
+  BOOST_TEST(certify("desk", "*.*", 1).why == outcome::out_of_range);
+  BOOST_TEST(certify("desk", "*.*", 0, "shop").why == outcome::forbidden);
+  BOOST_TEST(certify("desk", "*.*").why == outcome::done);
+}
+
 BOOST_AUTO_TEST_CASE(an_account_orders_again_when_a_quorum_has_signed_or_an_hour_has_passed) {
   BOOST_TEST(attest("hq") == outcome::not_found);
   BOOST_TEST(certify("hq", "shop.orders").why == outcome::done);
