@@ -180,7 +180,7 @@ result<token_list> token_list::parse(std::string_view text, const std::string& f
 
 result<token_list> token_list::load(const std::filesystem::path& file) {
   struct stat info {};
-  if (::stat(file.c_str(), &info) == 0 && (info.st_mode & 077) != 0)
+  if (::stat(file.c_str(), &info) == 0 && S_ISREG(info.st_mode) && (info.st_mode & 077) != 0)
     return make_error(errc::forbidden, file.string()
                                            + ": can be read by others; run: chmod 600 "
                                            + file.string());

@@ -54,12 +54,16 @@ struct descriptor {
 } // namespace
 
 result<signing_key> signing_key::load(const std::filesystem::path& file) {
-  descriptor input{::open(file.c_str(), O_RDONLY | O_CLOEXEC)};
+  // Without O_NONBLOCK, opening a FIFO would block until it has a writer.
+  descriptor input{::open(file.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK)};
   if (input.number < 0)
     return make_error(errc::not_found, "cannot read the key file " + file.string() + ": "
                                            + std::strerror(errno));
   struct stat info {};
-  if (::fstat(input.number, &info) != 0 || (info.st_mode & 077) != 0)
+  if (::fstat(input.number, &info) != 0 || !S_ISREG(info.st_mode))
+    return make_error(errc::bad_config,
+                      "the key file " + file.string() + " is not a regular file");
+  if ((info.st_mode & 077) != 0)
     return make_error(errc::forbidden, "the key file " + file.string()
                                            + " is readable by other users; run: chmod 600 "
                                            + file.string());

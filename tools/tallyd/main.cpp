@@ -135,8 +135,12 @@ int check(const configs::node_config& config) {
       return config_error(parsed.error());
   const auto tokens = configs::token_list::load(config.gateway.tokens_file);
   if (!tokens) return config_error(tokens.error());
+  for (const auto& file : {config.gateway.tls_certificate, config.gateway.tls_key})
+    if (!file.empty())
+      if (const auto read = configs::read_bounded(file); !read)
+        return config_error(read.error());
   for (const auto& each : config.reconciles)
-    for (const auto& file : {each.token_file, each.map, each.database_password_file})
+    for (const auto& file : {each.token_file, each.map, each.database_password_file, each.ca})
       if (!file.empty())
         if (const auto read = configs::read_bounded(file); !read)
           return config_error(make_error(read.error().code, "reconcile " + each.name + ": "

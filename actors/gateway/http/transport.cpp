@@ -78,6 +78,13 @@ private:
   const bool is_client_;
 };
 
+/// OpenSSL would wait forever for a FIFO, and read a device without end.
+result<void> refuse_special_file(const std::filesystem::path& file) {
+  if (std::error_code unknown; exists(file, unknown) && !is_regular_file(file, unknown))
+    return make_error(errc::bad_config, file.string() + ": is not a regular file");
+  return {};
+}
+
 } // namespace
 
 std::unique_ptr<transport> plain_transport(tcp::socket socket) {
@@ -90,6 +97,7 @@ std::unique_ptr<transport> tls_transport(tcp::socket socket, std::shared_ptr<ssl
 }
 
 result<std::shared_ptr<ssl::context>> client_tls(const std::string& authorities) {
+  TALLYMESH_CHECK(refuse_special_file(authorities));
   auto made = std::make_shared<ssl::context>(ssl::context::tls_client);
   SSL_CTX_set_min_proto_version(made->native_handle(), TLS1_2_VERSION);
   made->set_verify_mode(ssl::verify_peer);
@@ -112,6 +120,8 @@ std::optional<std::chrono::sys_seconds> expiry_of(ssl::context& tls) {
 result<std::shared_ptr<ssl::context>> load_tls(const std::filesystem::path& certificate,
                                                const std::filesystem::path& key,
                                                bool asks_for_certificate) {
+  TALLYMESH_CHECK(refuse_special_file(certificate));
+  TALLYMESH_CHECK(refuse_special_file(key));
   auto made = std::make_shared<ssl::context>(ssl::context::tls_server);
   if (SSL_CTX_set_min_proto_version(made->native_handle(), TLS1_2_VERSION) != 1)
     return make_error(errc::bad_config, "this OpenSSL does not support TLS 1.2");

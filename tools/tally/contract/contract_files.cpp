@@ -1,5 +1,6 @@
 #include "tools/tally/contract/contract_files.hpp"
 
+#include "configs/document.hpp"
 #include "contracts/lua/loading/source_map.hpp"
 #include "contracts/lua/program.hpp"
 #include "tools/tally/output.hpp"
@@ -76,14 +77,10 @@ return {
 }
 
 result<std::string> read_contract_file(const std::string& file) {
-  constexpr auto most = contracts::max_source_bytes;
-  std::ifstream in(file, std::ios::binary);
-  if (!in) return make_error(errc::not_found, "cannot read " + file + "; check the file name");
-  std::string text(most + 1, '\0');
-  in.read(text.data(), static_cast<std::streamsize>(text.size()));
-  if (in.bad()) return make_error(errc::storage, "reading " + file + " failed");
-  text.resize(static_cast<std::size_t>(in.gcount()));
-  if (text.size() > most)
+  auto text = configs::read_bounded(file, contracts::max_source_bytes);
+  if (!text && text.error().code == errc::not_found)
+    return make_error(errc::not_found, "cannot read " + file + "; check the file name");
+  if (!text && text.error().code == errc::too_large)
     return make_error(errc::too_large,
                       file + " is larger than 192 KiB, the limit for contracts");
   return text;

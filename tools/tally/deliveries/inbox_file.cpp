@@ -9,6 +9,7 @@
 #include <fcntl.h>
 #include <filesystem>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 namespace tallymesh::tally {
@@ -50,6 +51,8 @@ result<inbox_file> inbox_file::open(const std::string& path, std::string_view in
   const int file = ::open(path.c_str(), O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
   if (file < 0) return failed(path);
   inbox_file made(path, std::string(inbox), file);
+  if (struct stat info{}; ::fstat(file, &info) != 0 || !S_ISREG(info.st_mode))
+    return make_error(errc::bad_config, path + ": is not a regular file");
   if (::flock(file, LOCK_EX | LOCK_NB) != 0)
     return make_error(errc::conflict, path + ": another process is writing to this file");
   TALLYMESH_CHECK(made.read_all());
