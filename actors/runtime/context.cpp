@@ -285,7 +285,8 @@ result<context_ptr> open_context(configs::node_config config, const start_listen
   made->in_force.begin(std::move(rules));
   TALLYMESH_CHECK(enter_epoch(*made));
   if (!votes.lost.empty() && made->epoch()->newest.find(config.self)) {
-    spdlog::error(
+    spdlog::log(
+        votes.is_expected ? spdlog::level::warn : spdlog::level::err,
         "{}. This node only observes until the mesh has accepted a new vote key from it",
         votes.lost);
     made->board.observes(votes.lost);

@@ -66,9 +66,23 @@ static std::optional<std::uint64_t> starts_of(const configs::node_config& config
   return file ? starts : 0; // unreadable: it has started, but the number is unknown
 }
 
+/// `tally restore` and `tally node join` write one of two words behind the number.
+static std::string planned_loss(const configs::node_config& config) {
+  std::ifstream file(config.starts_file());
+  std::string starts, word;
+  file >> starts >> word;
+  return word == "restored"  ? "this node was restored from a backup"
+         : word == "rekeyed" ? "this node's keys were replaced"
+                             : "";
+}
+
 result<opened_votes> open_votes(const configs::node_config& config, std::uint32_t epoch,
                                 const std::optional<signing_key>& first, bool has_blocks) {
   const auto directory = config.data_directory / "votes";
+  std::error_code unknown;
+  if (exists(config.starts_file(), unknown) && !is_regular_file(config.starts_file(), unknown))
+    return make_error(errc::bad_config,
+                      config.starts_file().string() + ": is not a regular file");
   const auto used = starts_of(config);
   const bool has_run = has_blocks || used;
   vote_keys keys(config);
@@ -80,12 +94,12 @@ result<opened_votes> open_votes(const configs::node_config& config, std::uint32_
     return out.log->begin(config.self, used.value_or(0));
   };
   // A key without its log must not get a new one.
-  std::error_code unknown;
   if (!exists(directory / "data.mdb", unknown)) TALLYMESH_CHECK(keys.destroy_all());
   auto starts = begin(has_run);
   if (!starts
       && (starts.error().code == errc::not_found || starts.error().code == errc::damaged)) {
-    out = {nullptr, starts.error().context};
+    const auto planned = planned_loss(config);
+    out = {nullptr, planned.empty() ? starts.error().context : planned, !planned.empty()};
     TALLYMESH_CHECK(keys.destroy_all());
     for (const auto& each : std::filesystem::directory_iterator(directory, unknown))
       std::filesystem::remove(each, unknown);

@@ -33,6 +33,7 @@ struct opened_votes {
   std::unique_ptr<storage::vote_log> log;
   std::string
       lost; ///< why the log was replaced by an empty one without keys; empty if it was not
+  bool is_expected = false; ///< `tally restore` or a rekey has caused this
 };
 /// S16.2. Only a node that has never run gets `first`, the key of genesis. Errors: those of
 /// vote_log, except not_found and damaged.

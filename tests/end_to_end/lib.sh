@@ -80,7 +80,7 @@ token_of() { cat "$mesh/$1/admin.token"; }
 link_address_of() { grep -A 3 "^name = \"$1\"" "$mesh/genesis.toml" | sed -n 's/^address = "\(.*\)"/\1/p'; }
 
 # status_of NODE: one line of JSON.
-status_of() { "$tally" status --url "$(url_of "$1")" --token "$(token_of "$1")" -o json 2> /dev/null; }
+status_of() { "$tally" status --url "$(url_of "$1")" --token "$(token_of "$1")" -o json 2> /dev/null || [ $? -eq 1 ]; }
 status_has() { status_of "$1" | grep -qF -e "$2"; }
 
 # has_new_vote_key NODE: since it has lost its votes.

@@ -277,6 +277,10 @@ BOOST_AUTO_TEST_CASE(a_changed_record_is_found) {
   const auto seen =
       converse(*this, {"why", "use platform; ledger; use hq"}, "changed_record.txt");
   BOOST_TEST(holds(seen, "platform: differs from the others in table divisions.streets"));
+  const auto compared = run(std::string(TALLY_PROGRAM)
+                            + " compare --node hq --within 120 --mesh " + mesh.string());
+  BOOST_TEST(compared.code == 1);
+  BOOST_TEST(holds(compared.text, "platform differs in divisions.streets"), compared.text);
   // The role `read` sees the node and the table, but not the key of the row.
   restrict_operators();
   std::string hidden;

@@ -64,11 +64,12 @@ add_library(tallymesh_tally STATIC $<TARGET_OBJECTS:tallymesh_tally_rows>
   reconcile/tolerance.cpp
   reconcile/workbook.cpp
   request_signer.cpp
+  tls.cpp
 )
 tallymesh_cold_target(tallymesh_tally)
 target_link_libraries(tallymesh_tally
   PUBLIC tallymesh_command_line tallymesh_gateway_json tallymesh_text Boost::json
-  PRIVATE spdlog::spdlog PkgConfig::expat PkgConfig::libzip tallymesh_database PkgConfig::sodium PkgConfig::utf8proc PkgConfig::xlsxwriter tallymesh_http Threads::Threads)
+  PRIVATE spdlog::spdlog PkgConfig::expat PkgConfig::libzip tallymesh_database PkgConfig::sodium PkgConfig::utf8proc PkgConfig::xlsxwriter tallymesh_http OpenSSL::SSL OpenSSL::Crypto Threads::Threads)
 
 # The shell: an operator's end of the links, and all commands of it.
 add_library(tallymesh_shell STATIC
@@ -101,6 +102,7 @@ add_executable(tally
   commands/call.cpp
   commands/changes.cpp
   commands/certificate.cpp
+  commands/compare.cpp
   commands/console.cpp
   commands/contract.cpp
   commands/contract_files.cpp

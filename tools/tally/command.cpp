@@ -4,7 +4,9 @@
 #include "tools/tally/output.hpp"
 
 #include <CLI/CLI.hpp>
+#include <fcntl.h>
 #include <iostream>
+#include <unistd.h>
 
 namespace tallymesh::tally {
 
@@ -30,6 +32,13 @@ std::string footer(const std::string& more, const std::vector<std::string>& exam
 
 std::string with_default(const std::string& kind, const std::string& value) {
   return value.empty() ? kind : kind + " (default " + value + ")";
+}
+
+/// A closed standard stream would give its number to the next file or socket, which would then
+/// get our output. This makes writing to it fail instead.
+void occupy_closed_streams() {
+  for (const int number : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO})
+    if (::fcntl(number, F_GETFD) < 0) (void)::open("/dev/null", O_RDONLY);
 }
 
 } // namespace
@@ -182,6 +191,15 @@ std::string command::suggestion(int argc, const char* const* argv) const {
 }
 
 int command::run(int argc, const char* const* argv) {
+  occupy_closed_streams();
+  const int code = parse_and_run(argc, argv);
+  if (std::cout.flush() || code == static_cast<int>(exit_code::failed)) return code;
+  return static_cast<int>(report(make_error(
+      errc::storage, "cannot write to standard output; the command was run, but its output is "
+                     "incomplete")));
+}
+
+int command::parse_and_run(int argc, const char* const* argv) {
   try {
     state_->app->parse(argc, argv);
   } catch (const CLI::ParseError& failure) {

@@ -68,14 +68,15 @@ public:
   /// For a program without subcommands. `footer` ends its help.
   void on_start(std::string footer, action what);
 
-  /// Parses the command line and runs the command. Prints help, version and usage errors. Only
-  /// for the top-level program.
+  /// Parses the command line and runs the command. Prints help, version and usage errors. Fails
+  /// if standard output could not be written. Only for the top-level program.
   int run(int argc, const char* const* argv);
 
 private:
   struct state;
   void declare_output(const std::vector<std::string>& formats, const std::string& help);
   explicit command(std::unique_ptr<state> made);
+  int parse_and_run(int argc, const char* const* argv);
   std::string suggestion(int argc, const char* const* argv) const;
   std::unique_ptr<state> state_;
 };
@@ -89,8 +90,9 @@ exit_code report_absence(const error& failure);
 void add_init(command& program);
 void add_processes(command& program); ///< up, down
 void add_backup(command& program);    ///< backup, restore
-void add_status(command& program);    ///< status, compare
-void add_store(command& program);     ///< store, delete
+void add_status(command& program);
+void add_compare(command& program);
+void add_store(command& program); ///< store, delete
 void add_upgrade(command& program);
 void add_reconcile(command& program);
 void add_export(command& program);

@@ -32,6 +32,9 @@ node_digest node_digest::from(std::string node, const result<json::value>& answe
 
 namespace {
 
+/// Instead of a digest, from a node that cannot read the table.
+constexpr std::string_view damaged = "damaged";
+
 /// The most frequent value; the first one in case of a tie.
 template <class T, class Of>
 T most_common(const std::vector<node_digest>& nodes, Of of) {
@@ -51,6 +54,7 @@ std::optional<table_state> state_of(const node_digest& x, const std::string& tab
 
 std::string records_text(const std::optional<table_state>& x) {
   if (!x) return "no such table";
+  if (x->digest == damaged) return "its stored rows are damaged";
   const auto digest = x->digest.empty() ? "" : ", digest " + x->digest.substr(0, 12);
   return std::to_string(x->records) + " records" + digest;
 }
@@ -72,18 +76,20 @@ node_comparison compare(std::vector<node_digest> nodes) {
   if (nodes.size() == 1 && out.differences.empty())
     out.differences.push_back("there is no other node to compare " + nodes.front().node
                               + " with");
-  if (nodes.empty() || !out.differences.empty()) return out;
+  std::erase_if(nodes, [](const auto& x) { return x.failure.has_value(); });
+  if (nodes.empty()) return out;
   const auto height = most_common<std::uint64_t>(nodes, [](const auto& x) { return x.height; });
   for (const auto& each : nodes)
     if (each.height != height)
       out.differences.push_back(each.node + " is at height " + std::to_string(each.height)
                                 + ", others at " + std::to_string(height));
-  if (!out.differences.empty()) return out;
+  std::erase_if(nodes, [&](const auto& x) { return x.height != height; });
+  const auto not_compared = out.differences.size();
   const bool same_salt = have_same_salt(nodes);
   if (!same_salt)
     for (auto& each : nodes)
       for (auto& [name, state] : each.tables)
-        state.digest.clear();
+        if (state.digest != damaged) state.digest.clear();
 
   std::set<std::string> tables;
   for (const auto& each : nodes)
@@ -93,7 +99,8 @@ node_comparison compare(std::vector<node_digest> nodes) {
     const auto usual = most_common<std::optional<table_state>>(
         nodes, [&](const auto& x) { return state_of(x, table); });
     for (const auto& each : nodes)
-      if (const auto own = state_of(each, table); own != usual)
+      if (const auto own = state_of(each, table);
+          own != usual || (own && own->digest == damaged))
         out.differences.push_back(each.node + " differs in " + table + ": " + records_text(own)
                                   + ", others " + records_text(usual));
   }
@@ -105,8 +112,8 @@ node_comparison compare(std::vector<node_digest> nodes) {
                                 + each.execution.substr(0, 12) + ", others "
                                 + execution.substr(0, 12));
   out.identical = same_salt && out.differences.empty();
-  out.complete = same_salt || !out.differences.empty();
-  if (!out.complete)
+  out.complete = out.identical || out.differences.size() > not_compared;
+  if (!out.complete && !same_salt)
     out.differences.push_back("the nodes have different signatures of block "
                               + std::to_string(height)
                               + "; compare again after the next block");

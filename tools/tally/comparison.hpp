@@ -14,7 +14,7 @@ struct table_state {
   auto operator<=>(const table_state&) const = default;
 };
 
-/// The answer of one node to GET /v1/digest, or the error.
+/// The answer of one node to GET /v1/digest or to an order for all tables, or the error.
 struct node_digest {
   std::string node;
   std::optional<error> failure;
@@ -28,13 +28,13 @@ struct node_digest {
 
 struct node_comparison {
   bool identical = false;
-  /// Otherwise the tables could not be compared: fewer than two nodes answered, or their
-  /// heights or salts differ.
+  /// All nodes are identical, or a difference was found. Otherwise some could not be compared:
+  /// they did not answer, or their heights or salts differ.
   bool complete = false;
   std::vector<std::string> differences; ///< one line for each
 };
 
-/// Reports the nodes that differ from the majority.
+/// Reports the nodes that differ from the majority, and those that could not be compared.
 node_comparison compare(std::vector<node_digest> nodes);
 
 /// The sum of all balances in one currency, such as "0.0000". Nothing if a balance is not a

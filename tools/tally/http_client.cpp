@@ -1,8 +1,10 @@
 #include "tools/tally/http_client.hpp"
 
 #include "actors/gateway/http/client_connection.hpp"
+#include "tools/tally/tls.hpp"
 
 #include <boost/asio/io_context.hpp>
+#include <boost/asio/ssl/context.hpp>
 #include <charconv>
 
 namespace tallymesh::tally {
@@ -81,11 +83,12 @@ struct http_client::state {
   }
   error failed(const error_code& code) const {
     const auto what = connection->describe(code);
-    const bool is_untrusted = what.starts_with("cannot establish TLS");
-    return make_error(
-        errc::unavailable,
-        target.url() + ": " + what
-            + (is_untrusted ? " (use --ca to name the certificate to trust)" : ""));
+    const auto advice = !what.starts_with("cannot establish TLS") ? ""
+                        : target.pinned_certificate.empty()
+                            ? " (use --ca to name the certificate to trust)"
+                            : " (expected " + target.pinned_certificate
+                                  + "; if that file is new, send HUP to tallyd)";
+    return make_error(errc::unavailable, target.url() + ": " + what + advice);
   }
 
   result<void> connect(std::chrono::milliseconds timeout) {
@@ -96,12 +99,21 @@ struct http_client::state {
                         target.url() + ": cannot find the host: " + code.message());
     if (!connection && target.tls) {
       TALLYMESH_TRY(auto tls, tallymesh::gateway::client_tls(target.ca_file));
+      if (!target.pinned_certificate.empty())
+        TALLYMESH_CHECK(pin_certificate(*tls->native_handle(), target.pinned_certificate));
       connection.emplace(io, std::move(tls), target.host);
     }
     if (!connection) connection.emplace(io, nullptr, target.host);
-    code = wait([&](auto done) { connection->connect(found, timeout, done); });
-    if (code) return failed(code);
-    return {};
+    // One at a time, so that an address that never answers does not use up the time of all.
+    std::string failures;
+    for (const auto& address : found) {
+      code = wait([&](auto done) { connection->connect({address}, timeout, done); });
+      if (!code) return {};
+      if (found.size() == 1) return failed(code);
+      failures += (failures.empty() ? "at " : "; at ") + address.address().to_string() + ", "
+                  + failed(code).context;
+    }
+    return make_error(errc::unavailable, failures);
   }
 
   tallymesh::gateway::client_request made_from(const http_request& what) const {

@@ -22,6 +22,8 @@ struct http_target {
   std::string token;                                ///< bearer token; may be empty
   std::string ca_file;                              ///< PEM; empty: the system's certificates
   std::shared_ptr<request_signer> signer = nullptr; ///< of operations, if they are to be signed
+  std::string pinned_certificate =
+      {}; ///< PEM file; if set, only this one is trusted, for any host
 
   std::string url() const;
   /// Accepts "http://host:port" and "https://host:port", without path, query or user.

@@ -50,6 +50,7 @@ int main(int argc, char** argv) {
   using namespace tallymesh;
   // A closed pipe (`tally list ... | head`) is reported as an error, not by SIGPIPE.
   std::signal(SIGPIPE, SIG_IGN);
+  std::signal(SIGXFSZ, SIG_IGN); // and a file size limit like a full disk
   initialise_crypto();
   try {
     tally::command program("tally", "Create, run and query a Tallymesh mesh.",
@@ -60,6 +61,7 @@ int main(int argc, char** argv) {
     tally::add_upgrade(program);
     tally::add_backup(program);
     tally::add_status(program);
+    tally::add_compare(program);
     tally::add_console(program);
     tally::add_store(program);
     tally::add_reconcile(program);

@@ -17,6 +17,7 @@ result<std::string> kept_token(const std::filesystem::path& directory,
                                const std::string& account) {
   const auto file = token_file(directory, account);
   auto text = configs::read_bounded(file);
+  if (!text && text.error().code != errc::not_found) return text.error();
   if (!text)
     return make_error(errc::not_found,
                       "no token of " + account + " is kept in " + directory.string()
@@ -40,9 +41,8 @@ result<gateway> gateway_of(const std::filesystem::path& directory, const place& 
   if (out.target.host == "::") out.target.host = "::1";
   out.target.port = config.gateway.listen.port;
   out.target.tls = config.gateway.uses_tls();
-  // The node is on this machine: trust its own certificate.
-  if (out.target.tls)
-    out.target.ca_file = where.ca.empty() ? config.gateway.tls_certificate.string() : where.ca;
+  // The certificate need not name the address at which this machine reaches its own node.
+  out.target.pinned_certificate = config.gateway.tls_certificate;
   TALLYMESH_TRY(auto signer, signer_of(where));
   out.target.signer = std::move(signer);
   out.target.token = where.token;
@@ -94,7 +94,7 @@ void place::declare(command& to, bool with_node) {
             "Key file of the account, to sign operations. Needed at another node than the "
             "account's own",
             "TALLYMESH_KEY");
-  to.option("--ca", ca, "CA certificate file for https");
+  to.option("--ca", ca, "CA certificate file for --url with https");
 }
 
 result<std::vector<std::string>> nodes_here(const std::filesystem::path& directory,

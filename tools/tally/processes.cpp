@@ -109,7 +109,12 @@ result<node_process> node_process::start(const fs::path& node_directory,
     return make_error(errc::storage, "cannot start " + program.string() + " with its log in "
                                          + log.string() + ": " + std::strerror(failed));
   node_process started(pid, ::pidfd_open(pid, 0));
-  std::ofstream(pid_file(node_directory), std::ios::trunc) << pid << '\n';
+  const auto noted =
+      configs::replace_file(pid_file(node_directory), std::to_string(pid) + "\n");
+  if (!noted) { // `tally down` would not find it
+    started.send(SIGTERM);
+    return noted.error();
+  }
   return started;
 }
 

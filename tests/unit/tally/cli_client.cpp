@@ -151,6 +151,13 @@ BOOST_AUTO_TEST_CASE(nodes_at_other_heights_or_without_an_answer_are_not_compare
              == "not compared|there is no other node to compare a with");
 }
 
+BOOST_AUTO_TEST_CASE(a_node_without_an_answer_does_not_hide_a_difference_of_the_others) {
+  const auto silent = node_digest::from("c", make_error(errc::unavailable, "gone"));
+  BOOST_TEST(
+      all(compare({at("a", 5, "e", 3, "d"), at("b", 5, "x", 3, "d"), silent}))
+      == "different|c did not answer: gone|b differs in its execution digest: x, others e");
+}
+
 BOOST_AUTO_TEST_CASE(digests_with_different_salts_are_not_compared) {
   auto a = at("a", 5, "e", 3, "d"), b = at("b", 5, "e", 3, "D");
   b.salt_digest = "other";

@@ -42,7 +42,7 @@ public:
     // First, so that an interrupted restore cannot use old votes either.
     if (!fs::exists(node_.vote_key_mark)) {
       fs::create_directories(node_.vote_key_mark.parent_path());
-      TALLYMESH_CHECK(membership::reject_old_votes(node_.vote_key_mark));
+      TALLYMESH_CHECK(membership::reject_old_votes(node_.vote_key_mark, "restored"));
     }
     TALLYMESH_CHECK(install(work.path));
     notes_.push_back(from_.node + outlook());

@@ -4,6 +4,7 @@
 #include "tools/tally/output.hpp"
 
 #include <iostream>
+#include <unistd.h>
 
 namespace tallymesh::tally {
 
@@ -100,6 +101,29 @@ std::optional<configs::token_day> last_day_of(const account_options& options) {
   return configs::token_day(today + std::chrono::days(options.days));
 }
 
+/// Checked first, because a new token ends the former one.
+result<void> check_saving(const account_options& options, const gateway& at) {
+  if (!options.save) return {};
+  if (at.directory.empty())
+    return make_error(errc::bad_config, "--save needs a mesh directory, not --url");
+  if (::access(at.directory.c_str(), W_OK) == 0) return {};
+  return make_error(errc::storage, "--save cannot write in " + at.directory.string());
+}
+
+error lost_token(const account_options& options, const std::string& cause) {
+  return make_error(errc::storage,
+                    cause + ", so the new token of " + options.name
+                        + " is lost, and no former one is valid. An administrator creates "
+                          "another with `tally account token "
+                        + options.name + "`, if necessary with --file");
+}
+
+/// After a token was printed.
+exit_code confirm_output(const account_options& options) {
+  if (std::cout.flush() || (options.save && options.tokens_file.empty())) return exit_code::ok;
+  return report(lost_token(options, "cannot write to standard output"));
+}
+
 result<std::string> new_token(const account_options& options, const gateway& at,
                               http_client& client) {
   auto path = "/v1/accounts/" + url_encoded(options.name) + "/token";
@@ -107,9 +131,9 @@ result<std::string> new_token(const account_options& options, const gateway& at,
   TALLYMESH_TRY(const auto answer, post_json(client, path, ""));
   auto token = text_at(answer, "token");
   if (!options.save) return token;
-  if (at.directory.empty())
-    return make_error(errc::bad_config, "--save needs a mesh directory, not --url");
-  TALLYMESH_CHECK(configs::replace_file(token_file(at.directory, options.name), token + "\n"));
+  const auto saved =
+      configs::replace_file(token_file(at.directory, options.name), token + "\n");
+  if (!saved) return lost_token(options, saved.error().context);
   return token;
 }
 
@@ -130,10 +154,12 @@ exit_code run_token(const account_options& options, const invocation& args) {
         configs::renew_token(options.tokens_file, options.name, last_day_of(options));
     if (!token) return report(token.error());
     std::cout << *token << '\n';
-    return exit_code::ok;
+    return confirm_output(options);
   }
   const auto at = find_gateway(options.where);
   if (!at) return report(at.error());
+  if (const auto possible = check_saving(options, *at); !possible)
+    return report(possible.error());
   http_client client(at->target);
   const auto token = new_token(options, *at, client);
   if (!token) return report(token.error());
@@ -141,7 +167,7 @@ exit_code run_token(const account_options& options, const invocation& args) {
     print_json(json::value{{"account", options.name}, {"node", at->node}, {"token", *token}});
   else
     print_token(options, *at, *token);
-  return exit_code::ok;
+  return confirm_output(options);
 }
 
 // --- accounts
@@ -150,6 +176,8 @@ exit_code run_add(const account_options& given, const invocation& args) {
   auto options = given;
   const auto at = own_gateway(given, options.name);
   if (!at) return report(at.error());
+  if (const auto possible = check_saving(options, *at); !possible)
+    return report(possible.error());
   json::object arguments{{"name", options.name}, {"admin", options.admin}};
   if (!options.key_file.empty()) {
     const auto key = public_key_in(options.key_file);
@@ -170,12 +198,12 @@ exit_code run_add(const account_options& given, const invocation& args) {
     print_json(json::value{{"account", options.name + "@" + at->node},
                            {"height", number_at(*receipt, "height")},
                            {"token", *token}});
-    return exit_code::ok;
+    return confirm_output(options);
   }
   std::cout << "added " << options.name << '@' << at->node << " at height "
             << number_at(*receipt, "height") << '\n';
   print_token(options, *at, *token);
-  return exit_code::ok;
+  return confirm_output(options);
 }
 
 /// Changes one thing and prints `done`, such as "disabled li-na@hq at height 17".

@@ -5,13 +5,23 @@
 
 namespace tallymesh::tally {
 
+/// A browser is usually on another machine than a node that listens on all addresses.
+static std::string browser_url(const gateway& at) {
+  if (at.directory.empty()) return at.target.url();
+  auto target = at.target;
+  if (const auto config = configs::load_node(at.directory / "node.toml");
+      config && !config->gateway.listen.is_loopback() && !config->gateway.hosts.empty())
+    target.host = config->gateway.hosts.front();
+  return target.url();
+}
+
 static exit_code run_console(const place& where, const invocation& args) {
   const auto at = find_gateway(where);
   if (!at) return report(at.error());
   http_client client(at->target);
   const auto made = post_json(client, "/v1/session/link", "");
   if (!made) return report(made.error());
-  const auto url = at->target.url(), link = url + text_at(*made, "path");
+  const auto url = browser_url(*at), link = url + text_at(*made, "path");
   if (args.json())
     print_json(json::value{{"console", url + "/"}, {"link", link}});
   else

@@ -3,6 +3,7 @@
 #include "tools/tally/commands/contract.hpp"
 #include "tools/tally/contract/contract_files.hpp"
 #include "tools/tally/contract/proposals.hpp"
+#include "tools/tally/membership/overview.hpp"
 #include "tools/tally/output.hpp"
 
 #include <algorithm>
@@ -186,10 +187,14 @@ result<json::value> proposal_in_force(http_client& client, const std::string& co
   return with_votes(client, *found);
 }
 
-/// Whether the mesh has only this node.
-bool is_only_node(http_client& client) {
-  const auto status = get_json(client, "/v1/status");
-  return status && number_at(*status, "peers_total", 1) == 0;
+/// The members of the mesh that are not among `gateways`.
+result<std::vector<std::string>> unasked_members(const place& where,
+                                                 const std::vector<gateway>& gateways) {
+  TALLYMESH_TRY(const auto now, membership::find_overview(where));
+  std::vector<std::string> asked{text_at(now.answer, "node")};
+  for (const auto& each : gateways)
+    asked.push_back(each.node);
+  return now.members_besides(asked);
 }
 
 /// Asks all nodes, because a single node could be wrong.
@@ -222,9 +227,13 @@ exit_code run_verify(const contract_options& options, const invocation& args) {
                      said.empty() ? "-" : said.substr(0, 16),
                      cell(verdict, match ? colour::green : colour::red)});
   }
-  const bool alone = answers.size() == 1 && same == 1 && !is_only_node(clients.front());
-  const bool verified = same == answers.size() && !alone;
-  const auto ended = verified ? exit_code::ok : alone ? exit_code::failed : exit_code::differs;
+  const auto unasked = unasked_members(options.where, *gateways);
+  if (!unasked) return report(unasked.error());
+  const bool is_partial = same == answers.size() && !unasked->empty();
+  const bool verified = same == answers.size() && !is_partial;
+  const auto ended = verified     ? exit_code::ok
+                     : is_partial ? exit_code::failed
+                                  : exit_code::differs;
   const auto proposal =
       knows == nullptr ? json::value() : proposal_in_force(*knows, options.name);
   if (!proposal) return report(proposal.error());
@@ -232,6 +241,7 @@ exit_code run_verify(const contract_options& options, const invocation& args) {
     print_json({{"file_digest", wanted},
                 {"same", verified},
                 {"nodes", nodes},
+                {"not_asked", json::array(unasked->begin(), unasked->end())},
                 {"proposal", *proposal}});
     return ended;
   }
@@ -249,8 +259,9 @@ exit_code run_verify(const contract_options& options, const invocation& args) {
   const auto name = printable(options.name);
   if (verified)
     std::cout << name << " on all nodes is identical to this file\n";
-  else if (alone)
-    std::cout << "only one node was asked; there " << name << " is identical to this file\n";
+  else if (is_partial)
+    std::cout << printable(joined(*unasked)) << " cannot be asked from here; on the others, "
+              << name << " is identical to this file. `tally compare` covers all nodes\n";
   else if (other > 0 || same == 0)
     std::cout << name << " is not identical to this file on all nodes\n";
   else

@@ -90,6 +90,7 @@ exit_code export_table(export_options& options, const std::string& full_name) {
     if (!file) return report(make_error(errc::storage, "cannot write " + path));
   }
   std::ostream& out = file.is_open() ? file : std::cout;
+  const auto unwritable = "cannot write " + (file.is_open() ? path : "to standard output");
   if (csv) {
     out << "\xEF\xBB\xBF"; // spreadsheets then read Chinese text
     for (const auto& each : columns)
@@ -106,7 +107,7 @@ exit_code export_table(export_options& options, const std::string& full_name) {
           out << (csv ? csv_line(row, columns) : json_line(row, columns)) << '\n';
           ++count;
         }
-        if (!out.flush()) return make_error(errc::storage, "the output cannot be written");
+        if (!out.flush()) return make_error(errc::storage, unwritable);
         return {};
       });
   if (!height) return report(height.error());

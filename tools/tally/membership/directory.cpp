@@ -6,6 +6,7 @@
 #include <cstring>
 #include <fcntl.h>
 #include <fstream>
+#include <sstream>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -131,8 +132,7 @@ std::string toml_quoted(std::string_view text) {
   return out += '"';
 }
 
-std::string node_toml(const std::string& name, std::uint16_t gateway_port,
-                      const public_key& operator_key, bool may_act) {
+std::string node_toml(const std::string& name, std::uint16_t gateway_port) {
   return "# The node " + name
          + ". configs/README.md describes every key; paths are relative to this file.\n"
            "node = "
@@ -147,11 +147,12 @@ std::string node_toml(const std::string& name, std::uint16_t gateway_port,
          + std::to_string(gateway_port)
          + "\"\ntokens_file = \"tokens\"\n\n[log]\nlevel = \"info\"\n\n# Operators can inspect "
            "this node with `tally shell` (role read), or also restart actors and cut links "
-           "(role control).\n[[operator]]\nname = \"operator\"\nkey = \""
-         + operator_key.hex()
-         + "\"\n"
-           "role = \""
-         + (may_act ? "control" : "read") + "\"\n";
+           "(role control).\n";
+}
+
+std::string operator_toml(const std::string& name, const public_key& key, bool may_act) {
+  return "[[operator]]\nname = " + toml_quoted(name) + "\nkey = " + toml_quoted(key.hex())
+         + "\nrole = " + toml_quoted(may_act ? "control" : "read") + "\n";
 }
 
 /// Only the token's hash is in the node's file. `tally` finds the token itself beside it.
@@ -195,16 +196,15 @@ result<void> listen_at(const fs::path& directory, configs::endpoint address) {
   return configs::replace_file(file, text);
 }
 
-result<void> reject_old_votes(const fs::path& starts_file) {
+result<void> reject_old_votes(const fs::path& starts_file, const std::string& cause) {
   std::int64_t known = 0;
-  std::ifstream(starts_file) >> known;
+  if (const auto text = configs::read_bounded(starts_file)) std::istringstream(*text) >> known;
   // No node starts once a millisecond, so the time is above any count that is not known here.
   const std::int64_t now_ms =
       std::chrono::system_clock::now().time_since_epoch() / std::chrono::milliseconds(1);
-  return configs::replace_file(starts_file,
-                               std::to_string(std::max(known, now_ms) + std::uint64_t{1})
-                                   + " starts: restored or rekeyed. Keep this file, so that "
-                                     "old vote keys are not used.\n");
+  return configs::replace_file(
+      starts_file, std::to_string(std::max(known, now_ms) + std::uint64_t{1}) + " " + cause
+                       + "\nKeep this file, so that old vote keys are not used.\n");
 }
 
 } // namespace tallymesh::tally::membership

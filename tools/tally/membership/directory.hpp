@@ -21,8 +21,9 @@ result<void> make_directory(const fs::path& directory, fs::perms mode);
 result<void> make_token(const fs::path& directory);
 
 std::string toml_quoted(std::string_view text);
-std::string node_toml(const std::string& name, std::uint16_t gateway_port,
-                      const public_key& operator_key, bool may_act);
+std::string node_toml(const std::string& name, std::uint16_t gateway_port);
+/// An entry for the end of `node_toml`.
+std::string operator_toml(const std::string& name, const public_key& key, bool may_act);
 /// Sets a key in a TOML text and keeps all other lines. `table` is empty for the top level.
 std::string with_setting(std::string text, const std::string& table, const std::string& key,
                          const std::string& literal);
@@ -30,7 +31,7 @@ std::string with_setting(std::string text, const std::string& table, const std::
 result<void> listen_at(const fs::path& directory, configs::endpoint address);
 
 /// S16.2: raises the count of starts above that of any vote log. So the node destroys its vote
-/// keys at its next start, wherever its data is.
-result<void> reject_old_votes(const fs::path& starts_file);
+/// keys at its next start, wherever its data is. `cause`: "restored" or "rekeyed", for its log.
+result<void> reject_old_votes(const fs::path& starts_file, const std::string& cause);
 
 } // namespace tallymesh::tally::membership

@@ -96,10 +96,11 @@ static result<void> create_node(const fs::path& mesh, const invitation& x) {
   std::erase(ports, address->port);
   TALLYMESH_CHECK(make_directory(directory, fs::perms::owner_all));
   TALLYMESH_CHECK(make_token(directory));
-  return write_file(
-      directory / next_config,
-      node_toml(x.node, ports[0], key.public_part(), operator_may_act(mesh, key.public_part())),
-      0644);
+  return write_file(directory / next_config,
+                    node_toml(x.node, ports[0])
+                        + operator_toml("operator", key.public_part(),
+                                        operator_may_act(mesh, key.public_part())),
+                    0644);
 }
 
 result<invitation> prepare(const fs::path& mesh, invitation wanted) {
@@ -185,7 +186,8 @@ result<void> join(const fs::path& mesh, const json::value& welcome) {
   TALLYMESH_TRY(const auto key, configs::read_bounded(directory / next_key));
 
   // Each step can be repeated after an interruption.
-  if (sent.purpose == "rekey") TALLYMESH_CHECK(reject_old_votes(config.starts_file()));
+  if (sent.purpose == "rekey")
+    TALLYMESH_CHECK(reject_old_votes(config.starts_file(), "rekeyed"));
   fs::remove(config.vote_key_file);
   if (!exists(config.epochs_file()) || file_size(config.epochs_file()) < epochs.size())
     TALLYMESH_CHECK(configs::replace_file(config.epochs_file(), epochs));

@@ -14,13 +14,15 @@ bool is_voter(const json::value& node) {
   return role == "voter" || role == "leaving";
 }
 
-static cell state_of(const json::value& node) {
+cell state_of(const json::value& node) {
   const auto state = text_at(node, "state"), role = text_at(node, "role");
   if (role == "retired") return flag_at(node, "up") ? "still running" : "-";
   if (role == "observer" && state.empty()) return "unknown here";
+  if (state == "runs_twice") return {"runs twice", colour::red};
   if (!flag_at(node, "up")) return {"not connected", colour::red};
   if (state.empty()) return {"joining", colour::yellow};
   if (state == "observing") return {"has no vote key", colour::yellow};
+  if (state == "halted" || state == "silent" || state == "differs") return {state, colour::red};
   if (state != "ok") return {state == "catching_up" ? "catching up" : state, colour::yellow};
   if (!is_voter(node)) return {"observes", colour::green};
   return flag_at(node, "votes") ? cell("votes", colour::green)
@@ -42,6 +44,26 @@ std::vector<std::string> overview::missing() const {
   for (const auto& each : nodes())
     if (is_voter(each) && !flag_at(each, "votes"))
       out.push_back(text_at(each, "node") + " (" + state_of(each).text + ")");
+  return out;
+}
+
+std::vector<std::string> overview::members() const { return members_besides({}); }
+
+std::vector<std::string>
+overview::members_besides(const std::vector<std::string>& asked) const {
+  std::vector<std::string> out;
+  for (const auto& each : nodes())
+    if (auto name = text_at(each, "node");
+        (is_voter(each) || text_at(each, "role") == "observer")
+        && std::ranges::count(asked, name) == 0)
+      out.push_back(std::move(name));
+  return out;
+}
+
+std::vector<std::string> overview::twins() const {
+  std::vector<std::string> out;
+  for (const auto& each : nodes())
+    if (text_at(each, "state") == "runs_twice") out.push_back(text_at(each, "node"));
   return out;
 }
 
@@ -92,6 +114,12 @@ result<std::vector<gateway>> answering_gateways(const place& where,
   for (const auto& each : ranked)
     out.push_back(each.second);
   return out;
+}
+
+result<overview> find_overview(const place& where) {
+  TALLYMESH_TRY(const auto gateways, answering_gateways(where, ""));
+  http_client client(gateways.front().target);
+  return read_overview(client);
 }
 
 std::string tolerance_text(std::int64_t voters, std::int64_t alive) {
@@ -195,7 +223,10 @@ result<exit_code> list_nodes(const place& where, const invocation& args) {
   TALLYMESH_TRY(const bool verified, verify_epochs(where, client, now));
   TALLYMESH_TRY(const auto votes, open_votes(client, now));
   const auto quorum = number_at(now.answer, "quorum");
-  const auto code = now.alive() < quorum ? exit_code::differs : exit_code::ok;
+  const bool is_stuck = text_at(now.answer, "verdict") == "no_progress";
+  const auto code = now.alive() < quorum || is_stuck || !now.twins().empty()
+                        ? exit_code::differs
+                        : exit_code::ok;
   if (args.json()) {
     auto& out = now.answer.as_object();
     out["tolerance"] = tolerance_json(now.voters(), now.alive());
@@ -220,12 +251,18 @@ result<exit_code> list_nodes(const place& where, const invocation& args) {
                                        by.size(), quorum, joined(by)))
               << '\n';
   }
-  if (now.has_survivors())
+  if (!now.twins().empty()) // its links come and go, so a quorum may only seem to be lost
+    std::cout << "Runs twice: " << printable(joined(now.twins()))
+              << ". Stop one of the two processes.\n";
+  else if (now.has_survivors())
     std::cout
         << "The mesh continues with " << quorum
         << " survivors. Start the other voters, or replace them with `tally node rekey`.\n";
-  else if (code != exit_code::ok)
+  else if (now.alive() < quorum)
     print_lost_quorum(now);
+  if (is_stuck)
+    std::cout << "Operations are waiting, but no block becomes final; `tally shell --all -c "
+                 "why` names the cause.\n";
   return code;
 }
 

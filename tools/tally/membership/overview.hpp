@@ -8,6 +8,8 @@ namespace tallymesh::tally::membership {
 
 constexpr std::int64_t faulty_of(std::int64_t voters) { return (voters - 1) / 3; }
 bool is_voter(const json::value& node);
+/// Such as "votes" or "not connected".
+cell state_of(const json::value& node);
 
 struct overview {
   json::value answer;
@@ -20,6 +22,12 @@ struct overview {
   std::int64_t alive() const;
   /// The other voters, each with the reason.
   std::vector<std::string> missing() const;
+  /// The voters and observers.
+  std::vector<std::string> members() const;
+  /// Those of them that are not in `asked`.
+  std::vector<std::string> members_besides(const std::vector<std::string>& asked) const;
+  /// The nodes that run twice.
+  std::vector<std::string> twins() const;
   bool has_survivors() const { return number_at(answer, "survivors") > 0; }
 };
 
@@ -31,6 +39,9 @@ result<std::string> read_epochs(http_client& client);
 /// The gateways that answer: voters first, and `subject` last among them. Only one with --node
 /// or --url.
 result<std::vector<gateway>> answering_gateways(const place& where, const std::string& subject);
+
+/// The overview of the first of `answering_gateways`.
+result<overview> find_overview(const place& where);
 
 /// "4 voters (n), 1 may be faulty (f), quorum 3; 4 alive, 1 more may fail"
 std::string tolerance_text(std::int64_t voters, std::int64_t alive);

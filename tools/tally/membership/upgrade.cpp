@@ -109,12 +109,10 @@ std::string restart_advice(const membership::overview& now, bool same_protocol) 
          + joined(now.missing()) + ". Order: " + order + ".";
 }
 
-void print_takeover(const json::array& checked, const membership::overview& now,
-                    const std::string& advice) {
+void print_takeover(const json::array& checked, const std::vector<std::string>& elsewhere,
+                    const membership::overview& now, const std::string& advice) {
   std::vector<std::vector<cell>> lines;
-  auto elsewhere = restart_order(now);
   for (const auto& each : checked) {
-    std::erase(elsewhere, text_at(each, "node"));
     lines.push_back(
         {text_at(each, "node"), text_at(each, "version", "-"),
          cell(text_at(each, "finding"), flag_at(each, "ready") ? colour::green : colour::red)});
@@ -122,7 +120,11 @@ void print_takeover(const json::array& checked, const membership::overview& now,
   for (const auto& each : elsewhere)
     lines.push_back({each, "-", "unknown: run this command on its host"});
   print_table(std::cout, {{"node"}, {"runs"}, {"can this release take over?"}}, lines);
-  std::cout << '\n' << printable(advice) << '\n';
+  std::cout << '\n';
+  if (!elsewhere.empty())
+    std::cout << "Not checked: " << printable(joined(elsewhere))
+              << ". Begin only when the check has passed on their hosts, too.\n";
+  std::cout << printable(advice) << '\n';
   if (text_at(now.answer, "vm") != contracts::carried_vms().back().version)
     std::cout << "When all nodes run this release, select its VM: tally upgrade --vm "
               << newest_vm << '\n';
@@ -147,41 +149,56 @@ result<exit_code> check_upgrade(const place& where, const invocation& args) {
   }
   const auto advice = restart_advice(now, same_protocol);
   const auto order = restart_order(now);
+  auto elsewhere = order;
+  for (const auto& each : checked)
+    std::erase(elsewhere, text_at(each, "node"));
   if (args.json())
     print_json({{"ready", ready},
+                {"not_checked", json::array(elsewhere.begin(), elsewhere.end())},
                 {"nodes", checked},
                 {"order", json::array(order.begin(), order.end())},
                 {"all_at_once", !same_protocol},
                 {"advice", advice}});
   else
-    print_takeover(checked, now, advice);
+    print_takeover(checked, elsewhere, now, advice);
   return ready ? exit_code::ok : exit_code::differs;
 }
 
 // --- vote
 
+struct vm_survey {
+  std::vector<std::string> asked, lacking;
+};
+
 /// Of the nodes that this machine can ask.
-result<std::vector<std::string>> nodes_without(const vm_id& vm, const place& where) {
+result<vm_survey> survey_nodes(const vm_id& vm, const place& where) {
   TALLYMESH_TRY(const auto gateways, find_gateways(where));
   auto clients = clients_of(gateways);
-  std::vector<std::string> all;
-  for (const auto& each : ask_all(clients, "/v1/status"))
-    if (each && !runs_vm(*each, vm)) all.push_back(text_at(*each, "node"));
-  return all;
+  vm_survey out;
+  for (const auto& each : ask_all(clients, "/v1/status")) {
+    if (!each) continue;
+    out.asked.push_back(text_at(*each, "node"));
+    if (!runs_vm(*each, vm)) out.lacking.push_back(out.asked.back());
+  }
+  return out;
 }
 
 result<exit_code> select_vm(const upgrade_options& given, const invocation& args) {
   const auto& vm = contracts::carried_vms().at(given.vm - oldest_vm);
   membership::node_change change(given.change, args);
   TALLYMESH_CHECK(change.connect());
-  TALLYMESH_TRY(const auto lacking, nodes_without(vm, given.change.where));
+  TALLYMESH_TRY(const auto survey, survey_nodes(vm, given.change.where));
   const auto& now = change.now();
   const auto make_plan = [&] {
+    const auto unasked = now.members_besides(survey.asked);
     return membership::plan{
-        fmt::format("run contracts with \"{}\" (now \"{}\"); a node without this VM will stop",
-                    vm.version, text_at(now.answer, "vm")),
+        fmt::format(
+            "run contracts with \"{}\" (now \"{}\"); a node without this VM will stop{}",
+            vm.version, text_at(now.answer, "vm"),
+            unasked.empty() ? "" : "; not checked from here: " + joined(unasked)),
         now.voters(), now.alive(),
-        lacking.empty() ? "" : "install this release first on " + joined(lacking)};
+        survey.lacking.empty() ? ""
+                               : "install this release first on " + joined(survey.lacking)};
   };
   if (!change.show_plan(make_plan)) return change.code();
   if (text_at(now.answer, "next_vm", text_at(now.answer, "vm")) != vm.version) {

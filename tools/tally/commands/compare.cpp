@@ -1,0 +1,307 @@
+// `tally compare`. If the mesh directory has all members, it asks each for its digests.
+// Otherwise it orders them through the chain, which needs only one node.
+#include "contracts/builtin/reconciliation.hpp"
+#include "messages/base/limits.hpp"
+#include "tools/tally/comparison.hpp"
+#include "tools/tally/membership/overview.hpp"
+#include "tools/tally/operations.hpp"
+#include "tools/tally/output.hpp"
+
+#include <algorithm>
+#include <iostream>
+#include <set>
+
+namespace tallymesh::tally {
+
+namespace {
+
+struct compare_options {
+  place where;
+  std::uint64_t within_s = 30;
+};
+
+/// With more tables, each one gets a line instead of a column.
+constexpr std::size_t max_table_columns = 5;
+
+std::string records_of(const node_digest& x, const std::string& table) {
+  const auto found = x.tables.find(table);
+  return found == x.tables.end() ? "-" : grouped(found->second.records);
+}
+
+/// One line for each table, one column for each node.
+void print_tables(const std::vector<node_digest>& nodes, const std::set<std::string>& tables) {
+  std::vector<column> columns = {{"table"}};
+  for (const auto& each : nodes)
+    columns.push_back({each.node, true});
+  std::vector<std::vector<cell>> lines;
+  for (const auto& name : tables) {
+    auto& line = lines.emplace_back();
+    line.emplace_back(name);
+    for (const auto& each : nodes)
+      line.emplace_back(records_of(each, name));
+  }
+  print_table(std::cout, columns, lines);
+  std::cout << '\n';
+}
+
+void print_comparison(const std::vector<node_digest>& nodes, const node_comparison& verdict) {
+  std::set<std::string> tables;
+  for (const auto& each : nodes)
+    for (const auto& [name, ignored] : each.tables)
+      tables.insert(name);
+  if (tables.size() > max_table_columns) {
+    print_tables(nodes, tables);
+    tables.clear();
+  }
+  std::vector<column> columns = {{"node"}, {"height", true}};
+  for (const auto& each : tables)
+    columns.push_back({each, true});
+  columns.push_back({"records", true});
+  columns.push_back({"execution"});
+  std::vector<std::vector<cell>> lines;
+  for (const auto& each : nodes) {
+    auto& line = lines.emplace_back();
+    line.emplace_back(each.node);
+    line.emplace_back(each.failure ? "-" : grouped(each.height));
+    for (const auto& name : tables)
+      line.emplace_back(records_of(each, name));
+    std::uint64_t sum = 0;
+    for (const auto& [name, state] : each.tables)
+      sum += state.records;
+    line.emplace_back(each.failure ? "-" : grouped(sum));
+    line.emplace_back(each.failure ? "-" : each.execution.substr(0, 12));
+  }
+  print_table(std::cout, columns, lines);
+  std::cout << '\n';
+  if (verdict.identical)
+    std::cout << painted(colour::green, "identical") << '\n';
+  else
+    std::cout << painted(colour::red, verdict.complete ? "different" : "not compared") << '\n';
+  for (const auto& each : verdict.differences)
+    std::cout << "  " << printable(each) << '\n';
+}
+
+json::value as_json(const std::vector<node_digest>& nodes, const node_comparison& verdict) {
+  json::array list;
+  for (const auto& each : nodes) {
+    json::array tables;
+    for (const auto& [name, state] : each.tables)
+      tables.push_back({{"table", name}, {"records", state.records}, {"digest", state.digest}});
+    list.push_back({{"node", each.node},
+                    {"height", each.height},
+                    {"salt_digest", each.salt_digest},
+                    {"execution", each.execution},
+                    {"tables", std::move(tables)}});
+    if (each.failure) list.back().get_object()["error"] = each.failure->context;
+  }
+  json::array differences;
+  for (const auto& each : verdict.differences)
+    differences.emplace_back(each);
+  return {{"verdict", verdict.identical  ? "identical"
+                      : verdict.complete ? "different"
+                                         : "not compared"},
+          {"nodes", std::move(list)},
+          {"differences", std::move(differences)}};
+}
+
+/// One line for each currency whose balances on this node do not add up to zero.
+std::vector<std::string> false_books(const std::string& node, http_client& client) {
+  std::vector<std::string> found;
+  const auto unreadable = [&](const error& why) {
+    found.push_back(node + ": cannot read the accounts: " + why.context);
+    return found;
+  };
+  const auto currencies = list_table(client, "settlement.currencies", "", 1000);
+  if (!currencies) return unreadable(currencies.error());
+  for (const auto& each : *currencies) {
+    const auto name = text_at(each, "currency");
+    // Up to 1,000 rows are one page, so that all balances have the same height.
+    const auto accounts = list_table(client, "settlement.accounts",
+                                     where_text({{"currency", name}}), limits::max_members);
+    if (!accounts) return unreadable(accounts.error());
+    const auto sum = sum_of_balances(*accounts);
+    if (sum != "0.0000")
+      found.push_back(node + ": the balances in " + name + " add up to "
+                      + sum.value_or("an invalid number") + ", expected 0");
+  }
+  return found;
+}
+
+class mesh_comparison {
+public:
+  mesh_comparison(const compare_options& options, gateway own, membership::overview members)
+      : own_(std::move(own)), client_(own_.target), overview_(std::move(members)),
+        deadline_(std::chrono::steady_clock::now() + std::chrono::seconds(options.within_s)) {}
+
+  void ask_each(const std::vector<gateway>& gateways) {
+    auto clients = clients_of(gateways);
+    repeat([&] {
+      // A node reads all rows to compute its digest, which can take long.
+      const auto answers = ask_all(clients, "/v1/digest", {std::chrono::seconds(120)});
+      nodes.clear();
+      for (std::size_t i = 0; i < answers.size(); ++i)
+        nodes.push_back(node_digest::from(gateways[i].node, answers[i]));
+      verdict = compare(nodes);
+      return verdict.complete
+             || std::ranges::count(answers, true, &result<json::value>::has_value) < 2;
+    });
+    for (std::size_t i = 0; verdict.complete && i < clients.size(); ++i)
+      if (!nodes[i].failure) check_books(gateways[i].node, clients[i]);
+  }
+
+  result<void> ask_through_chain() {
+    result<std::string> id = std::string();
+    repeat([&] {
+      id = order();
+      return id || id.error().code != errc::overloaded;
+    });
+    result<bool> is_done = true;
+    if (id)
+      repeat([&] {
+        is_done = collect(*id);
+        return !is_done || *is_done;
+      });
+    else
+      for (const auto& name : overview_.members())
+        nodes.push_back(node_digest::from(name, make_error(errc::unavailable, state_of(name))));
+    if (!is_done) return is_done.error();
+    verdict = compare(nodes);
+    if (!id) verdict.differences.insert(verdict.differences.begin(), id.error().context);
+    add_attested_differences();
+    if (id && verdict.complete) check_books(own_.node, client_);
+    return {};
+  }
+
+  std::vector<node_digest> nodes;
+  node_comparison verdict;
+
+private:
+  void repeat(const std::function<bool()>& is_done) {
+    using namespace std::chrono;
+    progress bar("asked", 0);
+    std::uint64_t asked = 0;
+    poll_until(ceil<milliseconds>(deadline_ - steady_clock::now()), milliseconds(200), [&] {
+      bar.update(++asked, "waiting for all nodes");
+      return is_done();
+    });
+  }
+
+  std::string state_of(const std::string& name) const {
+    return own_.node + " sees it as \"" + membership::state_of(overview_.node(name)).text
+           + "\"";
+  }
+
+  /// Returns the id of the order. Errors: overloaded if a later attempt can succeed.
+  result<std::string> order() {
+    TALLYMESH_TRY(overview_, membership::read_overview(client_));
+    if (overview_.alive() < number_at(overview_.answer, "quorum"))
+      return make_error(errc::overloaded,
+                        "the others cannot be asked, because " + own_.node + " sees no quorum");
+    // The nodes add a secret salt, so this one need not be random.
+    TALLYMESH_TRY(const auto receipt, perform(client_, "reconciliation", "certify",
+                                              {{"table", contracts::reconciliation::all_tables},
+                                               {"salt", digest().hex()}}));
+    if (is_done(receipt)) return text_at(receipt, "id");
+    if (text_at(receipt, "detail") == "busy")
+      return make_error(errc::overloaded,
+                        "the nodes are still working on this account's last order");
+    return make_error(errc::conflict, "the order was refused: " + reason_of(receipt));
+  }
+
+  /// True if all members have answered.
+  result<bool> collect(const std::string& id) {
+    TALLYMESH_TRY(const auto rows,
+                  list_table(client_, contracts::reconciliation::signatures_table,
+                             where_text({{"id", id}})));
+    TALLYMESH_TRY(overview_, membership::read_overview(client_));
+    nodes.clear();
+    bool have_all_answered = true;
+    for (const auto& name : overview_.members()) {
+      const auto row =
+          std::ranges::find(rows, name, [](const auto& x) { return text_at(x, "by"); });
+      have_all_answered &= row != rows.end();
+      nodes.push_back(node_digest::from(
+          name, row == rows.end() ? make_error(errc::unavailable, state_of(name))
+                                  : parse_json(text_at(*row, "digests"))));
+    }
+    return have_all_answered;
+  }
+
+  /// A node that computes other results halts, so it answers no order. But it has signed them.
+  void add_attested_differences() {
+    for (const auto& each : nodes)
+      if (each.failure && text_at(overview_.node(each.node), "state") == "differs")
+        add_difference(each.node + " has signed another execution digest than " + own_.node);
+  }
+
+  void check_books(const std::string& node, http_client& client) {
+    for (auto& each : false_books(node, client))
+      add_difference(std::move(each));
+  }
+
+  void add_difference(std::string line) {
+    verdict.differences.push_back(std::move(line));
+    verdict.identical = false;
+    verdict.complete = true;
+  }
+
+  const gateway own_;
+  http_client client_;
+  membership::overview overview_;
+  const std::chrono::steady_clock::time_point deadline_;
+};
+
+/// Empty unless the account has a token for each member in the mesh directory.
+std::vector<gateway> gateways_of_all(const place& where, const membership::overview& now) {
+  if (!where.url.empty() || !where.token.empty() || !where.node.empty()) return {};
+  auto gateways = find_gateways(where);
+  if (!gateways) return {};
+  std::vector<std::string> names;
+  for (const auto& each : *gateways)
+    names.push_back(each.node);
+  return now.members_besides(names).empty() ? std::move(*gateways) : std::vector<gateway>();
+}
+
+result<exit_code> run_compare(const compare_options& options, const invocation& args) {
+  TALLYMESH_TRY(const auto answering, membership::answering_gateways(options.where, ""));
+  http_client client(answering.front().target);
+  TALLYMESH_TRY(const auto now, membership::read_overview(client));
+  mesh_comparison job(options, answering.front(), now);
+  if (const auto all = gateways_of_all(options.where, now); !all.empty())
+    job.ask_each(all);
+  else
+    TALLYMESH_CHECK(job.ask_through_chain());
+  if (args.json())
+    print_json(as_json(job.nodes, job.verdict));
+  else
+    print_comparison(job.nodes, job.verdict);
+  if (job.verdict.complete) return job.verdict.identical ? exit_code::ok : exit_code::differs;
+  if (job.nodes.size() < 2) return make_error(errc::unavailable, "the mesh has only one node");
+  return make_error(errc::unavailable,
+                    "not all nodes could be compared within " + std::to_string(options.within_s)
+                        + " s. Check `tally status` for a stopped node, stop writing, or use a "
+                          "higher --within");
+}
+
+} // namespace
+
+void add_compare(command& program) {
+  const auto options = std::make_shared<compare_options>();
+  auto& compared = program.add(
+      "compare",
+      "Check that all nodes have identical data.\nCompares all tables of all voters and "
+      "observers, and the digest of the complete history, at\none height, and checks that the "
+      "balances add up to zero. One account at one node is enough.\nPrints `identical`; or "
+      "`different` with the nodes and tables that differ (exit code 1); or\n`not compared` "
+      "with the nodes that did not answer (exit code 2).",
+      {"tally compare", "tally compare --mesh mesh --within 60 -o json",
+       "tally compare --url https://hq.example.com:8700 --token TOKEN"});
+  compared.option("--within", options->within_s, "Seconds to wait for all nodes", 0, 3600);
+  options->where.declare(compared, true);
+  compared.on_run([options](const invocation& args) {
+    const auto code = run_compare(*options, args);
+    return code ? *code : report(code.error());
+  });
+}
+
+} // namespace tallymesh::tally
