@@ -22,6 +22,8 @@ checked<void> open(transaction& tx, const value_map& given) {
   const std::string from(facts.who.node), id = facts.operation.hex();
   if (text_in(given, "to") == from || !is_present(tx.rules().mesh(), text_in(given, "to")))
     return refused("unknown_node");
+  if (static_cast<block_height>(number_in(given, "height")) > facts.height)
+    return refuse(outcome::out_of_range, "height");
   TALLYMESH_TRY(const auto others, tx.find(discrepancies_table, 0, {from, "open"}, most_open));
   if (others.size() == most_open) return refused("too_many");
   TALLYMESH_TRY(const auto same, tx.get(discrepancies_table, {id}));
@@ -58,8 +60,10 @@ checked<void> attach(transaction& tx, const value_map& discrepancy, const value_
   const auto* subject = tx.rules().find_table(name);
   if (subject == nullptr || name != text_in(discrepancy, "subject"))
     return refuse(outcome::unknown_table, name);
-  if (!tx.facts().caller.empty() || !may_read(*subject, who))
-    return refuse(outcome::forbidden, name);
+  // The outcome says whether the row exists. A store would say that, too.
+  const bool may_know =
+      may_read(*subject, who) || (author_may_read(*subject) && may_store(*subject, who));
+  if (!tx.facts().caller.empty() || !may_know) return refuse(outcome::forbidden, name);
   const auto& key = *find(given, "row_key")->as<bytes>();
   TALLYMESH_TRY(const auto held, tx.held(*subject, key));
   if (!held.row) return refuse(outcome::not_found, subject->name);

@@ -11,7 +11,7 @@ local note  = text{max=1000, min=1}
 local hash  = bytes{max=32, min=32}
 local count = int64{min=0}
 local signature = bytes{max=64, min=64}
-local values = text{max=60000} -- a JSON object of texts and nulls, by field
+local values = text{max=4000} -- a JSON object of texts and nulls, by field; short, because erasing pays for it
 local digests = optional(text{max=65000}) -- of each table, if all were ordered; JSON
 local anyone = { "anyone" }
 local answer = one_of{"ours_is_wrong", "yours_is_wrong", "explained"} -- said by the answering node

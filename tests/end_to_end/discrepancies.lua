@@ -10,5 +10,10 @@ return {
       read = everyone, store = everyone, delete = everyone, erase = { "hq" },
       hide = { price = { "author", "hq" }, margin = { "hq" } },
     },
+    notes = {
+      key    = { "id" },
+      fields = { id = text{max=64}, body = text{max=100} },
+      read = { "author", "hq" }, store = everyone,
+    },
   },
 }

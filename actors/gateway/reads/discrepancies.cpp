@@ -10,6 +10,7 @@
 
 #include <algorithm>
 #include <boost/json.hpp>
+#include <set>
 
 namespace tallymesh::gateway {
 
@@ -59,13 +60,15 @@ result<bytes> write_discrepancies(json_out& out, const std::string& body,
   return bytes();
 }
 
+/// Sorted, and each one once.
 std::vector<std::string_view> lines_in(std::string_view text) {
-  std::vector<std::string_view> lines;
+  std::set<std::string_view> lines;
   while (!text.empty()) {
-    lines.push_back(text.substr(0, text.find('\n')));
-    text.remove_prefix(std::min(lines.back().size() + 1, text.size()));
+    const auto line = text.substr(0, text.find('\n'));
+    lines.insert(line);
+    text.remove_prefix(std::min(line.size() + 1, text.size()));
   }
-  return lines;
+  return {lines.begin(), lines.end()};
 }
 
 /// The rows that a discrepancy names, as far as the reader may see them.
@@ -84,6 +87,9 @@ public:
       TALLYMESH_TRY(compared, row_at(*key, contracts::number_in(discrepancy_, "height")));
       TALLYMESH_TRY(current, row_at(*key, UINT64_MAX));
     }
+    for (auto* held : {&compared, &current})
+      if (held->row && !visible_.seen(held->created, *held->row)) held->row.reset();
+    if (!visible_.all() && !compared.row && !current.row) return {}; // keys can be confidential
     out.begin_object().field("key", key_text);
     write_fields(out.key("compared"), compared);
     write_fields(out.key("current"), current);
@@ -196,8 +202,10 @@ response read_discrepancy(const reading_call& call) {
   auto row =
       held->row ? visible_rows(call, table).seen(held->created, *held->row) : std::nullopt;
   if (!row) return no_such_row(table);
-  // It has keys only for accounts that may read its table.
-  const auto keys = lines_in(contracts::text_in(*row, "keys"));
+  const auto stored = contracts::stored_row(*held->row);
+  const auto* subject = call.find_table(contracts::text_in(stored, "subject"));
+  const auto keys =
+      lines_in(subject == nullptr ? std::string_view() : contracts::text_in(stored, "keys"));
   const auto after = number_in(call.what, "after", 0, 0, keys.size());
   if (const auto* bad = std::get_if<refusal>(&after)) return problem(*bad);
   std::string body;
@@ -205,7 +213,7 @@ response read_discrepancy(const reading_call& call) {
   out.begin_object().key("discrepancy").typed(*row).key("rows").begin_array();
   auto done = std::get<std::uint64_t>(after);
   if (done < keys.size()) {
-    disputed_rows rows(call, *row, *call.find_table(contracts::text_in(*row, "subject")));
+    disputed_rows rows(call, *row, *subject);
     const auto end = std::min<std::uint64_t>(keys.size(), done + usual_page);
     do {
       if (const auto written = rows.write(out, keys[done]); !written)

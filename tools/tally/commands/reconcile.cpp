@@ -87,6 +87,8 @@ result<void> write_corrections(const reconcile_options& options, const reconcile
   if (!out) return make_error(errc::storage, "cannot write " + options.corrections);
   std::cerr << options.corrections << ": rows to change: " << grouped(made.changed)
             << ", to add: " << grouped(made.added) << '\n';
+  if (made.added > 0 && !table->hidden.empty())
+    std::cerr << "in the rows to add, fields that you may not read are empty\n";
   using kind = row_difference::kind;
   name_rows(x, kind::only_yours, "only in yours");
   name_rows(x, kind::repeated, "in yours twice");
@@ -128,6 +130,8 @@ exit_code run_reconcile(const reconcile_options& options, const invocation& args
     std::cout << as_csv(*done);
   else
     print_reconciliation(std::cout, *done, options.rows);
+  if (args.output == output_format::csv && !not_compared(*done).empty())
+    std::cerr << printable(verdict_of(*done)) << '\n';
   if (!options.report.empty())
     if (const auto written = write_report(options.report, *done); !written)
       return report(written.error());

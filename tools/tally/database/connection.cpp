@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <charconv>
 #include <cmath>
+#include <strings.h>
 
 namespace tallymesh::tally::database {
 
@@ -19,6 +20,17 @@ result<std::unique_ptr<connection>> connect(std::string_view target,
   if (kind == "odbc") return connect_odbc(settings, password);
   return make_error(errc::bad_config,
                     "--db must begin with postgresql://, mysql://, sqlite3:// or odbc://");
+}
+
+bool begins_like_select(std::string_view sql) {
+  for (;;) {
+    sql.remove_prefix(std::min(sql.find_first_not_of(" \t\r\n("), sql.size()));
+    if (!sql.starts_with("-- ")) break;
+    sql.remove_prefix(std::min(sql.find_first_of("\r\n"), sql.size()));
+  }
+  return std::ranges::any_of(std::array<std::string_view, 2>{"select", "with"}, [&](auto word) {
+    return sql.size() > word.size() && ::strncasecmp(sql.data(), word.data(), word.size()) == 0;
+  });
 }
 
 // --- errors

@@ -23,6 +23,9 @@ struct releaser {
 template <class T, auto release>
 using handle = std::unique_ptr<T, releaser<release>>;
 
+/// Whether the first word is SELECT or WITH, after parentheses and lines of comment.
+bool begins_like_select(std::string_view sql);
+
 /// `message`: of the client library.
 error connection_failed(std::string_view message);
 error query_failed(std::string_view message);

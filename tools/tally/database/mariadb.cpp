@@ -25,7 +25,8 @@ constexpr const char* mariadb_session[] = {
 /// A column of a table has its bits in big-endian bytes. What an expression gives depends on
 /// the function and the server: MAX has digits, for example.
 cell mariadb_bits(const MYSQL_FIELD& field, std::string_view raw) {
-  if (field.org_table_length == 0)
+  if (field.org_table_length == 0 || (field.flags & BINARY_FLAG) != 0 // also behind a view
+      || raw.size() != (field.length + 7) / 8)
     return {cell_type::unreadable,
             "an expression of the type BIT has several readings; use CAST(... AS UNSIGNED)"};
   std::uint64_t number = 0;
@@ -88,6 +89,8 @@ public:
   ~mariadb() override { session_.reset(); }
 
   result<std::vector<std::string>> query(const std::string& sql) override {
+    // SET STATEMENT can lift the read-only mode, and OPTIMIZE returns columns.
+    if (!begins_like_select(sql)) return not_a_select();
     for (const auto* setting : mariadb_session)
       if (mysql_query(session_.get(), setting) != 0)
         return query_failed(mysql_error(session_.get()));

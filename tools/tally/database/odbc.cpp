@@ -71,10 +71,11 @@ public:
 
   result<std::vector<std::string>> query(const std::string& sql) override {
     // Some drivers run a statement in order to describe it, and some run several.
-    if (!odbc_matches(sql.substr(0, 200), R"(^[\s(]*(select|with)\b)")
-        || sql.find(';') < sql.find_last_not_of("; \t\r\n"))
+    if (!begins_like_select(sql) || sql.find(';') < sql.find_last_not_of("; \t\r\n"))
       return not_a_select();
     statement_ = odbc_allocate<SQL_HANDLE_STMT>(session_.get());
+    // Not every database knows this statement.
+    SQLExecDirect(statement_.get(), odbc_text("set transaction read only"), SQL_NTS);
     SQLSMALLINT count = 0;
     if (!SQL_SUCCEEDED(SQLExecDirect(statement_.get(), odbc_text(sql.c_str()), SQL_NTS))
         || !SQL_SUCCEEDED(SQLNumResultCols(statement_.get(), &count)))

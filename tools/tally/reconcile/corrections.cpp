@@ -28,11 +28,32 @@ new_values wanted_in(const reconcile_result& x, const row_difference& row) {
   return out;
 }
 
+/// The source is read once more, so a line may hold another row now.
+result<void> check_same_row(const reconcile_result& x, const contracts::table& table,
+                            const row_difference& row, std::string_view object) {
+  json::object key_fields;
+  const auto parsed = parse_json(object);
+  for (const auto number : table.key)
+    if (const auto* held = parsed ? member(*parsed, table.fields[number].name) : nullptr)
+      key_fields[table.fields[number].name] = *held;
+  value_map typed;
+  if (!tallymesh::gateway::read_fields(table, json::serialize(key_fields), false, typed))
+    if (const auto key = contracts::key_of(table, typed); key && *key == row.encoded_key)
+      return {};
+  return make_error(errc::conflict, "no corrections: the rows of " + x.file
+                                        + " or their order have changed; use ORDER BY in a "
+                                          "query, or compare an export");
+}
+
 /// For sources with columns.
 class csv_corrections {
 public:
-  csv_corrections(const reconcile_result& x, const contracts::table& table, row_reader reader)
-      : x_(x), table_(table), reader_(std::move(reader)), form_(reader_.form()) {
+  csv_corrections(const reconcile_result& x, const row_source& source,
+                  const contracts::table& table, row_reader reader)
+      : x_(x), source_(source), table_(table), reader_(std::move(reader)),
+        form_(reader_.form()),
+        types_(reader_.columns().size(),
+               reader_.is_query() ? cell_type::text : cell_type::untyped) {
     for (const auto& each : reader_.rules())
       columns_.push_back({column_form(each.rule), each.column});
   }
@@ -43,10 +64,14 @@ public:
     for (const auto& row : x_.differences) {
       const auto wanted = wanted_in(x_, row);
       if (wanted.empty()) continue;
+      own_cells cells(types_.size());
+      if (row.what == kind::different) {
+        TALLYMESH_CHECK(check_same_row(x_, table_, row, own_[row.line].object));
+        cells = std::move(own_[row.line].cells);
+      }
       ++(row.what == kind::different ? out_.changed : out_.added);
-      auto cells = row.what == kind::different ? std::move(own_[row.line])
-                                               : own_cells(reader_.columns().size());
       TALLYMESH_CHECK(correct(cells, wanted, row.key));
+      TALLYMESH_CHECK(adapt_to_database(cells));
       add(cells);
     }
     TALLYMESH_TRY(out_.text, text::encoded(out_.text, form_.encoding));
@@ -54,12 +79,16 @@ public:
   }
 
 private:
+  using cell_type = text::cell_type;
   using own_cells = std::vector<std::optional<std::string>>; ///< nothing: no value
 
   struct used_column {
     column_form form;
     std::size_t number;
-    text::cell_type type = text::cell_type::untyped; ///< of its last value
+  };
+  struct kept_row {
+    std::string object;
+    own_cells cells;
   };
 
   /// Learns the notations of the columns, and keeps the rows that differ.
@@ -71,35 +100,65 @@ private:
       if (!any) return {};
       const auto& row = reader_.cells();
       if (!row.problem.empty()) continue;
-      const auto cells = untyped_cells(reader_.rules(), row);
-      for (auto& [form, number, type] : columns_) {
-        if (form.rule().column.empty() || row.type(number) == text::cell_type::null) continue;
-        type = row.type(number);
-        if (type <= text::cell_type::number) form.learn(cells[number]);
-      }
+      // A database takes back what it has given; a file is read with the mapping again.
+      const auto cells =
+          reader_.is_query() ? untyped_cells({}, row) : untyped_cells(reader_.rules(), row);
+      for (auto& [form, number] : columns_)
+        if (!form.rule().column.empty() && row.type(number) <= cell_type::text)
+          form.learn(cells[number]);
       const auto kept = own_.find(row.line);
-      for (std::size_t i = 0; kept != own_.end() && i < cells.size(); ++i)
-        kept->second.push_back(row.type(i) == text::cell_type::null ? std::nullopt
-                                                                    : std::optional(cells[i]));
+      if (kept != own_.end()) kept->second.object = reader_.read(row).object;
+      for (std::size_t i = 0; i < cells.size(); ++i) {
+        const bool is_null = row.type(i) == cell_type::null;
+        if (reader_.is_query() && !is_null && row.type(i) != cell_type::unreadable)
+          types_[i] = row.type(i);
+        if (kept != own_.end())
+          kept->second.cells.push_back(is_null ? std::nullopt : std::optional(cells[i]));
+      }
     }
+  }
+
+  result<std::string> written(const used_column& column, const value& held) const {
+    const auto type = types_[column.number];
+    if (type <= cell_type::text) return column.form.write(held.to_text());
+    if (type == cell_type::datetime) return held.to_text();
+    if (const auto* flag = held.as<bool>();
+        flag && type == cell_type::number && !column.form.rule().values)
+      return *flag ? "1" : "0";
+    auto plain = column.form.rule();
+    plain.order = day_order::ymd;
+    plain.decimal_comma = false;
+    auto text = column_form(plain).write(held.to_text());
+    if (text && type == cell_type::local_datetime && text->ends_with('Z'))
+      return make_error(errc::bad_config, "its local time occurs twice");
+    return text;
   }
 
   result<void> correct(own_cells& cells, const new_values& wanted,
                        const std::string& key) const {
     for (const auto& [name, held] : wanted)
-      for (const auto& [form, number, type] : columns_) {
-        if (form.rule().field != name || form.rule().column.empty()) continue;
-        cells[number].reset();
+      for (const auto& column : columns_) {
+        if (column.form.rule().field != name || column.form.rule().column.empty()) continue;
+        cells[column.number].reset();
         if (held.is_null()) continue;
-        auto text = form.write(held.to_text());
+        auto text = written(column, held);
         if (!text) return failure(name, held, key, text.error().context);
-        cells[number] = std::move(*text);
+        cells[column.number] = std::move(*text);
       }
-    TALLYMESH_CHECK(check(cells, wanted, key));
-    for (const auto& [form, number, type] : columns_) { // a database would read `true` as 0
-      auto& cell = cells[number];
-      if (type == text::cell_type::number && (cell == "true" || cell == "false"))
-        cell = cell == "true" ? "1" : "0";
+    return check(cells, wanted, key);
+  }
+
+  /// A database would store the hexadecimal digits of bytes as they are.
+  result<void> adapt_to_database(own_cells& cells) const {
+    for (std::size_t i = 0; reader_.is_query() && i < cells.size(); ++i) {
+      if (types_[i] != cell_type::bytes || !cells[i]) continue;
+      if (!source_.query.connection.starts_with("postgres"))
+        return make_error(errc::unsupported,
+                          "no corrections: this database cannot load the bytes "
+                          "of column "
+                              + reader_.columns()[i]
+                              + " from CSV; select hex(...) of it instead");
+      cells[i]->insert(0, "\\x");
     }
     return {};
   }
@@ -107,13 +166,12 @@ private:
   /// Whether the mapping reads the row as the chain has it.
   result<void> check(const own_cells& cells, const new_values& wanted,
                      const std::string& key) const {
-    text::text_row written;
-    for (const auto& each : cells) {
-      written.cells.push_back(each ? std::string_view(*each) : "");
-      if (reader_.is_query())
-        written.types.push_back(each ? text::cell_type::text : text::cell_type::null);
+    text::text_row typed;
+    for (std::size_t i = 0; i < cells.size(); ++i) {
+      typed.cells.push_back(cells[i] ? std::string_view(*cells[i]) : "");
+      typed.types.push_back(cells[i] || !reader_.is_query() ? types_[i] : cell_type::null);
     }
-    const auto row = reader_.read(written);
+    const auto row = reader_.read(typed);
     value_map found;
     auto problem = row.problem;
     if (problem.empty())
@@ -165,15 +223,18 @@ private:
   }
 
   const reconcile_result& x_;
+  const row_source& source_;
   const contracts::table& table_;
   row_reader reader_;
   text::csv_form form_;
+  std::vector<cell_type> types_; ///< of the columns of a database; otherwise untyped
   std::vector<used_column> columns_;
-  std::map<std::size_t, own_cells> own_; ///< by line
+  std::map<std::size_t, kept_row> own_; ///< by line
   corrections out_;
 };
 
-result<corrections> json_corrections(const reconcile_result& x, row_reader reader) {
+result<corrections> json_corrections(const reconcile_result& x, const contracts::table& table,
+                                     row_reader reader) {
   std::map<std::size_t, json::object> own;
   for (const auto& each : x.differences)
     if (each.what == kind::different) own[each.line];
@@ -191,6 +252,8 @@ result<corrections> json_corrections(const reconcile_result& x, row_reader reade
     if (wanted.empty()) continue;
     ++(row.what == kind::different ? out.changed : out.added);
     auto object = row.what == kind::different ? std::move(own[row.line]) : json::object();
+    if (row.what == kind::different)
+      TALLYMESH_CHECK(check_same_row(x, table, row, json::serialize(object)));
     for (const auto& [name, held] : wanted)
       if (held.is_null())
         object.erase(name);
@@ -214,8 +277,8 @@ result<corrections> corrections_of(const reconcile_result& x, const row_source& 
   auto source = from;
   source.fields = table.fields;
   TALLYMESH_TRY(auto reader, row_reader::open(source));
-  if (!reader.has_columns()) return json_corrections(x, std::move(reader));
-  return csv_corrections(x, table, std::move(reader)).make();
+  if (!reader.has_columns()) return json_corrections(x, table, std::move(reader));
+  return csv_corrections(x, source, table, std::move(reader)).make();
 }
 
 } // namespace tallymesh::tally

@@ -12,8 +12,8 @@ namespace tallymesh::tally {
 namespace {
 
 constexpr std::size_t max_causes_for_node = 10;
-// Limits of reconciliation.open, in characters.
-constexpr std::size_t max_keys_bytes = 20'000, max_cause_bytes = 400;
+// Limits of reconciliation.lua.
+constexpr std::size_t max_keys_bytes = 20'000, max_cause_bytes = 400, max_values_bytes = 4000;
 
 struct question {
   std::string node, cause;
@@ -112,6 +112,11 @@ result<void> attach_values(const gateway& own_node, const std::string& table,
       values[each.field] =
           each.yours.is_null() ? json::value() : json::value(each.yours.to_text());
     if (values.empty()) continue; // only one side has the row
+    if (json::serialize(values).size() > max_values_bytes) {
+      std::cerr << "not attached, because they are too long: the values of "
+                << printable(row->key) << '\n';
+      continue;
+    }
     const json::object arguments{{"id", id},
                                  {"subject", table},
                                  {"row_key", to_hex(row->encoded_key)},

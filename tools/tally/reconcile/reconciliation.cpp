@@ -3,6 +3,7 @@
 #include "actors/gateway/json/json_in.hpp"
 #include "contracts/rows/row.hpp"
 #include "contracts/rows/table_source.hpp"
+#include "messages/base/json_keys.hpp"
 #include "messages/base/keys.hpp"
 #include "messages/encoding.hpp"
 #include "tools/tally/operations.hpp"
@@ -87,6 +88,9 @@ private:
       if (!hidden_.is_always_visible(name))
         return make_error(errc::forbidden, "cannot select by " + name
                                                + ", because you may not read it in all rows");
+      if (const auto* other = find(where_, name); other != nullptr && *other != wanted)
+        return make_error(errc::bad_config, "no row can have two values of " + name
+                                                + "; compare once for each value");
       put(where_, name, std::move(wanted));
     }
     for (const auto& [name, text] : what_.tolerance) {
@@ -97,7 +101,8 @@ private:
       if (!is_decimal_text(text) || text.starts_with('-'))
         return make_error(errc::bad_config,
                           "--tolerance of " + name + ": expected a number such as 0.01");
-      tolerance_.emplace(name, text);
+      if (!tolerance_.emplace(name, text).second)
+        return make_error(errc::bad_config, "--tolerance names " + name + " twice");
     }
     return {};
   }
@@ -136,6 +141,13 @@ private:
       TALLYMESH_CHECK(field_named(name));
     for (const auto& name : hidden_.in_all_rows)
       if (names.erase(name) > 0) out_.hidden.push_back(name);
+    for (const auto& [name, wanted] : where_)
+      if (!names.contains(name))
+        return make_error(
+            errc::bad_config,
+            "cannot select by " + name + ", because " + what_.from.name()
+                + " lacks it; if all its rows have one value, add it to a mapping: " + name
+                + " = { value = \"...\" }");
     out_.ignored = reader.unused_columns();
     for (const auto& field : table_->fields)
       if (names.contains(field.name))
@@ -195,7 +207,7 @@ private:
   /// as missing. A number that does not fit, such as 1.505 for two decimals, is still compared.
   void add_unreadable(const input_row& row, std::string problem, bool blank_is_missing) {
     value_map fields;
-    bool is_complete = row.problem.empty();
+    bool is_complete = row.problem.empty() && !repeated_key(row.object);
     auto parsed = parse_json(row.object);
     for (const auto& [name, given] :
          parsed && parsed->is_object() ? std::move(parsed->get_object()) : json::object()) {
@@ -500,6 +512,7 @@ private:
       chain_change change{number_at(each, "height"), number_at(each, "time_ms"),
                           text_at(each, "author"), text_at(each, "action"),
                           text_at(each, "operation")};
+      if (change.action == "delete" && flag_at(each, "erased")) change.action = "erase";
       if (static_cast<block_height>(change.height) > out_.height) continue;
       if (!x.last) x.last = change;
       if (own == own_rows_.end()) return {};

@@ -70,8 +70,7 @@ std::vector<std::pair<std::string, cause_group>> causes_of(const reconcile_resul
   return sorted;
 }
 
-/// The columns of the file that were not compared in all rows.
-static std::vector<std::string> not_compared(const reconcile_result& x) {
+std::vector<std::string> not_compared(const reconcile_result& x) {
   std::vector<std::string> names;
   for (const auto& each : x.hidden)
     names.push_back(each + " (you may not read it)");

@@ -13,6 +13,8 @@ std::string_view title_of(row_difference::kind x);
 
 /// "name: only the letter case differs"
 std::string cause_text(const row_difference& x);
+/// The columns of the file that were not compared in all rows, each with the reason.
+std::vector<std::string> not_compared(const reconcile_result& x);
 /// "equal", "3 differences; not compared: price"
 std::string verdict_of(const reconcile_result& x);
 

@@ -51,6 +51,9 @@ result<std::string> read_present_cell(const field_rule& rule, std::optional<fiel
   if (type == cell_type::untyped && text == unreadable_mark)
     return cell_fault("the original cell could not be read; enter its value");
   if (rule.values) return configs::read_value(rule, text);
+  if (type == cell_type::text
+      && rule.as == reading_as::automatic) // no spreadsheet has rounded it
+    return configs::read_value({.as = reading_as::text, .trim = rule.trim}, text);
   if (type == cell_type::number) return read_number_cell(rule, target, text);
   if (is_time_type(type)) return read_time_cell(rule, target, text, type);
   if (type == cell_type::bytes

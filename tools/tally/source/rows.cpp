@@ -198,9 +198,12 @@ text::csv_form row_reader::form() const {
 
 input_row row_reader::read(const text::text_row& cells) const {
   input_row row{cells.line, {}, cells.problem};
-  if (!row.problem.empty()) return row;
   for (std::size_t i = 0; i < rules_.size(); ++i) {
     const auto& [rule, column] = rules_[i];
+    // A separator too many or too few moves all cells but the first.
+    if (!cells.problem.empty()
+        && (column > 0 || cells.cells.empty() || !is_utf8(cells.cells[0])))
+      continue;
     // Without a mapping, the field decides whether an empty cell is missing or an empty text.
     const auto value = has_blank_cells() && configs::is_blank(cells.cells[column])
                            ? std::optional<std::string>(cells.cells[column])
