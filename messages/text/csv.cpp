@@ -28,15 +28,17 @@ void add_cell(text_row& row, std::string_view cell) {
 std::string column_fault(const text_row& names) {
   std::set<std::string_view> seen;
   for (const auto each : names.cells) {
-    if (each.empty() || each.size() > 64 || !is_utf8(each))
-      return "invalid field name, expected 1 to 64 bytes of UTF-8";
+    if (each.empty() || each.size() > 255 || !is_utf8(each))
+      return "invalid field name in column " + std::to_string(seen.size() + 1)
+             + ", expected 1 to 255 bytes of UTF-8";
     if (!seen.insert(each).second) return "the field " + std::string(each) + " appears twice";
   }
   return {};
 }
 
-result<csv_reader> csv_reader::open(text_stream text) {
+result<csv_reader> csv_reader::open(text_stream text, std::size_t header_line) {
   csv_reader out(std::move(text));
+  TALLYMESH_CHECK(out.skip_to_header(header_line));
   TALLYMESH_CHECK(out.read_format());
   TALLYMESH_CHECK(out.read_columns());
   return out;
@@ -45,6 +47,22 @@ result<csv_reader> csv_reader::open(text_stream text) {
 csv_form csv_reader::form() const {
   return {separator_, is_crlf_ ? "\r\n" : std::string(1, line_end_), text_.encoding(),
           text_.is_marked()};
+}
+
+/// Skips blank lines too, because the separator is taken from the next line.
+result<void> csv_reader::skip_to_header(std::size_t header_line) {
+  for (char last = 0;;) {
+    if (text_.ahead().empty()) {
+      TALLYMESH_TRY(const bool more, text_.more());
+      if (!more) return {};
+      continue;
+    }
+    const char c = text_.ahead().front();
+    if (c != '\r' && c != '\n' && line_ >= header_line) return {};
+    if (c == '\r' || (c == '\n' && last != '\r')) ++line_;
+    last = c;
+    text_.skip(1);
+  }
 }
 
 /// Finds the separator and the line end in the first line. Skips a line such as "sep=;".
@@ -115,6 +133,7 @@ result<bool> csv_reader::next(text_row& out) {
     text_.skip(size); // the cells stay valid until more text is read
     const bool is_blank = out.cells.size() == 1 && out.cells[0].empty() && row[0] != '"';
     if (is_blank) continue;
+    if (row.find('\0') != row.npos) note(out, nul_fault);
     check(out);
     return true;
   }

@@ -15,6 +15,9 @@ constexpr std::size_t max_row_bytes = 256 * 1024; ///< limit of an operation
 constexpr std::size_t max_fields = 1024;
 } // namespace row_limits
 
+/// In a text file, a NUL is padding or damage, or shows that the encoding is another one.
+constexpr std::string_view nul_fault = "the line contains a NUL character";
+
 /// Columns with such a name are not part of the data.
 inline bool is_remark(std::string_view column) { return column.starts_with('#'); }
 
@@ -58,8 +61,8 @@ std::string column_fault(const text_row& names);
 
 class csv_reader {
 public:
-  /// Reads the names of the columns. Errors: those of next.
-  static result<csv_reader> open(text_stream text);
+  /// Reads the names of the columns, from this line on. Errors: those of next.
+  static result<csv_reader> open(text_stream text, std::size_t header_line = 1);
 
   const std::vector<std::string>& columns() const { return columns_; }
   const std::string& encoding() const { return text_.encoding(); }
@@ -70,6 +73,7 @@ public:
 
 private:
   explicit csv_reader(text_stream text) : text_(std::move(text)) {}
+  result<void> skip_to_header(std::size_t header_line);
   result<void> read_format();
   result<void> read_columns();
   void check(text_row& row) const;

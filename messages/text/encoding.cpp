@@ -85,8 +85,9 @@ struct survey {
   /// Has a character that only UTF-8 writes like this: three bytes, or an accented letter
   /// beside a plain one.
   bool is_surely_utf8 = false;
-  std::uint64_t zeros_even = 0, zeros_odd = 0;
-  std::string sample; ///< the first characters outside ASCII
+  bool has_zero = false;
+  bool has_high_pair = false; ///< two bytes outside ASCII in a row
+  std::string sample;         ///< the first characters outside ASCII
   usage_count gb18030 = gb18030_usage(), big5 = big5_usage();
 };
 
@@ -119,12 +120,8 @@ void take_sample(std::string& sample, std::string_view text) {
 result<survey> survey_of(const byte_source& file) {
   survey found;
   std::string rest; // an incomplete character at the end of a block
-  std::uint64_t offset = 0;
   TALLYMESH_CHECK(each_block(file, [&](std::string_view block) {
-    if (block.find('\0') != block.npos)
-      for (std::size_t i = 0; i < block.size(); ++i)
-        if (block[i] == '\0') ++((offset + i) % 2 == 0 ? found.zeros_even : found.zeros_odd);
-    offset += block.size();
+    found.has_zero |= block.find('\0') != block.npos;
     take_sample(found.sample, block);
     if (found.is_utf8) {
       rest += block;
@@ -136,6 +133,9 @@ result<survey> survey_of(const byte_source& file) {
     if (!found.is_surely_utf8 || !found.is_utf8) {
       found.gb18030.add(block);
       found.big5.add(block);
+      const auto both_high = [](char a, char b) { return is_high(a) && is_high(b); };
+      found.has_high_pair =
+          found.has_high_pair || std::ranges::adjacent_find(block, both_high) != block.end();
     }
     return true;
   }));
@@ -153,6 +153,29 @@ result<bool> is_valid(const byte_source& file, const std::string& encoding) {
     return to_utf8.invalid_bytes() == 0;
   }));
   return rest.empty() && to_utf8.invalid_bytes() == 0;
+}
+
+/// In UTF-16, a zero byte completes each separator, quote and line end. In other files with a
+/// NUL, most of these have none. Nothing for such a file.
+result<std::optional<std::string>> utf16_variant(const byte_source& file) {
+  const auto is_delimiter = [](char c) {
+    return std::string_view(",;\t\r\n\"").find(c) != std::string_view::npos;
+  };
+  std::uint64_t offset = 0, delimiters = 0, little = 0, big = 0;
+  char last = 0;
+  TALLYMESH_CHECK(each_block(file, [&](std::string_view block) {
+    for (const char c : block) {
+      delimiters += is_delimiter(c);
+      if (offset++ % 2 == 1) {
+        little += c == 0 && is_delimiter(last);
+        big += last == 0 && is_delimiter(c);
+      }
+      last = c;
+    }
+    return true;
+  }));
+  if (2 * std::max(little, big) <= delimiters) return std::optional<std::string>();
+  return std::optional<std::string>(little > big ? "UTF-16LE" : "UTF-16BE");
 }
 
 std::string read_as(const std::string& encoding, std::string_view sample) {
@@ -184,12 +207,10 @@ result<recognised_encoding> recognise_encoding(const byte_source& file) {
   if (auto marked = marked_encoding({start.data(), size})) return *marked;
 
   TALLYMESH_TRY(auto found, survey_of(file));
-  // In UTF-16, every separator and line end has a zero byte.
-  if (found.zeros_even + found.zeros_odd > 0) {
-    const auto* name = found.zeros_odd > found.zeros_even ? "UTF-16LE" : "UTF-16BE";
-    TALLYMESH_TRY(const bool good, is_valid(file, name));
-    if (good) return recognised_encoding{name, 0};
-    return make_error(errc::malformed, "this is not a text file");
+  if (found.has_zero) {
+    TALLYMESH_TRY(const auto name, utf16_variant(file));
+    TALLYMESH_TRY(const bool is_utf16, name ? is_valid(file, *name) : false);
+    if (is_utf16) return recognised_encoding{*name, 0};
   }
   // Read as the wrong encoding, about half of the characters are rare.
   constexpr double likely = 0.7;
@@ -210,7 +231,12 @@ result<recognised_encoding> recognise_encoding(const byte_source& file) {
     return unclear(found.sample, "GB18030", "BIG5");
   if (maybe_gb18030 && (!maybe_big5 || gb18030 > big5))
     return recognised_encoding{"GB18030", 0};
+  // An accented letter before a plain one is a character of Big5 as well.
+  if (maybe_big5 && !found.has_high_pair) return unclear(found.sample, "BIG5", "WINDOWS-1252");
   if (maybe_big5) return recognised_encoding{"BIG5", 0};
+  if (found.has_zero)
+    return make_error(errc::malformed,
+                      "this is not a text file; if it is one, name its --encoding");
   return make_error(
       errc::malformed,
       "the text is neither UTF-8 nor UTF-16, GB18030 or Big5 as a whole. Name its "

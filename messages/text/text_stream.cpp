@@ -6,6 +6,8 @@
 #include <cstdio>
 #include <cstring>
 #include <fcntl.h>
+#include <map>
+#include <sys/stat.h>
 #include <unistd.h>
 
 namespace tallymesh::text {
@@ -47,7 +49,23 @@ byte_source source_of(std::shared_ptr<open_file> file) {
   };
 }
 
-constexpr auto input_name = "standard input";
+/// Returns the descriptor of a file without a name, which lives as long as the process.
+result<int> temporary_copy(const byte_source& input) {
+  const auto failure = [] {
+    return make_error(errc::storage, std::string("cannot be copied to a temporary file: ")
+                                         + std::strerror(errno));
+  };
+  std::FILE* const copy = std::tmpfile();
+  if (copy == nullptr) return failure();
+  std::string block(stream_block_bytes, '\0');
+  for (std::uint64_t offset = 0;;) {
+    TALLYMESH_TRY(const auto size, input(offset, block));
+    if (std::fwrite(block.data(), 1, size, copy) != size || std::fflush(copy) != 0)
+      return failure();
+    if (size == 0) return ::fileno(copy);
+    offset += size;
+  }
+}
 
 } // namespace
 
@@ -60,30 +78,22 @@ result<byte_source> open_bytes(const std::string& file) {
   return source_of(std::move(opened));
 }
 
-result<byte_source> standard_input(bool kept) {
-  if (!kept) return source_of(std::make_shared<open_file>(::dup(STDIN_FILENO)));
-  static std::shared_ptr<open_file> copy;
-  if (copy) return source_of(copy);
-  std::FILE* const temporary = std::tmpfile();
-  if (temporary == nullptr) return not_read(input_name, errc::storage);
-  copy = std::make_shared<open_file>(::dup(::fileno(temporary)));
-  std::fclose(temporary);
-  std::string block(stream_block_bytes, '\0');
-  for (;;) {
-    const auto size = ::read(STDIN_FILENO, block.data(), block.size());
-    if (size < 0 && errno == EINTR) continue;
-    if (size < 0) return not_read(input_name, errc::storage);
-    if (size == 0) return source_of(copy);
-    for (ssize_t done = 0; done < size;) {
-      const auto written =
-          ::write(copy->number(), block.data() + done, static_cast<std::size_t>(size - done));
-      if (written < 0 && errno != EINTR)
-        return make_error(errc::storage, std::string(input_name)
-                                             + ": cannot be copied to a temporary file: "
-                                             + std::strerror(errno));
-      done += std::max<ssize_t>(0, written);
-    }
-  }
+byte_source standard_input() {
+  return source_of(std::make_shared<open_file>(::dup(STDIN_FILENO)));
+}
+
+result<std::string> seekable_path(const std::string& file) {
+  static std::map<std::string, std::string> copies;
+  if (const auto found = copies.find(file); found != copies.end()) return found->second;
+  const bool is_input = file == "-";
+  struct stat status {};
+  if (!is_input && ::stat(file.c_str(), &status) == 0 && S_ISREG(status.st_mode)) return file;
+  TALLYMESH_TRY(const auto input, is_input ? standard_input() : open_bytes(file));
+  const auto copy = temporary_copy(input);
+  if (!copy)
+    return make_error(errc::storage,
+                      (is_input ? "standard input" : file) + ": " + copy.error().context);
+  return copies[file] = "/proc/self/fd/" + std::to_string(*copy);
 }
 
 byte_source bytes_of(std::string text) {

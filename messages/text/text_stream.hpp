@@ -9,9 +9,12 @@ namespace tallymesh::text {
 
 /// Errors: not_found.
 result<byte_source> open_bytes(const std::string& file);
-/// Standard input can be read only once. `kept`: copies it to a temporary file first, which can
-/// be read again. Main thread. Errors: storage.
-result<byte_source> standard_input(bool kept);
+/// Can be read only once.
+byte_source standard_input();
+/// A path by which the file can be read at any place, and again. A pipe, or standard input for
+/// "-", is copied to a temporary file when it is first named. Main thread. Errors: not_found,
+/// storage.
+result<std::string> seekable_path(const std::string& file);
 byte_source bytes_of(std::string text);
 
 class text_stream {

@@ -1,6 +1,6 @@
 // A workbook: the first byte says which of its parts the input is, or that it is the archive.
 #include "messages/base/bytes.hpp"
-#include "tools/tally/source/xlsx.hpp"
+#include "tools/tally/source/xlsx/reader.hpp"
 
 #include <array>
 #include <fstream>
@@ -15,7 +15,8 @@ namespace {
 constexpr std::array<std::pair<const char*, std::string_view>, 5> parts = {{
     {"xl/workbook.xml",
      R"(<workbook xmlns:r="r"><sheets><sheet name="a" r:id="1"/></sheets></workbook>)"},
-    {"xl/_rels/workbook.xml.rels", R"(<a><Relationship Id="1" Target="sheet.xml"/></a>)"},
+    {"xl/_rels/workbook.xml.rels",
+     R"(<a><Relationship Id="1" Type="worksheet" Target="sheet.xml"/></a>)"},
     {"xl/sharedStrings.xml", "<sst><si><t>a</t></si><si><t>b</t></si></sst>"},
     {"xl/styles.xml", R"(<a><cellXfs><xf numFmtId="14"/></cellXfs></a>)"},
     {"xl/sheet.xml",
@@ -45,13 +46,14 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   if (size == 0) return 0;
   static const std::string path = "/dev/shm/fuzz_xlsx." + std::to_string(::getpid());
   write(path, data[0] % 6, {reinterpret_cast<const char*>(data + 1), size - 1});
-  auto rows = xlsx_reader::open(path, "");
+  auto rows = xlsx_reader::open("f", path, {});
   ::unlink(path.c_str());
   if (!rows) return 0;
   for (text::text_row row;;) {
     const auto more = rows->next(row);
     if (!more || !*more) return 0;
-    TALLYMESH_INVARIANT(row.cells.size() >= rows->columns().size());
+    TALLYMESH_INVARIANT(row.cells.size() == rows->columns().size());
+    TALLYMESH_INVARIANT(row.types.size() == row.cells.size());
     for (const auto each : row.cells)
       TALLYMESH_INVARIANT(is_utf8(each));
   }

@@ -28,7 +28,12 @@ add_library(tallymesh_tally_rows OBJECT
   source/lines.cpp
   source/query.cpp
   source/rows.cpp
-  source/xlsx.cpp
+  source/xlsx/book.cpp
+  source/xlsx/number_format.cpp
+  source/xlsx/package.cpp
+  source/xlsx/reader.cpp
+  source/xlsx/sheet.cpp
+  source/xlsx/values.cpp
 )
 tallymesh_warm_target(tallymesh_tally_rows)
 target_link_libraries(tallymesh_tally_rows PRIVATE tallymesh_configs Boost::json)

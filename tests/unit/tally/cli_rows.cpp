@@ -92,6 +92,11 @@ BOOST_AUTO_TEST_CASE(semicolons_and_tabs_separate_too) {
   check_objects("sep=|\r\na|b\r\n1;5|2,5\r\n", {R"({"a":"1;5","b":"2,5"})"});
 }
 
+BOOST_AUTO_TEST_CASE(blank_lines_before_the_header_do_not_hide_the_separator) {
+  check_objects("\r\n\na;b\n1,5;2\n", {R"({"a":"1,5","b":"2"})"});
+  BOOST_TEST(read("\r\n\na;b\n1\n").problems.at(0).starts_with("4: "));
+}
+
 BOOST_AUTO_TEST_CASE(lines_can_end_with_a_carriage_return) {
   check_objects("code,name\r11,x\r\r12,\"y\rz\"\r",
                 {R"({"code":"11","name":"x"})", R"({"code":"12","name":"y\rz"})"});
@@ -205,6 +210,24 @@ BOOST_AUTO_TEST_CASE(an_encoding_is_recognised) {
   BOOST_TEST(recognised("a\nПривет\n") == R"(UTF-8: {"a":"Привет"})");
 }
 
+BOOST_AUTO_TEST_CASE(a_nul_refuses_its_line_and_does_not_make_the_file_utf16) {
+  using namespace std::string_literals;
+  for (const auto& line : {"k2,two\0\n"s, "k2,tw\0\n"s, "k2,\0x\n"s, "k2,\0\0\0\0\0\0\0\0\n"s})
+    for (const auto* last : {"k3,x\n", "k3,xy\n"}) {
+      const auto got = read("id,body\nk1,one\n" + line + last, row_format::csv, "");
+      BOOST_TEST(got.objects.size() == 2u);
+      BOOST_TEST(got.problems == texts{"3: the line contains a NUL character"},
+                 boost::test_tools::per_element());
+    }
+  BOOST_TEST(read("{}\n\0{}"s, row_format::json).failure
+             == "f:2: the line contains a NUL character");
+}
+
+BOOST_AUTO_TEST_CASE(western_letters_are_not_taken_for_big5) {
+  BOOST_TEST(recognised(encoded("a\n20 °C\n", "WINDOWS-1252"))
+                 .starts_with("f: the encoding is unclear"));
+}
+
 BOOST_AUTO_TEST_CASE(a_mark_at_the_beginning_does_not_make_the_rest_valid) {
   auto text = "\xFF\xFE" + encoded("a\n1\n2\n", "UTF-16LE");
   text.insert(text.size() - 2, "\x00\xD8", 2); // half of a character
@@ -277,6 +300,13 @@ BOOST_AUTO_TEST_CASE(a_line_is_forwarded_unchanged) {
   const texts expected = {R"({"amount": 12.50})", R"({"b":[1]})"};
   BOOST_TEST(got.objects == expected, boost::test_tools::per_element());
   BOOST_TEST(got.failure == "");
+}
+
+BOOST_AUTO_TEST_CASE(removing_remarks_changes_no_other_member) {
+  const auto got =
+      read(R"({"#line":2, "a\"" : 12345678901234567.89,"#x":{"y":["}"]},"b":"\"#","b":1 })",
+           row_format::ndjson);
+  BOOST_TEST(got.objects.at(0) == R"({"a\"" : 12345678901234567.89,"b":"\"#","b":1})");
 }
 
 BOOST_AUTO_TEST_CASE(a_line_that_is_not_an_object_is_reported) {

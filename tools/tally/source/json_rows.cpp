@@ -38,6 +38,25 @@ std::size_t end_of_value(std::string_view text) {
 
 } // namespace
 
+std::string without_remarks(std::string_view object) {
+  if (object.find("\"#") == object.npos) return std::string(object);
+  std::string kept;
+  auto rest = object.substr(object.find('{') + 1);
+  // Each member: its name, a colon, its value, and a comma or the closing brace.
+  for (auto start = rest.find('"'); start != rest.npos; start = rest.find('"')) {
+    rest.remove_prefix(start);
+    std::size_t end = 1;
+    while (rest[end] != '"')
+      end += rest[end] == '\\' ? 2 : 1;
+    end = rest.find_first_not_of(blanks, rest.find(':', end) + 1);
+    end += end_of_value(rest.substr(end));
+    if (!text::is_remark(rest.substr(1)))
+      (kept += kept.empty() ? "" : ",") += rest.substr(0, end);
+    rest.remove_prefix(end);
+  }
+  return "{" + kept + "}";
+}
+
 error json_reader::failure(errc code, std::string_view what) const {
   return text_.failure(code, line_, what);
 }
@@ -95,6 +114,8 @@ result<char> json_reader::next_character() {
     const auto text = text_.ahead();
     const auto found = text.find_first_not_of(blanks);
     skip(std::min(found, text.size()));
+    if (found != text.npos && text[found] == '\0')
+      return failure(errc::malformed, text::nul_fault);
     if (found != text.npos) return text[found];
     TALLYMESH_TRY(const bool more, text_.more());
     if (!more) return '\0';

@@ -11,6 +11,10 @@ struct json_row {
   std::string problem; ///< why the object is invalid
 };
 
+/// Removes the members whose names begin with # from a valid object. The others keep their
+/// text, so that no number is rounded.
+std::string without_remarks(std::string_view object);
+
 class json_reader {
 public:
   /// `by_line`: NDJSON, where an invalid line does not affect others.

@@ -76,6 +76,8 @@ void line_reader::split(text::text_row& out) {
     out.problem = "expected " + std::to_string(columns_.size()) + " fields";
   else if (!is_utf8(row_))
     out.problem = "invalid characters";
+  else if (row_.find('\0') != row_.npos)
+    out.problem = text::nul_fault;
 }
 
 result<bool> line_reader::next(text::text_row& out) {
@@ -88,9 +90,9 @@ result<bool> line_reader::next(text::text_row& out) {
     if (!line && (form_.trailer || !has_held_)) return finish();
     row_ = std::exchange(held_, std::string(line.value_or("")));
     const bool had_row = std::exchange(has_held_, line.has_value());
+    out.line = std::exchange(held_line_, line_);
     if (!had_row) continue;
     ++rows_;
-    out.line = line_ - (line ? 1 : 0);
     split(out);
     return true;
   }

@@ -30,6 +30,7 @@ private:
   std::vector<std::string> columns_;
   std::optional<std::uint64_t> expected_; ///< lines between header and trailer
   std::size_t line_ = 0;                  ///< number of the last line that was read
+  std::size_t held_line_ = 0;
   std::uint64_t rows_ = 0;
   std::string held_, row_; ///< the last line can be the trailer, so rows are returned later
   bool is_started_ = false, has_held_ = false;

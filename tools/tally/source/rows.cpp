@@ -5,6 +5,7 @@
 #include "tools/tally/output.hpp"
 
 #include <algorithm>
+#include <boost/algorithm/string/predicate.hpp>
 #include <cerrno>
 #include <cstring>
 #include <fstream>
@@ -22,8 +23,12 @@ void row_source::declare(command& to) {
 }
 
 void row_source::declare_options(command& to) {
-  to.option("--format", format, "csv, ndjson, json or xlsx (default: by file name or content)");
-  to.option("--sheet", sheet, "Sheet of a workbook (default: the first)");
+  to.option("--format", format,
+            "csv, ndjson, json or xlsx (default: by content and file name)");
+  to.option("--sheet", sheet, "Sheet of a workbook (default: the first visible one)");
+  to.option("--header-row", header_row,
+            "Row with the field names (default: the first; in a sheet, the first after titles)",
+            1, UINT32_MAX);
   to.option(
       "--encoding", encoding,
       "Encoding such as UTF-8, GB18030 or Big5 (default: recognised over the whole file)");
@@ -39,7 +44,7 @@ void row_source::declare_options(command& to) {
 /// By the name, otherwise by the first character.
 static result<row_format> format_of(const row_source& from, const text::text_stream& text) {
   const auto is = [&](std::string_view format) {
-    return from.format.empty() ? from.file.ends_with("." + std::string(format))
+    return from.format.empty() ? boost::iends_with(from.file, "." + std::string(format))
                                : from.format == format;
   };
   if (is("csv")) return row_format::csv;
@@ -49,24 +54,69 @@ static result<row_format> format_of(const row_source& from, const text::text_str
     return make_error(errc::bad_config,
                       "--format is " + from.format + ", expected csv, ndjson, json or xlsx");
   const auto start = text.ahead().substr(0, text.ahead().find_first_not_of(" \t\r\n") + 1);
+  if (start.ends_with('<')) // many programs export a web page and call it .xls
+    return text.failure(errc::unsupported, 1,
+                        "this is HTML or XML; open it in a spreadsheet and save it as .xlsx or "
+                        "as CSV");
   if (start.ends_with('{')) return row_format::ndjson;
   return start.ends_with('[') ? row_format::json : row_format::csv;
 }
 
+static std::string file_name(const row_source& source) {
+  return source.file == "-" ? "standard input" : source.file;
+}
+
+/// Whether rows are read as they arrive, without a look at the whole input.
+static bool is_streamed(const row_source& source) {
+  return source.file == "-" && !source.encoding.empty() && source.format != "xlsx";
+}
+
+/// By the first bytes. Errors: unsupported for other files that are known not to be text.
+static result<bool> is_workbook(const row_source& source) {
+  if (is_streamed(source)) return false;
+  TALLYMESH_TRY(const auto path, text::seekable_path(source.file));
+  TALLYMESH_TRY(const auto file, text::open_bytes(path));
+  std::array<char, 8> first{};
+  TALLYMESH_TRY(const auto size, file(0, first));
+  const std::string_view start(first.data(), size);
+  constexpr std::pair<std::string_view, std::string_view> others[] = {
+      {"\xD0\xCF\x11\xE0\xA1\xB1",
+       "this is an old workbook (.xls), or one with a password; save it "
+       "as .xlsx without a password, or as CSV"},
+      {"\x1F\x8B", "this file is compressed with gzip; unpack it first"},
+      {"%PDF-", "this is a PDF document; export the table as .xlsx or as CSV"}};
+  for (const auto& [signature, advice] : others)
+    if (start.starts_with(signature))
+      return make_error(errc::unsupported, file_name(source) + ": " + std::string(advice));
+  return source.format == "xlsx" || start.starts_with("PK\x03\x04");
+}
+
 static result<text::text_stream> open_text(const row_source& from) {
-  const bool is_input = from.file == "-";
-  TALLYMESH_TRY(auto file, is_input ? text::standard_input(from.encoding.empty())
-                                    : text::open_bytes(from.file));
-  TALLYMESH_TRY(auto text, text::text_stream::open(is_input ? "standard input" : from.file,
-                                                   std::move(file), from.encoding));
+  if (!from.sheet.empty())
+    return make_error(errc::bad_config,
+                      "--sheet needs a workbook, and " + file_name(from) + " is read as text");
+  auto file = text::byte_source();
+  if (is_streamed(from)) {
+    file = text::standard_input();
+  } else {
+    TALLYMESH_TRY(const auto path, text::seekable_path(from.file));
+    TALLYMESH_TRY(file, text::open_bytes(path));
+  }
+  TALLYMESH_TRY(auto text,
+                text::text_stream::open(file_name(from), std::move(file), from.encoding));
   TALLYMESH_CHECK(text.more());
+  if (text.ahead().starts_with("PK\x03\x04"))
+    return text.failure(errc::unsupported, 1,
+                        "this is a workbook or an archive, which cannot be read as text; "
+                        "leave out --encoding");
   return text;
 }
 
-result<table_reader> open_table(text::text_stream text, row_format format) {
+result<table_reader> open_table(text::text_stream text, row_format format,
+                                std::size_t header_line) {
   if (format != row_format::csv)
     return table_reader(json_reader(std::move(text), format == row_format::ndjson));
-  TALLYMESH_TRY(auto csv, text::csv_reader::open(std::move(text)));
+  TALLYMESH_TRY(auto csv, text::csv_reader::open(std::move(text), header_line));
   return table_reader(std::move(csv));
 }
 
@@ -78,13 +128,18 @@ static result<table_reader> open_table(const row_source& from) {
     TALLYMESH_TRY(auto rows, query_reader::open(from.query));
     return table_reader(std::move(rows));
   }
-  if (from.format == "xlsx" || (from.format.empty() && from.file.ends_with(".xlsx"))) {
-    TALLYMESH_TRY(auto sheet, xlsx_reader::open(from.file, from.sheet));
+  TALLYMESH_TRY(const bool has_sheets, is_workbook(from));
+  if (has_sheets) {
+    TALLYMESH_TRY(const auto path, text::seekable_path(from.file));
+    TALLYMESH_TRY(auto sheet,
+                  xlsx_reader::open(file_name(from), path, {from.sheet, from.header_row}));
     return table_reader(std::move(sheet));
   }
   TALLYMESH_TRY(auto text, open_text(from));
   TALLYMESH_TRY(const auto format, format_of(from, text));
-  return open_table(std::move(text), format);
+  if (format != row_format::csv && from.header_row > 0)
+    return make_error(errc::bad_config, "--header-row needs a workbook or a CSV file");
+  return open_table(std::move(text), format, from.header_row);
 }
 
 static std::string base_name(const row_source& from) {
@@ -149,14 +204,11 @@ std::string row_reader::encoding() const {
   return std::visit([](const auto& x) -> std::string { return x.encoding(); }, rows_);
 }
 
-/// Removes the members whose names begin with #.
-static std::string without_remarks(std::string_view object) {
-  if (object.find("\"#") == object.npos) return std::string(object);
-  const auto parsed = parse_json(object);
-  json::object kept;
-  for (const auto& member : parsed->as_object())
-    if (!text::is_remark(member.key())) kept.emplace(member.key(), member.value());
-  return json::serialize(kept);
+std::string row_reader::sheet() const {
+  const auto* workbook = std::get_if<xlsx_reader>(&rows_);
+  if (workbook == nullptr) return {};
+  const auto& [name, header_row] = workbook->sheet();
+  return "sheet " + name + (header_row > 1 ? " from row " + std::to_string(header_row) : "");
 }
 
 result<std::optional<input_row>> row_reader::next() {

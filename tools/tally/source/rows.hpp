@@ -10,7 +10,7 @@
 #include "tools/tally/source/json_rows.hpp"
 #include "tools/tally/source/lines.hpp"
 #include "tools/tally/source/query.hpp"
-#include "tools/tally/source/xlsx.hpp"
+#include "tools/tally/source/xlsx/reader.hpp"
 
 #include <optional>
 #include <variant>
@@ -31,11 +31,12 @@ struct input_row {
 /// Which rows to read, and how. Commands that read rows share its options.
 struct row_source {
   std::string file;     ///< "-" is standard input
-  std::string format;   ///< csv, ndjson, json or xlsx; empty: by the file's name or content
+  std::string format;   ///< csv, ndjson, json or xlsx; empty: by the file's content and name
   std::string encoding; ///< empty: recognised over the whole file
-  std::string sheet;    ///< of a workbook; empty: the first
+  std::string sheet;    ///< of a workbook; empty: the first visible one
   std::string map;      ///< mapping file; empty: columns are named as the fields
   database_query query; ///< instead of a file
+  std::uint64_t header_row = 0; ///< with the names of the columns; 0: it is searched
   /// What the rows are for, if it is known. A 1 of a database is `true` for a bool, for
   /// example.
   std::vector<contracts::field> fields;
@@ -63,6 +64,8 @@ public:
   result<std::optional<input_row>> next();
 
   std::string encoding() const;
+  /// What is read of a workbook, such as "sheet May from row 3"; empty for other sources.
+  std::string sheet() const;
   /// Whether all rows have the same fields.
   bool has_columns() const { return !std::holds_alternative<json_reader>(rows_); }
   /// Whether an empty text can mean that there is no value, as in an empty cell.
@@ -95,7 +98,8 @@ private:
 };
 
 /// Errors: those of row_reader::open.
-result<table_reader> open_table(text::text_stream text, row_format format);
+result<table_reader> open_table(text::text_stream text, row_format format,
+                                std::size_t header_line = 1);
 
 /// `text` as a JSON string with quotes.
 std::string json_quoted(std::string_view text);

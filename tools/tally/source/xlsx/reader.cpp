@@ -1,0 +1,191 @@
+#include "tools/tally/source/xlsx/reader.hpp"
+
+#include "tools/tally/source/xlsx/sheet.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::tally {
+
+struct xlsx_reader::state {
+  std::string name;
+  xlsx::package parts;
+  xlsx::book book;
+  sheet_choice sheet;
+  std::unique_ptr<xlsx::sheet_reader> rows;
+  std::vector<std::string> columns;
+  std::vector<std::uint32_t> places;   ///< of the columns in the sheet, ascending
+  std::vector<xlsx::cell_value> cells; ///< of the last row
+
+  result<void> open(const std::string& file);
+  result<std::vector<xlsx::sheet_row>> first_rows(const std::string& part) const;
+  result<std::size_t> find_header(const std::vector<xlsx::sheet_row>& first) const;
+  result<xlsx::sheet_row> read_header();
+  result<void> name_columns(xlsx::sheet_row header, const std::vector<xlsx::sheet_row>& below);
+  xlsx::cell_value take_cell(xlsx::sheet_row& row, std::uint32_t column) const;
+
+  /// For messages.
+  std::string place(std::uint32_t row, std::uint32_t column) const {
+    return "sheet " + sheet.name + ", cell " + xlsx::cell_place{row, column}.name() + ": ";
+  }
+  error header_error(const std::string& reason) const {
+    return make_error(errc::malformed,
+                      reason + "; name the row with the field names with --header-row");
+  }
+  error in_file(const error& why) const {
+    return make_error(why.code, name + ": " + why.context);
+  }
+};
+
+result<void> xlsx_reader::state::open(const std::string& file) {
+  TALLYMESH_TRY(parts, xlsx::package::open(file));
+  TALLYMESH_TRY(book, xlsx::book::read(parts));
+  TALLYMESH_TRY(const auto entry, book.find_sheet(sheet.name));
+  sheet.name = entry.name;
+  if (sheet.header_row == 0) {
+    TALLYMESH_TRY(const auto first, first_rows(entry.part));
+    TALLYMESH_TRY(sheet.header_row, find_header(first));
+  }
+  TALLYMESH_TRY(const auto below, first_rows(entry.part));
+  TALLYMESH_TRY(rows, xlsx::sheet_reader::open(parts, book, entry.part));
+  TALLYMESH_CHECK(rows->read_merges(parts, entry.part));
+  TALLYMESH_TRY(auto header, read_header());
+  return name_columns(std::move(header), below);
+}
+
+/// Those after the header, if that is known.
+result<std::vector<xlsx::sheet_row>>
+xlsx_reader::state::first_rows(const std::string& part) const {
+  constexpr std::size_t max_rows = 30;
+  TALLYMESH_TRY(const auto start, xlsx::sheet_reader::open(parts, book, part));
+  std::vector<xlsx::sheet_row> out;
+  while (out.size() < max_rows) {
+    TALLYMESH_TRY(auto row, start->next());
+    if (!row) break;
+    if (row->number > sheet.header_row) out.push_back(std::move(*row));
+  }
+  return out;
+}
+
+/// Titles above a table are narrow: they have at most half as many cells as its widest row.
+result<std::size_t>
+xlsx_reader::state::find_header(const std::vector<xlsx::sheet_row>& first) const {
+  std::size_t width = 0;
+  for (const auto& row : first)
+    width = std::max(width, row.cells.size());
+  if (first.empty())
+    return make_error(errc::malformed,
+                      "the sheet " + sheet.name
+                          + " is empty; choose one with --sheet: " + book.sheet_names());
+  const auto header = std::ranges::find_if(
+      first, [&](const auto& row) { return 2 * row.cells.size() > width || width == 0; });
+  if (header == first.begin()) return header->number;
+  // Rows are left out only if the one after them looks like names.
+  for (const auto& [column, cell] : header->cells)
+    if (cell.type != text::cell_type::untyped)
+      return header_error("sheet " + sheet.name + ": row " + std::to_string(first[0].number)
+                          + " has too few names for the table, and row "
+                          + std::to_string(header->number) + " holds more than texts");
+  return header->number;
+}
+
+result<xlsx::sheet_row> xlsx_reader::state::read_header() {
+  std::optional<xlsx::sheet_row> row;
+  do {
+    TALLYMESH_TRY(row, rows->next());
+  } while (row && row->number < sheet.header_row);
+  const auto in_row =
+      "sheet " + sheet.name + ", row " + std::to_string(sheet.header_row) + ": ";
+  if (!row || row->number != sheet.header_row) return header_error(in_row + "the row is empty");
+  if (!row->problem.empty()) return header_error(in_row + row->problem);
+  // In a header of several rows, names are merged down to the last one.
+  for (const auto& [column, merged] : rows->spans())
+    if (merged.range.last.row >= row->number) row->cells.emplace(column, merged.value);
+  return std::move(*row);
+}
+
+/// A blank or repeated name gets the letters of its column, so that a mapping can name it.
+result<void> xlsx_reader::state::name_columns(xlsx::sheet_row header,
+                                              const std::vector<xlsx::sheet_row>& below) {
+  std::map<std::uint32_t, std::size_t> filled; // a note beside the table is not a column
+  for (const auto& row : below)
+    for (const auto& [column, cell] : row.cells)
+      if (2 * ++filled[column] > below.size()) header.cells.try_emplace(column);
+  if (header.cells.size() > text::row_limits::max_fields)
+    return make_error(errc::too_large, "sheet " + sheet.name + ": more than 1024 fields");
+  std::map<std::string, std::size_t> uses;
+  for (const auto& [column, cell] : header.cells)
+    ++uses[cell.text];
+  for (const auto& [column, cell] : header.cells) {
+    if (cell.type == text::cell_type::unreadable)
+      return header_error(place(header.number, column) + cell.text);
+    auto& named = columns.emplace_back(cell.text);
+    if (named.empty() || uses[named] > 1)
+      named += (named.empty() ? "(" : " (") + xlsx::column_letters(column) + ")";
+    places.push_back(column);
+  }
+  text::text_row names;
+  names.cells.assign(columns.begin(), columns.end());
+  if (const auto fault = text::column_fault(names); !fault.empty())
+    return header_error("sheet " + sheet.name + ", row " + std::to_string(header.number) + ": "
+                        + fault);
+  return {};
+}
+
+xlsx::cell_value xlsx_reader::state::take_cell(xlsx::sheet_row& row,
+                                               std::uint32_t column) const {
+  auto own = row.cells.extract(column);
+  auto value = own ? std::move(own.mapped()) : xlsx::cell_value();
+  // A merged name applies to each of its rows, but a merged amount does not.
+  if (const auto* span = rows->covering(column); span && span->value != value)
+    value = span->is_formula
+                ? span->value
+                : xlsx::unreadable("the cell is merged with " + span->range.first.name()
+                                   + "; unmerge them and give each cell its own value");
+  if (value.type == text::cell_type::unreadable)
+    value.text.insert(0, place(row.number, column));
+  return value;
+}
+
+xlsx_reader::xlsx_reader(std::unique_ptr<state> opened) : state_(std::move(opened)) {}
+xlsx_reader::xlsx_reader(xlsx_reader&&) noexcept = default;
+xlsx_reader& xlsx_reader::operator=(xlsx_reader&&) noexcept = default;
+xlsx_reader::~xlsx_reader() = default;
+
+result<xlsx_reader> xlsx_reader::open(const std::string& name, const std::string& file,
+                                      const sheet_choice& wanted) {
+  auto opened = std::make_unique<state>();
+  opened->name = name;
+  opened->sheet = wanted;
+  if (const auto done = opened->open(file); !done) return opened->in_file(done.error());
+  return xlsx_reader(std::move(opened));
+}
+
+const sheet_choice& xlsx_reader::sheet() const { return state_->sheet; }
+const std::vector<std::string>& xlsx_reader::columns() const { return state_->columns; }
+
+result<bool> xlsx_reader::next(text::text_row& out) {
+  auto read = state_->rows->next();
+  if (!read) return state_->in_file(read.error());
+  if (!*read) return false;
+  auto& row = **read;
+  state_->cells.clear();
+  for (const auto column : state_->places)
+    state_->cells.push_back(state_->take_cell(row, column));
+  out.line = row.number;
+  out.cells.clear();
+  out.types.clear();
+  for (const auto& each : state_->cells) {
+    out.cells.push_back(each.text);
+    out.types.push_back(each.type);
+  }
+  out.problem.clear();
+  if (!row.problem.empty())
+    out.problem = "sheet " + state_->sheet.name + ": " + row.problem;
+  else if (!row.cells.empty())
+    out.problem = state_->place(row.number, row.cells.begin()->first)
+                  + "the column has no name in row " + std::to_string(state_->sheet.header_row)
+                  + "; give it one (with # in front to ignore it), or use --header-row";
+  return true;
+}
+
+} // namespace tallymesh::tally
