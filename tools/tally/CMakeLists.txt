@@ -26,6 +26,7 @@ add_library(tallymesh_tally_rows OBJECT
   source/column_form.cpp
   source/json_rows.cpp
   source/lines.cpp
+  source/notation.cpp
   source/query.cpp
   source/rows.cpp
   source/xlsx/book.cpp

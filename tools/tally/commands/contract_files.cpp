@@ -7,6 +7,7 @@
 
 #include <fstream>
 #include <iostream>
+#include <map>
 
 namespace tallymesh::tally {
 
@@ -25,21 +26,33 @@ exit_code run_new(const contract_options& options, const invocation&) {
   const auto file = options.file.empty() ? options.name + ".lua" : options.file;
   if (file == "-") {
     std::cout << made->text;
+    if (!made->mapping.empty())
+      std::cout << "\n--[====[ The mapping for these rows:\n" << made->mapping << "]====]\n";
     return exit_code::ok;
   }
-  if (std::filesystem::exists(file))
-    return report(make_error(errc::conflict,
-                             file + " already exists; use --file to choose another name"));
-  std::ofstream out(file, std::ios::binary);
-  out << made->text;
-  if (!out.flush())
+  const auto map_file = std::filesystem::path(file).replace_extension(".toml").string();
+  std::map<std::string, std::string> files{{file, made->text}};
+  if (!made->mapping.empty() && !files.emplace(map_file, made->mapping).second)
     return report(
-        make_error(errc::storage, "cannot write " + file + "; is the folder writable?"));
-  std::cout << "wrote " << printable(file) << '\n';
+        make_error(errc::bad_config, "--file must not end in .toml: that is the mapping"));
+  for (const auto& [path, content] : files)
+    if (std::filesystem::exists(path))
+      return report(make_error(errc::conflict,
+                               path + " already exists; use --file to choose another name"));
+  for (const auto& [path, content] : files) {
+    std::ofstream out(path, std::ios::binary);
+    if (!(out << content).flush())
+      return report(
+          make_error(errc::storage, "cannot write " + path + "; is the folder writable?"));
+    std::cout << "wrote " << printable(path) << '\n';
+  }
   if (!made->unsure.empty()) std::cout << "please check:\n";
   for (const auto& each : made->unsure)
     std::cout << "  " << each << '\n';
   std::cout << "next: edit it, then tally contract check " << printable(file) << '\n';
+  if (!made->mapping.empty())
+    std::cout << "store the rows with --table " << options.name << ".rows --map "
+              << printable(map_file) << '\n';
   return exit_code::ok;
 }
 
@@ -140,7 +153,7 @@ void add_contract_files(command& group) {
       run_new, false);
   made.argument("NAME", fresh->name, "Name of the contract: a-z, 0-9 and _");
   made.option("--from", fresh->from.file,
-              "File with rows; proposes key, types and limits for them");
+              "File with rows; proposes key, types and limits for them, and a mapping");
   fresh->from.declare_options(made);
   made.option("--file", fresh->file, "Output file (default NAME.lua; - for standard output)");
 

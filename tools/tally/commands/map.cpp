@@ -3,7 +3,7 @@
 #include "tools/tally/contract/contract_files.hpp"
 #include "tools/tally/loader.hpp"
 #include "tools/tally/output.hpp"
-#include "tools/tally/source/column_form.hpp"
+#include "tools/tally/source/notation.hpp"
 
 #include <algorithm>
 #include <iostream>
@@ -24,29 +24,29 @@ struct guess_options {
 
 struct sampled_column {
   std::string name;
-  std::vector<std::string> values; ///< without blank ones
-  std::set<std::string> distinct() const { return {values.begin(), values.end()}; }
+  std::vector<named_cell> values; ///< without blank ones
+
+  std::set<std::string> distinct() const {
+    std::set<std::string> out;
+    for (const auto& each : values)
+      out.insert(each.text);
+    return out;
+  }
 };
 
 /// The values of each field in some rows of the table.
 using known_values = std::map<std::string, std::set<std::string>>;
 
 result<std::vector<sampled_column>> read_sample(const row_source& from) {
-  TALLYMESH_TRY(auto rows, row_reader::open(from));
   std::vector<sampled_column> out;
-  for (std::size_t i = 0; i < rows_read; ++i) {
-    TALLYMESH_TRY(const auto row, rows.next());
-    if (!row) break;
-    if (!row->problem.empty()) continue;
-    TALLYMESH_TRY(const auto parsed, parse_json(row->object));
-    for (const auto& [name, what] : parsed.as_object()) {
-      auto at =
-          std::find_if(out.begin(), out.end(), [&](const auto& x) { return x.name == name; });
-      if (at == out.end()) at = out.insert(at, {std::string(name), {}});
-      if (what.is_string() && !what.get_string().empty())
-        at->values.emplace_back(std::string_view(what.get_string()));
+  TALLYMESH_CHECK(sample_rows(from, rows_read, [&](const std::vector<named_cell>& row) {
+    for (const auto& cell : row) {
+      auto at = std::ranges::find(out, cell.column, &sampled_column::name);
+      if (at == out.end()) at = out.insert(at, {cell.column, {}});
+      if (!cell.text.empty()) at->values.push_back(cell);
     }
-  }
+  }));
+  if (out.empty()) return make_error(errc::bad_config, from.name() + " has no valid rows");
   return out;
 }
 
@@ -61,65 +61,20 @@ std::string plain(std::string_view name) {
   return out;
 }
 
-/// Such as "+08:00".
-std::string local_zone() {
-  const auto now = std::time(nullptr);
-  std::tm parts{};
-  char text[8];
-  std::strftime(text, sizeof text, "%z", ::localtime_r(&now, &parts));
-  return std::string(text, 3) + ":" + std::string(text + 3, 2);
-}
-
-/// How the values of a column can be read as those of the field, the simplest way first.
-/// Nothing if they cannot.
-std::optional<field_rule> rule_for(const contracts::field& field,
-                                   const sampled_column& column) {
-  std::vector<field_rule> ways(7);
-  ways[1].as = reading_as::number;
-  ways[2].as = reading_as::number;
-  ways[2].decimal_comma = true;
-  for (std::size_t i = 3; i < 6; ++i)
-    ways[i].as = reading_as::date;
-  ways[6].as = reading_as::datetime;
-  ways[6].zone = local_zone();
-  ways[4].order = day_order::dmy;
-  ways[5].order = day_order::mdy;
-  for (auto& way : ways) {
-    const bool fits =
-        std::all_of(column.values.begin(), column.values.end(), [&](const auto& x) {
-          const auto read = read_value(way, x);
-          return read && contracts::value_from_text(field, *read).has_value();
-        });
-    if (!fits) continue;
-    way.field = field.name;
-    way.column = column.name;
-    return way;
-  }
-  return std::nullopt;
+/// Nothing if the values of the column cannot be read as those of the field.
+std::optional<guessed_rule> rule_for(const contracts::field& field,
+                                     const sampled_column& column) {
+  notation_guess notation(field, column.name);
+  for (const auto& each : column.values)
+    notation.add(each);
+  return notation.best();
 }
 
 std::string toml_text(std::string_view text) { return json_quoted(text); }
 
-void print_rule(const field_rule& x) {
-  std::cout << x.field << " = ";
-  if (x.as == reading_as::automatic) {
-    std::cout << toml_text(x.column);
-    return;
-  }
-  const auto* as = x.as == reading_as::number ? "number"
-                   : x.as == reading_as::date ? "date"
-                                              : "datetime";
-  std::cout << "{ from = " << toml_text(x.column) << ", as = \"" << as << '"';
-  if (!x.zone.empty()) std::cout << ", zone = \"" << x.zone << '"';
-  if (x.decimal_comma) std::cout << ", decimal = \",\"";
-  if (x.order != day_order::ymd)
-    std::cout << ", order = " << (x.order == day_order::dmy ? "\"dmy\"" : "\"mdy\"");
-  std::cout << " }";
-}
-
 struct guess {
-  std::vector<std::pair<field_rule, std::string_view>> rules; ///< with a remark
-  std::vector<const contracts::field*> open;                  ///< fields without a column
+  std::vector<std::pair<guessed_rule, std::string_view>> rules; ///< with a remark
+  std::vector<const contracts::field*> open;                    ///< fields without a column
   std::vector<sampled_column> unused;
 };
 
@@ -157,7 +112,7 @@ std::optional<int> score(const contracts::table& table, const contracts::field& 
   if (seen == known.end() || seen->second.empty()) return out;
   std::size_t common = 0;
   for (const auto& each : column.values) {
-    const auto read = contracts::value_from_text(field, *read_value(*rule, each));
+    const auto read = read_as_field(rule->rule, field, each);
     common += read ? seen->second.count(read->to_text()) : 0;
   }
   return out + static_cast<int>(6 * common / column.values.size());
@@ -203,7 +158,7 @@ guess guess_rules(const contracts::table& table, std::vector<sampled_column> col
     }
     auto rule = rule_for(field, *same);
     const std::string_view remark = rule ? "" : "some values do not fit the field";
-    if (!rule) rule = field_rule{field.name, same->name};
+    if (!rule) rule = guessed_rule{{field.name, same->name}};
     out.rules.emplace_back(std::move(*rule), remark);
     columns.erase(same);
   }
@@ -216,7 +171,7 @@ guess guess_rules(const contracts::table& table, std::vector<sampled_column> col
     out.unused.erase(column);
   }
   std::ranges::sort(out.rules, {},
-                    [&](const auto& x) { return table.find_field(x.first.field); });
+                    [&](const auto& x) { return table.find_field(x.first.rule.field); });
   return out;
 }
 
@@ -262,8 +217,10 @@ void print(const guess& made, const std::string& table) {
   }
   std::cout << "\n[fields]\n";
   for (const auto& [rule, remark] : made.rules) {
-    print_rule(rule);
-    std::cout << (remark.empty() ? "" : "  # ") << remark << '\n';
+    std::cout << rule.toml();
+    for (const std::string_view each : {remark, std::string_view(rule.doubt)})
+      if (!each.empty()) std::cout << "  # " << each;
+    std::cout << '\n';
   }
   for (const auto* field : made.open)
     print_open(*field, made);

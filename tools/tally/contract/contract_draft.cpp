@@ -3,9 +3,9 @@
 #include "tools/tally/contract/contract_files.hpp"
 #include "tools/tally/mesh.hpp"
 #include "tools/tally/output.hpp"
+#include "tools/tally/source/notation.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <set>
 #include <unordered_set>
 
@@ -16,24 +16,58 @@ namespace {
 constexpr std::size_t most_choices = 8;
 constexpr std::size_t key_columns = 6; ///< where a key of two fields is searched
 
-bool is_of_kind(contracts::field_kind kind, std::string_view text) {
-  contracts::field as;
-  as.kind = kind;
-  return contracts::value_from_text(as, text).has_value();
+constexpr std::size_t max_digits = 18; ///< that always fit int64 and decimal
+
+contracts::field field_of_kind(contracts::field_kind kind) {
+  contracts::field out;
+  out.kind = kind;
+  return out;
 }
+
+/// The digits of all numbers of a column, if they are written in one notation.
+struct number_profile {
+  bool decimal_comma = false;
+  bool fits = true;
+  bool is_plain = true; ///< as nodes take them
+  std::size_t whole_digits = 0, scale = 0;
+
+  void add(const named_cell& cell) {
+    if (!fits) return;
+    const bool has_comma = decimal_comma && cell.type != text::cell_type::number;
+    const auto read = configs::read_value(
+        {.as = configs::reading_as::number, .decimal_comma = has_comma}, cell.text);
+    fits = read && !cell.text.starts_with('+'); // telephone numbers have that
+    if (!fits) return;
+    is_plain = is_plain && *read == cell.text;
+    const auto digits = std::string_view(*read).substr(read->starts_with('-') ? 1 : 0);
+    const auto point = std::min(digits.find('.'), digits.size());
+    whole_digits = std::max(whole_digits, point);
+    if (point < digits.size()) scale = std::max(scale, digits.size() - point - 1);
+    const bool has_leading_zero = point > 1 && digits[0] == '0';
+    fits = !has_leading_zero && whole_digits + scale <= max_digits;
+  }
+};
 
 /// What all values of a column have in common.
 struct column_profile {
+  column_profile(std::string column, std::string field_name)
+      : name(std::move(column)), field(std::move(field_name)),
+        dates(field_of_kind(contracts::field_kind::date), name),
+        times(field_of_kind(contracts::field_kind::datetime), name) {}
+
   std::string name, field;
   std::size_t values = 0, blank = 0;
   std::size_t shortest = SIZE_MAX, longest = 0; ///< characters
-  std::size_t scale = 0;                        ///< decimals of the numbers
-  bool integers = true, numbers = true, flags = true, leading_zeros = false;
+  bool flags = true, digits = true, binary = true;
+  bool typed_numbers = true; ///< the source says that they are numbers
+  std::array<number_profile, 2> numbers{{{false}, {true}}};
+  notation_guess dates, times;
   std::set<std::string, std::less<>> choices; ///< the first few different values
   std::unordered_set<std::size_t> seen;       ///< hashes, as long as no value is repeated
-  bool unique = true, dates = true, times = true;
+  bool unique = true;
 
-  void add(std::string_view x) {
+  void add(const named_cell& cell) {
+    const std::string_view x = cell.text;
     if (x.empty()) return;
     ++values;
     const auto characters =
@@ -43,9 +77,13 @@ struct column_profile {
     shortest = std::min(shortest, characters);
     longest = std::max(longest, characters);
     flags = flags && (x == "true" || x == "false");
-    dates = dates && is_of_kind(contracts::field_kind::date, x);
-    times = times && is_of_kind(contracts::field_kind::datetime, x);
-    add_number(x);
+    digits = digits && configs::is_digits(x);
+    binary = binary && cell.type == text::cell_type::bytes;
+    typed_numbers = typed_numbers && cell.type == text::cell_type::number;
+    dates.add(cell);
+    times.add(cell);
+    for (auto& each : numbers)
+      each.add(cell);
     if (choices.size() <= most_choices && !choices.contains(x)) choices.emplace(x);
     if (unique && !seen.insert(std::hash<std::string_view>()(x)).second) {
       unique = false;
@@ -53,23 +91,25 @@ struct column_profile {
     }
   }
 
-  void add_number(std::string_view x) {
-    const auto digits = x.substr(x.starts_with('-') ? 1 : 0);
-    const auto point = std::min(digits.find('.'), digits.size());
-    const auto whole = digits.substr(0, point);
-    leading_zeros |= whole.size() > 1 && whole[0] == '0';
-    std::int64_t value = 0;
-    const bool fits = std::from_chars(x.data(), x.data() + x.size(), value).ec
-                      != std::errc::result_out_of_range;
-    const bool has_point = point < digits.size();
-    numbers = numbers && fits && configs::is_digits(whole)
-              && (!has_point || configs::is_digits(digits.substr(point + 1)));
-    integers = integers && numbers && !has_point;
-    if (has_point) scale = std::max(scale, digits.size() - point - 1);
+  /// Null if the values are not numbers.
+  const number_profile* number() const {
+    const auto found = std::ranges::find(numbers, true, &number_profile::fits);
+    return found == numbers.end() ? nullptr : &*found;
   }
+  bool is_code() const { return digits && longest > 1 && shortest == longest && values > 1; }
+  bool has_decimals() const { return number() != nullptr && number()->scale > 0; }
 };
 
-std::string field_name(const std::string& column, std::size_t number) {
+/// In Lua; the contract names its fields without quotes.
+bool is_reserved(std::string_view name) {
+  constexpr std::string_view words[] = {
+      "and",      "break",  "do",   "else", "elseif", "end",  "false", "for",
+      "function", "goto",   "if",   "in",   "local",  "nil",  "not",   "or",
+      "repeat",   "return", "then", "true", "until",  "while"};
+  return std::ranges::find(words, name) != std::end(words);
+}
+
+std::string field_name(const std::string& column, const std::vector<column_profile>& others) {
   std::string out;
   for (const char c : column)
     out += c == ' ' || c == '-' || c == '.' ? '_' : c;
@@ -80,7 +120,10 @@ std::string field_name(const std::string& column, std::size_t number) {
                     && std::all_of(out.begin(), out.end(), [&](char c) {
                          return is_letter(c) || (c >= '0' && c <= '9') || c == '_';
                        });
-  return good ? out : "field_" + std::to_string(number);
+  if (!good) out = "field_" + std::to_string(others.size() + 1);
+  while (is_reserved(out) || std::ranges::count(others, out, &column_profile::field) > 0)
+    out = out.substr(0, 50) + "_" + std::to_string(others.size() + 1);
+  return out;
 }
 
 /// A limit with room for longer values.
@@ -92,7 +135,7 @@ std::size_t limit_for(std::size_t longest) {
 }
 
 std::string text_type(const column_profile& x, std::vector<std::string>& unsure) {
-  if (x.shortest == x.longest && x.numbers && x.values > 1)
+  if (x.is_code())
     return "text{max=" + std::to_string(x.longest) + ", min=" + std::to_string(x.longest) + "}";
   if (x.choices.size() > 1 && x.choices.size() <= most_choices
       && x.values >= 20 * x.choices.size()) {
@@ -105,52 +148,69 @@ std::string text_type(const column_profile& x, std::vector<std::string>& unsure)
   return "text{max=" + std::to_string(limit_for(x.longest)) + "}";
 }
 
-std::string type_of(const column_profile& x, std::vector<std::string>& unsure) {
+struct field_draft {
+  std::string type;
+  guessed_rule reading;
+};
+
+/// Nothing unless the values are numbers or times.
+std::optional<field_draft> typed_field(const column_profile& x) {
+  const auto* number = x.number();
+  if (number == nullptr && !x.digits) {
+    if (auto rule = x.dates.best()) return field_draft{"date", std::move(*rule)};
+    if (auto rule = x.times.best()) return field_draft{"datetime", std::move(*rule)};
+  }
+  if (number == nullptr || (x.is_code() && !x.typed_numbers)) return std::nullopt;
+  field_draft out{"int64", {}};
+  // Typed numbers have no zeros at their end, and most of those with a fraction are money.
+  const bool has_room = x.typed_numbers && number->whole_digits + 2 <= max_digits;
+  if (number->scale > 0)
+    out.type = "decimal{scale="
+               + std::to_string(std::max<std::size_t>(number->scale, has_room ? 2 : 0)) + "}";
+  if (!number->is_plain) out.reading.rule.as = configs::reading_as::number;
+  out.reading.rule.decimal_comma = number->decimal_comma;
+  if (x.numbers[0].fits && x.numbers[1].fits && x.numbers[0].scale != x.numbers[1].scale)
+    out.reading.doubt = "read with a decimal point; or is 1.200 the same as 1200 here?";
+  return out;
+}
+
+/// `can_map`: a mapping can change how the values are written.
+field_draft draft_field(const column_profile& x, bool can_map,
+                        std::vector<std::string>& unsure) {
+  field_draft out;
+  const auto typed = typed_field(x);
   if (x.values == 0) {
     unsure.push_back(x.field + ": the column is empty");
-    return "optional(text{max=200})";
+    out.type = "text{max=200}";
+  } else if (x.binary) {
+    out.type = "bytes{max=" + std::to_string(limit_for(x.longest / 2)) + "}";
+  } else if (x.flags) {
+    out.type = "bool";
+  } else if (typed && (can_map || typed->reading.rule.as == configs::reading_as::automatic)) {
+    out = *typed;
+  } else {
+    out.type = text_type(x, unsure);
+    if (x.is_code() && x.number() != nullptr)
+      unsure.push_back(
+          x.field
+          + ": all numbers have the same length, so this is text; use int64 to calculate");
   }
-  std::string type;
-  const bool is_code = x.integers && x.longest > 1 && x.shortest == x.longest && x.values > 1;
-  if (x.flags)
-    type = "bool";
-  else if (x.dates || x.times)
-    type = x.dates ? "date" : "datetime";
-  else if (x.numbers && !x.leading_zeros && !is_code)
-    type = x.integers
-               ? "int64"
-               : "decimal{scale=" + std::to_string(std::min<std::size_t>(18, x.scale)) + "}";
-  else
-    type = text_type(x, unsure);
-  if (is_code && !x.leading_zeros)
-    unsure.push_back(
-        x.field
-        + ": all numbers have the same length, so this is text; use int64 to calculate");
-  return x.blank > 0 ? "optional(" + type + ")" : type;
+  if (!out.reading.doubt.empty()) unsure.push_back(x.field + ": " + out.reading.doubt);
+  if (x.blank > 0) out.type = "optional(" + out.type + ")";
+  out.reading.rule.field = x.field;
+  out.reading.rule.column = x.name;
+  return out;
 }
-
-/// Visits all valid rows as texts, in the order of the columns.
-template <class Visit>
-result<void> each_row(const row_source& from, Visit&& visit) {
-  TALLYMESH_TRY(auto rows, row_reader::open(from));
-  for (;;) {
-    TALLYMESH_TRY(const auto row, rows.next());
-    if (!row) return {};
-    if (!row->problem.empty()) continue;
-    TALLYMESH_TRY(const auto parsed, parse_json(row->object));
-    visit(parsed.as_object());
-  }
-}
-
-std::string text_of(const json::value& x) { return x.is_null() ? "" : shown(x); }
 
 result<bool> are_unique(const row_source& from, const column_profile& a,
                         const column_profile& b) {
   std::unordered_set<std::string> seen;
   bool unique = true;
-  TALLYMESH_CHECK(each_row(from, [&](const json::object& row) {
-    const auto *x = row.if_contains(a.name), *y = row.if_contains(b.name);
-    unique = unique && x && y && seen.insert(json_quoted(text_of(*x)) + text_of(*y)).second;
+  TALLYMESH_CHECK(sample_rows(from, SIZE_MAX, [&](const std::vector<named_cell>& row) {
+    const auto x = std::ranges::find(row, a.name, &named_cell::column);
+    const auto y = std::ranges::find(row, b.name, &named_cell::column);
+    unique = unique && x != row.end() && y != row.end()
+             && seen.insert(json_quoted(x->text) + y->text).second;
   }));
   return unique;
 }
@@ -160,7 +220,7 @@ find_key(const row_source& from, const std::vector<column_profile>& columns) {
   std::vector<const column_profile*> whole;
   for (const auto& each : columns)
     if (each.blank == 0 && each.values > 0) {
-      if (each.unique && each.scale == 0) return std::vector{&each};
+      if (each.unique && !each.has_decimals()) return std::vector{&each};
       if (whole.size() < key_columns) whole.push_back(&each);
     }
   for (std::size_t i = 0; i < whole.size(); ++i)
@@ -176,25 +236,24 @@ find_key(const row_source& from, const std::vector<column_profile>& columns) {
 result<contract_draft> draft_contract(const std::string& name, const row_source& from) {
   TALLYMESH_CHECK(contract_template(name)); // checks the name
   std::vector<column_profile> columns;
-  std::size_t rows = 0;
-  TALLYMESH_CHECK(each_row(from, [&](const json::object& row) {
-    for (const auto& member : row) {
-      auto at = std::find_if(columns.begin(), columns.end(),
-                             [&](const auto& x) { return x.name == member.key(); });
-      if (at == columns.end()) {
-        at = columns.emplace(at);
-        at->name = member.key();
-        at->field = field_name(at->name, columns.size());
-      }
-      at->add(text_of(member.value()));
-    }
-    ++rows;
-  }));
+  TALLYMESH_TRY(const auto sample, sample_rows(from, SIZE_MAX, [&](const auto& row) {
+                  for (const named_cell& cell : row) {
+                    auto at = std::ranges::find(columns, cell.column, &column_profile::name);
+                    if (at == columns.end())
+                      at = columns.insert(at, {cell.column, field_name(cell.column, columns)});
+                    at->add(cell);
+                  }
+                }));
+  const auto rows = sample.rows;
   for (auto& each : columns)
     each.blank = rows - each.values;
   if (rows == 0) return make_error(errc::bad_config, from.name() + " has no valid rows");
 
   contract_draft out;
+  if (!sample.sheet.empty()) out.unsure.push_back("rows: read from " + printable(sample.sheet));
+  if (sample.invalid > 0)
+    out.unsure.push_back("rows: " + grouped(sample.invalid)
+                         + " cannot be read completely; `tally store --dry-run` says why");
   TALLYMESH_TRY(auto key, find_key(from, columns));
   if (key.empty()) {
     key.push_back(&columns.front());
@@ -203,18 +262,27 @@ result<contract_draft> draft_contract(const std::string& name, const row_source&
   } else {
     out.unsure.push_back("key: unique in " + grouped(rows) + " rows; will it stay so?");
   }
-  std::string keys, fields;
+  std::string keys, fields, rules;
   for (const auto* each : key)
     keys += (keys.empty() ? "\"" : ", \"") + each->field + '"';
+  const bool can_map = sample.has_columns && from.map.empty();
+  bool needs_mapping = false;
   for (const auto& each : columns) {
-    fields += "        " + each.field + " = " + type_of(each, out.unsure) + ",";
+    const auto [type, reading] = draft_field(each, can_map, out.unsure);
+    fields += "        " + each.field + " = " + type + ",";
     if (each.field != each.name) {
       fields += " -- " + printable(each.name);
-      out.unsure.push_back(each.field + ": column " + printable(each.name)
-                           + "; rename the field, and map the column with `tally map guess`");
+      out.unsure.push_back(
+          each.field + ": column " + printable(each.name)
+          + (can_map ? "; rename the field, also in the mapping" : "; rename it in the rows"));
     }
     fields += '\n';
+    needs_mapping |=
+        each.field != each.name || reading.rule.as != configs::reading_as::automatic;
+    rules += reading.toml() + (reading.doubt.empty() ? "" : "  # " + reading.doubt) + '\n';
   }
+  if (can_map && needs_mapping)
+    out.mapping = "# Columns for " + name + ".rows.\n\n[fields]\n" + rules;
   out.unsure.push_back("rights: who may read, store and delete?");
   out.text = "-- " + name + ": what it is for, in a sentence.\n\nreturn {\n  contract = \""
              + name + "\", version = 1,\n\n  tables = {\n    rows = {\n      key    = { " + keys

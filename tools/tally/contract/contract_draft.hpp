@@ -1,4 +1,4 @@
-// Proposes a contract for the rows of a file. Main thread.
+// Proposes a contract for the rows of a file, and the mapping that goes with it. Main thread.
 #pragma once
 
 #include "tools/tally/source/rows.hpp"
@@ -8,6 +8,7 @@ namespace tallymesh::tally {
 struct contract_draft {
   std::string text;
   std::vector<std::string> unsure; ///< what a person must decide, one line each
+  std::string mapping; ///< that makes the columns fit the fields; empty if none is needed
 };
 
 /// Reads all rows. Errors: bad_config (invalid name, no rows), and those of row_reader.
