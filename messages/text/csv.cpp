@@ -131,7 +131,9 @@ result<bool> csv_reader::next(text_row& out) {
     const auto row = text_.ahead().substr(0, size);
     line_ += static_cast<std::size_t>(std::count(row.begin(), row.end(), line_end_));
     text_.skip(size); // the cells stay valid until more text is read
-    const bool is_blank = out.cells.size() == 1 && out.cells[0].empty() && row[0] != '"';
+    // Spreadsheets write a blank row as separators alone.
+    const bool is_blank = std::ranges::all_of(out.cells, [](auto cell) { return cell.empty(); })
+                          && out.problem.empty() && row.find('"') == row.npos;
     if (is_blank) continue;
     if (row.find('\0') != row.npos) note(out, nul_fault);
     check(out);

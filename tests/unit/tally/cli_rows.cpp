@@ -77,7 +77,7 @@ BOOST_AUTO_TEST_CASE(quoted_fields_can_contain_commas_line_ends_and_quotes) {
 }
 
 BOOST_AUTO_TEST_CASE(empty_fields_are_kept_and_blank_lines_are_skipped) {
-  check_objects("a,b\n\n,\n\r\n1,\n\n", {R"({"a":"","b":""})", R"({"a":"1","b":""})"});
+  check_objects(",\na,b\n\n,\n\r\n1,\n\n", {R"({"a":"1","b":""})"});
   check_objects("a\n\"\"\n", {R"({"a":""})"});
 }
 
