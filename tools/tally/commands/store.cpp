@@ -49,6 +49,7 @@ result<range> parsed_part(std::string_view text, std::uint64_t total) {
 struct store_result {
   load_summary done;
   std::string encoding; ///< of the file
+  std::string sheet;    ///< as row_reader names it
 };
 
 constexpr std::size_t refused_shown = 10;
@@ -62,15 +63,11 @@ json::array refused_as_json(const load_summary& done) {
 
 json::value trial_as_json(const store_result& x) {
   const auto& done = x.done;
-  return {{"would_store", done.stored},
-          {"new", done.created},
-          {"changed", done.changed},
-          {"changed_since_export", done.outdated},
-          {"returned", done.returned},
-          {"unchanged", done.unchanged},
-          {"refused", done.refused},
-          {"encoding", x.encoding},
-          {"first_refused", refused_as_json(done)}};
+  return {{"would_store", done.stored}, {"new", done.created},
+          {"changed", done.changed},    {"changed_since_export", done.outdated},
+          {"returned", done.returned},  {"unchanged", done.unchanged},
+          {"refused", done.refused},    {"encoding", x.encoding},
+          {"sheet", x.sheet},           {"first_refused", refused_as_json(done)}};
 }
 
 json::value as_json(const store_result& x) {
@@ -81,6 +78,7 @@ json::value as_json(const store_result& x) {
           {"refused", done.refused},
           {"first_refused", refused_as_json(done)},
           {"encoding", x.encoding},
+          {"sheet", x.sheet},
           {"resent", done.resent},
           {"last_height", done.last_height},
           {"took_ms", ms},
@@ -100,7 +98,8 @@ std::string refused_text(const load_summary& done) {
                  grouped(done.refused) + " refused");
 }
 
-std::string encoding_text(const store_result& x) {
+std::string source_text(const store_result& x) {
+  if (!x.sheet.empty()) return "; read " + printable(x.sheet);
   return x.encoding == text::utf8 ? "" : "; read as " + x.encoding;
 }
 
@@ -120,7 +119,7 @@ void print_trial(const store_result& x) {
                                                "changed them");
   if (done.stored > 0)
     std::cout << ", " << grouped(done.stored) << " stored in a table that you may not read";
-  std::cout << encoding_text(x) << '\n';
+  std::cout << source_text(x) << '\n';
 }
 
 void print(const store_result& x) {
@@ -128,7 +127,7 @@ void print(const store_result& x) {
   const auto ms = static_cast<std::uint64_t>(std::max<std::int64_t>(1, done.took.count()));
   std::cout << grouped(done.stored) << " stored, " << grouped(done.unchanged) << " unchanged, "
             << refused_text(done) << " in " << duration_text(done.took) << ", "
-            << grouped(done.all() * 1000 / ms) << " a second" << encoding_text(x) << '\n';
+            << grouped(done.all() * 1000 / ms) << " a second" << source_text(x) << '\n';
 }
 
 result<std::vector<gateway>> chosen_gateways(const store_options& options) {
@@ -283,7 +282,7 @@ result<store_result> store(const store_options& options) {
   if (!options.refused.empty()) {
     TALLYMESH_CHECK(write_refused(from, done.first_refused, options.refused));
   }
-  return store_result{std::move(done), reader.encoding()};
+  return store_result{std::move(done), reader.encoding(), reader.sheet()};
 }
 
 exit_code run_store(const store_options& options, const invocation& args) {

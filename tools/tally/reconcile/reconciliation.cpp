@@ -46,6 +46,7 @@ public:
           errc::bad_config,
           "with --encoding, standard input cannot be read twice; save it to a file");
     TALLYMESH_TRY(auto reader, row_reader::open(what_.from));
+    out_.sheet = reader.sheet();
     TALLYMESH_TRY(terms.fields, fields_of_file(reader));
     terms.where = where_;
     TALLYMESH_CHECK(compare_rows(reader, std::move(terms)));

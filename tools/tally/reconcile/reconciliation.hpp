@@ -58,6 +58,7 @@ struct row_difference {
 
 struct reconcile_result {
   std::string table, file;
+  std::string sheet; ///< as row_reader names it
   block_height height = 0;
   std::int64_t time_ms = 0; ///< of the block
   std::size_t yours = 0, chain = 0, equal = 0;
@@ -70,6 +71,7 @@ struct reconcile_result {
   std::vector<row_difference> differences; ///< by line; those only on the chain last
   std::size_t not_explained = 0; ///< differences whose history was not read: there are too many
 
+  std::string source_name() const { return sheet.empty() ? file : file + " (" + sheet + ")"; }
   bool is_equal() const { return differences.empty(); }
   std::size_t count(row_difference::kind what) const;
   std::size_t outdated() const;

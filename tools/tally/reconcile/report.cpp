@@ -169,7 +169,7 @@ std::string html_row(const std::vector<cell>& cells, const char* tag = "td") {
 } // namespace
 
 void print_reconciliation(std::ostream& out, const reconcile_result& x, std::size_t most_rows) {
-  out << printable(x.file) << " and " << printable(place_of(x)) << ": "
+  out << printable(x.source_name()) << " and " << printable(place_of(x)) << ": "
       << painted(!x.is_equal()             ? colour::red
                  : not_compared(x).empty() ? colour::green
                                            : colour::yellow,
@@ -210,6 +210,7 @@ json::value summary_json(const reconcile_result& x) {
   };
   return {{"table", x.table},
           {"file", x.file},
+          {"sheet", x.sheet},
           {"height", x.height},
           {"time_ms", x.time_ms},
           {"verdict", x.is_equal() ? "equal" : "different"},
@@ -265,8 +266,8 @@ std::string as_html(const reconcile_result& x) {
         "padding:.3em .7em;text-align:left;vertical-align:top}th{background:#f3f3f3}"
         "@media(prefers-color-scheme:dark){body{background:#181818;color:#ddd}th{background:"
         "#2a2a2a}th,td{border-color:#444}}</style>\n<h1>"
-      + escaped(x.table + ": " + verdict_of(x)) + "</h1>\n<p>" + escaped(x.file) + " and "
-      + escaped(place_of(x)) + ". " + grouped(x.equal) + " rows are equal, of "
+      + escaped(x.table + ": " + verdict_of(x)) + "</h1>\n<p>" + escaped(x.source_name())
+      + " and " + escaped(place_of(x)) + ". " + grouped(x.equal) + " rows are equal, of "
       + grouped(x.yours) + " in yours and " + grouped(x.chain) + " on the chain.</p>\n";
   if (!x.not_in_file.empty())
     out += "<p>Not compared, because the file lacks them: " + escaped(joined(x.not_in_file))

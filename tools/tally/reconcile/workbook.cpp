@@ -104,13 +104,14 @@ void write_causes(sheet& to, const reconcile_result& x) {
   }
   to.end_table();
   to.next_row();
-  for (const auto& line : {x.file + " and " + x.table + " at height " + std::to_string(x.height)
-                               + " (" + time_text(x.time_ms) + "): " + verdict_of(x),
-                           grouped(x.equal) + " rows are equal, of " + grouped(x.yours)
-                               + " in yours and " + grouped(x.chain) + " on the chain",
-                           x.not_in_file.empty() ? std::string()
-                                                 : "not compared, because the file lacks them: "
-                                                       + joined(x.not_in_file)}) {
+  for (const auto& line :
+       {x.source_name() + " and " + x.table + " at height " + std::to_string(x.height) + " ("
+            + time_text(x.time_ms) + "): " + verdict_of(x),
+        grouped(x.equal) + " rows are equal, of " + grouped(x.yours) + " in yours and "
+            + grouped(x.chain) + " on the chain",
+        x.not_in_file.empty()
+            ? std::string()
+            : "not compared, because the file lacks them: " + joined(x.not_in_file)}) {
     to.text(0, line);
     to.next_row();
   }
