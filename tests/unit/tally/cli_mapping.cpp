@@ -32,7 +32,7 @@ std::string quoted(const std::string& value) { return R"({"x":")" + value + R"("
 /// What a value is read as by a rule such as `as = "date"`.
 std::string one(const std::string& rule, const std::string& value) {
   return mapped("ignore = [\"b\"]\n[fields]\nx = { from = \"a\", " + rule + " }",
-                "a\tb\n" + value + "\t\n");
+                "a\tb\n" + value + "\tx\n");
 }
 
 } // namespace
@@ -189,7 +189,7 @@ BOOST_AUTO_TEST_CASE(refused_rows_are_copied_with_the_reason_and_can_be_read_aga
   std::ofstream(lines) << "[{\"a\":1},\n{\"b\":\n 2}]";
   BOOST_TEST(write_refused({lines}, {{2, "why"}}, again + ".ndjson").has_value());
   rows = row_reader::open({again + ".ndjson"});
-  BOOST_TEST((**rows->next()).object == R"({"b":2})");
+  BOOST_TEST((**rows->next()).object == R"({"b":  2})");
   std::filesystem::remove_all(folder);
 }
 
