@@ -186,6 +186,9 @@ private:
       TALLYMESH_TRY(auto row, next_needed(reader, is_needed));
       if (!row) return {};
       value_map fields;
+      if (!reader.has_columns() && row->problem.empty())
+        if (const auto twice = repeated_key(row->object))
+          row->problem = "the field " + std::string(*twice) + " is given twice";
       if (!row->problem.empty())
         refuse(*row, row->problem);
       else if (const auto refused = tallymesh::gateway::read_fields(*table_, row->object,
@@ -208,7 +211,7 @@ private:
   /// as missing. A number that does not fit, such as 1.505 for two decimals, is still compared.
   void add_unreadable(const input_row& row, std::string problem, bool blank_is_missing) {
     value_map fields;
-    bool is_complete = row.problem.empty() && !repeated_key(row.object);
+    bool is_complete = row.problem.empty();
     auto parsed = parse_json(row.object);
     for (const auto& [name, given] :
          parsed && parsed->is_object() ? std::move(parsed->get_object()) : json::object()) {
