@@ -62,6 +62,7 @@ add_library(tallymesh_gateway STATIC
   soap/answers.cpp
   soap/message.cpp
   soap/published_contracts.cpp
+  soap/schema_values.cpp
   soap/to_rest.cpp
   soap/wsdl.cpp
   webhooks/message.cpp

@@ -21,14 +21,19 @@ std::uint32_t take_character(std::string_view& text) {
 
 void append_escaped(std::string& out, std::string_view text) {
   constexpr std::uint32_t unknown = 0xFFFD; // for control characters, which XML cannot contain
+  // There, parsers turn a line break into a space, and an apostrophe can end the value.
+  const auto bracket = out.find_last_of("<>");
+  const bool in_attribute =
+      bracket != out.npos && out[bracket] == '<' && out[bracket + 1] != '!';
   while (!text.empty()) {
     const auto c = take_character(text);
     const bool is_plain =
         (c >= ' ' && c < 0x7F && c != '<' && c != '>' && c != '&' && c != '"') || c == '\n';
-    if (is_plain)
+    if (is_plain && !(in_attribute && (c == '\n' || c == '\'')))
       out += static_cast<char>(c);
     else
-      out += "&#" + std::to_string(c < ' ' && c != '\r' && c != '\t' ? unknown : c) + ";";
+      out += "&#" + std::to_string(c < ' ' && c != '\r' && c != '\n' && c != '\t' ? unknown : c)
+             + ";";
   }
 }
 

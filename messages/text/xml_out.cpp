@@ -1,6 +1,29 @@
 #include "messages/text/xml_out.hpp"
 
+#include "messages/base/bytes.hpp"
+
 namespace tallymesh::text {
+
+/// The size of the first character if XML does not allow it, otherwise 0.
+static std::size_t forbidden_bytes(std::string_view text) {
+  const auto first = static_cast<unsigned char>(text.front());
+  if (first < 0x20 && first != '\t' && first != '\n' && first != '\r') return 1;
+  return text.starts_with("\xEF\xBF\xBE") || text.starts_with("\xEF\xBF\xBF") ? 3 : 0;
+}
+
+bool is_xml_text(std::string_view text) {
+  for (auto rest = text; !rest.empty(); rest.remove_prefix(1))
+    if (forbidden_bytes(rest) > 0) return false;
+  return is_utf8(text);
+}
+
+std::string printable_in_xml(std::string_view text) {
+  auto out = valid_utf8(text);
+  for (std::size_t at = 0; at < out.size(); ++at)
+    if (const auto size = forbidden_bytes(std::string_view(out).substr(at)))
+      out.replace(at, size, "\xEF\xBF\xBD");
+  return out;
+}
 
 xml_out::xml_out(std::string& out) : out_(out) {
   out_ += R"(<?xml version="1.0" encoding="UTF-8"?>)";
@@ -44,6 +67,10 @@ void xml_out::end_tag() {
 }
 
 void xml_out::escape(std::string_view x, bool in_attribute) {
+  if (!is_xml_text(x)) {
+    if (failed_element_.empty()) failed_element_ = open_.back();
+    return;
+  }
   for (const char c : x) {
     if (c == '&')
       out_ += "&amp;";
@@ -55,8 +82,6 @@ void xml_out::escape(std::string_view x, bool in_attribute) {
       out_ += "&quot;";
     else if (c == '\r' || ((c == '\n' || c == '\t') && in_attribute)) // else parsers change it
       out_.append("&#").append(std::to_string(static_cast<int>(c))).append(";");
-    else if (static_cast<unsigned char>(c) < 0x20 && c != '\n' && c != '\t')
-      out_ += "\xEF\xBF\xBD";
     else
       out_ += c;
   }

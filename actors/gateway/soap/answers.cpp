@@ -32,8 +32,8 @@ struct fault {
 };
 
 void write_refused(xml_out& out, const fault& x, const std::string& space) {
-  out.open("Refused").attribute("xmlns", space);
-  out.element("code", x.code).element("reason", x.reason);
+  out.open("Refused").attribute("xmlns", text::printable_in_xml(space));
+  out.element("code", x.code).element("reason", text::printable_in_xml(x.reason));
   if (x.receipt != nullptr) {
     write_member(out, *x.receipt, "id");
     write_member(out, *x.receipt, "height");
@@ -51,7 +51,7 @@ response fault_message(const fault& x, bool is_1_2, const std::string& space) {
   const std::string side = x.code == "must_understand" ? "soap:MustUnderstand"
                            : is_1_2 ? (is_ours ? "soap:Receiver" : "soap:Sender")
                                     : (is_ours ? "soap:Server" : "soap:Client");
-  const auto summary = x.code + ": " + x.reason;
+  const auto summary = x.code + ": " + text::printable_in_xml(x.reason);
   return answer_with(is_1_2, status, [&](xml_out& out) {
     out.open("soap:Fault");
     if (is_1_2) {
@@ -108,17 +108,36 @@ response damaged(bool is_1_2, const std::string& space) {
                        space);
 }
 
+/// `answer`: a receipt, a row or a page.
+fault not_representable(const json::object& answer, const std::string& element) {
+  const std::string rest =
+      " has a character that XML cannot carry; read it by the REST interface";
+  if (answer.contains("id"))
+    return {500, "not_representable",
+            "the operation was executed, but one of its events" + rest, &answer};
+  auto key = member(answer, "key");
+  if (const auto* rows = answer.if_contains("rows"))
+    for (const auto& each : rows->as_array())
+      if (key.empty() && !text::is_xml_text(member(each.at("row").as_object(), element)))
+        key = member(each.as_object(), "key");
+  return {500, "not_representable", "field " + element + " of the row " + key + rest};
+}
+
 /// `write` gets the JSON of a response and fills the element of the answer.
 answer_maker answer_of(answer_form form,
                        std::function<void(xml_out&, const json::object&)> write) {
   return [form = std::move(form), write = std::move(write)](const response& from) {
     const auto tree = tree_of(from);
     if (!tree) return damaged(form.is_1_2, space_of(form.of->name));
-    return answer_with(form.is_1_2, 200, [&](xml_out& out) {
+    std::string failed_element;
+    auto answer = answer_with(form.is_1_2, 200, [&](xml_out& out) {
       out.open(form.element).attribute("xmlns", space_of(form.of->name));
       write(out, *tree);
-      out.close();
+      failed_element = out.close().failed_element();
     });
+    if (failed_element.empty()) return answer;
+    return fault_message(not_representable(*tree, failed_element), form.is_1_2,
+                         space_of(form.of->name));
   };
 }
 

@@ -1,5 +1,6 @@
 #include "actors/gateway/soap/message.hpp"
 
+#include "actors/gateway/soap/schema_values.hpp"
 #include "actors/gateway/xml/documents.hpp"
 #include "messages/operation.hpp"
 
@@ -14,13 +15,6 @@ constexpr text::xml_limits message_limits{
 
 bool is_addressing(const text::xml_element& x) {
   return x.space.find("/addressing") != x.space.npos;
-}
-
-std::string_view trimmed(std::string_view x) {
-  constexpr auto* blanks = " \t\r\n";
-  const auto start = x.find_first_not_of(blanks);
-  return start == x.npos ? std::string_view()
-                         : x.substr(start, x.find_last_not_of(blanks) + 1 - start);
 }
 
 std::string password_of_basic(std::string_view authorization) {
@@ -81,8 +75,7 @@ std::variant<message, refusal> message::read(const request& from) {
 std::optional<refusal> message::check_header() const {
   if (header_ == nullptr) return std::nullopt;
   for (const auto& each : header_->children) {
-    const auto* needed = each.attribute("mustUnderstand");
-    if (needed == nullptr || (*needed != "1" && *needed != "true")) continue;
+    if (!has_flag(each, "mustUnderstand")) continue;
     if (each.name != "Security" && !is_addressing(each))
       return refusal{400, "must_understand",
                      "the node does not know the header " + each.name.substr(0, 64)};

@@ -2,6 +2,7 @@
 #include "actors/gateway/json/json_out.hpp"
 #include "actors/gateway/soap/answers.hpp"
 #include "actors/gateway/soap/message.hpp"
+#include "actors/gateway/soap/schema_values.hpp"
 
 #include <algorithm>
 
@@ -16,29 +17,9 @@ using contracts::field_kind;
 constexpr std::size_t max_json_bytes = 6 * limits::max_operation_bytes;
 constexpr std::size_t max_selecting_fields = 32;
 
-/// XML Schema allows more forms of a value than the contract's types.
-std::string plain_text(const contracts::field* as, std::string_view written) {
-  if (as == nullptr || as->kind == field_kind::text || as->kind == field_kind::one_of)
-    return std::string(written);
-  constexpr auto* blanks = " \t\r\n";
-  constexpr std::size_t day_bytes = 10, second_bytes = 19, milliseconds = 4;
-  const auto start = std::min(written.find_first_not_of(blanks), written.size());
-  std::string out(written.substr(start, written.find_last_not_of(blanks) + 1 - start));
-  if (as->kind == field_kind::boolean && (out == "1" || out == "0"))
-    return out == "1" ? "true" : "false";
-  if (as->kind == field_kind::int64 && out.starts_with('+')) out.erase(0, 1);
-  if (as->kind == field_kind::date && out.size() > day_bytes
-      && (out.back() == 'Z' || out.find(':') != out.npos))
-    out.resize(day_bytes); // Java writes the time zone of a day
-  if (as->kind == field_kind::datetime && out.size() > second_bytes
-      && out[second_bytes] == '.') {
-    // .NET writes seven decimals.
-    const auto end =
-        std::min(out.find_first_not_of("0123456789", second_bytes + 1), out.size());
-    if (end > second_bytes + milliseconds)
-      out.erase(second_bytes + milliseconds, end - second_bytes - milliseconds);
-  }
-  return out;
+/// An unknown field is refused later.
+field_kind kind_of(const contracts::field* field) {
+  return field ? field->kind : field_kind::text;
 }
 
 const contracts::field* find_field(const std::vector<contracts::field>& all,
@@ -48,10 +29,7 @@ const contracts::field* find_field(const std::vector<contracts::field>& all,
   return at == all.end() ? nullptr : &*at;
 }
 
-bool is_nil(const text::xml_element& x) {
-  const auto* nil = x.attribute("nil");
-  return nil != nullptr && (*nil == "true" || *nil == "1");
-}
+bool is_nil(const text::xml_element& x) { return has_flag(x, "nil"); }
 
 class translator {
 public:
@@ -89,7 +67,7 @@ private:
       else if (!held.children.empty())
         json_.begin_object().end_object(); // refused with the name of the field
       else
-        json_.text(plain_text(find_field(declared, each.name), held.text));
+        json_.text(rest_text(kind_of(find_field(declared, each.name)), held));
       if (body_.size() > max_json_bytes)
         return refuse_as(errc::too_large,
                          "with all references, the operation is larger than 256 KiB");
@@ -168,8 +146,10 @@ private:
       if (out.what.query.size() >= max_selecting_fields || out.what.find(each.name))
         return refuse_as(errc::malformed, "too many elements, or '" + each.name.substr(0, 64)
                                               + "' is given twice");
+      const auto kind =
+          each.name == "limit" ? field_kind::int64 : kind_of(table.find_field(each.name));
       out.what.query.emplace_back(each.name == "at" ? "at.eq" : each.name,
-                                  plain_text(table.find_field(each.name), held.text));
+                                  rest_text(kind, held));
     }
     out.answer = page_answer(form_, table);
     return out;
@@ -182,8 +162,9 @@ private:
     for (const auto number : table.key) {
       const auto& field = table.fields[number];
       names += (names.empty() ? "" : ", ") + field.name;
-      if (const auto* given = operation_.child(field.name))
-        out.push_back(plain_text(&field, given_.target(*given).text));
+      if (const auto* given = operation_.child(field.name);
+          given && !is_nil(given_.target(*given)))
+        out.push_back(rest_text(field.kind, given_.target(*given)));
     }
     if (out.size() == table.key.size() && operation_.children.size() == out.size()) return out;
     return refuse_as(outcome::missing_field,

@@ -49,7 +49,8 @@ public:
     }
   }
 
-  void write(const std::string& address) {
+  /// False if XML cannot carry one of its texts.
+  bool write(const std::string& address) {
     const auto space = space_of(of_.name);
     out_.open("wsdl:definitions")
         .attribute("name", of_.name)
@@ -78,6 +79,7 @@ public:
     out_.attribute("binding", "tns:" + of_.name + "_binding");
     out_.open("soap:address").attribute("location", address);
     out_.close().close().close().close();
+    return out_.failed_element().empty();
   }
 
 private:
@@ -175,7 +177,7 @@ private:
     write_type(page, [&] {
       write_element("row", "tns:" + row, true, true);
       write_element("next", "xsd:string", true);
-      write_element("height", "xsd:long");
+      write_element("height", "xsd:long", true);
     });
     write_wrapper(std::string(get_prefix) + x.name, write_key);
     write_answer(std::string(get_prefix) + x.name, "row", row);
@@ -216,7 +218,8 @@ private:
     out_.open("wsdl:portType").attribute("name", of_.name + "_operations");
     for (const auto& each : operations_) {
       out_.open("wsdl:operation").attribute("name", each.name);
-      if (!each.doc.empty()) out_.element("wsdl:documentation", each.doc);
+      if (!each.doc.empty())
+        out_.element("wsdl:documentation", text::printable_in_xml(each.doc));
       out_.open("wsdl:input").attribute("message", "tns:" + each.name).close();
       out_.open("wsdl:output").attribute("message", "tns:" + each.name + "Response").close();
       out_.open("wsdl:fault").attribute("name", "Refused").attribute("message", "tns:Refused");
@@ -252,10 +255,13 @@ private:
 response describe(const contracts::contract& of, const request& from) {
   response made;
   made.content_type = "text/xml; charset=utf-8";
-  wsdl_writer(of, made.body)
-      .write((from.is_secure ? "https://" : "http://") + from.host + "/soap/" + of.name
-             + "?digest=" + of.source.hex());
-  return made;
+  const auto address = (from.is_secure ? "https://" : "http://") + from.host + "/soap/"
+                       + of.name + "?digest=" + of.source.hex();
+  if (wsdl_writer(of, made.body).write(address)) return made;
+  return problem(
+      500, "not_representable",
+      "the host's name, or a choice of a one_of in the contract, has a character that "
+      "XML cannot carry; use the REST interface");
 }
 
 } // namespace tallymesh::gateway::soap

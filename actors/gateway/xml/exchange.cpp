@@ -4,6 +4,7 @@
 #include "actors/gateway/xml/documents.hpp"
 #include "actors/gateway/xml/elements.hpp"
 #include "messages/encoding.hpp"
+#include "messages/text/xml_out.hpp"
 
 #include <algorithm>
 #include <ctime>
@@ -194,8 +195,28 @@ exchange::exchange(mapping_ptr by, std::string_view sender, const request& from)
 response exchange::answer(const verdict& what) const {
   response out;
   out.content_type = "application/xml; charset=UTF-8";
-  out.body = by_->answer.fill([&](const auto& x) { return value_of(x, what); });
+  auto printable = what;
+  printable.reason = text::printable_in_xml(what.reason);
+  if (const auto event = unwritable_event(what)) {
+    out.status = 500;
+    printable.code = answer_code::busy; // the only code that does not claim a result
+    printable.reason =
+        "the operation was executed, but " + *event + " has a character that XML cannot carry";
+    printable.events.clear();
+  }
+  out.body = by_->answer.fill([&](const auto& x) { return value_of(x, printable); });
   return out;
+}
+
+std::optional<std::string> exchange::unwritable_event(const verdict& result) const {
+  auto placeholders = by_->answer.placeholders();
+  if (transaction_ != nullptr && transaction_->answer)
+    std::ranges::copy(transaction_->answer->placeholders(), std::back_inserter(placeholders));
+  for (const auto& each : placeholders)
+    if (each.name.starts_with("$event.")
+        && !text::is_xml_text(value_of(each, result).value_or("")))
+      return each.name;
+  return std::nullopt;
 }
 
 std::optional<std::string> exchange::value_of(const configs::placeholder& x,

@@ -125,6 +125,28 @@ BOOST_AUTO_TEST_CASE(texts_of_a_message_cannot_change_the_answer) {
   BOOST_TEST(content->child("RspInfo")->text == refused.reason);
 }
 
+BOOST_AUTO_TEST_CASE(a_value_in_an_answer_is_exact_or_a_fault) {
+  const auto parsed = configs::mapping::parse(
+      replaced(*configs::read_file(folder + "interboss.toml"), "<Response>",
+               "<Name is='{$event.said.name}'>{$event.said.name}</Name><Response>"),
+      folder + "m.toml");
+  BOOST_TEST_REQUIRE(parsed.has_value(), parsed.error().context);
+  const xml::exchange given(parsed->messages(), "boss250", {.body = flat});
+  xml::verdict done;
+  done.code = xml::answer_code::done;
+  const auto& name = done.events["said.name"] = "it's\r\n\ta";
+  const auto exact = text::parse_xml(given.answer(done).body);
+  BOOST_TEST_REQUIRE(exact.has_value(), exact.error().context);
+  BOOST_TEST(exact->child("Name")->text == name);
+  BOOST_TEST(*exact->child("Name")->attribute("is") == name);
+  for (const auto* unwritable : {"a\x01", "\xEF\xBF\xBF"}) {
+    done.events["said.name"] = unwritable;
+    const auto fault = given.answer(done);
+    BOOST_TEST(fault.status == 500u);
+    BOOST_TEST(text::parse_xml(fault.body).has_value());
+  }
+}
+
 BOOST_AUTO_TEST_CASE(a_mistake_in_the_mapping_is_named_with_its_line) {
   const auto text = *configs::read_file(folder + "interboss.toml");
   const auto fault = [&](std::string_view what, std::string_view with) {

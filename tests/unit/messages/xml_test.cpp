@@ -87,9 +87,15 @@ BOOST_AUTO_TEST_CASE(written_documents_are_read_back) {
   const auto root = parsed(made);
   BOOST_TEST(*root.attribute("b") == hard);
   BOOST_TEST(root.child("d")->text == hard);
-  made.clear();
-  xml_out(made).element("a", std::string_view("x\0y\x1F", 4));
-  BOOST_TEST(parsed(made).text == "x\uFFFDy\uFFFD");
+}
+
+BOOST_AUTO_TEST_CASE(characters_that_xml_cannot_carry_are_reported) {
+  for (const auto* text : {"x\x1F", "\xEF\xBF\xBE", "\xEF\xBF\xBF", "\xE9"}) {
+    std::string made;
+    BOOST_TEST(xml_out(made).open("a").element("b", text).failed_element() == "b");
+    BOOST_TEST(is_xml_text(printable_in_xml(text)));
+  }
+  BOOST_TEST(printable_in_xml(std::string_view("x\0y\x1F", 4)) == "x\uFFFDy\uFFFD");
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -1,0 +1,110 @@
+#include "actors/gateway/soap/schema_values.hpp"
+
+#include "contracts/rows/dates.hpp"
+
+#include <sodium.h>
+
+namespace tallymesh::gateway::soap {
+
+namespace {
+
+constexpr auto* whitespace = " \t\r\n";
+constexpr auto* decimal_digits = "0123456789";
+constexpr std::size_t date_bytes = 10, seconds_end = 19; // of 2026-11-05T08:30:00
+
+std::string integer_text(std::string text) {
+  if (text.starts_with('+') && text.find_first_of(decimal_digits) == 1) text.erase(0, 1);
+  return text;
+}
+
+std::string decimal_text(std::string text) {
+  const auto point = text.find('.');
+  if (point == text.npos || text.find_first_of(decimal_digits) == text.npos) return text;
+  if (point + 1 == text.size()) return text + '0';
+  if (point == text.find_first_not_of("+-")) text.insert(point, 1, '0');
+  return text;
+}
+
+/// A day stays the same day in its time zone.
+std::string date_text(std::string text) {
+  if (text.size() <= date_bytes || text[date_bytes] == '.') return text;
+  if (contracts::datetime_from_text("2000-01-01T00:00:00" + text.substr(date_bytes)))
+    text.resize(date_bytes);
+  return text;
+}
+
+std::string datetime_text(std::string text) {
+  constexpr std::size_t milliseconds_end = seconds_end + 4;
+  constexpr std::int64_t day_ms = 24 * 60 * 60 * 1000;
+  if (text.size() <= seconds_end) return text;
+  const auto zone = std::min(text.find_first_of("Z+-", seconds_end), text.size());
+  if (text.compare(date_bytes, 9, "T24:00:00") == 0
+      && text.find_first_not_of(".0", seconds_end) == zone) {
+    const auto start =
+        contracts::datetime_from_text(std::string(text).replace(date_bytes, 3, "T00"));
+    const bool is_valid = start && *start + day_ms <= contracts::max_datetime_ms;
+    return is_valid ? contracts::datetime_text(*start + day_ms) : text;
+  }
+  // .NET writes seven decimals.
+  if (text[seconds_end] == '.' && zone > milliseconds_end
+      && text.find_first_not_of(decimal_digits, seconds_end + 1) == zone)
+    text.erase(milliseconds_end, zone - milliseconds_end);
+  return text;
+}
+
+/// Encoded messages name the type of a value, and send bytes as Base64.
+bool is_base64(const text::xml_element& element) {
+  const auto* type = element.attribute("type");
+  if (type == nullptr) return false;
+  const auto name =
+      trimmed(std::string_view(*type).substr(type->find(':') + 1)); // npos + 1 is 0
+  return name == "base64Binary" || name == "base64";
+}
+
+std::string base64_as_hex(std::string_view text) {
+  bytes raw(text.size() + 1);
+  std::size_t size = 0;
+  if (sodium_base642bin(raw.data(), raw.size(), text.data(), text.size(), whitespace, &size,
+                        nullptr, sodium_base64_VARIANT_ORIGINAL)
+      != 0)
+    return "invalid Base64"; // the text itself could be valid hexadecimal
+  raw.resize(size);
+  return to_hex(raw);
+}
+
+} // namespace
+
+std::string_view trimmed(std::string_view text) {
+  text.remove_prefix(std::min(text.find_first_not_of(whitespace), text.size()));
+  return text.substr(0, text.find_last_not_of(whitespace) + 1);
+}
+
+bool has_flag(const text::xml_element& element, std::string_view attribute) {
+  const auto* flag = element.attribute(attribute);
+  return flag != nullptr && (trimmed(*flag) == "true" || trimmed(*flag) == "1");
+}
+
+std::string rest_text(contracts::field_kind kind, const text::xml_element& element) {
+  using contracts::field_kind;
+  const std::string text(trimmed(element.text));
+  switch (kind) {
+  case field_kind::int64:
+    return integer_text(text);
+  case field_kind::decimal:
+    return decimal_text(text);
+  case field_kind::boolean:
+    return text == "1" ? "true" : text == "0" ? "false" : text;
+  case field_kind::bytes:
+    return is_base64(element) ? base64_as_hex(text) : text;
+  case field_kind::date:
+    return date_text(text);
+  case field_kind::datetime:
+    return datetime_text(text);
+  case field_kind::text:
+  case field_kind::one_of:
+    break;
+  }
+  return element.text;
+}
+
+} // namespace tallymesh::gateway::soap

@@ -1,0 +1,18 @@
+// XML Schema allows more forms of a value than the types of a contract: " +5 ", ".5", "1" for
+// true, "24:00:00". Pure functions; any thread.
+#pragma once
+
+#include "contracts/model/contract.hpp"
+#include "messages/text/xml.hpp"
+
+namespace tallymesh::gateway::soap {
+
+/// The element's value as the REST interface takes it. An invalid value stays invalid.
+std::string rest_text(contracts::field_kind kind, const text::xml_element& element);
+
+/// True if an attribute of the type xsd:boolean is there and true.
+bool has_flag(const text::xml_element& element, std::string_view attribute);
+
+std::string_view trimmed(std::string_view text);
+
+} // namespace tallymesh::gateway::soap
