@@ -86,6 +86,21 @@ void read_hosts(section& from, std::vector<std::string>& out) {
                                     + ", expected host names and addresses without a port");
 }
 
+void read_trusted_proxies(section& section, gateway_config& out) {
+  constexpr std::size_t max_proxies = 64;
+  std::vector<std::string> texts;
+  section.texts("trusted_proxies", texts, max_proxies);
+  for (const auto& each : texts) {
+    const auto proxy = network::from_text(each);
+    if (!proxy)
+      return section.fail("trusted_proxies",
+                          "has " + in_quotes(each)
+                              + ", expected addresses and networks such as 10.20.0.0/16");
+    (out.trusted_proxies_text += out.trusted_proxies.empty() ? "" : ", ") += each;
+    out.trusted_proxies.push_back(*proxy);
+  }
+}
+
 void read_gateway(section from, gateway_config& out) {
   from.address("listen", out.listen, presence::optional);
   from.path("tls_certificate", out.tls_certificate, presence::optional);
@@ -96,6 +111,7 @@ void read_gateway(section from, gateway_config& out) {
   from.number("max_request_bytes", out.max_request_bytes, 4096, 64 * mebibyte);
   read_webhook_targets(from, out.webhook_targets);
   read_hosts(from, out.hosts);
+  read_trusted_proxies(from, out);
   if (out.tls_certificate.empty() != out.tls_key.empty())
     from.fail(out.tls_key.empty() ? "tls_key" : "tls_certificate",
               "is missing, expected both tls_certificate and tls_key or neither");
@@ -196,9 +212,10 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   auto link =
       root.table("link", {"listen", "handshake_timeout_ms", "heartbeat_ms", "peer_timeout_ms",
                           "reconnect_min_ms", "reconnect_max_ms", "queue_bytes"});
-  auto gateway = root.table("gateway", {"listen", "tls_certificate", "tls_key",
-                                        "client_certificates", "tokens_file", "max_connections",
-                                        "max_request_bytes", "webhook_targets", "hosts"});
+  auto gateway =
+      root.table("gateway", {"listen", "tls_certificate", "tls_key", "client_certificates",
+                             "tokens_file", "max_connections", "max_request_bytes",
+                             "webhook_targets", "hosts", "trusted_proxies"});
   auto mempool = root.table(
       "mempool", {"batch_bytes", "batch_delay_ms", "queue_bytes", "queue_operations"});
   auto consensus = root.table("consensus", {"delta_ms"});
@@ -431,6 +448,7 @@ std::vector<config_value> values_of(const node_config& x) {
   for (const auto& each : x.gateway.hosts)
     (hosts += hosts.empty() ? "" : ", ") += each;
   add("gateway.hosts", hosts);
+  add("gateway.trusted_proxies", x.gateway.trusted_proxies_text);
   add("mempool.batch_bytes", number(x.mempool.batch_bytes), "genesis");
   add("mempool.batch_delay_ms", number(x.mempool.batch_delay.count()));
   add("mempool.queue_bytes", number(x.mempool.queue_bytes));

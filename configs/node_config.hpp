@@ -41,6 +41,8 @@ struct gateway_config {
   std::size_t max_request_bytes = 8 * 1024 * 1024;
   configs::webhook_targets webhook_targets;
   std::vector<std::string> hosts; ///< more names that browsers use for this node, without ports
+  std::vector<network> trusted_proxies; ///< whose header X-Forwarded-Proto counts
+  std::string trusted_proxies_text;     ///< for display
 
   bool uses_tls() const { return !tls_certificate.empty(); }
 };

@@ -88,7 +88,9 @@ public:
         timer_(bytes_->socket().get_executor()) {
     error_code failure;
     const auto remote = bytes_->socket().remote_endpoint(failure);
-    if (!failure) address_ = client_of(remote.address());
+    if (failure) return;
+    address_ = client_of(remote.address());
+    is_trusted_proxy_ = parts_->settings.is_trusted_proxy(remote.address().to_string());
   }
   ~connection() { parts_->open.remove(this); }
 
@@ -194,6 +196,8 @@ private:
     auto& head = parser_->result();
     head.address = address_;
     head.is_secure = !parts_->settings.tls_certificate.empty();
+    if (is_trusted_proxy_)
+      head.is_secure = parser_->is_forwarded_secure().value_or(head.is_secure);
     head.certificate = bytes_->client_certificate();
     head_only_ = head.method == "HEAD";
     if (!screen()) return;
@@ -364,6 +368,7 @@ private:
   phase phase_ = phase::greeting;
   beast::flat_buffer buffer_;
   std::string address_;
+  bool is_trusted_proxy_ = false;
   std::optional<request_parser> parser_;
   std::string account_; ///< of the current request; empty if it has no token
   std::function<void(request, answer_function)> handle_; ///< see `screened`

@@ -21,7 +21,7 @@ struct request {
   std::string certificate; ///< SHA-256 of the client's TLS certificate, in hexadecimal
   std::string address;     ///< of the client, without the port
   std::string host;        ///< as the client names this node
-  bool is_secure = false;
+  bool is_secure = false;  ///< the client uses TLS, with this node or with a trusted proxy
   bool has_body = false;   ///< false while only the head is there
   bool is_partial = false; ///< more of the body follows, see `screened`
   std::string body;

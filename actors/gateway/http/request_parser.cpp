@@ -79,6 +79,10 @@ void request_parser::on_field_impl(field which, text name, text value, error_cod
   if (which == field::cookie) request_.cookie.append(value.data(), value.size()) += ';';
   if (boost::beast::iequals(name, "Sec-Fetch-Site")) request_.fetch_site = value;
   if (boost::beast::iequals(name, "Tallymesh-Proof")) request_.proof = value;
+  // Proxies append, so the first value is the client's.
+  if (boost::beast::iequals(name, "X-Forwarded-Proto") && !is_forwarded_secure_)
+    is_forwarded_secure_ =
+        boost::beast::iequals(value.substr(0, value.find_first_of(", \t")), "https");
   // Other values are ignored, because old clients name their character set here.
   if (which == field::content_encoding && !unzip_ && boost::beast::iequals(value, "gzip"))
     unzip_.emplace();

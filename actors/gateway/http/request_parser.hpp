@@ -46,6 +46,8 @@ public:
   request& result() { return request_; }
   bool expects_continue() const { return expects_continue_; }
   bool takes_chunks() const { return is_http_1_1_; }
+  /// True if the header X-Forwarded-Proto says https; none without this header.
+  std::optional<bool> is_forwarded_secure() const { return is_forwarded_secure_; }
 
 private:
   static constexpr std::size_t part_bytes = 256 * 1024;
@@ -75,6 +77,7 @@ private:
   std::optional<failure> failure_;
   std::vector<field> seen_; ///< headers that may occur only once
   request request_;
+  std::optional<bool> is_forwarded_secure_;
   bool is_http_1_1_ = false, expects_continue_ = false;
 };
 
