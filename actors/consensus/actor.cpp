@@ -1,6 +1,7 @@
 #include "actors/consensus/actor.hpp"
 
 #include "actors/runtime/machine_actor.hpp"
+#include "actors/runtime/recovery.hpp"
 
 namespace tallymesh::consensus {
 
@@ -65,6 +66,8 @@ void observe_from_now_on(self_ptr self, const std::string& why) {
       "{}; this node observes only, until the mesh has accepted a new vote key from it", why);
   if (const auto done = node::give_up_vote(*state.context, why); !done)
     node::end_process(done.error(), "vote log");
+  if (const auto done = node::begin_recovery(*state.context); !done)
+    node::end_process(done.error(), "recovery");
   self->send(state.wired->steward, node::epoch_atom::value);
   self->send(state.wired->core.mempool, mempool::own_lane_doubted{});
 }
@@ -110,6 +113,9 @@ void flush(self_ptr self) {
               });
   auto seen = state.machine->look();
   log_unknown_survivors(state, seen);
+  if (context.is_recovering && seen.is_up_to_date)
+    if (const auto done = node::try_end_recovery(context); !done)
+      node::end_process(done.error(), "recovery");
   context.board.set(std::move(seen));
   context.evidence->flush(std::chrono::steady_clock::now());
 }

@@ -94,6 +94,7 @@ backend backend_of(self_ptr self) {
     const auto seen = context->board.look();
     return seen.consensus.claimed_height > seen.height + far_blocks;
   };
+  x.is_recovering = [context] { return context->is_recovering.load(); };
   x.batches = context->batches.get();
   x.hosts = context->config.gateway.hosts;
   x.hosts.push_back(context->config.gateway.listen.host);
@@ -112,6 +113,11 @@ server_settings settings_of(const configs::node_config& config) {
   x.front.tls_certificate = chosen.tls_certificate;
   x.front.tls_key = chosen.tls_key;
   x.front.client_certificates = chosen.client_certificates;
+  x.front.is_trusted_proxy = [proxies = chosen.trusted_proxies](std::string_view text) {
+    const auto address = configs::ip_address_from_text(text);
+    return address
+           && std::ranges::any_of(proxies, [&](auto& each) { return each.contains(*address); });
+  };
   x.front.connections = chosen.max_connections;
   x.front.request_bytes = chosen.max_request_bytes;
   // As many as fit into the mempool's queue, and at least enough for any single request.

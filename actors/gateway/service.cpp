@@ -37,6 +37,13 @@ response wrong_path(const misrouted& wrong) {
   return out;
 }
 
+/// What operators need to watch a node that recovers.
+bool is_diagnostic(resource x) {
+  using enum resource;
+  return x == status || x == metrics || x == mesh || x == why || x == session || x == log_in
+         || x == log_out || x == log_in_link;
+}
+
 response plain(unsigned status, std::string body) {
   auto out = json_answer(std::move(body), status);
   out.content_type = "text/plain; charset=utf-8";
@@ -85,11 +92,25 @@ std::optional<account> service::certified(const request& head, const call* what)
   return node_.owner_of_certificate(head.certificate);
 }
 
+response service::catching_up(const call* routed, const account& sender) const {
+  auto refused = problem(503, "catching_up",
+                         "this node is new or has lost data, and is catching up (at height "
+                             + std::to_string(node_.status().height)
+                             + "); try again later, or use another node");
+  if (routed && routed->what == resource::xml)
+    in_envelope({*routed, sender}, [&](response envelope) {
+      refused.content_type = std::move(envelope.content_type);
+      refused.body = std::move(envelope.body);
+    })(refused);
+  return refused;
+}
+
 screened service::admit(const std::string& token, const request& head,
                         std::variant<call, misrouted> routed) {
   auto* found = std::get_if<call>(&routed);
   account who;
   if (!found || !is_open(found->what)) {
+    const bool is_recovering = node_.is_recovering(); // before the account is looked up
     // The token is checked first, so that others do not even learn which paths exist.
     auto known = token.empty() ? certified(head, found) : node_.authenticate(token);
     if (!known)
@@ -97,14 +118,9 @@ screened service::admit(const std::string& token, const request& head,
               {},
               {},
               {}};
-    if (node_.lane >= node_.nodes()->nodes.size())
-      return {problem(refuse_as(
-                  errc::unavailable,
-                  "this node is still fetching the blocks from before it joined, and has "
-                      + std::to_string(node_.status().height) + " of them; try again later")),
-              {},
-              {},
-              {}};
+    if (node_.lane >= node_.nodes()->nodes.size()
+        || (is_recovering && (!found || !is_diagnostic(found->what) || !known->barred.empty())))
+      return {catching_up(found, *known), {}, {}, {}};
     if (!known->barred.empty())
       return {problem(refuse_as(errc::forbidden, known->barred)), {}, {}, {}};
     if (!found) return {wrong_path(std::get<misrouted>(routed)), {}, {}, {}};

@@ -92,6 +92,7 @@ private:
   };
   /// The account of a system that sends XML or SOAP with a TLS certificate.
   std::optional<account> certified(const request& head, const call* what) const;
+  response catching_up(const call* routed, const account& sender) const;
   screened admit(const std::string& token, const request& head,
                  std::variant<call, misrouted> routed);
   void handle(const admitted& what, request from, answer_function answer);

@@ -8,6 +8,7 @@ add_library(tallymesh_runtime STATIC
   log_tap.cpp
   mesh_clock.cpp
   limited_log.cpp
+  recovery.cpp
   switchboard.cpp
   vote_keys.cpp
 )

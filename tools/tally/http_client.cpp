@@ -6,6 +6,7 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ssl/context.hpp>
 #include <charconv>
+#include <thread>
 
 namespace tallymesh::tally {
 
@@ -151,7 +152,24 @@ http_client& http_client::operator=(http_client&&) noexcept = default;
 
 const http_target& http_client::target() const { return state_->target; }
 
+/// Such a node has refused the request without looking at it.
+static bool is_catching_up(const http_response& answer) {
+  return answer.status == 503
+         && answer.body.find(R"("code":"catching_up")") != std::string::npos;
+}
+
 result<http_response> http_client::send(const http_request& what) {
+  constexpr std::chrono::milliseconds pause{200};
+  const auto deadline = std::chrono::steady_clock::now() + what.timeout;
+  for (;; std::this_thread::sleep_for(pause)) {
+    auto answer = send_once(what);
+    if (!answer || !is_catching_up(*answer)
+        || std::chrono::steady_clock::now() + pause > deadline)
+      return answer;
+  }
+}
+
+result<http_response> http_client::send_once(const http_request& what) {
   auto& my = *state_;
   const auto request = my.made_from(what);
   for (;;) {

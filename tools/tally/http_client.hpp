@@ -56,12 +56,15 @@ public:
 
   /// Connects if necessary. If an idle connection was closed, sends the request again over a
   /// new one, so use it only for requests that can be repeated: reads, and operations with an
-  /// id. Errors: unavailable, bad_config (the CA file), too_large (answer above 64 MiB).
+  /// id. Also repeats it while the node is catching up, for up to its timeout.
+  /// Errors: unavailable, bad_config (the CA file), too_large (answer above 64 MiB).
   result<http_response> send(const http_request& what);
 
   const http_target& target() const;
 
 private:
+  result<http_response> send_once(const http_request& what);
+
   struct state;
   std::unique_ptr<state> state_;
 };

@@ -76,6 +76,10 @@ struct backend {
   /// True if the node has no lane and is far behind, so it cannot confirm operations (S31.4).
   std::function<bool()> is_replaying = [] { return false; };
 
+  /// True while the tables may lack what clients were told, because the node is new or has lost
+  /// data (S16.7).
+  std::function<bool()> is_recovering = [] { return false; };
+
   /// To find the action of an executed operation. Optional.
   const storage::batch_store* batches = nullptr;
 

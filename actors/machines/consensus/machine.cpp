@@ -154,6 +154,8 @@ void machine::on(const received& x) {
   auto* peer = find_peer(x.from);
   if (!peer || ignored(x.from)) return; // S3.2
   const auto epoch = settings_.nodes.epoch, before = std::exchange(peer->epoch, x.epoch);
+  if (const auto* theirs = std::get_if<status>(&x.message))
+    peer->reported_height = theirs->finalized_height;
   if (x.epoch == epoch) {
     peer->heard_ms = now_.monotonic_ms;
     // S26.4: it has ignored what this node sent while it was in the old epoch.
@@ -1300,6 +1302,21 @@ block_height machine::claimed_height() const {
   return claims[settings_.nodes.faulty()];
 }
 
+/// S16.7. A voter without its key may have lost blocks, too.
+bool machine::is_up_to_date() const {
+  const auto height = executed_.block->content.height;
+  std::size_t intact = 0;
+  bool all_confirm = true;
+  for (const auto voter : settings_.nodes.voters) {
+    if (voter == self()) continue;
+    const auto& peer = peers_[voter];
+    const bool confirms = peer.up && peer.reported_height && *peer.reported_height <= height;
+    all_confirm &= confirms;
+    if (confirms && peer.last.votes) ++intact;
+  }
+  return (all_confirm || intact > settings_.nodes.faulty()) && claimed_height() <= height;
+}
+
 /// S17: the peer for the next range request. Peers that failed lately are the last choice
 /// (S17.4): it is better to wait for a peer that has just answered.
 machine::range_source machine::next_range_source() const {
@@ -1427,6 +1444,7 @@ snapshot machine::look() const {
   x.claimed_height = claimed_height();
   x.catching_up = x.claimed_height > final_height() + near_gap;
   x.views_given_up = slow_views_;
+  x.is_up_to_date = is_up_to_date();
   x.evidence = evidence_;
   x.untold_evidence = untold_.size();
   x.views_held = views_.size();

@@ -125,6 +125,7 @@ struct snapshot {
   std::string waiting_for; ///< what the current view waits for, as a phrase; empty without work
   block_height claimed_height = 0;           ///< final at f+1 peers, as they report
   std::vector<node_index> unknown_survivors; ///< whose certificate was refused (S30.4)
+  bool is_up_to_date = false;                ///< as far as peers can confirm it (S16.7)
 };
 
 class machine {
@@ -172,6 +173,7 @@ private:
     std::int64_t pushed_ms = 0;
     std::int64_t range_served_ms = 0;
     status last;
+    std::optional<block_height> reported_height; ///< of `last`, but never forgotten (S17.4)
     std::map<block_height, digest> early; ///< attested heights not executed here yet; bounded
     std::int64_t range_failed_ms = 0;
     std::int64_t range_free_ms = 0;   ///< no range request before that
@@ -313,6 +315,7 @@ private:
   void catch_up(); // S17
   range_source next_range_source() const;
   block_height claimed_height() const;
+  bool is_up_to_date() const;
   bool note_signature(node_index from, bool good);
   bool ignored(node_index from) const;
   bool is_by_its_leader(const sealed_block& block) const;

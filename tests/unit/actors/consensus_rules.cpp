@@ -770,6 +770,22 @@ BOOST_AUTO_TEST_CASE(s16_a_node_without_its_vote_log_follows_and_never_votes) {
   BOOST_TEST(node.broadcasts<vote>().empty());
 }
 
+BOOST_AUTO_TEST_CASE(s16_a_node_is_up_to_date_only_if_enough_peers_confirm_its_height) {
+  subject node(not_first_leader);
+  const auto report = [&](int nth, block_height height, bool votes) {
+    node.hear(node.other(nth), status{1'000'000, 0, height, false, votes});
+    return node.it->look().is_up_to_date;
+  };
+  BOOST_TEST(report(0, 5, true), "one peer may lie");
+  BOOST_TEST(!report(1, 5, true));
+  node.after_ms(delta_ms).after_ms(10 * delta_ms).after_ms(10 * delta_ms);
+  BOOST_TEST(!node.it->look().is_up_to_date, "although the peers do not send their blocks");
+  BOOST_TEST(!report(1, 0, false), "this peer has lost its data, too");
+  BOOST_TEST(report(0, 0, false), "nobody has more");
+  node.tell(peer_down{node.other(0)});
+  BOOST_TEST(!node.it->look().is_up_to_date);
+}
+
 /// The disk was restored from an older copy, so only the peers have the newer votes.
 BOOST_AUTO_TEST_CASE(s16_a_node_stops_voting_after_receiving_its_own_vote_that_its_log_lacks) {
   subject node(not_first_leader);

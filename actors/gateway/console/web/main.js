@@ -71,8 +71,9 @@ function App() {
         otherTabs.postMessage('changed');
       }
       setState({ session: await currentSession() });
-    } catch ({ status }) {
-      setState({ former, notice: { 401: refusal, 403: 'login.barred', 429: 'login.too_often' }[status] ?? 'code.offline' });
+    } catch ({ status, code }) {
+      const notices = { 401: refusal, 403: 'login.barred', 429: 'login.too_often', 503: `code.${code}` };
+      setState({ former, notice: notices[status] ?? 'code.offline' });
     }
   }
 

@@ -49,6 +49,7 @@ export default {
   'code.unavailable': ['The node is not available at the moment.', '节点暂时不可用。'],
 
   // Of the console itself
+  'code.catching_up': ['The node is still catching up with the others. Try again later.', '节点正在与其他节点同步，请稍后重试。'],
   'code.offline': ['The node does not answer.', '节点没有响应。'],
   'code.pending': ['The mesh has not confirmed the operation yet.', '网络尚未确认该操作。'],
   'code.unexpected': ['An unexpected error occurred.', '发生了意外错误。'],

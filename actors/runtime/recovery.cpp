@@ -1,0 +1,62 @@
+#include "actors/runtime/recovery.hpp"
+
+#include "actors/runtime/context.hpp"
+#include "contracts/builtin/erasure.hpp"
+
+#include "actors/runtime/log.hpp"
+
+namespace tallymesh::node {
+
+static std::filesystem::path recovery_file(const configs::node_config& config) {
+  return config.data_directory / "recovering";
+}
+
+static result<void> write_recovery_file(const configs::node_config& config) {
+  return configs::replace_file(recovery_file(config),
+                               "The node removes this file when it has caught up.\n");
+}
+
+static result<bool> has_pending_erasures(const context& node) {
+  namespace erasure = contracts::erasure;
+  const auto rules = node.in_force.look();
+  const auto& orders = *rules->find_table(erasure::orders_table);
+  TALLYMESH_TRY(const auto erased_through, node.ledger->erased_through());
+  const value next(static_cast<std::int64_t>(erased_through + 1));
+  const auto first =
+      contracts::encode_key(orders, orders.indexes[erasure::by_height], std::span(&next, 1));
+  bool found = false;
+  TALLYMESH_CHECK(node.ledger->walk_entries(orders.full_name, erasure::by_height,
+                                            {first, {}, false}, [&](bytes_view, bytes_view) {
+                                              found = true;
+                                              return false;
+                                            }));
+  return found;
+}
+
+result<bool> must_recover(const configs::node_config& config) {
+  std::error_code ignored; // opening the ledger reports it
+  if (exists(config.data_directory / "ledger" / "data.mdb", ignored))
+    return exists(recovery_file(config), ignored);
+  create_directories(config.data_directory, ignored);
+  TALLYMESH_CHECK(write_recovery_file(config));
+  return true;
+}
+
+result<void> begin_recovery(context& node) {
+  node.is_recovering = true;
+  return write_recovery_file(node.config);
+}
+
+result<void> try_end_recovery(context& node) {
+  const auto epoch = node.epoch();
+  if (epoch->newest.epoch > epoch->members.epoch) return {}; // these voters were replaced
+  TALLYMESH_TRY(const bool must_erase, has_pending_erasures(node));
+  if (must_erase) return {};
+  std::error_code ignored; // the node would only recover again after its next start
+  std::filesystem::remove(recovery_file(node.config), ignored);
+  node.is_recovering = false;
+  spdlog::info("caught up at height {}; this node serves clients", node.board.look().height);
+  return {};
+}
+
+} // namespace tallymesh::node

@@ -1,0 +1,20 @@
+// A node *recovers* from its first start, or from a loss of data, until its peers confirm that
+// it has caught up (S16.7). Meanwhile its tables may lack what clients were told. A file in the
+// data directory keeps this state across restarts. Any thread.
+#pragma once
+
+#include "configs/node_config.hpp"
+
+namespace tallymesh::node {
+
+struct context;
+
+/// Call it before the ledger is opened. True if the ledger is missing, or if the node has not
+/// recovered before it stopped. Errors of all functions: those of the disk.
+result<bool> must_recover(const configs::node_config& config);
+result<void> begin_recovery(context& node);
+/// Call it when peers confirm the node's height. Does nothing while rows remain to be erased:
+/// the node may have confirmed their erasure before it lost its data.
+result<void> try_end_recovery(context& node);
+
+} // namespace tallymesh::node
