@@ -32,8 +32,8 @@ struct page {
 struct listing {
   const contracts::table& table;
   selection by;
-  block_height at = newest;
-  block_height height = 0; ///< the rows are at least as new as this block
+  block_height height =
+      0; ///< of the rows, unless an index selects them: it has only the present
   std::size_t limit = 0;
   bytes binding{}, after{};
 };
@@ -55,7 +55,7 @@ std::variant<listing, response> listing_of(const reading_call& from) {
   for (const auto* bad :
        {std::get_if<refusal>(&limit), std::get_if<refusal>(&at), std::get_if<refusal>(&by)})
     if (bad) return problem(*bad);
-  listing out{table, std::get<0>(by), std::get<0>(at), std::min(std::get<0>(at), head->height),
+  listing out{table, std::get<0>(by), std::min(std::get<0>(at), head->height),
               std::get<0>(limit)};
   // With another range, a cursor could be compared with guesses of the key in it.
   out.binding =
@@ -76,7 +76,7 @@ result<page> read_page(const reading_call& from, const listing& list, bytes_view
   page out;
   if (!by.index) {
     TALLYMESH_TRY(auto found,
-                  from.node.ledger.rows_at(list.table.full_name, list.at, after,
+                  from.node.ledger.rows_at(list.table.full_name, list.height, after,
                                            from.page_bytes, {by.from, by.to}, limit));
     for (auto& each : found.rows)
       out.rows.push_back({each.key, std::move(each.row), each.key, each.created});
@@ -187,7 +187,8 @@ response read_rows(const reading_call& from) {
   if (next->empty()) out.null();
   made.etag = etag_of(made.body); // cursor and height change even if the rows do not
   if (!next->empty()) out.text(make_cursor(from.node.cursors, *next, list.binding));
-  out.field("height", list.height).end_object();
+  if (!list.by.index) out.field("height", list.height);
+  out.end_object();
   return made;
 }
 
@@ -200,10 +201,10 @@ row_lines read_row_lines(const reading_call& from) {
   if (auto* refused = std::get_if<response>(&asked)) return {std::move(*refused)};
   auto& list = std::get<listing>(asked);
   list.limit = longest_page;
-  list.at = list.height;
   response made;
   made.content_type = ndjson_type;
-  made.headers.emplace_back("Tallymesh-Height", std::to_string(list.height));
+  if (!list.by.index)
+    made.headers.emplace_back("Tallymesh-Height", std::to_string(list.height));
   json_out out(made.body);
   const auto next = write_rows(out, made.body, from, list, row_form::lines);
   if (!next) return {problem(next.error())};
@@ -212,7 +213,7 @@ row_lines read_row_lines(const reading_call& from) {
   std::erase_if(rest.query,
                 [](const auto& x) { return x.first == "after" || x.first == "at"; });
   rest.query.emplace_back("after", make_cursor(from.node.cursors, *next, list.binding));
-  if (!list.by.index) rest.query.emplace_back("at", std::to_string(list.at));
+  if (!list.by.index) rest.query.emplace_back("at", std::to_string(list.height));
   return {std::move(made), std::move(rest)};
 }
 

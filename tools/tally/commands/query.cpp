@@ -128,8 +128,8 @@ result<std::string> conditions_of(const query_options& options) {
   return out;
 }
 
-/// Reads pages until --limit rows are found. Returns the rows, the next cursor and the height
-/// of the last page.
+/// Reads pages until --limit rows are found. Returns the rows, the next cursor and, unless an
+/// index selects them, the height of all rows.
 result<json::value> list_rows(const query_options& options) {
   constexpr std::uint64_t page = 1000; // limit of the gateway
   TALLYMESH_TRY(const auto conditions, conditions_of(options));
@@ -139,13 +139,14 @@ result<json::value> list_rows(const query_options& options) {
                 + conditions;
     if (const auto after = text_at(all, "next"); !after.empty())
       path += "&after=" + url_encoded(after);
+    if (all.contains("height")) path += "&at=" + std::to_string(number_at(all, "height"));
     TALLYMESH_TRY(const auto answer, ask(options, path));
     const auto& rows = list_at(answer, "rows");
     for (const auto& each : rows)
       all["rows"].get_array().push_back(each);
     const auto next = text_at(answer, "next");
     all["next"] = next.empty() ? json::value() : json::value(next);
-    all["height"] = number_at(answer, "height");
+    if (const auto* height = member(answer, "height")) all["height"] = *height;
     if (next.empty())
       break; // an empty page can have a successor: it skipped deleted or hidden rows
     left -= std::min<std::uint64_t>(left, rows.size());
