@@ -58,6 +58,18 @@ std::optional<refusal> check_role(const backend& node, const std::vector<operati
   return refuse_as(errc::unavailable, "this node is leaving the mesh; use another node");
 }
 
+/// A request can wait for minutes with the receipts of its first operations.
+void drop_erased_events(const storage::ledger& ledger, waiting_request& waiting) {
+  std::optional<result<block_height>> erased_through;
+  for (auto& line : waiting.lines) {
+    if (!line.executed || line.executed->events.empty()) continue;
+    if (!erased_through) erased_through = ledger.erased_through();
+    if (*erased_through && **erased_through < line.executed->height) continue;
+    const auto stored = ledger.receipt(line.id, waiting.author);
+    if (!stored || stored->events_erased) erase_events(*line.executed);
+  }
+}
+
 void write_state(json_out& out, const operation_id& id, std::string_view status) {
   out.begin_object().field("id", id.hex()).field("status", status).end_object();
 }
@@ -334,6 +346,7 @@ void service::name_wrong_clock(waiting_request& who) const {
 
 void service::finish(waiting_request& who, ending how) {
   name_wrong_clock(who);
+  drop_erased_events(node_.ledger, who);
   const auto answer = std::exchange(who.answer, nullptr);
   // After "pending", a client may ask for its operation before the mempool has stored it.
   if (!who.read_only)

@@ -368,6 +368,13 @@ class Screens(unittest.TestCase):
         announcement.click()
         browser.find("td", "0-2")
 
+    def test_an_erased_row_leaves_the_screen_at_once(self):
+        mesh.store("items", {"id": "0-gone", "count": 1, "shelf": "private"})
+        browser.go("table/shop.items")
+        browser.find("td", "private")
+        mesh.call("shop.erase", {"table": "items", "key": ["0-gone"], "reason": "asked"})
+        wait_for(lambda: "private" not in browser.run("return document.body.textContent"))
+
     def test_hostile_values_stay_text_in_filter_export_and_link(self):
         key, formula = "<img src=x>,/?#%", '=1+"2"'
         mesh.store("items", {"id": key, "count": -5, "shelf": formula})

@@ -9,7 +9,7 @@ return {
   tables = {
     items = { key = { "id" }, index = { { "shelf", "count" } },
               fields = { id = id, count = int64, shelf = optional(text{max=80}), sold = optional(bool) },
-              read = all, store = all, delete = all, distribute = all },
+              read = all, store = all, delete = all, erase = all, distribute = all },
     wide  = { key = { "id" }, fields = wide, read = all, store = all },
     many  = { key = { "id" }, fields = { id = id }, read = all, store = all },
     notes = { key = { "id" }, fields = { id = id }, read = { "author" }, store = all, distribute = all },

@@ -37,6 +37,7 @@ void write_receipt(json_out& out, const receipt& x, std::string_view lane_name,
   for (const auto& each : x.events)
     out.begin_object().field("name", each.name).key("what").typed(each.what).end_object();
   out.end_array();
+  if (x.events_erased) out.field("events_erased", true);
   if (events_left_out > 0) out.field("events_left_out", events_left_out);
   out.end_object();
 }

@@ -3,6 +3,7 @@
 #include "actors/gateway/api/answers.hpp"
 #include "actors/gateway/reads/table_parts.hpp"
 #include "contracts/builtin/distribution.hpp"
+#include "contracts/builtin/erasure.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/rows/row.hpp"
 
@@ -14,7 +15,8 @@ namespace tallymesh::gateway {
 namespace {
 
 constexpr std::string_view deliveries = "distribution.deliveries";
-constexpr std::string_view kinds[] = {"change", "delivery", "receipt", "block"};
+constexpr std::string_view erasures = contracts::erasure::orders_table;
+constexpr std::string_view kinds[] = {"change", "erase", "delivery", "receipt", "block"};
 
 } // namespace
 
@@ -44,7 +46,8 @@ bool event_filter::wants_table(std::string_view name) const {
 bool event_filter::may_match(const std::set<std::string>& changed_tables) const {
   if (table.empty() && contract.empty() && (wants("receipt") || wants("block"))) return true;
   return std::ranges::any_of(changed_tables, [&](const auto& name) {
-    return (wants("change") && wants_table(name)) || (wants("delivery") && name == deliveries);
+    return (wants("change") && wants_table(name)) || (wants("delivery") && name == deliveries)
+           || (wants("erase") && name == erasures);
   });
 }
 
@@ -55,8 +58,8 @@ std::variant<event_filter, response> event_filter_in(const reading_call& from) {
       const auto end = std::min(text->find(',', at), text->size());
       out.kinds.push_back(text->substr(at, end - at));
       if (std::ranges::find(kinds, out.kinds.back()) == std::end(kinds))
-        return problem(refuse_as(errc::malformed, "kinds are change, delivery, receipt and "
-                                                  "block, separated by commas"));
+        return problem(refuse_as(errc::malformed, "kinds are change, erase, delivery, receipt "
+                                                  "and block, separated by commas"));
       at = end + 1;
     }
   if (const auto* name = from.what.find("contract")) {
@@ -109,6 +112,8 @@ bool event_reader::read(const execution& block, event_place& at, event_list& out
     for (; change != block.changes.end() && change->position <= receipt.position; ++change) {
       if (change->table == deliveries && !advance([&] { read_delivery(*change, next); }))
         return false;
+      if (change->table == erasures && !advance([&] { read_erasure(*change, next); }))
+        return false;
       if (!advance([&] { read_change(*change, receipt, next); })) return false;
     }
     if (!advance([&] { read_own_receipt(receipt, next); })) return false;
@@ -127,26 +132,43 @@ void event_reader::add(const step& to, std::string_view kind, Fill fill) {
   to.out.add(std::move(made));
 }
 
+visible_rows* event_reader::visible_in(const std::string& table) {
+  if (const auto known = tables_.find(table); known != tables_.end()) return &known->second;
+  const auto* declared = from_.find_table(table);
+  if (declared == nullptr) return nullptr;
+  return &tables_.emplace(table, visible_rows(from_, *declared)).first->second;
+}
+
 void event_reader::read_change(const change& x, const receipt& by, const step& to) {
   if (!filter_.wants("change") || !is_about(x.table, x.key)) return;
-  auto known = tables_.find(x.table);
-  if (known == tables_.end()) {
-    const auto* table = from_.find_table(x.table);
-    if (table == nullptr) return; // the contract no longer has it
-    known = tables_.emplace(x.table, visible_rows(from_, *table)).first;
-  }
-  auto& visible = known->second;
-  if (!visible.possible(x)) return;
+  auto* visible = visible_in(x.table);
+  if (visible == nullptr || !visible->possible(x)) return;
   add(to, "change", [&](json_out& json) {
     json.field("table", x.table).key("key");
-    write_key(json, visible.table(), x.key);
+    write_key(json, visible->table(), x.key);
     json.field("action", x.after || x.after_erased ? "store" : "delete");
     json.key("before");
-    visible.write(json, x.created, x.before);
+    visible->write(json, x.created, x.before);
     json.key("after");
-    visible.write(json, x.created, x.after);
+    visible->write(json, x.created, x.after);
     json.field("author", account_text(from_.node.nodes, by.author));
     json.field("operation", by.id.hex()).field("time_ms", to.time_ms);
+    if (x.before_erased || x.after_erased) json.field("erased", true);
+  });
+}
+
+/// Only when it is ordered, and only for readers who may see the key in the order.
+void event_reader::read_erasure(const change& x, const step& to) {
+  if (!filter_.wants("erase") || x.before || !x.after) return;
+  const auto order = contracts::erasure::order_of(contracts::stored_row(*x.after));
+  const auto* table = from_.find_table(order.table);
+  if (table == nullptr || !is_about(order.table, order.key)) return;
+  const auto seen = visible_in(x.table)->seen(x.created, *x.after);
+  if (!seen || find(*seen, "row_key") == nullptr) return;
+  add(to, "erase", [&](json_out& json) {
+    write_key(json.field("table", order.table).key("key"), *table, order.key);
+    json.field("reason", order.reason).field("author", order.author + "@" + order.node);
+    json.field("operation", order.id.hex()).field("time_ms", to.time_ms);
   });
 }
 

@@ -11,7 +11,8 @@ namespace tallymesh::gateway {
 
 /// The place of an event on the chain, the same at every node. `number` counts the events of a
 /// block from 1: for each operation its changes, then its receipt; at last the block itself. 0
-/// is before all of them. A row that is distributed has two: its delivery, then the change.
+/// is before all of them. A new delivery or order to erase has two: its own event, then the
+/// change.
 struct event_place {
   block_height height = 0;
   std::uint32_t number = 0;
@@ -27,7 +28,7 @@ struct event_place {
 
 struct chain_event {
   event_place at;
-  std::string_view kind;    ///< change, delivery, receipt or block
+  std::string_view kind;    ///< change, erase, delivery, receipt or block
   std::int64_t time_ms = 0; ///< of the block
   std::string data;         ///< a JSON object
 };
@@ -44,7 +45,7 @@ struct event_list {
 struct event_filter {
   std::string contract, table;      ///< empty: all
   std::optional<bytes> record;      ///< key of one row of `table`
-  std::vector<std::string> kinds{}; ///< change, delivery, receipt, block; empty: all
+  std::vector<std::string> kinds{}; ///< as in chain_event; empty: all
 
   bool wants(std::string_view kind) const;
   bool wants_table(std::string_view name) const;
@@ -78,9 +79,12 @@ private:
   template <class Fill>
   static void add(const step& to, std::string_view kind, Fill fill);
   void read_change(const change& x, const receipt& by, const step& to);
+  void read_erasure(const change& x, const step& to);
   void read_delivery(const change& x, const step& to);
   void read_own_receipt(const receipt& x, const step& to);
   void read_block(const execution& block, const step& to);
+  /// Null if the contract no longer has the table.
+  visible_rows* visible_in(const std::string& table);
   bool is_about(std::string_view table, const bytes& key) const;
 
   const reading_call& from_;

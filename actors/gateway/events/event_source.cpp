@@ -1,5 +1,6 @@
 #include "actors/gateway/events/event_source.hpp"
 
+#include "contracts/builtin/erasure.hpp"
 #include "storage/ledger.hpp"
 
 #include <algorithm>
@@ -7,9 +8,29 @@
 namespace tallymesh::gateway {
 
 constexpr std::size_t most_kept = 12;
-/// Not longer, because rows of the block can be erased.
 constexpr std::chrono::seconds keep_for{10};
 constexpr std::size_t most_blocks_read = 200;
+
+/// Applies the erasures that a block orders to the block itself, as the ledger does a moment
+/// later. Otherwise the event that deletes an erased row would carry its values.
+static std::shared_ptr<const execution> without_erased(std::shared_ptr<const execution> block) {
+  std::map<std::pair<std::string, bytes>, std::uint32_t> last_orders; // their positions
+  for (const auto& each : block->changes) {
+    if (each.table != contracts::erasure::orders_table || each.before || !each.after) continue;
+    const auto order = contracts::erasure::order_of(contracts::stored_row(*each.after));
+    last_orders[{order.table, order.key}] = order.position;
+  }
+  if (last_orders.empty()) return block;
+  auto copy = std::make_shared<execution>(*block);
+  for (auto& each : copy->changes) {
+    const auto order = last_orders.find({each.table, each.key});
+    if (order == last_orders.end() || each.position > order->second) continue;
+    erase_rows(each);
+    erase_events(
+        *std::ranges::lower_bound(copy->receipts, each.position, {}, &receipt::position));
+  }
+  return copy;
+}
 
 /// Large blocks take much memory, so they are kept only while somebody reads events.
 void event_source::executed(std::shared_ptr<const execution> what) {
@@ -20,14 +41,19 @@ void event_source::executed(std::shared_ptr<const execution> what) {
       return kept_.clear();
     }
   }
-  keep(std::move(what));
+  keep(std::move(what), 0);
 }
 
-void event_source::keep(std::shared_ptr<const execution> what) const {
+/// `erased_through`: of the ledger, before the block was read from it.
+std::shared_ptr<const execution> event_source::keep(std::shared_ptr<const execution> block,
+                                                    block_height erased_through) const {
+  block = without_erased(std::move(block));
   const std::lock_guard lock(mutex_);
-  newest_ = std::max(newest_, what->height);
-  kept_.push_back({std::move(what), std::chrono::steady_clock::now() + keep_for});
+  newest_ = std::max(newest_, block->height);
+  kept_.push_back({block, std::chrono::steady_clock::now() + keep_for,
+                   std::max(erased_through, block->height)});
   if (kept_.size() > most_kept) kept_.pop_front();
+  return block;
 }
 
 block_height event_source::newest() const {
@@ -36,18 +62,19 @@ block_height event_source::newest() const {
 }
 
 result<std::shared_ptr<const execution>> event_source::block(block_height height) const {
+  TALLYMESH_TRY(const auto erased_through, node_.ledger.erased_through());
   {
     const std::lock_guard lock(mutex_);
     read_until_ = std::chrono::steady_clock::now() + keep_for;
-    while (!kept_.empty() && kept_.front().until < std::chrono::steady_clock::now())
-      kept_.pop_front();
+    std::erase_if(kept_, [&, now = std::chrono::steady_clock::now()](const kept_block& x) {
+      return x.until < now || x.erased_through < erased_through;
+    });
     for (const auto& each : kept_)
       if (each.block->height == height) return each.block;
   }
   TALLYMESH_TRY(auto stored, node_.ledger.execution_of(height));
-  auto made = std::make_shared<const execution>(std::move(stored));
-  keep(made); // a large block is sent in many parts
-  return made;
+  // A large block is sent in many parts.
+  return keep(std::make_shared<const execution>(std::move(stored)), erased_through);
 }
 
 result<event_place> event_source::begin(const std::string& after) const {

@@ -43,9 +43,11 @@ private:
   struct kept_block {
     std::shared_ptr<const execution> block;
     std::chrono::steady_clock::time_point until;
+    block_height erased_through; ///< the erasures that were ordered up to here are applied
   };
   result<std::shared_ptr<const execution>> block(block_height height) const;
-  void keep(std::shared_ptr<const execution> what) const;
+  std::shared_ptr<const execution> keep(std::shared_ptr<const execution> block,
+                                        block_height erased_through) const;
 
   const backend& node_;
   mutable std::mutex mutex_;                                 // guards the members below

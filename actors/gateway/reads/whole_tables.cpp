@@ -154,7 +154,10 @@ response compare_rows(const reading_call& from, bytes_view question, hashed_tabl
     if (!read) return problem(read.error());
     after = std::move(*read);
   }
-  const auto name = hash(digest_kind::request, {encode(asked->what), binding});
+  const auto erased_through = from.node.ledger.erased_through(); // erasing changes the past
+  if (!erased_through) return problem(erased_through.error());
+  const auto name =
+      hash(digest_kind::request, {encode(asked->what), binding, encode(*erased_through)});
   if (const auto known =
           after.empty() && !asked->wants_fingerprints ? hashed.find(name) : nullptr)
     return answer_from(from, table, *asked, height, *known, binding);

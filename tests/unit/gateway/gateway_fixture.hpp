@@ -38,6 +38,10 @@ return { contract = "divisions", version = 1, tables = {
     for i = 1, p.times do ctx.store("papers", { id = "c" .. i, shelf = "b", words = p.words }) end
     ctx.store("secret", { id = "c" })
   end },
+  note = { may = {"anyone"}, params = { text = text{max=64} }, run = function(ctx, p)
+    ctx.store("notes", { id = "n", text = p.text })
+    ctx.emit("noted", { text = p.text })
+  end },
   tell = { may = {"anyone"}, params = { words = text{max=8000} },
            run = function(ctx, p) ctx.emit("told", { words = p.words }) end },
 } })";
@@ -156,6 +160,14 @@ public:
     const auto stored = ledger->append({&commit, 1});
     BOOST_TEST_REQUIRE(stored.has_value(), stored.error().context);
     return done;
+  }
+
+  /// Erases the history of a row up to the last block, as the steward does.
+  void erase(std::string_view table, const bytes& key) {
+    const auto height = ledger->head()->height;
+    BOOST_TEST_REQUIRE(
+        ledger->erase_history(table, key, {height, UINT32_MAX}, {}, 100).has_value());
+    BOOST_TEST_REQUIRE(ledger->set_erased_through(height).has_value());
   }
 
   std::size_t pending_count() {

@@ -678,6 +678,23 @@ BOOST_AUTO_TEST_CASE(draining_answers_waiting_requests_with_503_and_refuses_new_
   BOOST_TEST(at.get("/v1/status").get().status == 503u);
 }
 
+BOOST_AUTO_TEST_CASE(a_waiting_request_does_not_keep_erased_events) {
+  test_gateway at;
+  const auto waiting =
+      at.post(R"({"contract":"divisions","action":"note","arguments":{"text":"private"}})"
+              "\n" + store_city("4301", "x", "43"),
+              "?wait=finalized", at.ndjson);
+  const auto later = at.node.pending.back();
+  at.node.pending.pop_back();
+  const auto first = at.node.make_block();
+  at.core->executed(first);
+  at.node.erase("divisions.notes", first->changes.at(0).key);
+  at.node.pending = {later};
+  at.core->executed(at.node.make_block());
+  BOOST_TEST(waiting.get().body.find("private") == std::string::npos);
+  BOOST_TEST(lines_of(waiting.get().body).at(0).at("events_erased") == true);
+}
+
 BOOST_AUTO_TEST_CASE(a_node_that_replays_the_chain_refuses_writes_at_once) {
   test_gateway at;
   at.node.replaying = true;

@@ -564,6 +564,22 @@ BOOST_AUTO_TEST_CASE(comparing_a_table_does_not_reveal_hidden_values) {
   BOOST_TEST((seen_by(reader_token) == comparison::fingerprint()));
 }
 
+BOOST_AUTO_TEST_CASE(a_repeated_comparison_does_not_have_erased_rows) {
+  test_gateway at;
+  at.fill(R"({"contract":"divisions","action":"store","arguments":{"table":"staff","row":)"
+          R"({"id":"li","team":"a","pay":1}}})");
+  at.fill(R"({"contract":"divisions","action":"store","arguments":{"table":"staff","row":)"
+          R"({"id":"li","pay":2}}})");
+  const comparison::question asked{{{}, {"id", "pay", "team"}, {}}, 1, 0, 8, {}, {}};
+  const auto rows = [&] {
+    const auto answer = compare_staff(at, operator_token, asked);
+    return decode<comparison::answer>(as_bytes(answer.get().body))->all.rows;
+  };
+  BOOST_TEST(rows() == 1u);
+  at.node.erase("divisions.staff", at.node.ledger->execution_of(1)->changes.at(0).key);
+  BOOST_TEST(rows() == 0u);
+}
+
 BOOST_AUTO_TEST_CASE(unreasonable_comparisons_are_refused) {
   test_gateway at;
   const comparison::question usual{{{}, {"id", "team"}, {}}, 0, 0, 8, {}, {}};

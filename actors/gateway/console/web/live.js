@@ -38,8 +38,8 @@ export function follow() {
   function connect() {
     if (document.hidden) return stream?.close();
     if (stream && stream.readyState !== EventSource.CLOSED) return;
-    stream = new EventSource('/v1/events?kinds=block');
-    stream.addEventListener('block', () => announce('block'));
+    stream = new EventSource('/v1/events?kinds=block,erase');
+    for (const kind of ['block', 'erase']) stream.addEventListener(kind, () => announce(kind));
   }
 
   async function poll() {
@@ -116,6 +116,7 @@ export function useLoad(load, idsOf = () => [], pauseMs = 1000) {
   }, []);
   useEvent('block', () => job.again || refresh());
   useEvent('visibilitychange', () => refresh());
+  useEvent('erase', () => refresh(true)); // an erased row must not stay on the screen
   useEvent('performed', () => refresh(true));
   const show = () => state.waiting && setState({ data: state.waiting.data });
   useEvent('beforeprint', show);
