@@ -15,6 +15,7 @@ function isSigned(headers, body) {
   const text = Buffer.from(`${headers['webhook-id']}.${headers['webhook-timestamp']}.${body}`)
   return headers['webhook-signature']
     .split(' ')
+    .filter((each) => each.startsWith('v1a,'))
     .some((each) => verify(null, text, key, Buffer.from(each.slice('v1a,'.length), 'base64')))
 }
 

@@ -14,8 +14,8 @@ namespace net = boost::asio;
 namespace http = boost::beast::http;
 using boost::system::error_code;
 
-/// Beast limits header and body, but not chunk extensions and trailers.
-constexpr std::size_t most_unparsed_bytes = 64 * 1024;
+/// For the header, and for chunk extensions and trailers, which Beast does not limit.
+constexpr std::size_t max_unparsed_bytes = 256 * 1024;
 
 struct client_connection::state : std::enable_shared_from_this<state> {
   state(net::io_context& io, std::shared_ptr<net::ssl::context> with, std::string name)
@@ -25,22 +25,46 @@ struct client_connection::state : std::enable_shared_from_this<state> {
     error_code ignored;
     if (wire) wire->socket().close(ignored);
   }
-  /// Returns the function that ends the step.
-  done_function begin(std::chrono::milliseconds timeout, done_function done) {
-    is_late = false;
+  void must_end_within(std::chrono::milliseconds timeout) {
     deadline.expires_after(timeout);
-    deadline.async_wait([weak = weak_from_this(), waited_for = step](error_code) {
+    deadline.async_wait([weak = weak_from_this(), waited_for = step](error_code cancelled) {
       const auto self = weak.lock();
-      if (!self || self->step != waited_for) return;
+      if (cancelled || !self || self->step != waited_for) return;
       self->is_late = true;
       self->close();
     });
+  }
+  /// Returns the function that ends the step.
+  done_function begin(std::chrono::milliseconds timeout, done_function done) {
+    is_late = false;
+    must_end_within(timeout);
     return [this, done = std::move(done)](error_code failure) {
       ++step;
       deadline.cancel();
       if (failure) close();
       done(failure && is_late ? net::error::timed_out : failure);
     };
+  }
+
+  void expect_response() {
+    parser.emplace();
+    parser->header_limit(max_unparsed_bytes);
+    parser->body_limit(UINT64_MAX); // until the head is there, or Beast would drop it
+  }
+  /// Parses at most the head, or a part of the body.
+  error_code parse_some() {
+    const bool had_head = parser->is_header_done();
+    error_code failure;
+    buffer.consume(parser->put(buffer.data(), failure));
+    if (failure || had_head || !parser->is_header_done()) return failure;
+    if (const auto status = parser->get().result_int(); status / 100 == 1 && status != 101) {
+      expect_response();
+      return {};
+    }
+    parser->body_limit(max_body_bytes);
+    if (parser->content_length().value_or(0) > max_body_bytes) return http::error::body_limit;
+    if (body_timeout) must_end_within(*body_timeout);
+    return {};
   }
 
   void read(done_function done) {
@@ -50,8 +74,8 @@ struct client_connection::state : std::enable_shared_from_this<state> {
       buffer.commit(count);
       if (failure == net::error::eof && parser->got_some()) parser->put_eof(failure);
       while (!failure && !parser->is_done() && buffer.size() > 0)
-        buffer.consume(parser->put(buffer.data(), failure));
-      if (failure == http::error::need_more && buffer.size() > most_unparsed_bytes)
+        failure = parse_some();
+      if (failure == http::error::need_more && buffer.size() > max_unparsed_bytes)
         failure = http::error::header_limit;
       if (failure == http::error::need_more || (!failure && !parser->is_done()))
         return read(done);
@@ -75,6 +99,8 @@ struct client_connection::state : std::enable_shared_from_this<state> {
   bool is_late = false;
   const char* doing = "";
   std::string head;
+  std::size_t max_body_bytes = 0;
+  std::optional<std::chrono::milliseconds> body_timeout;
   boost::beast::flat_buffer buffer;
   std::optional<http::response_parser<http::string_body>> parser;
   client_response response;
@@ -124,8 +150,9 @@ void client_connection::exchange(const client_request& what, std::size_t max_bod
     my.head += "Content-Length: " + std::to_string(what.body.size()) + "\r\n";
   my.head += "\r\n";
   my.response = {};
-  my.parser.emplace();
-  my.parser->body_limit(max_body_bytes);
+  my.max_body_bytes = max_body_bytes;
+  my.body_timeout = what.body_timeout;
+  my.expect_response();
   my.doing = "send";
   my.wire->write_all(
       {net::buffer(my.head), net::buffer(what.body)},

@@ -5,6 +5,7 @@
 #include "actors/gateway/http/transport.hpp"
 
 #include <chrono>
+#include <optional>
 
 namespace tallymesh::gateway {
 
@@ -12,6 +13,8 @@ struct client_request {
   std::string method, target;
   std::vector<std::pair<std::string, std::string>> headers;
   std::string body;
+  /// If set, the time for the response's body, from the arrival of its head.
+  std::optional<std::chrono::milliseconds> body_timeout{};
 };
 
 struct client_response {
@@ -35,7 +38,8 @@ public:
   /// To the first of the addresses that answers.
   void connect(const std::vector<boost::asio::ip::tcp::endpoint>& addresses,
                std::chrono::milliseconds timeout, done_function done);
-  /// `what` must live until `done`. Then `response()` has as much as has arrived.
+  /// `what` must live until `done`. Then `response()` has as much as has arrived. Interim
+  /// responses (1xx) are skipped.
   void exchange(const client_request& what, std::size_t max_body_bytes,
                 std::chrono::milliseconds timeout, done_function done);
   client_response& response();

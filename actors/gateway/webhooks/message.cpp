@@ -26,6 +26,19 @@ static std::string cloud_event(std::string_view id, std::string_view source,
   return body += x.data + "}";
 }
 
+static digest secret_of(const webhook_key& x) {
+  return hash(digest_kind::record, {as_bytes("webhook secret"), x.held->seed()});
+}
+
+/// v1 is the only one that the standard's libraries verify.
+static std::string signatures_by(const webhook_key& key, bytes_view text) {
+  std::array<std::uint8_t, crypto_auth_hmacsha256_BYTES> mac;
+  crypto_auth_hmacsha256(mac.data(), text.data(), text.size(), secret_of(key).raw.data());
+  return "v1," + to_base64(mac) + " v1a," + to_base64(key.held->sign(text).raw);
+}
+
+std::string secret_text(const webhook_key& x) { return "whsec_" + to_base64(secret_of(x).raw); }
+
 std::string public_text(const webhook_key& x) {
   return "whpk_" + to_base64(x.held->public_part().raw);
 }
@@ -39,8 +52,7 @@ webhook_message make_message(const webhook& to, std::string_view source, const c
   for (const auto& key : to.keys) {
     const bool is_former = &key != &to.keys.front();
     if (is_former && now_ms >= to.former_key_until_ms) break;
-    (out.signatures += is_former ? " v1a," : "v1a,") +=
-        to_base64(key.held->sign(as_bytes(signed_text)).raw);
+    (out.signatures += is_former ? " " : "") += signatures_by(key, as_bytes(signed_text));
   }
   return out;
 }

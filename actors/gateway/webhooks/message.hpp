@@ -15,6 +15,8 @@ struct webhook_message {
 
 /// "whpk_" and the key in Base64.
 std::string public_text(const webhook_key& x);
+/// "whsec_" and the secret of the v1 signatures in Base64. It is derived from the key.
+std::string secret_text(const webhook_key& x);
 
 /// `source`: a URI that names mesh and node.
 webhook_message make_message(const webhook& to, std::string_view source, const chain_event& x,

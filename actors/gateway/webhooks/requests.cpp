@@ -30,7 +30,11 @@ void write_webhook(json_out& out, const reading_call& from, const webhook& x,
   for (const auto& each : x.keys)
     if (&each == &x.keys.front() || unix_ms() < x.former_key_until_ms)
       out.text(public_text(each));
-  out.end_array().end_object();
+  out.end_array();
+  // Only once, like a token.
+  if (from.what.what == resource::new_webhook || from.what.what == resource::webhook_rotation)
+    out.field("secret", secret_text(x.keys.front()));
+  out.end_object();
 }
 
 response as_response(const reading_call& from, const webhook& x, const std::string& problem,

@@ -15,6 +15,8 @@ using boost::system::error_code;
 using net::ip::tcp;
 
 constexpr std::chrono::seconds time_limit{15}; ///< to connect, and again for the answer
+/// Only the status counts. The body is read just to keep the connection.
+constexpr std::chrono::milliseconds body_time_limit{100};
 /// Firewalls forget idle connections without a word.
 constexpr std::chrono::seconds longest_idle{5};
 constexpr std::size_t most_answer_bytes = 64 * 1024;
@@ -44,6 +46,7 @@ struct webhook_sender::state : std::enable_shared_from_this<state> {
   std::optional<client_connection> stream;
   client_request request;
   done_function done;
+  std::function<bool()> is_outdated;
   std::chrono::steady_clock::time_point last_used;
   bool is_reused = false;
 };
@@ -89,7 +92,10 @@ void webhook_sender::state::connect(const error_code& failure,
   if (addresses.empty()) return finish({0, std::move(refused)});
   stream.emplace(*io.lock(), to.tls ? tls : nullptr, to.address.host);
   stream->connect(addresses, time_limit, [self = shared_from_this()](error_code failed) {
-    failed ? self->fail(failed) : self->write();
+    if (failed) return self->fail(failed);
+    if (self->is_outdated && self->is_outdated())
+      return self->finish({0, "rows were erased meanwhile, so the event is read again"});
+    self->write();
   });
 }
 
@@ -124,7 +130,8 @@ sender_tools sender_tools::make(configs::webhook_targets allowed) {
 webhook_sender::webhook_sender(const sender_tools& with, webhook_target to)
     : state_(std::make_shared<state>(with, std::move(to))) {}
 
-void webhook_sender::send(webhook_message what, done_function done) {
+void webhook_sender::send(webhook_message what, done_function done,
+                          std::function<bool()> is_outdated) {
   state_->request = {"POST",
                      state_->to.path,
                      {{"Host", state_->to.host_header},
@@ -133,7 +140,9 @@ void webhook_sender::send(webhook_message what, done_function done) {
                       {"webhook-id", what.id},
                       {"webhook-timestamp", what.timestamp},
                       {"webhook-signature", what.signatures}},
-                     std::move(what.body)};
+                     std::move(what.body),
+                     body_time_limit};
+  state_->is_outdated = std::move(is_outdated);
   state_->done = std::move(done);
   state_->begin();
 }

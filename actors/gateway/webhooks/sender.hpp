@@ -39,8 +39,9 @@ public:
 
   webhook_sender(const sender_tools& with, webhook_target to);
   /// Calls `done` later, from `io`, at the latest after the time limits for name, connection
-  /// and answer; also if this object has gone.
-  void send(webhook_message what, done_function done);
+  /// and answer; also if this object has gone. Connecting can take long, so it fails instead
+  /// of writing the message if `is_outdated` then returns true.
+  void send(webhook_message what, done_function done, std::function<bool()> is_outdated = {});
 
 private:
   struct state;

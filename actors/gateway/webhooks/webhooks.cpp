@@ -1,5 +1,7 @@
 #include "actors/gateway/webhooks/webhooks.hpp"
 
+#include "storage/ledger.hpp"
+
 #include "actors/runtime/log.hpp"
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
@@ -76,9 +78,12 @@ void webhooks::advance_soon(const entry_ptr& on) {
 void webhooks::advance(const entry_ptr& on) {
   std::unique_lock lock(mutex_);
   if (on->is_busy || !on->kept.disabled.empty() || clock::now() < on->pause_until) return;
+  if (node_.is_recovering()) return pause(on, std::chrono::seconds(1));
   on->is_busy = true;
-  // The account may have lost rights since the events were read.
-  if (on->next < on->ready.size() && on->rules == node_.rules()) return send(on);
+  // Since the events were read, the account may have lost rights, or rows may be erased.
+  if (on->next < on->ready.size() && on->rules == node_.rules()
+      && !has_erased_since(on->erased_through))
+    return send(on);
   lock.unlock();
   read(on);
 }
@@ -91,7 +96,9 @@ void webhooks::read(const entry_ptr& on) {
   auto at = on->kept.at;
   lock.unlock();
   auto rules = node_.rules();
-  auto found = source_.read(account, filter, at, most_ready_bytes);
+  const auto erased_through = node_.ledger.erased_through();
+  auto found = erased_through ? source_.read(account, filter, at, most_ready_bytes)
+                              : erased_through.error();
   lock.lock();
   on->is_busy = false;
   if (turn != on->turn) return advance_soon(on);
@@ -100,6 +107,7 @@ void webhooks::read(const entry_ptr& on) {
   on->next = 0;
   on->read_to = at;
   on->rules = std::move(rules);
+  on->erased_through = *erased_through;
   if (!on->ready.empty()) {
     on->kept.oldest_ms = on->ready.front().time_ms;
     return advance_soon(on);
@@ -107,6 +115,11 @@ void webhooks::read(const entry_ptr& on) {
   on->kept.oldest_ms = 0;
   // Not saved now: after a crash, blocks without wanted events are only read again.
   if (std::exchange(on->kept.at, at) != at) advance_soon(on);
+}
+
+bool webhooks::has_erased_since(block_height erased_through) const {
+  const auto now = node_.ledger.erased_through();
+  return !now || *now != erased_through;
 }
 
 void webhooks::send(const entry_ptr& on) {
@@ -119,7 +132,8 @@ void webhooks::send(const entry_ptr& on) {
         const std::lock_guard lock(mutex_);
         still->is_busy = false;
         turn == still->turn ? answered(still, answer) : advance_soon(still);
-      });
+      },
+      [this, mark = on->erased_through] { return has_erased_since(mark); });
 }
 
 void webhooks::answered(const entry_ptr& on, const webhook_answer& answer) {
@@ -158,10 +172,14 @@ void webhooks::failed(const entry_ptr& on, std::string why, const webhook_answer
   if (kept.retries.waited_ms >= long_ms && !std::exchange(on->is_reported, true))
     spdlog::warn("webhooks: {} has not accepted an event for {} minutes: {}", kept.id,
                  kept.retries.waited_ms / 60'000, on->problem);
-  const auto pause =
+  const auto time =
       kept.retries.failed(randombytes_uniform(steps) / double(steps - 1), answer.retry_after);
-  if (!pause) return disable(*on, "no success in 75 hours: " + on->problem);
-  on->pause_until = clock::now() + *pause;
+  if (!time) return disable(*on, "no success in 75 hours: " + on->problem);
+  pause(on, *time);
+}
+
+void webhooks::pause(const entry_ptr& on, clock::duration time) {
+  on->pause_until = clock::now() + time;
   call_at(*tools_.io, on->pause_until, [this, weak = std::weak_ptr(on)] {
     if (const auto still = weak.lock()) advance(still);
   });

@@ -51,6 +51,7 @@ private:
     std::size_t next = 0;
     event_place read_to{};               ///< where `ready` ends
     contracts::contract_set_ptr rules{}; ///< with which it was read
+    block_height erased_through = 0;     ///< of the ledger, when it was read
     bool is_busy = false;                ///< it reads or sends
     std::uint64_t turn = 0;              ///< changes when what it does must not count
     clock::time_point pause_until{};
@@ -65,6 +66,8 @@ private:
   void advance_soon(const entry_ptr& on);
   void read(const entry_ptr& on);
   void send(const entry_ptr& on);
+  bool has_erased_since(block_height erased_through) const;
+  void pause(const entry_ptr& on, clock::duration time);
   void answered(const entry_ptr& on, const webhook_answer& answer);
   void delivered(entry& on);
   void failed(const entry_ptr& on, std::string why, const webhook_answer& answer);

@@ -2,6 +2,7 @@
 // tests/end_to_end/webhooks delivers events.
 #include "gateway_fixture.hpp"
 
+#include <iterator>
 #include <sodium.h>
 
 namespace gateway_webhooks_tests {
@@ -59,12 +60,17 @@ BOOST_AUTO_TEST_CASE(both_keys_sign_during_a_rotation) {
   to.former_key_until_ms = 2000;
   const chain_event what{{75, 1}, "change", 1'700'000'000'123, R"({"table":"a.b"})"};
   const auto during = make_message(to, "tallymesh://test/hq", what, 1999);
-  const auto space = during.signatures.find(' ');
-  BOOST_TEST_REQUIRE(space != std::string::npos);
-  BOOST_TEST(is_signed(during, during.signatures.substr(0, space), public_text(to.keys[0])));
-  BOOST_TEST(is_signed(during, during.signatures.substr(space + 1), public_text(to.keys[1])));
+  const auto signatures_in = [](const webhook_message& message) {
+    std::istringstream words(message.signatures); // v1 and v1a of each key
+    return std::vector<std::string>(std::istream_iterator<std::string>(words), {});
+  };
+  const auto both = signatures_in(during);
+  BOOST_TEST_REQUIRE(both.size() == 4u);
+  BOOST_TEST(is_signed(during, both[1], public_text(to.keys[0])));
+  BOOST_TEST(is_signed(during, both[3], public_text(to.keys[1])));
   const auto later = make_message(to, "tallymesh://test/hq", what, 2000);
-  BOOST_TEST(is_signed(later, later.signatures, public_text(to.keys[0])));
+  BOOST_TEST_REQUIRE(signatures_in(later).size() == 2u);
+  BOOST_TEST(is_signed(later, signatures_in(later)[1], public_text(to.keys[0])));
   BOOST_TEST(later.id == "75-1");
   BOOST_TEST(json::parse(later.body)
              == json::parse(R"({"specversion":"1.0","id":"75-1","source":"tallymesh://test/hq",
@@ -130,7 +136,9 @@ BOOST_AUTO_TEST_CASE(webhooks_survive_a_restart) {
   const auto added = one.add("&table=divisions.cities&record=1001&kinds=change&after=7-2");
   BOOST_TEST_REQUIRE(added.get().status == 201u, added.get().body);
   const auto id = text_of(added.json(), "id");
-  const auto rotated = one.at.ask("POST", "/v1/webhooks/" + id + "/rotation").json();
+  auto rotated = one.at.ask("POST", "/v1/webhooks/" + id + "/rotation").json();
+  BOOST_TEST(rotated.at("secret") != added.json().at("secret"));
+  rotated.as_object().erase("secret"); // lists do not show it
   BOOST_TEST(rotated.at("public_keys").as_array().size() == 2u);
   BOOST_TEST(rotated.at("public_keys").at(1) == added.json().at("public_keys").at(0));
 

@@ -29,8 +29,10 @@ std::string wanted(const json::value& x) {
 }
 
 void print_keys(const json::value& x) {
-  for (const auto& each : list_at(x, "public_keys"))
-    std::cout << shown(each) << '\n';
+  std::cerr << "The secret with which the target checks v1 signatures. It is shown only now:\n";
+  std::cout << text_at(x, "secret") << std::endl;
+  if (const auto& keys = list_at(x, "public_keys"); !keys.empty())
+    std::cerr << "The public key, for v1a signatures: " << shown(keys.front()) << '\n';
 }
 
 exit_code run_add(const webhook_options& options, const invocation& args) {
@@ -51,8 +53,7 @@ exit_code run_add(const webhook_options& options, const invocation& args) {
     return exit_code::ok;
   }
   const auto id = printable(text_at(*made, "id"));
-  std::cerr << "added webhook " << id << " at " << at->node
-            << ". Its public key, with which the target checks signatures:\n";
+  std::cerr << "added webhook " << id << " at " << at->node << '\n';
   print_keys(*made);
   std::cerr << "next: tally webhook test " << id << '\n';
   return exit_code::ok;
@@ -131,9 +132,8 @@ exit_code run_replay(const webhook_options& options, const invocation& args) {
 exit_code run_rotate(const webhook_options& options, const invocation& args) {
   return change(options, args, http_method::post, path_of(options, "/rotation"),
                 [](const json::value& x) {
-                  std::cerr << "The new public key, then the former one. Both sign for 24 "
-                               "hours:\n";
                   print_keys(x);
+                  std::cerr << "The former ones sign, too, for 24 hours.\n";
                 });
 }
 
@@ -181,18 +181,18 @@ void add_webhook(command& program) {
     which == "list" ? made.on_listing(action) : made.on_run(action);
     return std::pair<command&, webhook_options_ptr>(made, options);
   };
-  auto [add, added] = sub(
-      "add",
-      "Add a webhook and print its public key.\nIt gets the events that your account may read. "
-      "Without a filter, these are all events. A target on a private address must be in "
-      "gateway.webhook_targets of node.toml.",
-      {"tally webhook add https://erp.example.com/events --table divisions.areas",
-       "tally webhook add https://erp.example.com/inbox --kinds delivery --after 0-0"},
-      run_add);
+  auto [add, added] =
+      sub("add",
+          "Add a webhook and print its secret.\nIt gets the events that your account may read. "
+          "Without a filter, these are all events. A target on a private address must be in "
+          "gateway.webhook_targets of node.toml.",
+          {"tally webhook add https://erp.example.com/events --table divisions.areas",
+           "tally webhook add https://erp.example.com/inbox --kinds delivery --after 0-0"},
+          run_add);
   add.option("--table", added->table, "Only events of this table: contract.table");
   add.option("--contract", added->contract, "Only events of this contract");
   add.option("--record", added->record, "Only events of the row with this key; needs --table");
-  add.option("--kinds", added->kinds, "Only these: change,delivery,receipt,block");
+  add.option("--kinds", added->kinds, "Only these: change,erase,delivery,receipt,block");
   add.option("--after", added->after,
              "Begin after this event; 0-0: with the first one (default: the next block)");
   sub("list", "List the webhooks of a node.", {"tally webhook list"}, run_list);
@@ -203,7 +203,7 @@ void add_webhook(command& program) {
           "continues at once with the first event that was not delivered.",
           {"tally webhook replay ID", "tally webhook replay ID --from 4711-3"}, run_replay);
   replay.option("--from", replayed->from, "Id of the first event to send again");
-  sub("rotate", "Replace the key of a webhook. For 24 hours, the former one signs, too.",
+  sub("rotate", "Replace secret and key of a webhook. For 24 hours, the former ones sign, too.",
       {"tally webhook rotate ID"}, run_rotate);
   sub("test", "Send a test event and say how the target answers.", {"tally webhook test ID"},
       run_test);
