@@ -101,3 +101,8 @@ add_custom_target(client_modules ALL DEPENDS ${modules}/node_modules/.package-lo
 add_dependencies(tests_end_to_end client_modules)
 mesh_test(clients 240 ${modules})
 mesh_test(soap 120 ${modules})
+foreach(scenario recovery erasure lists webhooks proxies soap_values)
+  add_test(NAME end_to_end_answers_${scenario} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/answers
+    $<TARGET_FILE_DIR:tallyd> ${CMAKE_CURRENT_SOURCE_DIR}/answers.lua ${modules} ${scenario})
+  set_tests_properties(end_to_end_answers_${scenario} PROPERTIES LABELS end_to_end TIMEOUT 240)
+endforeach()
