@@ -40,8 +40,8 @@ response wrong_path(const misrouted& wrong) {
 /// What operators need to watch a node that recovers.
 bool is_diagnostic(resource x) {
   using enum resource;
-  return x == status || x == metrics || x == mesh || x == why || x == session || x == log_in
-         || x == log_out || x == log_in_link;
+  return x == status || x == metrics || x == mesh || x == nodes || x == why || x == session
+         || x == log_in || x == log_out || x == log_in_link;
 }
 
 response plain(unsigned status, std::string body) {

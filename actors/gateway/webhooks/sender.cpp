@@ -47,6 +47,7 @@ struct webhook_sender::state : std::enable_shared_from_this<state> {
   client_request request;
   done_function done;
   std::function<bool()> is_outdated;
+  std::size_t failed_connects = 0;
   std::chrono::steady_clock::time_point last_used;
   bool is_reused = false;
 };
@@ -90,8 +91,13 @@ void webhook_sender::state::connect(const error_code& failure,
     else
       refused = std::move(why);
   if (addresses.empty()) return finish({0, std::move(refused)});
+  // An address that never answers uses up the time, so the next attempt begins with another
+  // one.
+  std::rotate(addresses.begin(), addresses.begin() + failed_connects % addresses.size(),
+              addresses.end());
   stream.emplace(*io.lock(), to.tls ? tls : nullptr, to.address.host);
   stream->connect(addresses, time_limit, [self = shared_from_this()](error_code failed) {
+    self->failed_connects += failed ? 1 : 0;
     if (failed) return self->fail(failed);
     if (self->is_outdated && self->is_outdated())
       return self->finish({0, "rows were erased meanwhile, so the event is read again"});
