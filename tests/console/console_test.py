@@ -296,9 +296,9 @@ class Screens(unittest.TestCase):
     def test_a_discrepancy_shows_the_values_of_both_sides(self):
         mesh.store("items", {"id": "V", "count": 41})
         height = mesh.get("/v1/status")["height"]
-        mesh.call("reconciliation.open", {"subject": "shop.items", "height": height, "cause": "count: another value",
+        mesh.call("reconciliation.open", {"subject": "shop.items", "height": height, "cause": "different",
                                           "rows": 1, "keys": "V", "fields": "count", "to": "hq"}, node="coop", id="f" * 32)
-        mesh.call("reconciliation.attach", {"id": "f" * 32, "subject": "shop.items", "row_key": "560001",
+        mesh.call("reconciliation.attach", {"id": "f" * 32, "subject": "shop.items", "row_key": "5600",
                                             "values": '{"count": "40"}'}, node="coop")
         mesh.store("items", {"id": "V", "count": 42})
         browser.go("discrepancy/" + "f" * 32)

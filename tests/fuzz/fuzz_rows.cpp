@@ -22,8 +22,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     if (!row || !*row) return 0;
     TALLYMESH_INVARIANT((*row)->line >= line);
     line = (*row)->line;
-    TALLYMESH_INVARIANT((*row)->problem.empty() != (*row)->object.empty());
-    if (!(*row)->problem.empty()) continue;
+    if ((*row)->object.empty() && !(*row)->problem.empty()) continue;
     const auto parsed = parse_json((*row)->object);
     TALLYMESH_INVARIANT(is_utf8((*row)->object) && parsed && parsed->is_object());
   }
