@@ -176,6 +176,7 @@ BOOST_AUTO_TEST_CASE(a_format_never_changes_a_number) {
                              "*d0",
                              R"("a;[h]"General)",
                              "[DBNum1][$-804]General",
+                             "General m",
                              "G/通用格式",
                              "Standard",
                              "000000"})
@@ -199,6 +200,9 @@ BOOST_AUTO_TEST_CASE(dates_times_and_durations_are_numbers_with_a_format) {
     BOOST_TEST(number("46331", format) == "date 2026-11-05", format);
     BOOST_TEST(number("46331.354166666664", format) == "local 2026-11-05T08:30:00", format);
   }
+  for (const auto* format :
+       {"yyyy-mm-dd 00:00:00", "yyyy-mm-dd hh:mm+08:00", "d.m.yy h:mm:ss,000"})
+    BOOST_TEST(number("46331", format) == "date 2026-11-05", format);
   BOOST_TEST(number("46330.99999999999", "d") == "date 2026-11-05");
   BOOST_TEST(number("0.3541666666666667", "h:mm") == "08:30:00");
   BOOST_TEST(number("0.00001736111", "mm:ss.0") == "00:00:01.500");

@@ -275,6 +275,13 @@ result<store_result> store(const store_options& options) {
     if (!sending.add(to, std::move(*row), draw)) break;
     draw();
   }
+  // Without rows, the node cannot say that the header is something else.
+  for (const auto& each : reader.rules())
+    if (number == 0
+        && std::ranges::count(from.fields, each.rule.field, &contracts::field::name) == 0)
+      return make_error(errc::bad_config, from.name() + " has no rows below its header, and "
+                                              + configs::in_quotes(each.rule.field)
+                                              + " is not a field; is --header-row needed?");
   TALLYMESH_TRY(auto done, sending.finish(draw));
   if (!options.corrects.empty()) {
     TALLYMESH_CHECK(link_correction(options.corrects, gateways.front(), done));

@@ -89,7 +89,10 @@ result<void> book::read_sheets(xml_part& xml, const std::vector<relationship>& l
     if (each.type == "worksheet") worksheets.emplace(each.id, each.part);
   xml.on_start = [&](const element& tag) {
     if (tag.name == "workbookPr" && tag.flag("date1904")) dates_ = date_system::since_1904;
-    if (tag.name == "calcPr") needs_calculation_ = tag.flag("fullCalcOnLoad");
+    if (tag.name == "calcPr")
+      needs_calculation_ =
+          tag.flag("fullCalcOnLoad")
+          || (!tag.attribute("calcCompleted").empty() && !tag.flag("calcCompleted"));
     if (tag.name != "sheet") return;
     const auto link = worksheets.extract(tag.attribute("id"));
     const auto state = tag.attribute("state");

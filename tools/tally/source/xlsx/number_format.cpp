@@ -14,6 +14,10 @@ bool has_any(std::string_view text, std::string_view characters) {
   return text.find_first_of(characters) != text.npos;
 }
 
+bool has_word(std::string_view text, std::initializer_list<std::string_view> words) {
+  return std::ranges::any_of(words, [&](auto word) { return text.find(word) != text.npos; });
+}
+
 void erase_all(std::string& text, std::string_view word) {
   for (auto at = text.find(word); at != text.npos; at = text.find(word, at))
     text.erase(at, word.size());
@@ -61,12 +65,13 @@ std::string take_symbols(std::string_view& code, format_section& out) {
 
 void classify(std::string symbols, format_section& out) {
   if (out.kind == number_kind::duration) return;
-  for (const auto* word : {"general", "standard", "boolean", "am/pm"})
-    erase_all(symbols, word);
+  if (has_word(symbols, {"general", "standard", "boolean"})) return;
+  erase_all(symbols, "am/pm");
   // Zeros after the seconds are their fraction.
   for (auto at = symbols.find("s.0"); at != symbols.npos; at = symbols.find("s.0", at))
     symbols.erase(at + 1, symbols.find_first_not_of('0', at + 2) - at - 1);
-  if (has_any(symbols, "0#?")) { // letters beside them are a unit
+  // Letters beside digits are a unit, unless they can only be parts of a date.
+  if (has_any(symbols, "0#?") && !has_word(symbols, {"yy", "dd", "hh", ":mm"})) {
     const auto zeros = static_cast<std::size_t>(std::ranges::count(symbols, '0'));
     if (zeros > 1 && !has_any(symbols, ".,%?e"))
       out.code_digits = std::min(zeros, max_code_digits);

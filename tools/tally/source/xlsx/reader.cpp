@@ -66,12 +66,17 @@ xlsx_reader::state::first_rows(const std::string& part) const {
   return out;
 }
 
-/// Titles above a table are narrow: they have at most half as many cells as its widest row.
+/// Titles above a table are narrow: they have at most half as many cells as the table. A single
+/// wide row may be a footer, so the width is that of two rows in succession.
 result<std::size_t>
 xlsx_reader::state::find_header(const std::vector<xlsx::sheet_row>& first) const {
-  std::size_t width = 0;
-  for (const auto& row : first)
-    width = std::max(width, row.cells.size());
+  std::size_t width = 0, widest = 0, previous = 0;
+  for (const auto& row : first) {
+    width =
+        std::max(width, std::min(row.cells.size(), std::exchange(previous, row.cells.size())));
+    widest = std::max(widest, row.cells.size());
+  }
+  if (width < 2) width = widest;
   if (first.empty())
     return make_error(errc::malformed,
                       "the sheet " + sheet.name
