@@ -413,8 +413,9 @@ bool hub::take(connection& x, link_frame frame) {
   case frame_kind::twin:
     if (auto* peer = dynamic_cast<peer_session*>(&with)) {
       peer->own_twin_until = twin_expiry();
-      const auto line = "this node runs twice: " + peer->name()
-                        + " reports a second process with its key; stop one of them";
+      const auto line = peer->name()
+                        + " reports that this node runs twice; if a second process has its "
+                          "key, stop one of them";
       if (log_.allow(now_, "own twin", "", line)) spdlog::error(line);
     }
     break;

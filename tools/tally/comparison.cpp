@@ -59,13 +59,6 @@ std::string records_text(const std::optional<table_state>& x) {
   return std::to_string(x->records) + " records" + digest;
 }
 
-/// The salt is a signature of the last block, and a faulty leader can sign it twice.
-bool have_same_salt(const std::vector<node_digest>& nodes) {
-  return std::all_of(nodes.begin(), nodes.end(), [&](const auto& each) {
-    return each.salt_digest == nodes.front().salt_digest;
-  });
-}
-
 } // namespace
 
 node_comparison compare(std::vector<node_digest> nodes) {
@@ -85,11 +78,11 @@ node_comparison compare(std::vector<node_digest> nodes) {
                                 + ", others at " + std::to_string(height));
   std::erase_if(nodes, [&](const auto& x) { return x.height != height; });
   const auto not_compared = out.differences.size();
-  const bool same_salt = have_same_salt(nodes);
-  if (!same_salt)
-    for (auto& each : nodes)
-      for (auto& [name, state] : each.tables)
-        if (state.digest != damaged) state.digest.clear();
+  // The salt is a signature of the last block, and a faulty leader can sign it twice.
+  const auto salt =
+      most_common<std::string>(nodes, [](const auto& x) { return x.salt_digest; });
+  auto same_salt = nodes;
+  std::erase_if(same_salt, [&](const auto& x) { return x.salt_digest != salt; });
 
   std::set<std::string> tables;
   for (const auto& each : nodes)
@@ -97,12 +90,16 @@ node_comparison compare(std::vector<node_digest> nodes) {
       tables.insert(name);
   for (const auto& table : tables) {
     const auto usual = most_common<std::optional<table_state>>(
-        nodes, [&](const auto& x) { return state_of(x, table); });
-    for (const auto& each : nodes)
-      if (const auto own = state_of(each, table);
-          own != usual || (own && own->digest == damaged))
+        same_salt, [&](const auto& x) { return state_of(x, table); });
+    for (const auto& each : nodes) {
+      auto own = state_of(each, table), expected = usual;
+      const bool is_damaged = own && own->digest == damaged;
+      if (each.salt_digest != salt && own && expected && !is_damaged)
+        own->digest = expected->digest = "";
+      if (own != expected || is_damaged)
         out.differences.push_back(each.node + " differs in " + table + ": " + records_text(own)
-                                  + ", others " + records_text(usual));
+                                  + ", others " + records_text(expected));
+    }
   }
   const auto execution =
       most_common<std::string>(nodes, [](const auto& x) { return x.execution; });
@@ -111,12 +108,13 @@ node_comparison compare(std::vector<node_digest> nodes) {
       out.differences.push_back(each.node + " differs in its execution digest: "
                                 + each.execution.substr(0, 12) + ", others "
                                 + execution.substr(0, 12));
-  out.identical = same_salt && out.differences.empty();
+  out.identical = same_salt.size() == nodes.size() && out.differences.empty();
   out.complete = out.identical || out.differences.size() > not_compared;
-  if (!out.complete && !same_salt)
-    out.differences.push_back("the nodes have different signatures of block "
-                              + std::to_string(height)
-                              + "; compare again after the next block");
+  for (const auto& each : nodes)
+    if (!out.complete && each.salt_digest != salt)
+      out.differences.push_back(
+          each.node + " has another signature of block " + std::to_string(height)
+          + "; compare again after the next block, and suspect it if this stays");
   return out;
 }
 

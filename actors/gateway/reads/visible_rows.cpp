@@ -82,7 +82,10 @@ bool visible_rows::is_about_his(const value_map& row) const {
   if (subject == nullptr) return false;
   if (contracts::may_read(*subject, who)) return true;
   if (key == nullptr || !contracts::author_may_read(*subject)) return false;
-  const auto held = from_.node.ledger.row(subject->full_name, *key->as<bytes>());
+  // After an erasure, another account can create a row with the same key.
+  const block_height height =
+      delivery || entry ? UINT64_MAX : contracts::number_in(row, "height");
+  const auto held = from_.node.ledger.row_at(subject->full_name, *key->as<bytes>(), height);
   return held && is_by(held->created, who);
 }
 

@@ -1305,6 +1305,10 @@ block_height machine::claimed_height() const {
 /// S16.7. A voter without its key may have lost blocks, too.
 bool machine::is_up_to_date() const {
   const auto height = executed_.block->content.height;
+  // The only voter has nobody to ask. If it has lost its votes and all blocks, it needs a
+  // backup.
+  if (settings_.nodes.voters == decltype(settings_.nodes.voters){self()})
+    return !observe_only_ || height > 0;
   std::size_t intact = 0;
   bool all_confirm = true;
   for (const auto voter : settings_.nodes.voters) {

@@ -62,13 +62,30 @@ private:
     out_.findings.push_back(make_finding(how, node, code, std::move(with)));
   }
 
+  /// What a node was only told counts if f+1 voters have told it, so that none can frame
+  /// others.
   void look_for_twins() {
+    const std::size_t faulty =
+        (std::ranges::count(nodes_, true, &node_facts::is_voter) - 1) / 3;
+    std::map<std::string, std::set<std::string>> witnesses;
+    std::set<std::string> seen_directly;
     for (const auto& each : nodes_)
-      for (const auto* twin : maps_at(each.links, "twins"))
-        if (const auto name = text_at(*twin, "node");
-            std::ranges::count(nodes_, name, &node_facts::name) > 0
-            && twins_.insert(name).second)
-          add(weight::stops, name, "runs_twice", {{"witness", text_at(*twin, "witness")}});
+      for (const auto* twin : maps_at(each.links, "twins")) {
+        const auto name = text_at(*twin, "node"), witness = text_at(*twin, "witness");
+        if (witness != each.name && name != each.name) continue;
+        witnesses[name].insert(witness);
+        if (witness == each.name) seen_directly.insert(name);
+      }
+    for (const auto& each : nodes_) {
+      const auto& names = witnesses[each.name];
+      if (names.empty()) continue;
+      const std::size_t voters = std::ranges::count_if(
+          nodes_, [&](const auto& x) { return x.is_voter && names.contains(x.name); });
+      const bool is_proven = seen_directly.contains(each.name) || voters > faulty;
+      if (is_proven) twins_.insert(each.name);
+      add(is_proven ? weight::stops : weight::note, each.name,
+          is_proven ? "runs_twice" : "said_to_run_twice", {{"witness", *names.begin()}});
+    }
   }
 
   void look_at(const node_facts& x) {
@@ -86,6 +103,7 @@ private:
     } else if (const auto why = stuck_core(x); !why.empty()) {
       lost_.push_back({x.name, why});
     }
+    if (flag_at(x.tree, "recovering")) add(weight::harms, x.name, "recovering");
     if (flag_at(x.consensus, "unknown_survivors"))
       add(weight::stops, x.name, "unknown_survivors");
     look_at_actors(x);
@@ -375,8 +393,10 @@ private:
       conclude("links_cut", "holds up writes at " + names + ": links are cut");
     else
       judge_progress(counts + (lost_.empty() ? "" : "; without " + listed(lost_)));
+    std::string twins;
     for (const auto& each : twins_)
-      out_.verdict = "is disturbed because " + each + " runs twice. It " + out_.verdict;
+      twins += (twins.empty() ? "" : " and ") + each + " runs twice";
+    if (!twins.empty()) out_.verdict = "is disturbed because " + twins + ". It " + out_.verdict;
     if (!unasked_.empty()) out_.verdict += "; could not ask " + listed(unasked_);
     out_.healthy = std::none_of(out_.findings.begin(), out_.findings.end(),
                                 [](const auto& x) { return x.how != weight::note; });

@@ -26,8 +26,9 @@ constexpr wording wordings[] = {
      "check `tally compare`; then stop the node, move its data directory away and start it "
      "again"},
     {"observing", "only observes, because its key can no longer vote: {reason}",
-     "it still serves clients, and gets a new vote key within an hour if the mesh has a "
-     "quorum"},
+     "it gets a new vote key within an hour if the mesh has a quorum"},
+    {"recovering", "is new or has lost data, and answers its clients with 503",
+     "it serves them when more than a third of the voters confirm that it has caught up"},
     {"quorum_lost", "too many nodes have lost their votes, so it cannot continue by itself",
      "`tally node list` shows how the others can continue"},
     {"unknown_survivors", "refuses the blocks of nodes that continue without a quorum",
@@ -39,6 +40,8 @@ constexpr wording wordings[] = {
      "its data was restored with old votes, or another process uses its keys"},
     {"runs_twice", "runs twice: {witness} sees two processes with its key",
      "stop one of them; the log of {witness} has their addresses"},
+    {"said_to_run_twice", "may run twice, but only {witness} says so",
+     "look for a second process with its key; if there is none, {witness} is faulty"},
     {"actor_down", "its {actor} is down: {reason}"},
     {"actor_paused",
      "its {actor} is paused by an operator; {messages} messages waiting, the oldest for "

@@ -162,8 +162,11 @@ BOOST_AUTO_TEST_CASE(digests_with_different_salts_are_not_compared) {
   auto a = at("a", 5, "e", 3, "d"), b = at("b", 5, "e", 3, "D");
   b.salt_digest = "other";
   BOOST_TEST(all(compare({a, b}))
-             == "not compared|the nodes have different signatures of block 5; compare again "
-                "after the next block");
+             == "not compared|b has another signature of block 5; compare again after the next "
+                "block, and suspect it if this stays");
+  BOOST_TEST(all(compare({a, b, at("c", 5, "e", 3, "x")}))
+             == "different|c differs in divisions.cities: 3 records, digest x, others 3 "
+                "records, digest d");
   b.execution = "x"; // still comparable, like the number of records
   b.tables["divisions.cities"].records = 4;
   BOOST_TEST(

@@ -84,6 +84,22 @@ bool says(const diagnosis& x, const std::string& node, const std::string& text) 
 
 BOOST_AUTO_TEST_SUITE(shell_why)
 
+BOOST_AUTO_TEST_CASE(one_member_cannot_make_another_seem_to_run_twice) {
+  auto nodes = good_mesh();
+  value_list reports;
+  const auto is_told_by = [&](const char* witness) {
+    value_map report;
+    put(report, "node", "coop");
+    put(report, "witness", witness);
+    reports.emplace_back(std::move(report));
+    put(nodes[1].links, "twins", reports);
+    return diagnose(nodes, false, {});
+  };
+  const auto one = is_told_by("hq");
+  BOOST_TEST((one.healthy && says(one, "coop", "only hq says so")));
+  BOOST_TEST(is_told_by("service").verdict.starts_with("is disturbed because coop runs twice"));
+}
+
 BOOST_AUTO_TEST_CASE(a_good_mesh_has_no_findings) {
   const auto found = diagnose(good_mesh(), true, {});
   BOOST_TEST(found.healthy);

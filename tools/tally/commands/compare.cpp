@@ -166,7 +166,11 @@ public:
         nodes.push_back(node_digest::from(name, make_error(errc::unavailable, state_of(name))));
     if (!is_done) return is_done.error();
     verdict = compare(nodes);
-    if (!id) verdict.differences.insert(verdict.differences.begin(), id.error().context);
+    if (!id) { // nobody was asked
+      verdict.differences = {id.error().context};
+      for (const auto& name : overview_.missing())
+        verdict.differences.push_back(name + ": " + state_of(name));
+    }
     add_attested_differences();
     if (id && verdict.complete) check_books(own_.node, client_);
     return {};

@@ -158,6 +158,10 @@ result<std::string> make_node(const init_options& options, const planned_node& n
 }
 
 result<void> check_host(const std::string& option, const std::string& host) {
+  if (host == "0.0.0.0" || host == "::")
+    return make_error(errc::bad_config,
+                      option + " has " + host
+                          + ", expected an address at which the others reach the host");
   if (configs::endpoint::from_text(configs::endpoint{host, 1}.to_text())) return {};
   return make_error(errc::bad_config,
                     option + " has " + configs::in_quotes(host)

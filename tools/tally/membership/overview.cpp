@@ -220,8 +220,10 @@ result<exit_code> list_nodes(const place& where, const invocation& args) {
   TALLYMESH_TRY(const auto gateways, answering_gateways(where, ""));
   http_client client(gateways.front().target);
   TALLYMESH_TRY(auto now, read_overview(client));
-  TALLYMESH_TRY(const bool verified, verify_epochs(where, client, now));
-  TALLYMESH_TRY(const auto votes, open_votes(client, now));
+  TALLYMESH_TRY(const auto status, get_json(client, "/v1/status"));
+  const bool has_tables = text_at(status, "state") != "catching_up";
+  TALLYMESH_TRY(const bool verified, has_tables ? verify_epochs(where, client, now) : false);
+  TALLYMESH_TRY(const auto votes, has_tables ? open_votes(client, now) : json::array());
   const auto quorum = number_at(now.answer, "quorum");
   const bool is_stuck = text_at(now.answer, "verdict") == "no_progress";
   const auto code = now.alive() < quorum || is_stuck || !now.twins().empty()
@@ -237,8 +239,9 @@ result<exit_code> list_nodes(const place& where, const invocation& args) {
   }
   print_members(now);
   std::cout << "\nEpoch " << number_at(now.answer, "epoch")
-            << (verified ? ", verified from genesis"
-                         : ", not verified (--mesh has no genesis file of it)")
+            << (verified      ? ", verified from genesis"
+                : !has_tables ? ", not verified (the node is catching up)"
+                              : ", not verified (--mesh has no genesis file of it)")
             << (flag_at(now.answer, "sealed") ? ". The roles are those of the next one" : "")
             << ".\nAs " << printable(gateways.front().node)
             << " sees it: " << tolerance_text(now.voters(), now.alive()) << ".\n";
