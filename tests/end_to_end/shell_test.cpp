@@ -302,8 +302,7 @@ BOOST_AUTO_TEST_CASE(another_signature_of_the_same_block_is_not_a_difference) {
   const auto compare =
       std::string(TALLY_PROGRAM) + " compare --mesh " + mesh.string() + " --within 1";
   const auto compared = run(compare);
-  BOOST_TEST(holds(compared.text, "the nodes have different signatures of block"),
-             compared.text);
+  BOOST_TEST(holds(compared.text, "platform has another signature of block"), compared.text);
   BOOST_TEST(!holds(compared.text, "differs in"), compared.text);
 
   restrict_operators();
