@@ -47,11 +47,27 @@ std::size_t threshold(const mesh_facts& mesh, std::int64_t asked) {
 }
 
 checked<void> check_party(const transaction& tx, std::string_view grantees) {
-  if (!is_named(grantees, tx.facts().who)) return refuse(outcome::forbidden, "mesh");
+  if (!is_named(grantees, tx.facts().who, tx.rules().mesh()))
+    return refuse(outcome::forbidden, "mesh");
   return {};
 }
 
 // --- proposing
+
+checked<void> check_proposer(transaction& tx, std::string_view contract) {
+  TALLYMESH_TRY(const auto rules, rules_for(tx, contract));
+  return check_party(tx, rules.propose);
+}
+
+/// Only parsing reveals the name of a proposed contract. An account that may propose none must
+/// not cause this work.
+checked<void> check_proposer_of_any(transaction& tx) {
+  if (check_proposer(tx, "*")) return {};
+  TALLYMESH_TRY(const auto all, tx.range("mesh.rules", {}, SIZE_MAX));
+  for (const auto& rule : all)
+    if (check_party(tx, text_in(rule, "propose"))) return {};
+  return refuse(outcome::forbidden, "mesh");
+}
 
 checked<std::optional<value_map>> row_of(transaction& tx, std::string_view table, value key) {
   return tx.get(table, value_list{std::move(key)});
@@ -153,8 +169,6 @@ checked<value> base_proposal_of(transaction& tx, std::string_view kind,
 
 checked<void> open_proposal(transaction& tx, std::string_view kind, std::string_view contract,
                             value_map row, const value_map& given) {
-  TALLYMESH_TRY(const auto rules, rules_for(tx, contract));
-  TALLYMESH_CHECK(check_party(tx, rules.propose));
   TALLYMESH_CHECK(refuse_if_too_many(tx, kind, contract));
   constexpr std::int64_t day_ms = 86'400'000;
   const auto& facts = tx.facts();
@@ -192,10 +206,12 @@ checked<void> store_source(transaction& tx, const digest& of, std::string_view s
 std::uint64_t reading_gas(std::size_t bytes) { return 1'000'000 + 50 * bytes; }
 
 checked<void> propose(transaction& tx, const value_map& given) {
+  TALLYMESH_CHECK(check_proposer_of_any(tx));
   const auto& source = text_in(given, "source");
   TALLYMESH_CHECK(tx.charge(reading_gas(source.size())));
   const auto candidate = parse(source, "contract");
   if (!candidate) return refused("not_parsed");
+  TALLYMESH_CHECK(check_proposer(tx, candidate->name));
   const auto* active = tx.rules().find_contract(candidate->name);
   if (active != nullptr && active->source == candidate->source) return refused("same_source");
   if (active != nullptr && candidate->version <= active->version) return refused("old_version");
@@ -208,6 +224,7 @@ checked<void> propose(transaction& tx, const value_map& given) {
 
 checked<void> roll_back(transaction& tx, const value_map& given) {
   const auto& name = text_in(given, "contract");
+  TALLYMESH_CHECK(check_proposer(tx, name));
   const auto* active = tx.rules().find_contract(name);
   if (active == nullptr || find_builtin(name) != nullptr) return refused("unknown_contract");
   const auto wanted = or_null(given, "digest");
@@ -221,6 +238,7 @@ checked<void> roll_back(transaction& tx, const value_map& given) {
 
 checked<void> propose_state(transaction& tx, std::string_view kind, const value_map& given) {
   const auto& name = text_in(given, "contract");
+  TALLYMESH_CHECK(check_proposer(tx, name));
   if (tx.rules().find_contract(name) == nullptr || find_builtin(name) != nullptr)
     return refused("unknown_contract");
   if (tx.rules().is_frozen(name) == (kind == "freeze")) return refused("same_state");
@@ -248,6 +266,7 @@ bool will_meet(const value_map& rule, const mesh_facts& mesh) {
 checked<void> propose_rules(transaction& tx, const value_map& given) {
   const auto& mesh = tx.rules().mesh();
   const auto& name = text_in(given, "contract");
+  TALLYMESH_CHECK(check_proposer(tx, name));
   value_map row;
   for (const std::string_view list : {"propose", "approve"}) {
     const auto& grantees = text_in(given, list);
@@ -298,7 +317,7 @@ checked<count> count_votes(transaction& tx, std::string_view proposal,
     const auto& name = text_in(each, "account");
     const auto* known = mesh.find_account(name);
     if (known != nullptr && known->is_active && is_voter(mesh, text_in(each, "node"))
-        && is_named(rules.approve, *party_named(mesh, name)))
+        && is_named(rules.approve, *party_named(mesh, name), known->is_admin))
       ++(flag_in(each, "approve") ? made.yes : made.no);
   }
   return made;

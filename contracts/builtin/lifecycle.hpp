@@ -29,7 +29,7 @@ builtin contract();
 /// Who decides about a contract. The defaults apply if mesh.rules has no row for the contract
 /// or for "*"; then both numbers are a quorum.
 struct approval_rules {
-  std::string propose = "anyone", approve = "anyone"; ///< grantees, separated by commas
+  std::string propose = "admins", approve = "admins"; ///< grantees, separated by commas
   std::size_t approvals = 0, verdicts = 0;            ///< required nodes, at least f+1
 };
 checked<approval_rules> rules_for(transaction& tx, std::string_view contract);

@@ -121,7 +121,8 @@ checked<void> add_node(transaction& tx, mesh_facts mesh, const value_map& given)
   const auto& name = text_in(given, "name");
   if (mesh.index_of(name)) return refused("name_taken"); // S19.1
   // In lists of rights, a node with the name of a tier would get the rights of that tier.
-  if (!is_name(name) || tier_named(name) || name == "anyone" || name == "author")
+  if (!is_name(name) || tier_named(name) || name == "anyone" || name == "admins"
+      || name == "author")
     return refused("bad_name");
   TALLYMESH_TRY(const auto key, unused_key(mesh, given, "link_key"));
   const auto number = static_cast<node_index>(mesh.nodes.size());

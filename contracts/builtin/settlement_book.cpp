@@ -243,7 +243,7 @@ checked<void> require_right(transaction& tx, std::string_view rule) {
   if (!tx.facts().caller.empty()) return refuse(outcome::forbidden, rule);
   TALLYMESH_TRY(const auto row, tx.get("settlement.rules", {std::string(rule)}));
   const auto may = row ? std::string_view(text_in(*row, "may")) : default_right(rule);
-  if (is_named(may, tx.facts().who)) return {};
+  if (is_named(may, tx.facts().who, tx.rules().mesh())) return {};
   if (!row && may == "level1" && !has_level1(tx.rules().mesh())) return {};
   return refuse(outcome::forbidden, rule);
 }

@@ -73,15 +73,22 @@ std::string full_name(const actor& who) {
   return name;
 }
 
-bool is_named(std::string_view grantees, const actor& who) {
+bool is_named(std::string_view grantees, const actor& who, bool is_admin) {
   const auto names = names_in(grantees);
   return std::any_of(names.begin(), names.end(), [&](std::string_view name) {
+    if (name == "admins") return is_admin;
     if (name == "anyone" || name == who.node) return true;
     if (const auto level = tier_named(name)) return *level == who.at;
     const auto at = name.find('@');
     return at != name.npos && name.substr(0, at) == who.account
            && name.substr(at + 1) == who.node;
   });
+}
+
+bool is_named(std::string_view grantees, const actor& who, const mesh_facts& mesh) {
+  const auto home = mesh.index_of(who.node);
+  const auto* known = home ? mesh.find_account(*home, who.account) : nullptr;
+  return is_named(grantees, who, known != nullptr && known->is_admin);
 }
 
 std::optional<actor> party_named(const mesh_facts& mesh, std::string_view account_at_node) {
@@ -96,7 +103,8 @@ std::optional<actor> party_named(const mesh_facts& mesh, std::string_view accoun
 std::optional<std::string> unknown_name(std::string_view grantees, const mesh_facts& mesh) {
   for (const auto& name : names_in(grantees)) {
     const bool has_no_token = name.substr(0, name.find('@')) == node_account;
-    const bool known = name == "anyone" || tier_named(name) || mesh.index_of(name)
+    const bool known = name == "anyone" || name == "admins" || tier_named(name)
+                       || mesh.index_of(name)
                        || (mesh.find_account(name) != nullptr && !has_no_token);
     if (!known) return std::string(name);
   }

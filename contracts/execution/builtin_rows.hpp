@@ -20,8 +20,9 @@ std::string key_text(const value_list& key);
 
 /// The names in a list such as "level1, treasurer@hq".
 std::vector<std::string_view> names_in(std::string_view list);
-/// Whether a list such as "level1, treasurer@hq" or "anyone" includes `who`.
-bool is_named(std::string_view grantees, const actor& who);
+/// Whether a list such as "level1, treasurer@hq", "admins" or "anyone" includes `who`.
+bool is_named(std::string_view grantees, const actor& who, bool is_admin);
+bool is_named(std::string_view grantees, const actor& who, const mesh_facts& mesh);
 /// The first name in `grantees` that the mesh does not have, or nothing. Names such as
 /// "node@hq" count as unknown, since nobody can act with these accounts.
 std::optional<std::string> unknown_name(std::string_view grantees, const mesh_facts& mesh);

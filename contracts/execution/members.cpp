@@ -29,7 +29,8 @@ mesh_facts projected(mesh_facts mesh, bool all_start) {
 
 bool has_account(const mesh_facts::node& node, std::string_view grantees) {
   return std::ranges::any_of(*node.accounts, [&](const auto& each) {
-    return each.second.is_active && is_named(grantees, {each.first, node.name, node.at});
+    return each.second.is_active
+           && is_named(grantees, {each.first, node.name, node.at}, each.second.is_admin);
   });
 }
 

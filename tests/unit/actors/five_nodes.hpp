@@ -1,4 +1,4 @@
-// A mesh of five nodes, of every tier, with four accounts each.
+// A mesh of five nodes, of every tier, with four administrators and a guest each.
 #pragma once
 
 #include "contracts/model/contract_set.hpp"
@@ -13,8 +13,8 @@ inline mesh_facts five_nodes() {
                 {"west", tier::level3},
                 {"desk", tier::service}};
   for (node_index home = 0; home < mesh.nodes.size(); ++home)
-    for (const auto* account : {"clerk", "second", "third", "fourth"})
-      mesh.put_account(home, account, {});
+    for (const auto* account : {"clerk", "second", "third", "fourth", "guest"})
+      mesh.put_account(home, account, {.is_admin = account != std::string_view("guest")});
   return mesh;
 }
 

@@ -331,24 +331,13 @@ BOOST_AUTO_TEST_CASE(the_memory_for_the_rows_of_a_test_is_limited) {
   BOOST_TEST(ended.text.find("out_of_memory (rows)") != ended.text.npos, ended.text);
 }
 
-BOOST_AUTO_TEST_CASE(a_contract_activated_in_a_test_uses_the_gas_of_the_test) {
-  // The migration never ends. The mesh of the test has one node, which decides alone.
-  const std::string candidate =
-      "return { contract = \\\"other\\\", version = 1, tables = { t = { key = {\\\"id\\\"}, "
-      "fields "
-      "= { id = int64 } } }, migrate = function(ctx) while true do end end }";
-  const auto source = jobs(
-      "a = function(t) t.as(\"node@tester\") t.call(\"mesh\", \"propose\", { source = \""
-      + candidate
-      + "\" }) local id = (\"0\"):rep(31) .. \"1\" t.call(\"mesh\", \"verdict\", { proposal = "
-        "id, "
-        "good = true, tests = 0, rows = 0, replayed = 0, differing = 0 }) t.call(\"mesh\", "
-        "\"approve\", { proposal = id }) end");
+BOOST_AUTO_TEST_CASE(a_test_cannot_propose_contracts) {
+  const auto source =
+      jobs(R"(a = function(t) t.call("mesh", "propose", { source = "x" }) end)");
   auto gas_left = std::uint64_t{100'000'000};
   const auto ended =
       contracts::test_runner::make(source, "jobs.lua").value()->run("a", gas_left);
-  BOOST_TEST(ended.why == outcome::out_of_gas, ended.text);
-  BOOST_TEST(gas_left == 0u);
+  BOOST_TEST(ended.text.find("forbidden") != ended.text.npos, ended.text);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -110,9 +110,9 @@ contracts::contract_entry entry(const std::string& source) {
 genesis_facts facts() {
   genesis_facts x;
   x.mesh.nodes = {{"hq", contracts::tier::level1}, {"coop", contracts::tier::level2}};
-  x.mesh.put_account(0, "clerk", {});
+  x.mesh.put_account(0, "clerk", {.is_admin = true});
   x.mesh.put_account(0, "guard", {});
-  x.mesh.put_account(1, "importer", {});
+  x.mesh.put_account(1, "importer", {.is_admin = true});
   for (const auto* source : {orders_source, desk_source, broker_source, staff_source})
     x.contracts.push_back(entry(source));
   for (int i = 1; i <= 9; ++i)

@@ -220,6 +220,37 @@ BOOST_AUTO_TEST_CASE(every_node_can_send_one_verdict_even_after_the_decision) {
   BOOST_TEST(verdict("hq", std::string(32, '0'), true) == "not_found");
 }
 
+BOOST_AUTO_TEST_CASE(by_default_only_administrators_propose_and_vote) {
+  BOOST_TEST(act("hq", "propose", {{"source", "return {"}}, "guest") == "forbidden");
+  for (const auto* action :
+       {"roll_back", "propose_freeze", "propose_unfreeze", "propose_rules"})
+    BOOST_TEST(act("hq", action, {{"contract", "shop"}}, "guest") == "forbidden");
+  const auto proposal = propose(second);
+  all_good(proposal);
+  for (const auto* action : {"approve", "reject"})
+    BOOST_TEST(act("hq", action, {{"proposal", proposal}}, "guest") == "forbidden");
+  // A vote ends with the role.
+  BOOST_TEST(vote("desk", proposal) == "done");
+  BOOST_TEST(act("desk", "change_account", {{"name", "clerk"}, {"admin", false}}) == "done");
+  all_approve(proposal);
+  BOOST_TEST(version() == 2u);
+}
+
+BOOST_AUTO_TEST_CASE(a_rule_lets_an_account_propose_only_its_contract) {
+  BOOST_TEST(act("hq", "propose_rules",
+                 {{"contract", "parts"},
+                  {"propose", "guest@hq"},
+                  {"approve", "admins"},
+                  {"approvals", std::int64_t{0}},
+                  {"verdicts", std::int64_t{0}}})
+             == "done");
+  all_approve(last_id());
+  auto source = first;
+  propose(source.replace(source.find("shop"), 4, "parts"), "hq", "guest");
+  BOOST_TEST(act("hq", "propose", {{"source", second}}, "guest") == "forbidden");
+  BOOST_TEST(act("coop", "propose", {{"source", "return {"}}, "guest") == "forbidden");
+}
+
 BOOST_AUTO_TEST_CASE(a_contract_cannot_vote_for_the_account_that_calls_it) {
   const auto proposal = propose(second);
   BOOST_TEST(run("clerk", "hq",

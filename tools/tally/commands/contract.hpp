@@ -9,7 +9,7 @@ namespace tallymesh::tally {
 struct contract_options {
   place where;
   std::string name, file, other, proposal, reason, version;
-  std::string propose = "anyone", approve = "anyone";
+  std::string propose = "admins", approve = "admins";
   std::uint64_t approvals = 0, verdicts = 0;
   bool all = false;
   row_source from; ///< rows that a new contract is for

@@ -39,6 +39,9 @@ exit_code refused(const std::string& what, const json::value& receipt) {
   auto why = reason_of(receipt);
   if (const auto meaning = meaning_of(text_at(receipt, "detail")); !meaning.empty())
     why = meaning;
+  if (text_at(receipt, "result") == "forbidden")
+    why +=
+        "; only administrators propose and vote, unless `tally list mesh.rules` names others";
   std::cerr << "tally: refused: " << printable(what + ": " + why) << '\n';
   return exit_code::differs;
 }
@@ -188,12 +191,13 @@ void add_contract_proposals(command& group) {
   auto& rules = add_contract_command(
       group, "rules",
       "Propose rules: who can propose and approve changes, and how many votes are needed.",
-      {"tally contract rules orders --propose level1,level2 --approve anyone --approvals 3"},
+      {"tally contract rules orders --propose level1,level2 --approve admins --approvals 3"},
       ruling, run_rules);
   rules.argument("CONTRACT", ruling->name,
                  "Name of the contract, or * for all contracts without their own rules");
-  rules.option("--propose", ruling->propose,
-               "Who can propose: tiers, nodes, accounts or anyone, separated by commas");
+  rules.option(
+      "--propose", ruling->propose,
+      "Who can propose: admins, tiers, nodes, accounts or anyone, separated by commas");
   rules.option("--approve", ruling->approve,
                "Who can approve, in the same form; each node has one vote");
   rules.option("--approvals", ruling->approvals, "Votes needed; 0 for a quorum", 0,
