@@ -4,6 +4,7 @@ add_library(tallymesh_messages STATIC
   base/json_keys.cpp
   base/keys.cpp
   base/result.cpp
+  base/unicode.cpp
   batch.cpp
   block.cpp
   consistency.cpp

@@ -5,9 +5,11 @@
 #include "contracts/lua/sandbox.hpp"
 #include "contracts/model/contract.hpp"
 #include "contracts/rows/dates.hpp"
+#include "messages/base/unicode.hpp"
 
 #include <algorithm>
 #include <cctype>
+#include <cstdio>
 #include <limits>
 #include <lua.hpp>
 
@@ -592,14 +594,21 @@ static result<void> check_source(std::string_view source, const std::string& fil
                       file_name + ":1: this is compiled Lua; give the source text");
   if (!is_utf8(source))
     return make_error(errc::bad_config, file_name + ": is not UTF-8 text; save it as UTF-8");
+  const auto error_at = [&](std::size_t offset, const std::string& message) {
+    const auto line = 1 + std::ranges::count(source.substr(0, offset), '\n');
+    return make_error(errc::bad_config,
+                      file_name + ":" + std::to_string(line) + ": " + message);
+  };
   if (const auto at = find_zero_byte(source))
-    return make_error(
-        errc::bad_config,
-        file_name + ":"
-            + std::to_string(1 + std::count(source.begin(), source.begin() + *at, '\n'))
-            + ": a text in a contract holds no zero byte; take it out, or keep such values in "
-              "a "
-              "bytes field");
+    return error_at(*at, "a text in a contract holds no zero byte; take it out, or keep such "
+                         "values in a bytes field");
+  if (const auto at = find_unsafe(source); at != source.npos) {
+    char hex[9];
+    std::snprintf(hex, sizeof hex, "%04X", first_code_point(source.substr(at)).code);
+    return error_at(at, std::string("the character U+") + hex
+                            + " can hide code from reviewers; remove it, or write \\u{" + hex
+                            + "} in a string");
+  }
   if (count_jump_words(source) > limits.jump_words)
     return make_error(errc::too_large,
                       file_name + ": has and, or, elseif, goto, break and :: more than "

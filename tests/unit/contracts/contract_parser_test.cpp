@@ -362,6 +362,15 @@ BOOST_AUTO_TEST_CASE(invalid_utf8_is_refused_and_errors_are_one_printable_line) 
   BOOST_TEST(parse("return 1", std::string(5000, 'n')).error().context.size() < 500u);
 }
 
+BOOST_AUTO_TEST_CASE(characters_that_can_hide_code_are_refused) {
+  for (const std::string hiding :
+       {"\r", "\b", "\f", "\x1b", "\x7f", "\xC2\x9B", "\u061C", "\u200B", "\u2028",
+        "\u202E\u202C", "\u2066\u2069", "\uFEFF"})
+    CHECK_SAYS("\n-- a" + hiding + "local b " + with_fields("x = bool"), "2: the character U+");
+  BOOST_TEST(
+      parsed("\uFEFF--\t网\r\nlocal b = '\\u{200D}' " + with_fields("x = bool")).has_value());
+}
+
 BOOST_AUTO_TEST_CASE(zero_bytes_in_a_file_are_refused) {
   for (const std::string zero :
        {"\\0", "\\00", "\\000", "\\0a", "\\x00", "\\u{0}", "\\u{0000}"})
