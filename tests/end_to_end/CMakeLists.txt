@@ -61,6 +61,7 @@ mesh_test(actions 240)
 mesh_test(xml_messages 240 ${CMAKE_SOURCE_DIR}/configs/examples/messages CONTRACT interconnect)
 mesh_test(long_bodies 240 50000) # rows
 mesh_test(own_files 120)
+mesh_test(hostile_text 120)
 mesh_test(workbooks 120)
 add_executable(make_workbook make_workbook.cpp)
 tallymesh_cold_target(make_workbook)

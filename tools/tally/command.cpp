@@ -192,6 +192,7 @@ std::string command::suggestion(int argc, const char* const* argv) const {
 
 int command::run(int argc, const char* const* argv) {
   occupy_closed_streams();
+  terminal_filter output(std::cout, STDOUT_FILENO), errors(std::cerr, STDERR_FILENO);
   const int code = parse_and_run(argc, argv);
   if (std::cout.flush() || code == static_cast<int>(exit_code::failed)) return code;
   return static_cast<int>(report(make_error(

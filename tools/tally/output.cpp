@@ -1,6 +1,6 @@
 #include "tools/tally/output.hpp"
 
-#include "messages/base/bytes.hpp"
+#include "messages/base/unicode.hpp"
 
 #include <algorithm>
 #include <cstdio>
@@ -13,27 +13,9 @@ namespace tallymesh::tally {
 
 namespace {
 
-struct code_point {
-  std::uint32_t code = 0;
-  std::size_t size = 0; ///< 0: not UTF-8
-};
-
-code_point first_of(std::string_view text) {
-  const auto lead = static_cast<unsigned char>(text[0]);
-  const std::size_t size = lead < 0x80 ? 1 : lead < 0xE0 ? 2 : lead < 0xF0 ? 3 : 4;
-  if (size > text.size() || !is_utf8(text.substr(0, size))) return {};
-  std::uint32_t code = size == 1 ? lead : lead & (0x7F >> size);
-  for (std::size_t i = 1; i < size; ++i)
-    code = code << 6 | (static_cast<unsigned char>(text[i]) & 0x3F);
-  return {code, size};
-}
-
-// Control characters, and marks that reorder or hide text.
-bool is_unsafe(std::uint32_t code) {
-  return code < 0x20 || (code >= 0x7F && code < 0xA0) || (code >= 0x200B && code <= 0x200F)
-         || (code >= 0x2028 && code <= 0x202E) || (code >= 0x2066 && code <= 0x2069)
-         || code == 0xFEFF;
-}
+/// By `colour`; the first one ends a colour.
+constexpr std::string_view colour_codes[] = {"\033[0m", "\033[32m", "\033[31m", "\033[33m",
+                                             "\033[1m"};
 
 // An approximation of Unicode's East Asian Width, good enough to align columns.
 bool is_wide(std::uint32_t code) {
@@ -49,6 +31,8 @@ bool colours_wanted() {
   return wanted;
 }
 
+void clear_line() { std::fputs("\r\033[K", stderr); } // bypasses the terminal_filter
+
 std::string padded(const std::string& text, std::size_t width, bool right, colour with) {
   const std::string room(width - std::min(width, display_width(text)), ' ');
   return right ? room + painted(with, text) : painted(with, text) + room;
@@ -60,7 +44,7 @@ std::string printable(std::string_view text) {
   std::string out;
   out.reserve(text.size());
   while (!text.empty()) {
-    const auto [code, size] = first_of(text);
+    const auto [code, size] = first_code_point(text);
     if (size == 0 || is_unsafe(code))
       out += size == 1 && (code == '\n' || code == '\t') ? " " : "\uFFFD";
     else
@@ -70,11 +54,51 @@ std::string printable(std::string_view text) {
   return out;
 }
 
+std::string printable_lines(std::string_view text) {
+  std::string out;
+  for (auto at = find_unsafe(text); at != text.npos; at = find_unsafe(text)) {
+    out.append(text.substr(0, at)).append("\uFFFD");
+    text.remove_prefix(at + std::max<std::size_t>(first_code_point(text.substr(at)).size, 1));
+  }
+  return out.append(text);
+}
+
+terminal_filter::terminal_filter(std::ostream& stream, int descriptor)
+    : stream_(stream), target_(stream.rdbuf()) {
+  if (::isatty(descriptor) == 1) stream_.rdbuf(this);
+}
+
+terminal_filter::~terminal_filter() { stream_.rdbuf(target_); }
+
+std::streamsize terminal_filter::xsputn(const char* data, std::streamsize size) {
+  std::string out;
+  for (std::string_view rest(data, static_cast<std::size_t>(size)); !rest.empty();) {
+    const auto* code = std::ranges::find_if(
+        colour_codes, [&](std::string_view each) { return rest.starts_with(each); });
+    const bool is_colour = code != std::end(colour_codes);
+    const auto part = is_colour ? *code : rest.substr(0, rest.find('\033', 1));
+    out += is_colour ? std::string(part) : printable_lines(part);
+    rest.remove_prefix(part.size());
+  }
+  return target_->sputn(out.data(), std::ssize(out)) == std::ssize(out) ? size : 0;
+}
+
+int terminal_filter::overflow(int byte) {
+  const auto text = static_cast<char>(byte);
+  return byte == EOF || xsputn(&text, 1) == 1 ? 0 : EOF;
+}
+
+std::ostream& unfiltered(std::ostream& stream) {
+  if (const auto* filter = dynamic_cast<terminal_filter*>(stream.rdbuf()))
+    stream.rdbuf(filter->target_);
+  return stream;
+}
+
 std::string harmless_json(std::string_view text) {
   std::string out;
   out.reserve(text.size());
   while (!text.empty()) {
-    const auto [code, size] = first_of(text);
+    const auto [code, size] = first_code_point(text);
     if (size > 0 && code >= 0x20 && is_unsafe(code)) { // JSON already escapes smaller codes
       char escaped[16];
       std::snprintf(escaped, sizeof escaped, "\\u%04x", static_cast<unsigned>(code));
@@ -90,7 +114,7 @@ std::string harmless_json(std::string_view text) {
 std::size_t display_width(std::string_view text) {
   std::size_t width = 0;
   while (!text.empty()) {
-    const auto [code, size] = first_of(text);
+    const auto [code, size] = first_code_point(text);
     width += is_wide(code) ? 2 : 1;
     text.remove_prefix(std::max<std::size_t>(size, 1));
   }
@@ -98,9 +122,8 @@ std::size_t display_width(std::string_view text) {
 }
 
 std::string painted(colour with, std::string_view text) {
-  static constexpr const char* starts[] = {"", "\033[32m", "\033[31m", "\033[33m", "\033[1m"};
   if (with == colour::none || !colours_wanted()) return std::string(text);
-  return starts[static_cast<int>(with)] + std::string(text) + "\033[0m";
+  return std::string(colour_codes[static_cast<int>(with)]).append(text).append(colour_codes[0]);
 }
 
 cell cell::missing() {
@@ -120,8 +143,8 @@ std::string csv_cell(std::string_view text, char separator) {
 
 /// Whether a spreadsheet could run the text as a formula. -12.50 is a number.
 static bool is_formula(std::string_view text) {
-  constexpr std::string_view starts[] = {"=",  "+",  "-",  "@",  "\t",
-                                         "\r", "＝", "＋", "－", "＠"};
+  constexpr std::string_view starts[] = {"=", "+", "-", "@", "＝", "＋", "－", "＠"};
+  text.remove_prefix(std::min(text.find_first_not_of(" \t\r\n"), text.size()));
   const bool is_number = text.size() > 1 && text[0] == '-'
                          && text.find_first_not_of("0123456789.,", 1) == text.npos;
   return !is_number && std::any_of(std::begin(starts), std::end(starts), [&](const auto& each) {
@@ -129,11 +152,15 @@ static bool is_formula(std::string_view text) {
   });
 }
 
+std::string spreadsheet_cell(std::string_view text) {
+  return csv_cell((is_formula(text) ? "'" : "") + printable_lines(text));
+}
+
 std::string csv_text(const std::vector<column>& columns,
                      const std::vector<std::vector<cell>>& rows) {
   std::string out = "\xEF\xBB\xBF";
   const auto add = [&](std::string_view text, bool is_last) {
-    out += csv_cell((is_formula(text) ? "'" : "") + std::string(text));
+    out += spreadsheet_cell(text);
     out += is_last ? "\r\n" : ",";
   };
   for (const auto& each : columns)
@@ -224,15 +251,13 @@ void progress::update(std::uint64_t done, std::string_view note) {
   text += ", " + grouped(static_cast<std::uint64_t>(static_cast<double>(done) / seconds))
           + " a second";
   if (!note.empty()) text += ", " + printable(note);
-  if (terminal_)
-    std::cerr << "\r\033[K" << text << std::flush;
-  else
-    std::cerr << text << '\n';
+  if (terminal_) clear_line();
+  std::cerr << text << (terminal_ ? "" : "\n");
   drawn_ = true;
 }
 
 void progress::finish() {
-  if (drawn_ && terminal_) std::cerr << "\r\033[K" << std::flush;
+  if (drawn_ && terminal_) clear_line();
   drawn_ = false;
 }
 

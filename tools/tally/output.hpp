@@ -7,6 +7,7 @@
 #include <chrono>
 #include <cstdint>
 #include <iosfwd>
+#include <streambuf>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -15,8 +16,29 @@ namespace tallymesh::tally {
 
 /// Replaces control characters and invalid UTF-8.
 std::string printable(std::string_view text);
+/// The same, but keeps tabs and line ends.
+std::string printable_lines(std::string_view text);
 /// Escapes characters in JSON that could control a terminal.
 std::string harmless_json(std::string_view text);
+
+/// While it lives, and if the stream is a terminal, passes all output through
+/// `printable_lines`, except the colours of `painted`. It covers a missing call of `printable`.
+class terminal_filter : public std::streambuf {
+public:
+  terminal_filter(std::ostream& stream, int descriptor);
+  ~terminal_filter() override;
+
+private:
+  friend std::ostream& unfiltered(std::ostream& stream);
+  std::streamsize xsputn(const char* data, std::streamsize size) override;
+  int overflow(int byte) override;
+  int sync() override { return target_->pubsync(); }
+
+  std::ostream& stream_;
+  std::streambuf* const target_;
+};
+/// Removes the stream's filter, for output that must stay unchanged.
+std::ostream& unfiltered(std::ostream& stream);
 
 /// Width in terminal columns; a Chinese character takes two.
 std::size_t display_width(std::string_view text);
@@ -44,9 +66,10 @@ void print_table(std::ostream& out, const std::vector<column>& columns,
                  output_format as = output_format::table);
 
 /// A CSV file for spreadsheets. Begins with a byte order mark, so that they read Chinese text.
-/// Texts that they would run as formulas get an apostrophe in front.
 std::string csv_text(const std::vector<column>& columns,
                      const std::vector<std::vector<cell>>& rows);
+/// A printable cell. Texts that a spreadsheet would run as formulas get an apostrophe in front.
+std::string spreadsheet_cell(std::string_view text);
 /// `text` as a cell of a CSV file, unchanged, in quotes if necessary.
 std::string csv_cell(std::string_view text, char separator = ',');
 

@@ -7,6 +7,7 @@
 #include "actors/runtime/log_tap.hpp"
 #include "actors/runtime/wiring.hpp"
 #include "tools/tally/command.hpp"
+#include "tools/tally/output.hpp"
 
 #include "actors/runtime/log.hpp"
 #include <caf/all.hpp>
@@ -59,26 +60,24 @@ spdlog::level::level_enum level_of(configs::log_level x) {
   return spdlog::level::info;
 }
 
-/// Escapes the message for JSON, which spdlog does not support.
-class json_message : public spdlog::custom_flag_formatter {
+/// Messages can quote the chain, peers and clients, which must not control a terminal or forge
+/// lines of the log.
+class escaped_message : public spdlog::custom_flag_formatter {
 public:
+  explicit escaped_message(bool is_json) : is_json_(is_json) {}
   void format(const spdlog::details::log_msg& message, const std::tm&,
               spdlog::memory_buf_t& out) override {
-    for (const unsigned char c :
-         std::string_view(message.payload.data(), message.payload.size())) {
-      if (c == '"' || c == '\\') {
-        out.push_back('\\');
-        out.push_back(static_cast<char>(c));
-      } else if (c < 0x20) {
-        fmt::format_to(std::back_inserter(out), "\\u{:04x}", c);
-      } else {
-        out.push_back(static_cast<char>(c));
-      }
+    for (const char c : tally::printable({message.payload.data(), message.payload.size()})) {
+      if (is_json_ && (c == '"' || c == '\\')) out.push_back('\\');
+      out.push_back(c);
     }
   }
   std::unique_ptr<custom_flag_formatter> clone() const override {
-    return std::make_unique<json_message>();
+    return std::make_unique<escaped_message>(is_json_);
   }
+
+private:
+  bool is_json_;
 };
 
 void start_logging(const configs::node_config& config) {
@@ -90,14 +89,14 @@ void start_logging(const configs::node_config& config) {
   const auto tap = std::make_shared<introspector::log_tap>(std::move(sink));
   introspector::install_log_tap(tap);
   auto logger = std::make_shared<spdlog::logger>(config.node, tap);
-  if (config.log.format == configs::log_format::json) {
-    auto formatter = std::make_unique<spdlog::pattern_formatter>();
-    formatter->add_flag<json_message>('*').set_pattern(
-        R"({"time":"%Y-%m-%dT%H:%M:%S.%e%z","node":"%n","level":"%l","thread":%t,"message":"%*"})");
-    logger->set_formatter(std::move(formatter));
-  } else {
-    logger->set_pattern("%Y-%m-%d %H:%M:%S.%e %^%l%$ [%n] %v");
-  }
+  const bool is_json = config.log.format == configs::log_format::json;
+  auto formatter = std::make_unique<spdlog::pattern_formatter>();
+  formatter->add_flag<escaped_message>('*', is_json);
+  formatter->set_pattern(
+      is_json
+          ? R"({"time":"%Y-%m-%dT%H:%M:%S.%e%z","node":"%n","level":"%l","thread":%t,"message":"%*"})"
+          : "%Y-%m-%d %H:%M:%S.%e %^%l%$ [%n] %*");
+  logger->set_formatter(std::move(formatter));
   tap->set_general(level_of(config.log.level));
   logger->set_level(level_of(config.log.level));
   logger->flush_on(spdlog::level::warn);

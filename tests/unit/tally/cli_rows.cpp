@@ -340,7 +340,7 @@ BOOST_AUTO_TEST_CASE(a_key_is_split_at_commas_that_are_not_escaped) {
 BOOST_AUTO_TEST_CASE(tables_for_spreadsheets_keep_text_and_hold_no_formulas) {
   BOOST_TEST(csv_text({{"名称"}, {"n"}}, {{"a,\"b\"", "-12.50"}, {"=1+1", cell::missing()}})
              == "\xEF\xBB\xBF名称,n\r\n\"a,\"\"b\"\"\",-12.50\r\n'=1+1,\r\n");
-  for (const auto* text : {"+86 138", "-1+1", "@SUM(A1)", "\t=1", "＝1"})
+  for (const auto* text : {"+86 138", "-1+1", "@SUM(A1)", "\t=1", " =1", "\n=1", "＝1"})
     BOOST_TEST(csv_text({{"a"}}, {{text}}).find(std::string("'") + text) != std::string::npos);
 }
 

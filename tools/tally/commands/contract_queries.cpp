@@ -142,7 +142,7 @@ exit_code run_show(const contract_options& options, const invocation& args) {
   if (args.json())
     print_json({{"source", *source}});
   else
-    std::cout << *source;
+    std::cout << printable_lines(*source); // changes no valid source
   return exit_code::ok;
 }
 

@@ -89,7 +89,7 @@ exit_code export_table(export_options& options, const std::string& full_name) {
     file.open(path, std::ios::binary);
     if (!file) return report(make_error(errc::storage, "cannot write " + path));
   }
-  std::ostream& out = file.is_open() ? file : std::cout;
+  std::ostream& out = file.is_open() ? file : unfiltered(std::cout);
   const auto unwritable = "cannot write " + (file.is_open() ? path : "to standard output");
   if (csv) {
     out << "\xEF\xBB\xBF"; // spreadsheets then read Chinese text

@@ -193,7 +193,7 @@ const sampled_column* translatable(const contracts::field& field, const guess& m
 void print_open(const contracts::field& field, const guess& made) {
   const auto* column = translatable(field, made);
   if (column == nullptr) {
-    std::cout << "# " << field.name << " = \"\"  # " << field.type_text()
+    std::cout << "# " << field.name << " = \"\"  # " << printable(field.type_text())
               << ": no column found\n";
     return;
   }
@@ -202,7 +202,7 @@ void print_open(const contracts::field& field, const guess& made) {
   const char* separator = " ";
   for (const auto& each : column->distinct())
     std::cout << std::exchange(separator, ", ") << toml_text(each) << " = \"\"";
-  std::cout << " } }  # what does each value mean? " << field.type_text() << '\n';
+  std::cout << " } }  # what does each value mean? " << printable(field.type_text()) << '\n';
 }
 
 void print(const guess& made, const std::string& table) {

@@ -1,6 +1,7 @@
 #include "tools/tally/deliveries/subscriber.hpp"
 
 #include "tools/tally/loader.hpp"
+#include "tools/tally/output.hpp"
 
 #include <iostream>
 #include <thread>
@@ -62,7 +63,7 @@ result<void> subscriber::identify() {
 result<void> subscriber::keep(const std::vector<inbox_file::delivery>& all) {
   if (file_) return file_->append(all);
   for (const auto& each : all)
-    std::cout << inbox_file::line_of(inbox_, each) << '\n';
+    std::cout << harmless_json(inbox_file::line_of(inbox_, each)) << '\n';
   std::cout.flush();
   if (std::cout) return {};
   return make_error(errc::storage, "cannot write to standard output");

@@ -34,7 +34,7 @@ public:
     auto size = std::min(x.size(), most_text_bytes);
     while (size < x.size() && (static_cast<unsigned char>(x[size]) & 0xC0) == 0x80)
       --size; // not within a character
-    const auto shown = size == x.size() ? x : x.substr(0, size) + "…";
+    const auto shown = printable_lines(x.substr(0, size)) + (size == x.size() ? "" : "…");
     keep(worksheet_write_string(raw_, row_, column, shown.c_str(), with));
   }
   void number(lxw_col_t column, double x, lxw_format* with = nullptr) {

@@ -2,6 +2,7 @@
 #include "tools/tally/shell/session.hpp"
 
 #include <csignal>
+#include <cstdio>
 #include <ctime>
 #include <iostream>
 #include <poll.h>
@@ -249,7 +250,8 @@ void draw(const std::string& page) {
     end = std::min(page.find('\n', end), page.size() - 1) + 1;
     ++drawn;
   }
-  std::cout << "\033[H\033[J" << page.substr(0, end) << (end < page.size() ? "(more) " : "")
+  std::fputs("\033[H\033[J", stdout); // bypasses the terminal_filter
+  std::cout << page.substr(0, end) << (end < page.size() ? "(more) " : "")
             << "updated every second; q quits" << std::flush;
 }
 

@@ -314,7 +314,7 @@ result<void> copy_rows(row_reader& from, const refused_rows& which, std::ostream
     const auto cells = untyped_cells(from.rules(), from.cells());
     for (const auto i : kept)
       out << (i < cells.size() ? csv_cell(cells[i]) : "") << ',';
-    out << found->second->line << ',' << csv_cell(found->second->why) << "\r\n";
+    out << found->second->line << ',' << spreadsheet_cell(found->second->why) << "\r\n";
   }
 }
 

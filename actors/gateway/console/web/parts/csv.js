@@ -3,9 +3,12 @@ import { Failure, send, tablePath, withQuery } from '../api.js';
 import { fieldOf } from './changes.js';
 import { isNumeric } from './fields.js';
 
+// Control characters except tabs and line ends, and marks that reorder or hide text.
+const unsafe = /(?![\t\n]|\r\n)[\p{Cc}\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ufff9-\ufffb]/gu;
+
 function cell(value, numeric) {
   // Other organisations write these texts, and a spreadsheet would run them as formulas.
-  const text = (!numeric && /^\s*[=+\-@]/.test(value) ? "'" : '') + (value ?? '');
+  const text = (!numeric && /^\s*[=+\-@＝＋－＠]/.test(value) ? "'" : '') + `${value ?? ''}`.replace(unsafe, '\ufffd');
   return /[",;\t\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }
 
