@@ -4,6 +4,8 @@
 #include "actors/runtime/ledger_tables.hpp"
 #include "contracts/execution/engine.hpp"
 
+#include <algorithm>
+
 namespace tallymesh::gateway {
 
 namespace {
@@ -15,6 +17,33 @@ struct tried_effect {
   std::string_view what;
   block_height last_change = 0; ///< of a row that would be changed; 0: not known
 };
+
+/// Whether a reader of the table may also read all else that decides the result of storing
+/// `row`. A trial leaves no trace, so its refusals must not reveal anything else.
+bool may_try(const contracts::contract_set& rules, const contracts::table& table,
+             const value_map& row, bool row_exists, const contracts::actor& who) {
+  const auto is_given = [&](contracts::field_number field) {
+    return find(row, table.fields[field].name) != nullptr;
+  };
+  const auto is_hidden = [&](contracts::field_number field) {
+    return contracts::is_hidden(table, field, who, false);
+  };
+  const auto keeps_hidden_value = [&](contracts::field_number field) {
+    return row_exists && is_hidden(field) && !is_given(field);
+  };
+  using std::ranges::any_of;
+  if (table.has_check
+      && any_of(table.hidden, [&](const auto& each) { return keeps_hidden_value(each.first); }))
+    return false;
+  for (const auto index : table.unique)
+    if (any_of(table.indexes[index], is_given) && any_of(table.indexes[index], is_hidden))
+      return false;
+  return std::ranges::none_of(table.references, [&](const contracts::reference& reference) {
+    return any_of(reference.fields, is_given)
+           && (any_of(reference.fields, keeps_hidden_value)
+               || !contracts::may_read(*rules.find_table(reference.table), who));
+  });
+}
 
 class trial {
 public:
@@ -39,7 +68,12 @@ public:
                                  .epoch = rules_.mesh().newest.epoch},
                                 std::min(gas_left_, contracts::default_operation_gas));
     work.set_code_runner(&runs_);
-    effect = effect_on_row(work, what);
+    const auto expected = effect_on_row(work, what);
+    effect = expected.value_or(tried_effect{"unknown"});
+    if (!expected) {
+      gas_left_ -= std::min(gas_left_, work.gas_used());
+      return std::nullopt;
+    }
     const auto done = runs_.perform(work, what.contract, what.action, what.arguments);
     gas_left_ -= std::min(gas_left_, work.gas_used());
     if (done) return std::nullopt;
@@ -57,20 +91,23 @@ private:
   /// A node does not continue with tables that it cannot read.
   static void stop(const error&) { TALLYMESH_INVARIANT(!"the tables can be read"); }
 
-  /// Does not tell whether a row exists that the account may not read.
-  tried_effect effect_on_row(contracts::transaction& work, const operation& what) const {
+  /// Nothing if the account may not try the operation.
+  std::optional<tried_effect> effect_on_row(contracts::transaction& work,
+                                            const operation& what) const {
     const auto* of = rules_.find_contract(what.contract);
     const auto* name = find(what.arguments, "table");
     const auto* row = find(what.arguments, "row");
     const auto* table = of && name ? of->find_table(*name->as<std::string>()) : nullptr;
-    if (!table || !row || !contracts::may_read(*table, who_.actor())) return {"stored"};
+    if (!table || !row || !contracts::may_read(*table, who_.actor())) return std::nullopt;
     const auto key = contracts::key_of(*table, *row->as<value_map>());
-    if (!key) return {"stored"};
+    if (!key) return tried_effect{"unknown"}; // `store` refuses the key
     const auto held = work.held(*table, *key);
-    if (!held) return {"stored"};
+    if (!held) return tried_effect{"unknown"}; // no gas is left
+    if (!may_try(rules_, *table, *row->as<value_map>(), held->row.has_value(), who_.actor()))
+      return std::nullopt;
     const auto last = held->last_change.height;
-    if (!held->row) return {last > 0 ? "returned" : "new"};
-    return {"changed", last <= head_.height ? last : 0};
+    if (!held->row) return tried_effect{last > 0 ? "returned" : "new"};
+    return tried_effect{"changed", last <= head_.height ? last : 0};
   }
 
   const contracts::contract_set& rules_;

@@ -35,7 +35,8 @@ struct table_name {
 
 struct load_summary {
   std::uint64_t stored = 0, unchanged = 0, refused = 0;
-  /// Of a trial, instead of `stored`. `returned`: the row was deleted or erased before.
+  /// Of a trial; then `stored` counts the rows that could not be tried. `returned`: the row was
+  /// deleted or erased before.
   std::uint64_t created = 0, changed = 0, returned = 0;
   std::uint64_t outdated = 0; ///< of `changed`: changed on the chain after `exported_at`
   std::vector<refused_row> first_refused; ///< by line; all, or those with the lowest numbers

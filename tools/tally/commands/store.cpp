@@ -63,11 +63,11 @@ json::array refused_as_json(const load_summary& done) {
 
 json::value trial_as_json(const store_result& x) {
   const auto& done = x.done;
-  return {{"would_store", done.stored}, {"new", done.created},
-          {"changed", done.changed},    {"changed_since_export", done.outdated},
-          {"returned", done.returned},  {"unchanged", done.unchanged},
-          {"refused", done.refused},    {"encoding", x.encoding},
-          {"sheet", x.sheet},           {"first_refused", refused_as_json(done)}};
+  return {{"not_tried", done.stored},  {"new", done.created},
+          {"changed", done.changed},   {"changed_since_export", done.outdated},
+          {"returned", done.returned}, {"unchanged", done.unchanged},
+          {"refused", done.refused},   {"encoding", x.encoding},
+          {"sheet", x.sheet},          {"first_refused", refused_as_json(done)}};
 }
 
 json::value as_json(const store_result& x) {
@@ -118,7 +118,8 @@ void print_trial(const store_result& x) {
                                              + " set back to what they were before others "
                                                "changed them");
   if (done.stored > 0)
-    std::cout << ", " << grouped(done.stored) << " stored in a table that you may not read";
+    std::cout << ", " << grouped(done.stored)
+              << " well-formed but not tried, because you may not read all that they depend on";
   std::cout << source_text(x) << '\n';
 }
 
