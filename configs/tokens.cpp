@@ -20,14 +20,6 @@ constexpr std::size_t max_token_bytes = 512;
 constexpr std::string_view hashed = "blake2b:";
 constexpr std::string_view pinned = "certificate:";
 
-// BLAKE2b without personalisation, so that b2sum prints the same hash.
-std::array<std::uint8_t, 32> hash_token(std::string_view token) {
-  std::array<std::uint8_t, 32> out;
-  const auto raw = as_bytes(token);
-  crypto_generichash(out.data(), out.size(), raw.data(), raw.size(), nullptr, 0);
-  return out;
-}
-
 bool is_token(std::string_view text) {
   return text.size() >= min_token_bytes && text.size() <= max_token_bytes
          && std::all_of(text.begin(), text.end(), [](char c) { return c > ' ' && c < 127; });
@@ -122,6 +114,14 @@ other_lines without_account(std::string_view file, std::string_view account) {
 
 } // namespace
 
+// BLAKE2b without personalisation, so that b2sum prints the same hash.
+token_hash hash_token(std::string_view token) {
+  token_hash out;
+  const auto raw = as_bytes(token);
+  crypto_generichash(out.data(), out.size(), raw.data(), raw.size(), nullptr, 0);
+  return out;
+}
+
 std::string text_of(const token_day& x) {
   char text[16];
   std::snprintf(text, sizeof text, "%04d-%02u-%02u", int(x.year()), unsigned(x.month()),
@@ -192,7 +192,12 @@ std::optional<std::string> token_list::account_of(std::string_view token,
                                                   std::chrono::system_clock::time_point now,
                                                   credential kind) const {
   if (!is_token(token)) return std::nullopt;
-  const auto hash = hash_token(token);
+  return account_of(hash_token(token), now, kind);
+}
+
+std::optional<std::string> token_list::account_of(const token_hash& hash,
+                                                  std::chrono::system_clock::time_point now,
+                                                  credential kind) const {
   const entry* found = nullptr;
   for (const auto& each :
        entries_) // all of them, so that the time does not depend on the token

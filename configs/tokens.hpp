@@ -5,6 +5,7 @@
 
 #include "configs/document.hpp"
 
+#include <array>
 #include <chrono>
 
 namespace tallymesh::configs {
@@ -17,6 +18,9 @@ std::string text_of(const token_day& x);
 /// What a client shows: a token, or the SHA-256 of its TLS certificate in hexadecimal.
 enum class credential : std::uint8_t { token, certificate };
 
+using token_hash = std::array<std::uint8_t, 32>;
+token_hash hash_token(std::string_view token);
+
 class token_list {
 public:
   /// Errors: not_found, forbidden (the file can be read by others), bad_config, too_large.
@@ -28,6 +32,9 @@ public:
   std::optional<std::string> account_of(std::string_view token,
                                         std::chrono::system_clock::time_point now,
                                         credential kind = credential::token) const;
+  std::optional<std::string> account_of(const token_hash& hash,
+                                        std::chrono::system_clock::time_point now,
+                                        credential kind) const;
   std::size_t size() const { return entries_.size(); }
   /// Last day and account of the entries that have a last day, earliest first.
   std::vector<std::pair<token_day, std::string>> last_days() const;
@@ -35,7 +42,7 @@ public:
 private:
   struct entry {
     std::string account;
-    std::array<std::uint8_t, 32> hash;
+    token_hash hash;
     std::optional<token_day> last_day;
     credential kind;
   };

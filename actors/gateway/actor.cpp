@@ -48,6 +48,7 @@ std::optional<account> authenticate(const node::context& context, live_tokens& t
   const auto& here = context.config.node;
   auto who = account_named(context.in_force.look()->mesh(), here,
                            name->find('@') == name->npos ? *name + "@" + here : *name);
+  who.token_hash = configs::hash_token(token);
   // With two spellings, a new token for one would not end that of the other.
   if (name->ends_with("@" + here))
     who.barred = "the tokens file must name " + *name + " without its node";
@@ -84,6 +85,11 @@ backend backend_of(self_ptr self) {
                 configs::renewed_by who) { return tokens->renew(name, last_day, who); }};
   x.owner_of_certificate = [context, tokens = self->state.tokens](std::string_view print) {
     return authenticate(*context, *tokens, print, configs::credential::certificate);
+  };
+  x.is_token_valid = [tokens = self->state.tokens](const configs::token_hash& hash) {
+    refresh_or_log(*tokens);
+    const auto now = std::chrono::system_clock::now();
+    return tokens->current()->account_of(hash, now, configs::credential::token).has_value();
   };
   x.comparisons = [context] { return context->comparisons.all(); };
   x.expiries = [context] { return context->expiries.all(); };

@@ -66,6 +66,11 @@ struct backend {
   /// The account of a client's TLS certificate, see request::certificate. Optional.
   std::function<std::optional<account>(std::string_view)> owner_of_certificate = nullptr;
 
+  /// False if the token of account::token_hash was replaced or has expired.
+  std::function<bool(const configs::token_hash&)> is_token_valid = [](const auto&) {
+    return true;
+  };
+
   /// The last result of each scheduled comparison. Optional.
   std::function<std::vector<node::comparison>()> comparisons = nullptr;
   std::function<std::vector<node::expiry>()> expiries{}; ///< as in expiry_board::all

@@ -26,6 +26,7 @@ struct account {
   std::optional<public_key> key = {};
   bool is_admin = false;
   std::string barred = {}; ///< why it may not use this gateway; empty if it may
+  std::array<std::uint8_t, 32> token_hash = {}; ///< of the token that it has shown
 
   std::string full_name() const { return name + "@" + node; }
   contracts::actor actor() const { return {name, node, tier}; }

@@ -67,6 +67,8 @@ void webhooks::handle(const reading_call& from, const answer_function& answer) {
 std::optional<response> webhooks::perform(const reading_call& from,
                                           const answer_function& later) {
   const std::lock_guard lock(mutex_);
+  for (const auto& each : all_)
+    disable_if_revoked(*each);
   if (from.what.what == resource::webhooks) return list(from);
   if (from.what.what == resource::new_webhook) return add(from);
   const auto which = find(from.what.path[0]);
@@ -125,6 +127,7 @@ response webhooks::add(const reading_call& from) {
   made->kept.id = to_hex(id);
   made->kept.url = *url;
   made->kept.account = from.who.full_name();
+  made->kept.token_hash = from.who.token_hash;
   made->kept.filter = std::move(std::get<event_filter>(filter));
   made->kept.at = *begin;
   made->kept.keys = {new_key()};
@@ -152,6 +155,13 @@ response webhooks::remove(const reading_call& from, const entry_ptr& which) {
 /// Continues at the chosen event, or at the first one that was not delivered.
 response webhooks::replay(const reading_call& from, const entry_ptr& which) {
   auto changed = which->kept;
+  if (changed.account == from.who.full_name()) changed.token_hash = from.who.token_hash;
+  if (const auto why = why_revoked(changed); !why.empty())
+    return problem(
+        refuse_as(errc::forbidden, why
+                                       + "; only this account can continue the webhook. Remove "
+                                         "it, and add your own after event "
+                                       + changed.at.to_text()));
   if (const auto* first = from.what.find("from")) {
     const auto place = before(*first);
     if (!place)

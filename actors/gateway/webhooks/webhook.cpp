@@ -9,7 +9,7 @@ namespace tallymesh::gateway {
 
 namespace {
 
-constexpr std::uint8_t file_format = 1;
+constexpr std::uint8_t file_format = 2;
 
 struct webhook_file {
   std::uint8_t format = file_format;

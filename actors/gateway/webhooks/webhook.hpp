@@ -46,7 +46,8 @@ struct webhook_key {
 
 struct webhook {
   std::string id, url;
-  std::string account; ///< whose rights it has, such as li-na@hq
+  std::string account;              ///< whose rights it has, such as li-na@hq
+  configs::token_hash token_hash{}; ///< it ends with this token of the account
   event_filter filter;
   event_place at;                       ///< all events up to here were delivered, if wanted
   std::int64_t oldest_ms = 0;           ///< time of the first undelivered event; 0: none known
@@ -57,7 +58,8 @@ struct webhook {
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(id, url, account, filter, at, oldest_ms, keys, former_key_until_ms, retries, disabled);
+    a(id, url, account, token_hash, filter, at, oldest_ms, keys, former_key_until_ms, retries,
+      disabled);
   }
 };
 

@@ -77,6 +77,7 @@ void webhooks::advance_soon(const entry_ptr& on) {
 /// Reads events or sends the next one, unless it is at work already or must not.
 void webhooks::advance(const entry_ptr& on) {
   std::unique_lock lock(mutex_);
+  disable_if_revoked(*on);
   if (on->is_busy || !on->kept.disabled.empty() || clock::now() < on->pause_until) return;
   if (node_.is_recovering()) return pause(on, std::chrono::seconds(1));
   on->is_busy = true;
@@ -189,6 +190,25 @@ void webhooks::disable(entry& on, const std::string& why) {
   on.kept.disabled = why;
   spdlog::error("webhooks: {} gets no more events ({}); to continue: tally webhook replay {}",
                 on.kept.id, why, on.kept.id);
+}
+
+/// Empty while the account could add the webhook again, with the same token.
+std::string webhooks::why_revoked(const webhook& hook) const {
+  const auto owner = account_named(node_.rules()->mesh(), node_.node, hook.account);
+  if (!owner.barred.empty()) return owner.barred;
+  if (!owner.is_admin) return hook.account + " is no longer an administrator";
+  if (!node_.is_token_valid(hook.token_hash))
+    return "the token of " + hook.account + " that added it was replaced or has expired";
+  return {};
+}
+
+void webhooks::disable_if_revoked(entry& on) {
+  // A node that recovers does not know the present accounts.
+  if (!on.kept.disabled.empty() || node_.is_recovering()) return;
+  const auto why = why_revoked(on.kept);
+  if (why.empty()) return;
+  disable(on, why);
+  save_soon();
 }
 
 void webhooks::save_soon() {

@@ -72,6 +72,8 @@ private:
   void delivered(entry& on);
   void failed(const entry_ptr& on, std::string why, const webhook_answer& answer);
   void disable(entry& on, const std::string& why);
+  std::string why_revoked(const webhook& hook) const;
+  void disable_if_revoked(entry& on);
   void save_soon();
 
   // requests.cpp. All but `perform` need `mutex_` locked.
