@@ -25,15 +25,18 @@ bool is_token(std::string_view text) {
          && std::all_of(text.begin(), text.end(), [](char c) { return c > ' ' && c < 127; });
 }
 
-bool is_account(std::string_view text) {
+result<void> check_account(std::string_view text) {
   const auto at = std::min(text.find('@'), text.size());
-  return is_name(text.substr(0, at)) && (at == text.size() || is_name(text.substr(at + 1)));
-}
-
-error not_an_account(std::string_view text) {
-  return make_error(errc::bad_config, "account: is " + in_quotes(text)
-                                          + ", expected a name such as li-na, or li-na@hq "
-                                            "for an account of another node");
+  if (!is_name(text.substr(0, at)) || (at < text.size() && !is_name(text.substr(at + 1))))
+    return make_error(errc::bad_config, "account: is " + in_quotes(text)
+                                            + ", expected a name such as li-na, or li-na@hq "
+                                              "for an account of another node");
+  // Its token could submit verdicts, confirmations and vote keys in the name of the node.
+  if (text.substr(0, at) == "node")
+    return make_error(
+        errc::bad_config,
+        "account: `node` belongs to the node's own software and cannot have a token");
+  return {};
 }
 
 std::string_view next_word(std::string_view& rest) {
@@ -147,7 +150,7 @@ result<token_list::entry> token_list::parse_line(std::string_view line) {
   const auto account = next_word(line), token = next_word(line), day = next_word(line);
   if (token.empty() || !next_word(line).empty())
     return make_error(errc::bad_config, "expected an account, a token, and perhaps a last day");
-  if (!is_account(account)) return not_an_account(account);
+  TALLYMESH_CHECK(check_account(account));
   TALLYMESH_TRY(const auto hash, hash_of_word(token));
   const auto last_day = day_from_text(day);
   if (!day.empty() && !last_day)
@@ -218,7 +221,7 @@ std::vector<std::pair<token_day, std::string>> token_list::last_days() const {
 
 result<std::string> renew_token(const std::filesystem::path& given, std::string_view account,
                                 std::optional<token_day> last_day, renewed_by who) {
-  if (!is_account(account)) return not_an_account(account);
+  TALLYMESH_CHECK(check_account(account));
   // Resolved, so that a symbolic link stays.
   std::error_code ignored;
   const auto file =

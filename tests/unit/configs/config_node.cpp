@@ -246,6 +246,8 @@ BOOST_AUTO_TEST_CASE(an_error_names_the_line_but_does_not_show_the_token) {
   const std::pair<std::string, std::string> wrong[] = {
       {"clerk short-secret\n", "tokens:1: token: expected 32 to 512 printable"},
       {"\nNobody " + token + "\n", "tokens:2: account: is \"Nobody\", expected a name"},
+      {"node " + token, "tokens:1: account: `node` belongs to the node's own software"},
+      {"node@hq certificate:" + std::string(64, '0'), "tokens:1: account: `node` belongs"},
       {"clerk\n", "tokens:1: expected an account, a token, and perhaps a last day"},
       {"clerk " + token + " 2026-02-30\n", "tokens:1: last day: expected a date"},
       {"clerk " + token + " 2026-02-28 more\n", "tokens:1: expected an account, a token"},
