@@ -23,18 +23,18 @@ static configs::genesis small_mesh() {
 }
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
-  static const auto mesh = small_mesh();
+  static const trust_anchor anchor{small_mesh()};
   const std::string_view text(reinterpret_cast<const char*>(data), size);
-  if (const auto read = check_consistency(text, mesh))
+  if (const auto read = check_consistency(text, anchor))
     TALLYMESH_INVARIANT(read->agreed.empty());
   if (const auto file = parse_json(text))
-    if (const auto read = check_certificate(*file, mesh))
+    if (const auto read = check_certificate(*file, anchor))
       for (const auto& each : *read)
         TALLYMESH_INVARIANT(each.erased_by.empty());
   const json::object list{{"epoch", 1}, {"nodes", text}};
   if (const auto read =
-          read_signers({{"handovers", ""}, {"signers", json::array(1, list)}}, mesh))
-    TALLYMESH_INVARIANT(read->begin()->second.voters == mesh.nodes.size());
+          read_signers({{"handovers", ""}, {"signers", json::array(1, list)}}, anchor))
+    TALLYMESH_INVARIANT(read->begin()->second.voters == anchor.mesh.nodes.size());
   static const auto path = "/proc/self/fd/" + std::to_string(::memfd_create("invitation", 0));
   std::ofstream(path, std::ios::binary) << text;
   TALLYMESH_INVARIANT(!membership::read_invitation(path));

@@ -54,10 +54,10 @@ struct erased_mesh : signing_mesh {
     std::vector<json::value> attestations;
     for (const auto node : nodes)
       attestations.push_back(attestation(node));
-    return certificate_of(mesh, members(), {order()}, attestations).value();
+    return certificate_of(anchor(), members(), {order()}, attestations).value();
   }
   std::string refusal_of(const json::value& file) const {
-    const auto checked = check_certificate(file, mesh);
+    const auto checked = check_certificate(file, anchor());
     return checked ? "accepted" : std::string(to_string(checked.error().code));
   }
 };
@@ -71,7 +71,7 @@ json::object& first_of(json::value& file) {
 BOOST_FIXTURE_TEST_SUITE(erasure_certificates, erased_mesh)
 
 BOOST_AUTO_TEST_CASE(a_certificate_lists_the_nodes_that_erased_and_the_missing_ones) {
-  const auto some = check_certificate(certificate({2, 0}), mesh);
+  const auto some = check_certificate(certificate({2, 0}), anchor());
   BOOST_TEST_REQUIRE(some.has_value(), some.error().context);
   BOOST_TEST_REQUIRE(some->size() == 1u);
   BOOST_TEST(((*some)[0].what == what));
@@ -79,7 +79,7 @@ BOOST_AUTO_TEST_CASE(a_certificate_lists_the_nodes_that_erased_and_the_missing_o
              boost::test_tools::per_element());
   BOOST_TEST((*some)[0].missing == std::vector<std::string>{"b"},
              boost::test_tools::per_element());
-  const auto all = check_certificate(certificate({0, 1, 2}), mesh);
+  const auto all = check_certificate(certificate({0, 1, 2}), anchor());
   BOOST_TEST_REQUIRE(all.has_value());
   BOOST_TEST((*all)[0].missing.empty());
 }
@@ -125,15 +125,15 @@ BOOST_AUTO_TEST_CASE(files_that_are_not_certificates_are_refused) {
   first_of(half).erase("row_key");
   first_of(half)["id"] = "01";
   BOOST_TEST(refusal_of(half) == "malformed");
-  BOOST_TEST((certificate_of(mesh, members(), {}, {}).error().code == errc::not_found));
+  BOOST_TEST((certificate_of(anchor(), members(), {}, {}).error().code == errc::not_found));
 }
 
 BOOST_AUTO_TEST_CASE(an_observer_is_awaited_and_cannot_be_dropped_from_the_list) {
   const auto without = *this;
   add_to_list(3);
-  BOOST_TEST(check_certificate(certificate({0, 1, 2, 3}), mesh).value()[0].missing.empty());
+  BOOST_TEST(check_certificate(certificate({0, 1, 2, 3}), anchor()).value()[0].missing.empty());
   auto file = certificate({0, 1, 2});
-  BOOST_TEST(check_certificate(file, mesh).value()[0].missing.at(0) == "d");
+  BOOST_TEST(check_certificate(file, anchor()).value()[0].missing.at(0) == "d");
   file.at("members") = without.members();
   first_of(file)["signers"] = without.list_id().hex();
   BOOST_TEST(refusal_of(file) == "bad_signature");
@@ -143,7 +143,8 @@ BOOST_AUTO_TEST_CASE(a_voter_that_was_rekeyed_after_the_order_signs_with_its_new
   auto row = attestation(1);
   row.at("signature") = to_hex(attest(signer(1, 9), what).signed_by.raw);
   const auto erased_by = [&] {
-    return check_certificate(certificate_of(mesh, members(), {order()}, {row}).value(), mesh)
+    return check_certificate(certificate_of(anchor(), members(), {order()}, {row}).value(),
+                             anchor())
         .value()[0]
         .erased_by;
   };

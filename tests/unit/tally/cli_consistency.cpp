@@ -34,10 +34,10 @@ struct four_nodes : signing_mesh {
     std::vector<json::value> rows;
     for (const auto node : nodes)
       rows.push_back(row(node, what));
-    return consistency_certificate(what, rows, members(), mesh).value();
+    return consistency_certificate(what, rows, members(), anchor()).value();
   }
   std::string refusal_of(std::string_view file) const {
-    const auto checked = check_consistency(file, mesh);
+    const auto checked = check_consistency(file, anchor());
     return checked ? "accepted" : std::string(to_string(checked.error().code));
   }
   /// Changes the parsed file and writes it in the same form.
@@ -57,17 +57,17 @@ BOOST_AUTO_TEST_CASE(a_certificate_names_who_agrees_who_differs_and_who_has_not_
   auto other = what;
   other.records = 6;
   const auto file = consistency_certificate(what, {row(3, what), row(0, other), row(1, what)},
-                                            members(), mesh)
+                                            members(), anchor())
                         .value();
-  const auto read = check_consistency(file, mesh);
+  const auto read = check_consistency(file, anchor());
   BOOST_TEST_REQUIRE(read.has_value(), read.error().context);
   BOOST_TEST((read->what == what));
   BOOST_TEST((read->agreed == std::vector<std::string>{"b", "d"}));
   BOOST_TEST((read->differ == std::vector<std::string>{"a"}));
   BOOST_TEST((read->missing == std::vector<std::string>{"c"}));
   BOOST_TEST(!read->is_quorum());
-  BOOST_TEST(check_consistency(certificate({0, 2, 3}), mesh)->is_quorum());
-  BOOST_TEST(!check_consistency(certificate({}), mesh)->is_quorum());
+  BOOST_TEST(check_consistency(certificate({0, 2, 3}), anchor())->is_quorum());
+  BOOST_TEST(!check_consistency(certificate({}), anchor())->is_quorum());
 }
 
 BOOST_AUTO_TEST_CASE(a_certificate_with_one_changed_byte_is_invalid) {
@@ -109,20 +109,66 @@ BOOST_AUTO_TEST_CASE(forged_certificates_are_refused) {
 BOOST_AUTO_TEST_CASE(a_false_signature_on_the_chain_does_not_spoil_the_certificate) {
   auto forged = row(1, what);
   forged.get_object()["by"] = "a";
-  const auto read = check_consistency(
-      consistency_certificate(what, {forged, row(1, what), {{"by", "moon"}}}, members(), mesh)
-          .value(),
-      mesh);
+  const auto read =
+      check_consistency(consistency_certificate(what, {forged, row(1, what), {{"by", "moon"}}},
+                                                members(), anchor())
+                            .value(),
+                        anchor());
   BOOST_TEST_REQUIRE(read.has_value(), read.error().context);
   BOOST_TEST((read->agreed == std::vector<std::string>{"b"}));
 }
 
 BOOST_AUTO_TEST_CASE(only_voters_confirm_the_keys_of_observers_and_make_a_quorum) {
   add_to_list(4);
-  BOOST_TEST(check_consistency(certificate({0, 4}), mesh).value().agreed.size() == 1u);
-  const auto read = check_consistency(certificate({0, 1, 4}), mesh).value();
-  BOOST_TEST(read.agreed.size() == 3u);
+  BOOST_TEST(check_consistency(certificate({0, 1, 4}), anchor()).value().agreed.size() == 2u);
+  const auto read = check_consistency(certificate({0, 1, 2, 4}), anchor()).value();
+  BOOST_TEST(read.voters_agreed == 3u);
+  BOOST_TEST((read.basis.vouched == std::vector<std::string>{"e"}));
+}
+
+BOOST_AUTO_TEST_CASE(two_stolen_link_keys_cannot_invent_the_keys_of_other_voters) {
+  for (const std::uint8_t node : {2, 3})
+    listed.replace(listed.find(key_of(node).public_part().hex()), 64,
+                   key_of(node + 10).public_part().hex());
+  std::vector rows{row(0, what), row(1, what), row(2, what), row(3, what)};
+  for (const std::uint8_t node : {2, 3})
+    rows[node].at("signature") = to_hex(attest(signer(node, node + 10), what).signed_by.raw);
+  const auto file = consistency_certificate(what, rows, members(), anchor()).value();
+  const auto read = check_consistency(file, anchor()).value();
+  BOOST_TEST((read.agreed == std::vector<std::string>{"a", "b"}));
   BOOST_TEST(!read.is_quorum());
+}
+
+BOOST_AUTO_TEST_CASE(a_founder_cannot_invent_voters) {
+  static_cast<signing_mesh&>(*this) = signing_mesh(1);
+  auto next = mesh.first_roster();
+  for (const std::uint8_t node : {1, 2, 3}) {
+    add_to_list(node);
+    next.voters.push_back({next.lanes++, name_of(node), "x:1", key_of(node).public_part(), {}});
+  }
+  BOOST_TEST(check_consistency(certificate({0, 1, 2, 3}), anchor()).value().voters_agreed
+             == 1u);
+  epoch = 2;
+  own_epochs = {hand_over(next)};
+  const auto file = certificate({0, 1, 2, 3});
+  BOOST_TEST(refusal_of(file) == "accepted");
+  next.voters[3].link_key = key_of(9).public_part();
+  own_epochs = {hand_over(next)};
+  BOOST_TEST(refusal_of(file) == "conflict");
+  own_epochs.clear();
+  BOOST_TEST(refusal_of(file) == "forbidden");
+}
+
+BOOST_AUTO_TEST_CASE(voters_cannot_sign_for_blocks_after_their_epoch) {
+  own_epochs = {hand_over(mesh.first_roster())};
+  handovers.clear();
+  what.height = 20;
+  BOOST_TEST(refusal_of(certificate({0, 1, 2})) == "accepted");
+  ++what.height;
+  BOOST_TEST(refusal_of(certificate({0, 1, 2})) == "conflict");
+  --what.height;
+  what.time_ms = 2'000'001;
+  BOOST_TEST(refusal_of(certificate({0, 1, 2})) == "conflict");
 }
 
 BOOST_AUTO_TEST_CASE(handovers_prove_the_voters_of_a_later_epoch) {
@@ -130,10 +176,10 @@ BOOST_AUTO_TEST_CASE(handovers_prove_the_voters_of_a_later_epoch) {
   next.voters.push_back({next.lanes++, "e", "x:1", key_of(4).public_part(), {}});
   hand_over(next);
   epoch = 2;
-  BOOST_TEST(!read_signers(members(), mesh), "a voter is not listed");
+  BOOST_TEST(!read_signers(members(), anchor()), "a voter is not listed");
   add_to_list(4);
-  BOOST_TEST(check_consistency(certificate({0, 1, 2, 4}), mesh).value().is_quorum());
-  BOOST_TEST(!check_consistency(certificate({0, 1, 2}), mesh).value().is_quorum());
+  BOOST_TEST(check_consistency(certificate({0, 1, 2, 4}), anchor()).value().is_quorum());
+  BOOST_TEST(!check_consistency(certificate({0, 1, 2}), anchor()).value().is_quorum());
   BOOST_TEST(refusal_after([](auto& x) { x["members"].at("handovers") = ""; }) == "malformed");
 }
 

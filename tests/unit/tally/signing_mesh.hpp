@@ -10,6 +10,7 @@ struct signing_mesh {
   configs::genesis mesh;
   std::string listed, handovers;
   std::uint32_t epoch = 1;
+  std::vector<handover> own_epochs; ///< of the verifier
 
   explicit signing_mesh(std::uint8_t voters) {
     mesh.chain.raw[0] = 9;
@@ -29,6 +30,7 @@ struct signing_mesh {
     listed += std::to_string(node) + " " + name_of(node) + " "
               + key_of(node).public_part().hex() + "\n";
   }
+  trust_anchor anchor() const { return {mesh, own_epochs, "epochs"}; }
   digest list_id() const { return contracts::signers_digest(epoch, listed); }
   credentials signer(std::uint8_t node, std::uint8_t key) const {
     return ed25519_credentials(node, contracts::certificate_domain(mesh.chain, list_id()),
@@ -38,18 +40,23 @@ struct signing_mesh {
     const json::object list{{"epoch", epoch}, {"nodes", listed}};
     return {{"handovers", handovers}, {"signers", json::array(1, list)}};
   }
-  /// The voters of genesis close their epoch.
-  void hand_over(roster next) {
+  /// The voters of genesis close their epoch at height 20.
+  handover hand_over(roster next) {
     next.epoch = 2;
     const auto voter = [&](std::uint8_t node) {
       return ed25519_credentials(node, mesh.domain(), key_of(node), {});
     };
-    const auto last = seal(
-        voter(0), block{.epoch = 1, .view = 1, .height = 1, .closes = closing{next.id(), {}}});
+    const auto last = seal(voter(0), block{.epoch = 1,
+                                           .view = 1,
+                                           .height = 20,
+                                           .time_ms = 2'000'000,
+                                           .closes = closing{next.id(), {}}});
     certificate proof{item_kind::finalize, 1, last->id, {}};
     for (std::uint8_t i = 0; i < mesh.nodes.size(); ++i)
       proof.votes.emplace_back(i, voter(i).make(proof.kind, 1, last->id).signed_by);
-    handovers = write_handovers(std::vector<handover>{{next, {{last}, proof}}});
+    const handover closed{next, {{last}, proof}};
+    handovers = write_handovers({&closed, 1});
+    return closed;
   }
 };
 

@@ -65,26 +65,26 @@ result<void> check_statement(statement& x, const signer_list& asked) {
   return asked.check(x.by, [&](const auto&... by) { return tallymesh::check(x.what, by...); });
 }
 
-result<signer_list> only_list(const json::value& members, const configs::genesis& mesh) {
-  TALLYMESH_TRY(const auto lists, read_signers(members, mesh));
+result<signer_list> only_list(const json::value& members, const trust_anchor& anchor) {
+  TALLYMESH_TRY(const auto lists, read_signers(members, anchor));
   if (lists.size() != 1) return malformed_certificate("expected one list of signers");
   return lists.begin()->second;
 }
 
-proven_consistency compare(certified_table heading, std::vector<statement> all,
-                           const signer_list& asked) {
+result<proven_consistency> compare(certified_table heading, std::vector<statement> all,
+                                   const signer_list& asked) {
   std::vector<signer_list::signer> signers;
   for (const auto& each : all)
     signers.push_back(each.by);
-  const auto counted = asked.counted(signers);
-  std::erase_if(all, [&](const statement& each) { return !counted.contains(each.by.place); });
   proven_consistency out;
+  TALLYMESH_TRY(out.basis, asked.basis(signers, heading.height, heading.time_ms));
+  std::erase_if(all, [&](const statement& each) {
+    return !out.basis.counts(asked.nodes[each.by.place].name);
+  });
   out.what = std::move(heading);
-  out.epoch = asked.epoch;
-  out.quorum = asked.voters - asked.faulty();
   for (const auto& each : all) {
     const std::size_t voters = std::ranges::count_if(all, [&](const statement& other) {
-      return asked.nodes[other.by.place].votes && other.what == each.what;
+      return other.by.is_proven && other.what == each.what;
     });
     if (voters <= out.voters_agreed) continue;
     out.what = each.what;
@@ -106,8 +106,8 @@ proven_consistency compare(certified_table heading, std::vector<statement> all,
 result<std::string> consistency_certificate(const certified_table& of,
                                             const std::vector<json::value>& signatures,
                                             const json::value& members,
-                                            const configs::genesis& mesh) {
-  TALLYMESH_TRY(const auto asked, only_list(members, mesh));
+                                            const trust_anchor& anchor) {
+  TALLYMESH_TRY(const auto asked, only_list(members, anchor));
   std::vector<statement> all;
   for (const auto& row : signatures) {
     const json::value node{{"node", text_at(row, "by")},
@@ -119,17 +119,17 @@ result<std::string> consistency_certificate(const certified_table& of,
   }
   std::sort(all.begin(), all.end(),
             [](const auto& a, const auto& b) { return a.by.place < b.by.place; });
-  return written(of, all, members, asked, mesh);
+  return written(of, all, members, asked, anchor.mesh);
 }
 
 result<proven_consistency> check_consistency(std::string_view text,
-                                             const configs::genesis& mesh) {
+                                             const trust_anchor& anchor) {
   TALLYMESH_TRY(const auto file, parse_json(text));
-  TALLYMESH_CHECK(check_heading(file, consistency_kind, mesh));
+  TALLYMESH_CHECK(check_heading(file, consistency_kind, anchor.mesh));
   TALLYMESH_TRY(const auto heading, heading_of(file));
   const auto* members = member(file, "members");
   if (members == nullptr) return malformed_certificate("it has no members");
-  TALLYMESH_TRY(const auto asked, only_list(*members, mesh));
+  TALLYMESH_TRY(const auto asked, only_list(*members, anchor));
   std::vector<statement> all;
   for (const auto& node : list_at(file, "nodes")) {
     TALLYMESH_TRY(auto read, statement_of(heading, node, asked));
@@ -139,7 +139,7 @@ result<proven_consistency> check_consistency(std::string_view text,
     all.push_back(std::move(read));
   }
   // Signatures do not cover spaces, names of members, or the list of missing nodes.
-  if (written(heading, all, *members, asked, mesh) != text)
+  if (written(heading, all, *members, asked, anchor.mesh) != text)
     return malformed_certificate("its text was changed");
   return compare(heading, std::move(all), asked);
 }

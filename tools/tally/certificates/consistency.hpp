@@ -12,21 +12,20 @@ namespace tallymesh::tally {
 result<std::string> consistency_certificate(const certified_table& of,
                                             const std::vector<json::value>& signatures,
                                             const json::value& members,
-                                            const configs::genesis& mesh);
+                                            const trust_anchor& anchor);
 
 struct proven_consistency {
   certified_table what;            ///< as most voters have it
   std::vector<std::string> agreed; ///< nodes, by their numbers
   std::vector<std::string> differ;
   std::vector<std::string> missing; ///< have not signed
-  std::uint32_t epoch = 0;
-  std::size_t voters_agreed = 0, quorum = 0; ///< observers do not count
-  bool is_quorum() const { return voters_agreed >= quorum; }
+  proof_basis basis;
+  std::size_t voters_agreed = 0; ///< only proven ones
+  bool is_quorum() const { return voters_agreed >= basis.quorum; }
 };
 
 /// Fails if a handover is invalid, or any other byte of the file was changed. Errors:
-/// malformed, conflict (another mesh), bad_signature.
-result<proven_consistency> check_consistency(std::string_view file,
-                                             const configs::genesis& mesh);
+/// malformed, conflict (another mesh or history), bad_signature, forbidden (see read_signers).
+result<proven_consistency> check_consistency(std::string_view file, const trust_anchor& anchor);
 
 } // namespace tallymesh::tally

@@ -1,7 +1,5 @@
 #include "tools/tally/certificates/erasure.hpp"
 
-#include "tools/tally/certificates/parts.hpp"
-
 #include <algorithm>
 
 namespace tallymesh::tally {
@@ -63,20 +61,20 @@ result<proven_erasure> prove(const json::value& x, const signer_lists& lists) {
       return malformed_certificate("a node is named twice");
     all.push_back(by);
   }
-  const auto counted = asked->counted(all);
-  proven_erasure out{what, {}, {}, asked->epoch};
-  for (std::size_t i = 0; i < asked->nodes.size(); ++i)
-    (counted.contains(i) ? out.erased_by : out.missing).push_back(asked->nodes[i].name);
+  proven_erasure out{what, {}, {}, {}};
+  TALLYMESH_TRY(out.basis, asked->basis(all, what.height, what.time_ms));
+  for (const auto& each : asked->nodes)
+    (out.basis.counts(each.name) ? out.erased_by : out.missing).push_back(each.name);
   return out;
 }
 
 } // namespace
 
-result<json::value> certificate_of(const configs::genesis& mesh, const json::value& members,
+result<json::value> certificate_of(const trust_anchor& anchor, const json::value& members,
                                    const std::vector<json::value>& orders,
                                    const std::vector<json::value>& attestations) {
   if (orders.empty()) return make_error(errc::not_found, "this operation erased nothing");
-  TALLYMESH_TRY(const auto lists, read_signers(members, mesh));
+  TALLYMESH_TRY(const auto lists, read_signers(members, anchor));
   json::array all;
   for (const auto& order : orders) {
     auto out = order_json(order);
@@ -96,20 +94,20 @@ result<json::value> certificate_of(const configs::genesis& mesh, const json::val
     all.push_back(std::move(out));
   }
   return json::value{{"kind", erasure_kind},
-                     {"chain", mesh.chain.hex()},
+                     {"chain", anchor.mesh.chain.hex()},
                      {"erasures", std::move(all)},
                      {"members", members}};
 }
 
 result<std::vector<proven_erasure>> check_certificate(const json::value& file,
-                                                      const configs::genesis& mesh) {
-  TALLYMESH_CHECK(check_heading(file, erasure_kind, mesh));
+                                                      const trust_anchor& anchor) {
+  TALLYMESH_CHECK(check_heading(file, erasure_kind, anchor.mesh));
   const auto& all = list_at(file, "erasures");
   if (all.empty() || all.size() > most_erasures)
     return malformed_certificate("expected 1 to 100,000 erasures");
   const auto* members = member(file, "members");
   if (members == nullptr) return malformed_certificate("it has no members");
-  TALLYMESH_TRY(const auto lists, read_signers(*members, mesh));
+  TALLYMESH_TRY(const auto lists, read_signers(*members, anchor));
   std::vector<proven_erasure> out;
   for (const auto& each : all) {
     TALLYMESH_TRY(auto proven, prove(each, lists));

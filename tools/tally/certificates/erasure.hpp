@@ -2,16 +2,15 @@
 // have erased the data. Anyone who has the genesis file can verify them. Pure; any thread.
 #pragma once
 
-#include "configs/genesis.hpp"
 #include "messages/erasure.hpp"
-#include "tools/tally/mesh.hpp"
+#include "tools/tally/certificates/parts.hpp"
 
 namespace tallymesh::tally {
 
 /// Makes a certificate from the rows of erasure.erasures and erasure.attestations that belong
 /// to one operation, and the result of fetch_signers. Leaves out signatures that cannot be
 /// verified. Errors: not_found (the operation erased nothing), and those of read_signers.
-result<json::value> certificate_of(const configs::genesis& mesh, const json::value& members,
+result<json::value> certificate_of(const trust_anchor& anchor, const json::value& members,
                                    const std::vector<json::value>& orders,
                                    const std::vector<json::value>& attestations);
 
@@ -20,12 +19,12 @@ struct proven_erasure {
   erasure what;
   std::vector<std::string> erased_by; ///< nodes, by their numbers
   std::vector<std::string> missing;   ///< nodes that have not signed
-  std::uint32_t epoch = 0;
+  proof_basis basis;
 };
 
-/// Fails if any part is invalid. Errors: malformed, conflict (certificate of another mesh),
-/// bad_signature.
+/// Fails if any part is invalid. Errors: malformed, conflict (another mesh or history),
+/// bad_signature, forbidden (see read_signers).
 result<std::vector<proven_erasure>> check_certificate(const json::value& file,
-                                                      const configs::genesis& mesh);
+                                                      const trust_anchor& anchor);
 
 } // namespace tallymesh::tally

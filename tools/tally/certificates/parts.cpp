@@ -1,6 +1,7 @@
 #include "tools/tally/certificates/parts.hpp"
 
 #include "contracts/execution/members.hpp"
+#include "tools/tally/membership/directory.hpp"
 #include "tools/tally/operations.hpp"
 
 #include <algorithm>
@@ -42,6 +43,77 @@ result<digest> digest_at(const json::value& x, std::string_view field) {
   return out;
 }
 
+// --- trust
+
+result<trust_anchor> load_anchor(const std::filesystem::path& genesis, std::string epochs) {
+  std::error_code unknown;
+  const auto file = is_directory(genesis, unknown) ? genesis / "genesis.toml" : genesis;
+  TALLYMESH_TRY(auto mesh, configs::load_genesis(file));
+  if (epochs.empty())
+    epochs = membership::newest_epochs_file(file.has_parent_path() ? file.parent_path() : ".");
+  else if (!std::filesystem::exists(epochs, unknown))
+    return make_error(errc::not_found, "--epochs: there is no file " + epochs);
+  TALLYMESH_TRY(auto handovers, configs::load_epochs(epochs, mesh));
+  return trust_anchor{std::move(mesh), std::move(handovers), std::move(epochs)};
+}
+
+/// Compares the handovers of a certificate with the verifier's own, because old vote keys can
+/// sign others. Returns what remains to be trusted.
+static result<std::vector<std::string>> confirm_handovers(const std::vector<handover>& claimed,
+                                                          const trust_anchor& anchor) {
+  const auto& own = anchor.handovers;
+  std::vector<std::string> trusted{own.empty()
+                                       ? "genesis"
+                                       : "genesis, and " + anchor.epochs_file + " up to epoch "
+                                             + std::to_string(own.back().next.epoch)};
+  for (std::size_t i = 0; i < claimed.size(); ++i) {
+    const auto epoch = std::to_string(claimed[i].next.epoch);
+    if (i < own.size()) {
+      if (claimed[i].proof.blocks[0]->id == own[i].proof.blocks[0]->id) continue;
+      return make_error(errc::conflict, "invalid certificate: its handover to epoch " + epoch
+                                            + " contradicts " + anchor.epochs_file
+                                            + "; old keys have signed another history");
+    }
+    const auto before = i == 0 ? anchor.mesh.first_roster() : claimed[i - 1].next;
+    std::vector<std::string> signers;
+    for (const auto number : claimed[i].proof.finalization.signers())
+      signers.push_back(before.find(number)->name);
+    if (signers.size() == 1 && claimed[i].next.voters.size() > 1)
+      return make_error(errc::forbidden,
+                        "cannot verify the certificate: " + signers[0]
+                            + " alone has appointed the voters of epoch " + epoch
+                            + ", and could have invented them. Get the file `epochs` from "
+                              "another member, and pass it with --epochs");
+    trusted.push_back("that the vote keys of " + joined(signers)
+                      + " have signed the true voters of epoch " + epoch
+                      + " (--epochs checks this)");
+  }
+  return trusted;
+}
+
+bool proof_basis::is_proven(const std::string& node) const {
+  return std::ranges::count(proven, node) > 0;
+}
+
+bool proof_basis::counts(const std::string& node) const {
+  return is_proven(node) || std::ranges::count(vouched, node) > 0;
+}
+
+void proof_basis::add_to(json::object& output) const {
+  output["epoch"] = epoch;
+  output["voters"] = voters;
+  output["proven"] = json::array(proven.begin(), proven.end());
+  output["vouched"] = json::array(vouched.begin(), vouched.end());
+  output["trusted"] = json::array(trusted.begin(), trusted.end());
+}
+
+void proof_basis::add_to(std::vector<std::vector<cell>>& lines) const {
+  lines.push_back({"proven", "signatures of " + (proven.empty() ? "nobody" : joined(proven))
+                                 + ", as voters of epoch " + std::to_string(epoch)});
+  for (const auto& each : trusted)
+    lines.push_back({"trusted", each});
+}
+
 // --- signers
 
 result<signer_list::signer> signer_list::signer_at(const json::value& x) const {
@@ -72,13 +144,23 @@ result<void> signer_list::check(signer& x, const verifier& matches) const {
                     "invalid certificate: the signature of " + node.name + " does not match");
 }
 
-std::set<std::size_t> signer_list::counted(const std::vector<signer>& checked) const {
-  std::set<std::size_t> all, proven;
-  for (const auto& each : checked) {
-    all.insert(each.place);
-    if (each.is_proven) proven.insert(each.place);
-  }
-  return proven.size() > faulty() ? all : proven;
+result<proof_basis> signer_list::basis(const std::vector<signer>& checked, block_height height,
+                                       std::int64_t time_ms) const {
+  const auto name = "epoch " + std::to_string(epoch);
+  if (last_block
+      && (height > last_block->content.height || time_ms > last_block->content.time_ms))
+    return make_error(errc::conflict, "invalid certificate: the voters of " + name
+                                          + " have signed it, but this epoch had ended before");
+  proof_basis out{epoch, voters, voters - (voters - 1) / 3, {}, {}, trusted};
+  for (const auto& each : checked)
+    (each.is_proven ? out.proven : out.vouched).push_back(nodes[each.place].name);
+  if (out.proven.size() < out.quorum) out.vouched.clear();
+  out.trusted.push_back(last_block
+                            ? "that their link keys were not misused after " + name + " ended"
+                            : "that " + name + " had not ended, and no link key was stolen");
+  if (!out.vouched.empty())
+    out.trusted.push_back("these voters, for the keys of " + joined(out.vouched));
+  return out;
 }
 
 /// `rosters`: from the epoch of the list on.
@@ -97,7 +179,6 @@ static result<signer_list> parse_signers(const std::string& text,
     const auto* voter = rosters[0].find(number);
     if (voter == nullptr || voter->name != name) continue;
     auto& x = out.nodes.back();
-    x.votes = true;
     ++out.voters;
     if (voter->link_key == x.key) x.proven.insert(x.key);
     for (const auto& later : rosters.subspan(1))
@@ -109,13 +190,17 @@ static result<signer_list> parse_signers(const std::string& text,
   return out;
 }
 
-result<signer_lists> read_signers(const json::value& members, const configs::genesis& mesh) {
+result<signer_lists> read_signers(const json::value& members, const trust_anchor& anchor) {
+  const auto& mesh = anchor.mesh;
   std::vector<roster> rosters{mesh.first_roster()};
   const auto handovers =
       read_handovers(text_at(members, "handovers"), rosters[0], mesh.chain, mesh.survivors);
   if (!handovers)
     return make_error(handovers.error().code,
                       "invalid certificate: handovers, " + handovers.error().context);
+  TALLYMESH_TRY(const auto trusted, confirm_handovers(*handovers, anchor));
+  const auto& ended =
+      handovers->size() > anchor.handovers.size() ? *handovers : anchor.handovers;
   for (const auto& each : *handovers)
     rosters.push_back(each.next);
   signer_lists out;
@@ -125,8 +210,10 @@ result<signer_lists> read_signers(const json::value& members, const configs::gen
       return malformed_certificate("it does not prove the voters of epoch "
                                    + std::to_string(epoch));
     const auto text = text_at(each, "nodes");
-    TALLYMESH_TRY(auto list,
-                  parse_signers(text, std::span(rosters).subspan(epoch - mesh.epoch)));
+    const auto index = static_cast<std::size_t>(epoch - mesh.epoch);
+    TALLYMESH_TRY(auto list, parse_signers(text, std::span(rosters).subspan(index)));
+    if (index < ended.size()) list.last_block = ended[index].proof.blocks[0];
+    list.trusted = trusted;
     const auto id = contracts::signers_digest(epoch, text);
     list.domain = contracts::certificate_domain(mesh.chain, id);
     out.emplace(id.hex(), std::move(list));
@@ -176,11 +263,6 @@ result<json::value> fetch_signers(http_client& client, const std::vector<json::v
 }
 
 // --- files
-
-result<configs::genesis> genesis_at(const std::filesystem::path& where) {
-  return configs::load_genesis(std::filesystem::is_directory(where) ? where / "genesis.toml"
-                                                                    : where);
-}
 
 result<std::string> read_certificate(const std::string& file) {
   std::error_code failed;

@@ -4,6 +4,7 @@
 
 #include "configs/genesis.hpp"
 #include "tools/tally/mesh.hpp"
+#include "tools/tally/output.hpp"
 
 #include <map>
 #include <set>
@@ -20,6 +21,31 @@ result<void> check_heading(const json::value& file, std::string_view kind,
 result<bytes> raw_at(const json::value& x, std::string_view field, std::size_t size);
 result<digest> digest_at(const json::value& x, std::string_view field);
 
+/// What the verifier has from a source that it trusts, and never from the certificate.
+struct trust_anchor {
+  configs::genesis mesh;
+  std::vector<handover> handovers = {};
+  std::string epochs_file = {}; ///< where they are from
+};
+
+/// `genesis`: the file or a mesh directory. `epochs`: a file; if empty, the newest one in the
+/// directory of genesis, if any. Errors: not_found, bad_config.
+result<trust_anchor> load_anchor(const std::filesystem::path& genesis, std::string epochs);
+
+/// Whose signatures a verification has proven, and what it had to trust.
+struct proof_basis {
+  std::uint32_t epoch = 0;
+  std::size_t voters = 0, quorum = 0;
+  std::vector<std::string> proven;  ///< voters that have signed with a key from a roster
+  std::vector<std::string> vouched; ///< other signers; a quorum of `proven` confirms their keys
+  std::vector<std::string> trusted; ///< phrases for the user
+
+  bool is_proven(const std::string& node) const;
+  bool counts(const std::string& node) const;
+  void add_to(json::object& output) const;
+  void add_to(std::vector<std::vector<cell>>& lines) const;
+};
+
 /// The nodes that were asked to sign: the voters and observers at the time of the order. Each
 /// signature also covers this list (contracts/membership.md).
 struct signer_list {
@@ -27,7 +53,6 @@ struct signer_list {
     node_index number = 0;
     std::string name;
     public_key key;
-    bool votes = false;
     /// Link keys that a roster proves: `key`, and those that have replaced it.
     std::set<public_key> proven = {};
   };
@@ -43,29 +68,29 @@ struct signer_list {
   std::vector<entry> nodes; ///< ascending by number
   std::size_t voters = 0;
   signing_domain domain;
+  block_ptr last_block;             ///< of the epoch; null if its end is not known
+  std::vector<std::string> trusted; ///< to know the voters
 
-  std::size_t faulty() const { return (voters - 1) / 3; }
   /// The members `node` and `signature`. Errors: malformed, conflict (not in the list).
   result<signer> signer_at(const json::value& x) const;
   /// Sets `is_proven`. Errors: bad_signature.
   result<void> check(signer& x, const verifier& matches) const;
-  /// The places of those that count. A key that is only in the list counts if more than f
-  /// voters have signed with proven keys.
-  std::set<std::size_t> counted(const std::vector<signer>& checked) const;
+  /// For a statement about the block with this height and time. Errors: conflict (the epoch
+  /// had ended before).
+  result<proof_basis> basis(const std::vector<signer>& checked, block_height height,
+                            std::int64_t time_ms) const;
 };
 
 /// By the digest in hexadecimal.
 using signer_lists = std::map<std::string, signer_list>;
 
 /// `members`: {"handovers": text, "signers": [{"epoch", "nodes"}]}, as in each certificate.
-/// Errors: malformed, too_large, bad_signature, forbidden (S30.4).
-result<signer_lists> read_signers(const json::value& members, const configs::genesis& mesh);
+/// Errors: malformed, too_large, bad_signature, forbidden (S30.4, or a single node has
+/// appointed the voters), conflict (with the handovers of `anchor`).
+result<signer_lists> read_signers(const json::value& members, const trust_anchor& anchor);
 /// Fetches `members` for these rows of orders. Errors: those of get_json.
 result<json::value> fetch_signers(http_client& client, const std::vector<json::value>& orders,
                                   const configs::genesis& mesh);
-
-/// `where`: a genesis file or a mesh directory.
-result<configs::genesis> genesis_at(const std::filesystem::path& where);
 
 /// Errors: not_found, too_large (more than 64 MiB).
 result<std::string> read_certificate(const std::string& file);

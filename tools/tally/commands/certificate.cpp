@@ -17,7 +17,7 @@ constexpr auto signatures = "reconciliation.signatures";
 
 struct certificate_options {
   place where;
-  std::string table, to, verify, genesis, id;
+  std::string table, to, verify, genesis, epochs, id;
   std::uint64_t height = 0, within_s = 30;
 };
 
@@ -79,44 +79,43 @@ json::value as_json(const proven_consistency& x) {
   const auto names = [](const std::vector<std::string>& all) {
     return json::array(all.begin(), all.end());
   };
-  return {{"verdict", x.is_quorum() ? "quorum" : "no quorum"},
-          {"table", x.what.table},
-          {"height", x.what.height},
-          {"epoch", x.epoch},
-          {"block", x.what.block.hex()},
-          {"time_ms", x.what.time_ms},
-          {"records", x.what.records},
-          {"digest", x.what.content.hex()},
-          {"agreed", names(x.agreed)},
-          {"differ", names(x.differ)},
-          {"missing", names(x.missing)}};
+  json::object out{{"verdict", x.is_quorum() ? "quorum" : "no quorum"},
+                   {"table", x.what.table},
+                   {"height", x.what.height},
+                   {"block", x.what.block.hex()},
+                   {"time_ms", x.what.time_ms},
+                   {"records", x.what.records},
+                   {"digest", x.what.content.hex()},
+                   {"agreed", names(x.agreed)},
+                   {"differ", names(x.differ)},
+                   {"missing", names(x.missing)}};
+  x.basis.add_to(out);
+  return out;
 }
 
 void print(const proven_consistency& x) {
   const auto names = [](const std::vector<std::string>& all, colour with) {
     return all.empty() ? cell("-") : cell(joined(all), with);
   };
-  const auto total = x.agreed.size() + x.differ.size() + x.missing.size();
-  print_table(
-      std::cout, {{"what"}, {"value"}},
-      {{"table", x.what.table + ", " + grouped(x.what.records) + " records"},
-       {"as of", "height " + std::to_string(x.what.height) + ", " + time_text(x.what.time_ms)},
-       {"block", x.what.block.hex()},
-       {"digest", x.what.content.hex()},
-       {"signed in", "epoch " + std::to_string(x.epoch)},
-       {"agreed", names(x.agreed, colour::green)},
-       {"differ", names(x.differ, colour::red)},
-       {"not signed", names(x.missing, colour::yellow)}});
+  std::vector<std::vector<cell>> lines{
+      {"table", x.what.table + ", " + grouped(x.what.records) + " records"},
+      {"as of", "height " + std::to_string(x.what.height) + ", " + time_text(x.what.time_ms)},
+      {"block", x.what.block.hex()},
+      {"digest", x.what.content.hex()},
+      {"agreed", names(x.agreed, colour::green)},
+      {"differ", names(x.differ, colour::red)},
+      {"not signed", names(x.missing, colour::yellow)}};
+  x.basis.add_to(lines);
+  print_table(std::cout, {{"what"}, {"value"}}, lines);
   std::cout << '\n'
             << painted(x.is_quorum() ? colour::green : colour::red,
-                       std::to_string(x.agreed.size()) + " of " + std::to_string(total)
-                           + " nodes agree")
-            << (x.is_quorum() ? "" : "; this needs " + std::to_string(x.quorum) + " voters")
-            << '\n';
+                       std::to_string(x.voters_agreed) + " of " + std::to_string(x.basis.voters)
+                           + " voters of epoch " + std::to_string(x.basis.epoch) + " agree")
+            << (x.is_quorum() ? "" : "; a quorum is " + std::to_string(x.basis.quorum)) << '\n';
 }
 
-exit_code show(std::string_view text, const configs::genesis& mesh, const invocation& args) {
-  const auto proven = check_consistency(text, mesh);
+exit_code show(std::string_view text, const trust_anchor& anchor, const invocation& args) {
+  const auto proven = check_consistency(text, anchor);
   if (!proven) return report(proven.error());
   if (args.json())
     print_json(as_json(*proven));
@@ -126,29 +125,29 @@ exit_code show(std::string_view text, const configs::genesis& mesh, const invoca
 }
 
 result<std::string> collect_certificate(http_client& client, const std::string& id,
-                                        std::uint64_t within_s, const configs::genesis& mesh) {
+                                        std::uint64_t within_s, const trust_anchor& anchor) {
   TALLYMESH_TRY(const auto row, find_row(client, certificates_table, {id}));
   if (!row)
     return make_error(errc::not_found, "this account has not ordered a certificate " + id);
   TALLYMESH_TRY(const auto of, ordered_table(client, *row));
   TALLYMESH_TRY(const auto found, wait_for_signatures(client, id, within_s));
-  TALLYMESH_TRY(const auto members, fetch_signers(client, std::vector(1, *row), mesh));
-  return consistency_certificate(of, found, members, mesh);
+  TALLYMESH_TRY(const auto members, fetch_signers(client, std::vector(1, *row), anchor.mesh));
+  return consistency_certificate(of, found, members, anchor);
 }
 
-exit_code make(const certificate_options& options, const configs::genesis& mesh,
+exit_code make(const certificate_options& options, const trust_anchor& anchor,
                const invocation& args) {
   const auto at = find_gateway(options.where);
   if (!at) return report(at.error());
   http_client client(at->target);
   const auto id = options.id.empty() ? order(client, options) : options.id;
   if (!id) return report(id.error());
-  const auto text = collect_certificate(client, *id, options.within_s, mesh);
+  const auto text = collect_certificate(client, *id, options.within_s, anchor);
   if (!text) return report(text.error());
   if (!options.to.empty())
     if (const auto written = write_certificate(options.to, *text); !written)
       return report(written.error());
-  const auto done = show(*text, mesh, args);
+  const auto done = show(*text, anchor, args);
   if (!list_at(*parse_json(*text), "missing").empty())
     std::cerr << "other nodes can still sign it within an hour: tally certificate --id " << *id
               << '\n';
@@ -158,11 +157,12 @@ exit_code make(const certificate_options& options, const configs::genesis& mesh,
 exit_code run(const certificate_options& options, const invocation& args) {
   if (!options.table.empty() + !options.verify.empty() + !options.id.empty() != 1)
     return report(make_error(errc::bad_config, "expected TABLE, --id or --verify"));
-  const auto mesh = genesis_at(options.genesis.empty() ? options.where.mesh : options.genesis);
-  if (!mesh) return report(mesh.error());
-  if (options.verify.empty()) return make(options, *mesh, args);
+  const auto anchor = load_anchor(
+      options.genesis.empty() ? options.where.mesh : options.genesis, options.epochs);
+  if (!anchor) return report(anchor.error());
+  if (options.verify.empty()) return make(options, *anchor, args);
   const auto text = read_certificate(options.verify);
-  return text ? show(*text, *mesh, args) : report(text.error());
+  return text ? show(*text, *anchor, args) : report(text.error());
 }
 
 } // namespace
@@ -179,7 +179,7 @@ void add_certificate(command& program) {
       "quorum agrees, 1 if not, and 2 if the certificate is invalid.",
       {"tally certificate orders.orders --to orders.json",
        "tally certificate orders.orders --at 4711 --to orders.json",
-       "tally certificate --verify orders.json --genesis genesis.toml"});
+       "tally certificate --verify orders.json --genesis genesis.toml --epochs epochs"});
   made.optional_argument("TABLE", options->table, "contract.table");
   made.option("--at", options->height, "Height of the block; default: the newest", 1,
               INT64_MAX);
@@ -188,6 +188,8 @@ void add_certificate(command& program) {
   made.option("--id", options->id, "Fetch a certificate that was ordered before");
   made.option("--verify", options->verify, "Verify this file");
   made.option("--genesis", options->genesis, "Genesis file; default: that of --mesh");
+  made.option("--epochs", options->epochs,
+              "A member's file `epochs`; default: the newest beside genesis");
   options->where.declare(made, true);
   made.on_run([options](const invocation& args) { return run(*options, args); });
 }

@@ -1,6 +1,5 @@
 // `tally erase`: orders erasures, and saves and verifies their certificates.
 #include "tools/tally/certificates/erasure.hpp"
-#include "tools/tally/certificates/parts.hpp"
 #include "tools/tally/loader.hpp"
 #include "tools/tally/operations.hpp"
 #include "tools/tally/output.hpp"
@@ -13,7 +12,7 @@ namespace {
 
 struct erase_options {
   place where;
-  std::string table, key, reason, certificate, to, verify;
+  std::string table, key, reason, certificate, to, verify, epochs;
 };
 
 // --- order
@@ -41,13 +40,12 @@ exit_code run_order(const erase_options& options, const invocation& args) {
 
 // --- certificate
 
-result<json::value> certificate_from(const erase_options& options) {
+result<json::value> certificate_from(const erase_options& options, const trust_anchor& anchor) {
   if (!operation_id::from_hex(options.certificate))
     return make_error(errc::bad_config, "the operation id " + options.certificate.substr(0, 80)
                                             + " is not 32 hexadecimal characters");
   TALLYMESH_TRY(const auto at, find_gateway(options.where));
   http_client client(at.target);
-  TALLYMESH_TRY(const auto mesh, genesis_at(options.where.mesh));
   const auto of_it = where_text({{"id", options.certificate}});
   TALLYMESH_TRY(const auto orders, list_table(client, "erasure.erasures", of_it));
   if (std::any_of(orders.begin(), orders.end(),
@@ -57,8 +55,8 @@ result<json::value> certificate_from(const erase_options& options) {
                       "ordered it, or one that can read the table");
   const auto attestations = list_table(client, "erasure.attestations", of_it);
   if (!attestations) return attestations.error();
-  TALLYMESH_TRY(const auto members, fetch_signers(client, orders, mesh));
-  return certificate_of(mesh, members, orders, *attestations);
+  TALLYMESH_TRY(const auto members, fetch_signers(client, orders, anchor.mesh));
+  return certificate_of(anchor, members, orders, *attestations);
 }
 
 bool is_complete(const std::vector<proven_erasure>& all) {
@@ -80,9 +78,9 @@ json::array as_json(const std::vector<proven_erasure>& all) {
                                {"reason", each.what.reason},
                                {"ordered_by", each.what.author + "@" + each.what.node},
                                {"height", each.what.height},
-                               {"epoch", each.epoch},
                                {"erased_by", std::move(erased_by)},
                                {"missing", std::move(missing)}});
+    each.basis.add_to(out.back().get_object());
   }
   return out;
 }
@@ -90,25 +88,24 @@ json::array as_json(const std::vector<proven_erasure>& all) {
 void print(const std::vector<proven_erasure>& all) {
   for (const auto& each : all) {
     const auto& x = each.what;
-    print_table(std::cout, {{"what"}, {"value"}},
-                {{"operation", x.id.hex()},
-                 {"table", x.table},
-                 {"key (encoded)", to_hex(x.key)},
-                 {"reason", x.reason},
-                 {"ordered by", x.author + "@" + x.node + " at height "
-                                    + std::to_string(x.height) + ", " + time_text(x.time_ms)},
-                 {"epoch", std::to_string(each.epoch)},
-                 {"erased by",
-                  cell(each.erased_by.empty() ? "-" : joined(each.erased_by), colour::green)},
-                 {"missing", cell(each.missing.empty() ? "-" : joined(each.missing),
-                                  each.missing.empty() ? colour::none : colour::red)}});
+    std::vector<std::vector<cell>> lines{
+        {"operation", x.id.hex()},
+        {"table", x.table},
+        {"key (encoded)", to_hex(x.key)},
+        {"reason", x.reason},
+        {"ordered by", x.author + "@" + x.node + " at height " + std::to_string(x.height) + ", "
+                           + time_text(x.time_ms)},
+        {"erased by",
+         cell(each.erased_by.empty() ? "-" : joined(each.erased_by), colour::green)},
+        {"missing", cell(each.missing.empty() ? "-" : joined(each.missing),
+                         each.missing.empty() ? colour::none : colour::red)}};
+    each.basis.add_to(lines);
+    print_table(std::cout, {{"what"}, {"value"}}, lines);
   }
 }
 
-exit_code show(const json::value& file, const erase_options& options, const invocation& args) {
-  const auto mesh = genesis_at(options.where.mesh);
-  if (!mesh) return report(mesh.error());
-  const auto proven = check_certificate(file, *mesh);
+exit_code show(const json::value& file, const trust_anchor& anchor, const invocation& args) {
+  const auto proven = check_certificate(file, anchor);
   if (!proven) return report(proven.error());
   if (args.json())
     print_json(as_json(*proven));
@@ -117,22 +114,24 @@ exit_code show(const json::value& file, const erase_options& options, const invo
   return is_complete(*proven) ? exit_code::ok : exit_code::differs;
 }
 
-exit_code run_certificate(const erase_options& options, const invocation& args) {
-  const auto file = certificate_from(options);
+exit_code run_certificate(const erase_options& options, const trust_anchor& anchor,
+                          const invocation& args) {
+  const auto file = certificate_from(options, anchor);
   if (!file) return report_absence(file.error());
   if (!options.to.empty())
     if (const auto written = write_certificate(options.to, json::serialize(*file) + "\n");
         !written)
       return report(written.error());
-  return show(*file, options, args);
+  return show(*file, anchor, args);
 }
 
-exit_code run_verify(const erase_options& options, const invocation& args) {
+exit_code run_verify(const erase_options& options, const trust_anchor& anchor,
+                     const invocation& args) {
   const auto text = read_certificate(options.verify);
   if (!text) return report(text.error());
   const auto file = parse_json(*text);
   if (!file) return report(file.error());
-  return show(*file, options, args);
+  return show(*file, anchor, args);
 }
 
 exit_code run_erase(const erase_options& options, const invocation& args) {
@@ -141,9 +140,11 @@ exit_code run_erase(const erase_options& options, const invocation& args) {
   if (chosen != 1)
     return report(
         make_error(errc::bad_config, "expected TABLE and KEY, or --certificate, or --verify"));
-  if (!options.certificate.empty()) return run_certificate(options, args);
-  if (!options.verify.empty()) return run_verify(options, args);
-  return run_order(options, args);
+  if (!options.table.empty()) return run_order(options, args);
+  const auto anchor = load_anchor(options.where.mesh, options.epochs);
+  if (!anchor) return report(anchor.error());
+  return options.verify.empty() ? run_certificate(options, *anchor, args)
+                                : run_verify(options, *anchor, args);
 }
 
 } // namespace
@@ -155,7 +156,7 @@ void add_erase(command& program) {
       "Erase a row and its complete history on all nodes.\nOnly digests, the key and the "
       "reason remain, so the chain can still be verified. The account\nneeds the right `erase` "
       "for the table. Each node signs when it has erased the data. The\ncertificate contains "
-      "these signatures and can be verified with the genesis file alone; the\nexit code is 1 "
+      "these signatures and can be verified with the genesis file; the\nexit code is 1 "
       "while signatures are missing.",
       {"tally erase people.persons P-17 --reason \"customer request, ticket 4711\"",
        "tally erase --certificate 01932f6c1a2b3c4d5e6f708192a3b4c5 --to erased.json",
@@ -170,6 +171,8 @@ void add_erase(command& program) {
   erase.option("--to", options->to, "With --certificate: save it to this file");
   erase.option("--verify", options->verify,
                "Verify a certificate file with the genesis of --mesh");
+  erase.option("--epochs", options->epochs,
+               "A member's file `epochs`; default: the newest beside genesis");
   options->where.declare(erase, true);
   erase.on_run([options](const invocation& args) { return run_erase(*options, args); });
 }

@@ -99,6 +99,22 @@ bool is_listening(std::uint16_t port) {
   return in_use;
 }
 
+fs::path newest_epochs_file(const fs::path& mesh) {
+  const auto size_of = [](const fs::path& file) {
+    std::error_code missing;
+    const auto size = file_size(file, missing);
+    return missing ? 0 : size;
+  };
+  auto newest = mesh / "epochs";
+  const auto names = nodes_here(mesh);
+  if (!names) return newest;
+  for (const auto& name : *names)
+    if (const auto config = configs::load_node(mesh / name / "node.toml");
+        config && size_of(config->epochs_file()) > size_of(newest))
+      newest = config->epochs_file();
+  return newest;
+}
+
 result<void> write_file(const fs::path& file, std::string_view text, mode_t mode) {
   const int number = ::open(file.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
   if (number < 0) return failed_to("create", file);

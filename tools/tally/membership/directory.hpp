@@ -1,5 +1,5 @@
-// Creates and changes the files in the directory of a node, for `tally init`, `tally node` and
-// `tally restore`. Errors: storage, unless noted. Main thread.
+// Finds, creates and changes the files in the directory of a node, for `tally init`, `tally
+// node` and `tally restore`. Errors: storage, unless noted. Main thread.
 #pragma once
 
 #include "tools/tally/mesh.hpp"
@@ -14,6 +14,8 @@ constexpr const char* first_account = "admin";
 result<std::vector<std::uint16_t>> find_free_ports(std::size_t count);
 /// True if a process of this machine listens on the port.
 bool is_listening(std::uint16_t port);
+/// The largest file `epochs` in a mesh directory and its nodes. It may not exist.
+fs::path newest_epochs_file(const fs::path& mesh);
 /// Never overwrites a file.
 result<void> write_file(const fs::path& file, std::string_view text, mode_t mode);
 result<void> make_directory(const fs::path& directory, fs::perms mode);

@@ -1,5 +1,6 @@
 #include "tools/tally/shell/members.hpp"
 
+#include "tools/tally/membership/directory.hpp"
 #include "tools/tally/shell/session.hpp"
 
 namespace tallymesh::tally {
@@ -22,15 +23,7 @@ void shell_members::read_files(const std::filesystem::path& directory) {
     for (const auto& name : *names)
       if (auto config = configs::load_node(directory / name / "node.toml"))
         local.push_back(std::move(*config));
-  auto longest = directory / "epochs";
-  const auto size_of = [](const std::filesystem::path& file) {
-    std::error_code missing;
-    const auto size = file_size(file, missing);
-    return missing ? 0 : size;
-  };
-  for (const auto& each : local)
-    if (size_of(each.epochs_file()) > size_of(longest)) longest = each.epochs_file();
-  const auto epochs = configs::load_epochs(longest, mesh);
+  const auto epochs = configs::load_epochs(membership::newest_epochs_file(directory), mesh);
   const auto newest = epochs && !epochs->empty() ? epochs->back().next : mesh.first_roster();
   for (const auto& each : newest.voters) {
     set(each.number, each.name, each.address, each.link_key);
