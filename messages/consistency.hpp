@@ -14,11 +14,13 @@ struct certified_table {
   digest block;             ///< at this height
   std::int64_t time_ms = 0; ///< the block's
   std::uint64_t records = 0;
-  digest content; ///< salted, so that nobody can test guesses of the rows
+  digest content;    ///< salted, so that nobody can test guesses of the rows
+  std::string order; ///< the id of the operation that has ordered the certificate
+  block_height order_height = 0;
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(table, height, block, time_ms, records, content);
+    a(table, height, block, time_ms, records, content, order, order_height);
   }
   bool operator==(const certified_table&) const = default;
 };

@@ -105,7 +105,7 @@ public:
 private:
   struct order {
     std::string id, table;
-    block_height height = 0;
+    block_height height = 0, order_height = 0;
     bytes salt;
     credentials signer;
     storage::table_sum_at sum;
@@ -152,6 +152,7 @@ private:
       found.push_back({id,
                        contracts::text_in(row, "subject"),
                        static_cast<block_height>(contracts::number_in(row, "height")),
+                       held.created.height,
                        *find(row, "salt")->as<bytes>(),
                        signer_for(context, row),
                        {}});
@@ -183,9 +184,14 @@ private:
       x.sum.records = x.all.records();
       x.sum.content = hash(digest_kind::table, as_bytes(digests));
     }
-    const certified_table what{x.table,         x.height,
-                               block.block->id, block.block->content.time_ms,
-                               x.sum.records,   salted_content(x.salt, x.sum.content)};
+    const certified_table what{x.table,
+                               x.height,
+                               block.block->id,
+                               block.block->content.time_ms,
+                               x.sum.records,
+                               salted_content(x.salt, x.sum.content),
+                               x.id,
+                               x.order_height};
     owed statement{.contract = "reconciliation",
                    .action = "attest",
                    .arguments = contracts::make_row(

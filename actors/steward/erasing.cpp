@@ -2,6 +2,7 @@
 
 #include "contracts/builtin/erasure.hpp"
 #include "contracts/execution/members.hpp"
+#include "messages/erasure_place.hpp"
 
 #include "actors/runtime/log.hpp"
 #include <algorithm>
@@ -241,7 +242,10 @@ private:
         x.what = chain::order_of(x.row);
         if (x.what.height > mark) continue;
         TALLYMESH_TRY(const auto mine, has_attested(x, self_));
-        if (!mine) found.push_back(attestation_of(x));
+        if (!mine) {
+          TALLYMESH_TRY(auto attestation, attestation_of(x));
+          found.push_back(std::move(attestation));
+        }
         if (mine && may_finish) {
           TALLYMESH_TRY(const auto complete, have_all_attested(x));
           if (complete) found.push_back(operation_on(x, "finish"));
@@ -289,10 +293,25 @@ private:
             to_hex(encoded(orders_, key))};
   }
 
-  owed attestation_of(const order& x) const {
+  /// Whether the same operation has ordered the erasure with this number.
+  result<bool> has_sibling(const order& x, std::int64_t number) const {
+    if (number < 0) return false;
+    auto key = identity(x);
+    key.back() = value(number);
+    TALLYMESH_TRY(const auto held, ledger_.row(orders_.full_name, encoded(orders_, key)));
+    if (!held.row) return false;
+    const auto other = chain::order_of(contracts::stored_row(*held.row));
+    return other.height == x.what.height && other.position == x.what.position;
+  }
+
+  result<owed> attestation_of(const order& x) const {
+    const auto number = contracts::number_in(x.row, "number");
+    TALLYMESH_TRY(const auto has_previous, has_sibling(x, number - 1));
+    TALLYMESH_TRY(const auto has_next, has_sibling(x, number + 1));
+    const auto keys =
+        erasure_place{number, !has_previous, !has_next}.bind(signer_for(context_, x.row));
     auto out = operation_on(x, "attest");
-    put(out.arguments, "signature",
-        contracts::raw_value(attest(signer_for(context_, x.row), x.what).signed_by));
+    put(out.arguments, "signature", contracts::raw_value(attest(keys, x.what).signed_by));
     return out;
   }
 

@@ -25,12 +25,9 @@ static configs::genesis small_mesh() {
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   static const trust_anchor anchor{small_mesh()};
   const std::string_view text(reinterpret_cast<const char*>(data), size);
-  if (const auto read = check_consistency(text, anchor))
-    TALLYMESH_INVARIANT(read->agreed.empty());
+  TALLYMESH_INVARIANT(!check_consistency(text, anchor));
   if (const auto file = parse_json(text))
-    if (const auto read = check_certificate(*file, anchor))
-      for (const auto& each : *read)
-        TALLYMESH_INVARIANT(each.erased_by.empty());
+    TALLYMESH_INVARIANT(!check_certificate(*file, anchor));
   const json::object list{{"epoch", 1}, {"nodes", text}};
   if (const auto read =
           read_signers({{"handovers", ""}, {"signers", json::array(1, list)}}, anchor))

@@ -10,8 +10,8 @@
 namespace tallymesh::tally {
 
 result<json::value> perform(http_client& client, std::string_view contract,
-                            std::string_view action, json::object arguments) {
-  const auto id = new_operation_id().hex();
+                            std::string_view action, json::object arguments, std::string id) {
+  if (id.empty()) id = new_operation_id().hex();
   auto body = json::serialize(json::value{{"id", id},
                                           {"contract", contract},
                                           {"action", action},

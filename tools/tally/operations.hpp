@@ -10,9 +10,10 @@ namespace tallymesh::tally {
 
 /// Calls an action and returns its receipt, also if the contract refused it. Errors: those of
 /// post_json; unavailable if it is not final within 30 s. It may still become final later, so
-/// the error names its id.
+/// the error names its id, which is a new one by default.
 result<json::value> perform(http_client& client, std::string_view contract,
-                            std::string_view action, json::object arguments);
+                            std::string_view action, json::object arguments,
+                            std::string id = {});
 
 /// The declaration of a contract, from its source. Errors: those of get_json and
 /// contracts::parse.

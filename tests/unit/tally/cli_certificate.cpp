@@ -1,6 +1,7 @@
 // Erasure certificates: what they prove, and that every change is detected.
 #include "tools/tally/certificates/erasure.hpp"
 
+#include "messages/erasure_place.hpp"
 #include "tests/unit/tally/signing_mesh.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -42,7 +43,7 @@ struct erased_mesh : signing_mesh {
             {"signers", list_id().hex()}};
   }
   json::value attestation(std::uint8_t node) const {
-    const auto keys = signer(node, node);
+    const auto keys = erasure_place{}.bind(signer(node, node));
     return {{"id", to_hex(what.id.raw)},
             {"node", what.node},
             {"number", 0},
@@ -92,7 +93,7 @@ BOOST_AUTO_TEST_CASE(every_change_of_a_certificate_is_detected) {
     first_of(bad)[field] = "other";
     BOOST_TEST(refusal_of(bad) == "bad_signature", field);
   }
-  for (const auto* field : {"height", "position", "ordered_ms"}) {
+  for (const auto* field : {"number", "height", "position", "ordered_ms"}) {
     auto bad = good;
     first_of(bad)[field] = 5;
     BOOST_TEST(refusal_of(bad) == "bad_signature", field);
@@ -113,6 +114,17 @@ BOOST_AUTO_TEST_CASE(every_change_of_a_certificate_is_detected) {
   auto other_mesh = good;
   other_mesh.get_object()["chain"] = digest{}.hex();
   BOOST_TEST(refusal_of(other_mesh) == "conflict");
+}
+
+BOOST_AUTO_TEST_CASE(nothing_is_accepted_without_a_signature) {
+  BOOST_TEST(refusal_of(certificate({})) == "not_found");
+  auto dated = certificate({0, 1, 2});
+  first_of(dated)["nodes"].at(0).get_object()["attested_ms"] = 5;
+  BOOST_TEST(refusal_of(dated) == "malformed");
+  auto repeated = certificate({0, 1, 2});
+  const json::value first = first_of(repeated);
+  repeated.at("erasures").get_array().push_back(first);
+  BOOST_TEST(refusal_of(repeated) == "malformed");
 }
 
 BOOST_AUTO_TEST_CASE(files_that_are_not_certificates_are_refused) {
@@ -141,18 +153,19 @@ BOOST_AUTO_TEST_CASE(an_observer_is_awaited_and_cannot_be_dropped_from_the_list)
 
 BOOST_AUTO_TEST_CASE(a_voter_that_was_rekeyed_after_the_order_signs_with_its_new_key) {
   auto row = attestation(1);
-  row.at("signature") = to_hex(attest(signer(1, 9), what).signed_by.raw);
+  row.at("signature") = to_hex(attest(erasure_place{}.bind(signer(1, 9)), what).signed_by.raw);
   const auto erased_by = [&] {
-    return check_certificate(certificate_of(anchor(), members(), {order()}, {row}).value(),
-                             anchor())
+    return check_certificate(
+               certificate_of(anchor(), members(), {order()}, {attestation(0), row}).value(),
+               anchor())
         .value()[0]
         .erased_by;
   };
-  BOOST_TEST(erased_by().empty());
+  BOOST_TEST(erased_by().size() == 1u);
   auto next = mesh.first_roster();
   next.voters[1].link_key = key_of(9).public_part();
   hand_over(next);
-  BOOST_TEST(erased_by().size() == 1u);
+  BOOST_TEST(erased_by().size() == 2u);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

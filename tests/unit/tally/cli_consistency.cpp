@@ -16,7 +16,7 @@ struct four_nodes : signing_mesh {
   certified_table what;
 
   four_nodes() : signing_mesh(4) {
-    what = {"shop.orders", 17, {}, 1'000'000, 5, {}};
+    what = {"shop.orders", 17, {}, 1'000'000, 5, {}, "1", 18};
     what.block.raw[3] = 3;
     what.content.raw[4] = 4;
   }
@@ -67,7 +67,7 @@ BOOST_AUTO_TEST_CASE(a_certificate_names_who_agrees_who_differs_and_who_has_not_
   BOOST_TEST((read->missing == std::vector<std::string>{"c"}));
   BOOST_TEST(!read->is_quorum());
   BOOST_TEST(check_consistency(certificate({0, 2, 3}), anchor())->is_quorum());
-  BOOST_TEST(!check_consistency(certificate({}), anchor())->is_quorum());
+  BOOST_TEST(refusal_of(certificate({})) == "not_found");
 }
 
 BOOST_AUTO_TEST_CASE(a_certificate_with_one_changed_byte_is_invalid) {

@@ -37,6 +37,7 @@ std::string written(const certified_table& of, const std::vector<statement>& all
   const json::value file{{"kind", consistency_kind},   {"chain", mesh.chain.hex()},
                          {"table", of.table},          {"height", of.height},
                          {"block", of.block.hex()},    {"time_ms", of.time_ms},
+                         {"order", of.order},          {"order_height", of.order_height},
                          {"nodes", std::move(nodes)},  {"missing", std::move(missing)},
                          {"members", std::move(proof)}};
   return json::serialize(file) + "\n";
@@ -50,6 +51,8 @@ result<certified_table> heading_of(const json::value& file) {
   out.height = static_cast<block_height>(height);
   TALLYMESH_TRY(out.block, digest_at(file, "block"));
   out.time_ms = number_at(file, "time_ms");
+  out.order = text_at(file, "order");
+  out.order_height = static_cast<block_height>(number_at(file, "order_height"));
   return out;
 }
 
@@ -77,7 +80,8 @@ result<proven_consistency> compare(certified_table heading, std::vector<statemen
   for (const auto& each : all)
     signers.push_back(each.by);
   proven_consistency out;
-  TALLYMESH_TRY(out.basis, asked.basis(signers, heading.height, heading.time_ms));
+  TALLYMESH_TRY(out.basis, asked.basis(signers, std::max(heading.height, heading.order_height),
+                                       heading.time_ms));
   std::erase_if(all, [&](const statement& each) {
     return !out.basis.counts(asked.nodes[each.by.place].name);
   });

@@ -7,8 +7,9 @@
 
 namespace tallymesh::tally {
 
-/// `of`: table and block; `signatures`: rows of reconciliation.signatures. Leaves out nodes
-/// whose signature is invalid. `members`: from fetch_signers. Errors: those of read_signers.
+/// `of`: table, block and order; `signatures`: rows of reconciliation.signatures. Leaves out
+/// nodes whose signature is invalid. `members`: from fetch_signers. Errors: those of
+/// read_signers.
 result<std::string> consistency_certificate(const certified_table& of,
                                             const std::vector<json::value>& signatures,
                                             const json::value& members,
@@ -25,7 +26,8 @@ struct proven_consistency {
 };
 
 /// Fails if a handover is invalid, or any other byte of the file was changed. Errors:
-/// malformed, conflict (another mesh or history), bad_signature, forbidden (see read_signers).
+/// malformed, conflict (another mesh or history), bad_signature, forbidden (see read_signers),
+/// not_found (no voter has signed).
 result<proven_consistency> check_consistency(std::string_view file, const trust_anchor& anchor);
 
 } // namespace tallymesh::tally

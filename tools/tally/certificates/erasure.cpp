@@ -1,5 +1,7 @@
 #include "tools/tally/certificates/erasure.hpp"
 
+#include "messages/erasure_place.hpp"
+
 #include <algorithm>
 
 namespace tallymesh::tally {
@@ -13,7 +15,7 @@ json::object order_json(const json::value& row) {
   json::object out;
   for (const auto* text : {"id", "node", "author", "table", "row_key", "reason", "signers"})
     out[text] = text_at(row, text);
-  for (const auto* number : {"height", "position", "ordered_ms"})
+  for (const auto* number : {"number", "height", "position", "ordered_ms"})
     out[number] = number_at(row, number);
   return out;
 }
@@ -43,20 +45,58 @@ result<const signer_list*> signers_of(const json::value& order, const signer_lis
   return &at->second;
 }
 
-result<signer_list::signer> attester_of(const erasure& what, const json::value& node,
-                                        const signer_list& asked) {
+/// Derived from the neighbours, so that signatures do not match if one of them is left out.
+erasure_place place_in(std::span<const json::value> orders, std::size_t index) {
+  const auto& order = orders[index];
+  const auto is_sibling = [&](const json::value& earlier, const json::value& later) {
+    return number_at(earlier, "height") == number_at(later, "height")
+           && number_at(earlier, "position") == number_at(later, "position")
+           && number_at(earlier, "number") < number_at(later, "number")
+           && number_at(earlier, "number") + 1 == number_at(later, "number");
+  };
+  return {number_at(order, "number"), index == 0 || !is_sibling(orders[index - 1], order),
+          index + 1 == orders.size() || !is_sibling(order, orders[index + 1])};
+}
+
+result<signer_list::signer> attester_of(const erasure& what, const erasure_place& place,
+                                        const json::value& node, const signer_list& asked) {
   TALLYMESH_TRY(auto out, asked.signer_at(node));
   TALLYMESH_CHECK(
-      asked.check(out, [&](const auto&... by) { return tallymesh::check(what, by...); }));
+      asked.check(out, [&](node_index signer, const signature& by, const credentials& keys) {
+        return tallymesh::check(what, signer, by, place.bind(keys));
+      }));
   return out;
 }
 
-result<proven_erasure> prove(const json::value& x, const signer_lists& lists) {
+json::value file_json(const trust_anchor& anchor, json::array erasures,
+                      const json::value& members) {
+  json::array lists;
+  for (const auto& each : list_at(members, "signers"))
+    lists.push_back({{"epoch", number_at(each, "epoch")}, {"nodes", text_at(each, "nodes")}});
+  return {{"kind", erasure_kind},
+          {"chain", anchor.mesh.chain.hex()},
+          {"erasures", std::move(erasures)},
+          {"members",
+           {{"handovers", text_at(members, "handovers")}, {"signers", std::move(lists)}}}};
+}
+
+/// Only the members that signatures cover.
+json::value signed_part(const json::value& order) {
+  auto out = order_json(order);
+  auto& nodes = out["nodes"].emplace_array();
+  for (const auto& each : list_at(order, "nodes"))
+    nodes.push_back(
+        {{"node", text_at(each, "node")}, {"signature", text_at(each, "signature")}});
+  return out;
+}
+
+result<proven_erasure> prove(const json::value& x, const erasure_place& place,
+                             const signer_lists& lists) {
   TALLYMESH_TRY(const auto what, order_of(x));
   TALLYMESH_TRY(const auto asked, signers_of(x, lists));
   std::vector<signer_list::signer> all;
   for (const auto& each : list_at(x, "nodes")) {
-    TALLYMESH_TRY(const auto by, attester_of(what, each, *asked));
+    TALLYMESH_TRY(const auto by, attester_of(what, place, each, *asked));
     if (std::ranges::count(all, by.place, &signer_list::signer::place) > 0)
       return malformed_certificate("a node is named twice");
     all.push_back(by);
@@ -86,17 +126,13 @@ result<json::value> certificate_of(const trust_anchor& anchor, const json::value
           || number_at(each, "number", -1) != number_at(order, "number", -2))
         continue;
       const json::value node{{"node", text_at(each, "by")},
-                             {"signature", text_at(each, "signature")},
-                             {"attested_ms", number_at(each, "attested_ms")}};
-      if (attester_of(what, node, *asked)) nodes.push_back(node);
+                             {"signature", text_at(each, "signature")}};
+      if (attester_of(what, place_in(orders, all.size()), node, *asked)) nodes.push_back(node);
     }
     out["nodes"] = std::move(nodes);
     all.push_back(std::move(out));
   }
-  return json::value{{"kind", erasure_kind},
-                     {"chain", anchor.mesh.chain.hex()},
-                     {"erasures", std::move(all)},
-                     {"members", members}};
+  return file_json(anchor, std::move(all), members);
 }
 
 result<std::vector<proven_erasure>> check_certificate(const json::value& file,
@@ -109,10 +145,22 @@ result<std::vector<proven_erasure>> check_certificate(const json::value& file,
   if (members == nullptr) return malformed_certificate("it has no members");
   TALLYMESH_TRY(const auto lists, read_signers(*members, anchor));
   std::vector<proven_erasure> out;
+  json::array covered;
+  std::set<std::pair<std::string, std::int64_t>> seen;
+  std::set<std::string> used_lists;
   for (const auto& each : all) {
-    TALLYMESH_TRY(auto proven, prove(each, lists));
+    TALLYMESH_TRY(auto proven,
+                  prove(each, place_in({all.data(), all.size()}, out.size()), lists));
+    if (!seen.emplace(proven.what.node, number_at(each, "number")).second
+        || (!out.empty() && proven.what.id != out[0].what.id))
+      return malformed_certificate("expected the erasures of one operation, each once");
     out.push_back(std::move(proven));
+    covered.push_back(signed_part(each));
+    used_lists.insert(text_at(each, "signers"));
   }
+  if (used_lists.size() != list_at(*members, "signers").size()
+      || file_json(anchor, std::move(covered), *members) != file)
+    return malformed_certificate("it has parts that no signature covers");
   return out;
 }
 

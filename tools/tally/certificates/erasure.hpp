@@ -22,8 +22,8 @@ struct proven_erasure {
   proof_basis basis;
 };
 
-/// Fails if any part is invalid. Errors: malformed, conflict (another mesh or history),
-/// bad_signature, forbidden (see read_signers).
+/// Fails if any part is invalid, left out or added. Errors: malformed, conflict (another mesh
+/// or history), bad_signature, forbidden (see read_signers), not_found (no voter has signed).
 result<std::vector<proven_erasure>> check_certificate(const json::value& file,
                                                       const trust_anchor& anchor);
 

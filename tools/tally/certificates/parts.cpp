@@ -16,6 +16,11 @@ error malformed_certificate(const std::string& what) {
   return make_error(errc::malformed, "invalid certificate: " + what);
 }
 
+error wrong_answer(const std::string& difference) {
+  return make_error(errc::conflict, "the node has answered another question: " + difference
+                                        + ". Ask another node, and tell the operators");
+}
+
 result<void> check_heading(const json::value& file, std::string_view kind,
                            const configs::genesis& mesh) {
   if (text_at(file, "kind") != kind)
@@ -108,8 +113,8 @@ void proof_basis::add_to(json::object& output) const {
 }
 
 void proof_basis::add_to(std::vector<std::vector<cell>>& lines) const {
-  lines.push_back({"proven", "signatures of " + (proven.empty() ? "nobody" : joined(proven))
-                                 + ", as voters of epoch " + std::to_string(epoch)});
+  lines.push_back({"proven", "signatures of " + joined(proven) + ", as voters of epoch "
+                                 + std::to_string(epoch)});
   for (const auto& each : trusted)
     lines.push_back({"trusted", each});
 }
@@ -154,6 +159,8 @@ result<proof_basis> signer_list::basis(const std::vector<signer>& checked, block
   proof_basis out{epoch, voters, voters - (voters - 1) / 3, {}, {}, trusted};
   for (const auto& each : checked)
     (each.is_proven ? out.proven : out.vouched).push_back(nodes[each.place].name);
+  if (out.proven.empty())
+    return make_error(errc::not_found, "the certificate has no valid signature of a voter yet");
   if (out.proven.size() < out.quorum) out.vouched.clear();
   out.trusted.push_back(last_block
                             ? "that their link keys were not misused after " + name + " ended"

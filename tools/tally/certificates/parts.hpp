@@ -13,6 +13,9 @@ namespace tallymesh::tally {
 
 error malformed_certificate(const std::string& what);
 
+/// For a genuine certificate that is not the one that was asked for.
+error wrong_answer(const std::string& difference);
+
 /// Checks the members `kind` and `chain`. Errors: malformed, conflict (of another mesh).
 result<void> check_heading(const json::value& file, std::string_view kind,
                            const configs::genesis& mesh);
@@ -76,7 +79,7 @@ struct signer_list {
   /// Sets `is_proven`. Errors: bad_signature.
   result<void> check(signer& x, const verifier& matches) const;
   /// For a statement about the block with this height and time. Errors: conflict (the epoch
-  /// had ended before).
+  /// had ended before), not_found (no voter has signed, so nothing is proven).
   result<proof_basis> basis(const std::vector<signer>& checked, block_height height,
                             std::int64_t time_ms) const;
 };

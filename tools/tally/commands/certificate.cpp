@@ -27,19 +27,23 @@ std::string new_salt() {
   return to_hex(salt);
 }
 
-/// Returns the id of the order.
-result<std::string> order(http_client& client, const certificate_options& options) {
+result<void> order(http_client& client, const certificate_options& options,
+                   const std::string& id) {
   json::object given{{"table", options.table}, {"salt", new_salt()}};
   if (options.height > 0) given["height"] = options.height;
   TALLYMESH_TRY(const auto receipt,
-                perform(client, "reconciliation", "certify", std::move(given)));
+                perform(client, "reconciliation", "certify", std::move(given), id));
   if (!is_done(receipt))
     return make_error(errc::conflict, "no certificate: " + reason_of(receipt));
-  return text_at(receipt, "id");
+  return {};
 }
 
-result<certified_table> ordered_table(http_client& client, const json::value& row) {
+result<certified_table> ordered_table(http_client& client, const std::string& id,
+                                      const json::value& row) {
   certified_table out;
+  out.order = id;
+  TALLYMESH_TRY(const auto receipt, get_json(client, "/v1/operations/" + url_encoded(id)));
+  out.order_height = static_cast<block_height>(number_at(receipt, "height"));
   out.table = text_at(row, "subject");
   out.height = static_cast<block_height>(number_at(row, "height"));
   TALLYMESH_TRY(const auto block, get_json(client, "/v1/blocks/" + std::to_string(out.height)));
@@ -82,6 +86,7 @@ json::value as_json(const proven_consistency& x) {
   json::object out{{"verdict", x.is_quorum() ? "quorum" : "no quorum"},
                    {"table", x.what.table},
                    {"height", x.what.height},
+                   {"order", x.what.order},
                    {"block", x.what.block.hex()},
                    {"time_ms", x.what.time_ms},
                    {"records", x.what.records},
@@ -114,14 +119,25 @@ void print(const proven_consistency& x) {
             << (x.is_quorum() ? "" : "; a quorum is " + std::to_string(x.basis.quorum)) << '\n';
 }
 
-exit_code show(std::string_view text, const trust_anchor& anchor, const invocation& args) {
-  const auto proven = check_consistency(text, anchor);
-  if (!proven) return report(proven.error());
+exit_code show(const proven_consistency& proven, const invocation& args) {
   if (args.json())
-    print_json(as_json(*proven));
+    print_json(as_json(proven));
   else
-    print(*proven);
-  return proven->is_quorum() ? exit_code::ok : exit_code::differs;
+    print(proven);
+  return proven.is_quorum() ? exit_code::ok : exit_code::differs;
+}
+
+/// The node could have changed the order. Its id needs no check: the signatures were verified
+/// with ours.
+result<void> check_answer(const certified_table& answer, const certificate_options& options) {
+  if (!options.table.empty() && answer.table != options.table)
+    return wrong_answer("it has certified " + answer.table + " instead of " + options.table);
+  const bool wants_newest = options.height == 0 && options.id.empty();
+  const auto height = wants_newest ? answer.order_height : options.height;
+  if (height > 0 && answer.height != height)
+    return wrong_answer("it has certified height " + std::to_string(answer.height)
+                        + " instead of " + std::to_string(height));
+  return {};
 }
 
 result<std::string> collect_certificate(http_client& client, const std::string& id,
@@ -129,40 +145,43 @@ result<std::string> collect_certificate(http_client& client, const std::string& 
   TALLYMESH_TRY(const auto row, find_row(client, certificates_table, {id}));
   if (!row)
     return make_error(errc::not_found, "this account has not ordered a certificate " + id);
-  TALLYMESH_TRY(const auto of, ordered_table(client, *row));
+  TALLYMESH_TRY(const auto of, ordered_table(client, id, *row));
   TALLYMESH_TRY(const auto found, wait_for_signatures(client, id, within_s));
   TALLYMESH_TRY(const auto members, fetch_signers(client, std::vector(1, *row), anchor.mesh));
   return consistency_certificate(of, found, members, anchor);
 }
 
-exit_code make(const certificate_options& options, const trust_anchor& anchor,
-               const invocation& args) {
-  const auto at = find_gateway(options.where);
-  if (!at) return report(at.error());
-  http_client client(at->target);
-  const auto id = options.id.empty() ? order(client, options) : options.id;
-  if (!id) return report(id.error());
-  const auto text = collect_certificate(client, *id, options.within_s, anchor);
-  if (!text) return report(text.error());
-  if (!options.to.empty())
-    if (const auto written = write_certificate(options.to, *text); !written)
-      return report(written.error());
-  const auto done = show(*text, anchor, args);
-  if (!list_at(*parse_json(*text), "missing").empty())
-    std::cerr << "other nodes can still sign it within an hour: tally certificate --id " << *id
+result<proven_consistency> make(const certificate_options& options,
+                                const trust_anchor& anchor) {
+  TALLYMESH_TRY(const auto at, find_gateway(options.where));
+  http_client client(at.target);
+  const auto id = options.id.empty() ? new_operation_id().hex() : options.id;
+  if (options.id.empty()) TALLYMESH_CHECK(order(client, options, id));
+  TALLYMESH_TRY(const auto text, collect_certificate(client, id, options.within_s, anchor));
+  if (!list_at(*parse_json(text), "missing").empty())
+    std::cerr << "other nodes can still sign it within an hour: tally certificate --id " << id
               << '\n';
-  return done;
+  TALLYMESH_TRY(auto proven, check_consistency(text, anchor));
+  TALLYMESH_CHECK(check_answer(proven.what, options));
+  if (!options.to.empty()) TALLYMESH_CHECK(write_certificate(options.to, text));
+  return proven;
 }
 
 exit_code run(const certificate_options& options, const invocation& args) {
-  if (!options.table.empty() + !options.verify.empty() + !options.id.empty() != 1)
-    return report(make_error(errc::bad_config, "expected TABLE, --id or --verify"));
+  const bool asks = !options.table.empty() || !options.id.empty();
+  if (options.verify.empty() ? !asks : asks || options.height > 0)
+    return report(make_error(errc::bad_config, "expected TABLE or --id, or else --verify"));
   const auto anchor = load_anchor(
       options.genesis.empty() ? options.where.mesh : options.genesis, options.epochs);
   if (!anchor) return report(anchor.error());
-  if (options.verify.empty()) return make(options, *anchor, args);
+  if (asks) {
+    const auto proven = make(options, *anchor);
+    return proven ? show(*proven, args) : report(proven.error());
+  }
   const auto text = read_certificate(options.verify);
-  return text ? show(*text, *anchor, args) : report(text.error());
+  if (!text) return report(text.error());
+  const auto proven = check_consistency(*text, *anchor);
+  return proven ? show(*proven, args) : report(proven.error());
 }
 
 } // namespace
@@ -185,7 +204,8 @@ void add_certificate(command& program) {
               INT64_MAX);
   made.option("--to", options->to, "Save the certificate to this file");
   made.option("--within", options->within_s, "Seconds to wait for signatures", 1, 3600);
-  made.option("--id", options->id, "Fetch a certificate that was ordered before");
+  made.option("--id", options->id,
+              "Fetch an earlier order; it must match TABLE and --at, if given");
   made.option("--verify", options->verify, "Verify this file");
   made.option("--genesis", options->genesis, "Genesis file; default: that of --mesh");
   made.option("--epochs", options->epochs,

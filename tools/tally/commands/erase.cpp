@@ -1,4 +1,5 @@
 // `tally erase`: orders erasures, and saves and verifies their certificates.
+#include "contracts/rows/row.hpp"
 #include "tools/tally/certificates/erasure.hpp"
 #include "tools/tally/loader.hpp"
 #include "tools/tally/operations.hpp"
@@ -34,18 +35,14 @@ exit_code run_order(const erase_options& options, const invocation& args) {
           {{"table", table->table}, {"key", std::move(key)}, {"reason", options.reason}}, args);
   if (done == exit_code::ok && !args.json())
     std::cout << "the nodes now erase the data; see who has finished: tally erase "
-                 "--certificate OPERATION\n";
+                 "TABLE KEY --certificate OPERATION\n";
   return done;
 }
 
 // --- certificate
 
-result<json::value> certificate_from(const erase_options& options, const trust_anchor& anchor) {
-  if (!operation_id::from_hex(options.certificate))
-    return make_error(errc::bad_config, "the operation id " + options.certificate.substr(0, 80)
-                                            + " is not 32 hexadecimal characters");
-  TALLYMESH_TRY(const auto at, find_gateway(options.where));
-  http_client client(at.target);
+result<json::value> certificate_from(http_client& client, const erase_options& options,
+                                     const trust_anchor& anchor) {
   const auto of_it = where_text({{"id", options.certificate}});
   TALLYMESH_TRY(const auto orders, list_table(client, "erasure.erasures", of_it));
   if (std::any_of(orders.begin(), orders.end(),
@@ -57,6 +54,28 @@ result<json::value> certificate_from(const erase_options& options, const trust_a
   if (!attestations) return attestations.error();
   TALLYMESH_TRY(const auto members, fetch_signers(client, orders, anchor.mesh));
   return certificate_of(anchor, members, orders, *attestations);
+}
+
+/// The node could answer with another operation, or could have ordered another erasure under
+/// this id.
+result<void> check_answer(http_client& client, const std::vector<proven_erasure>& all,
+                          const erase_options& options) {
+  if (all[0].what.id != operation_id::from_hex(options.certificate))
+    return wrong_answer("its certificate is for operation " + all[0].what.id.hex());
+  if (options.table.empty()) return {};
+  std::optional<bytes> key;
+  if (!options.key.empty()) {
+    TALLYMESH_TRY(const auto name, table_name::from_text(options.table));
+    TALLYMESH_TRY(const auto contract, contract_in_force(client, name.contract));
+    const auto* table = contract.find_table(name.table);
+    if (table == nullptr)
+      return make_error(errc::bad_config, "there is no table " + options.table);
+    TALLYMESH_TRY(key, contracts::key_from_text(*table, table->key, key_parts(options.key)));
+  }
+  for (const auto& each : all)
+    if (each.what.table == options.table && (!key || each.what.key == *key)) return {};
+  return make_error(errc::conflict, "the certificate of this operation does not cover "
+                                        + options.table + (key ? " " + options.key : ""));
 }
 
 bool is_complete(const std::vector<proven_erasure>& all) {
@@ -104,9 +123,32 @@ void print(const std::vector<proven_erasure>& all) {
   }
 }
 
-exit_code show(const json::value& file, const trust_anchor& anchor, const invocation& args) {
-  const auto proven = check_certificate(file, anchor);
-  if (!proven) return report(proven.error());
+result<std::vector<proven_erasure>> fetch(const erase_options& options,
+                                          const trust_anchor& anchor) {
+  if (!operation_id::from_hex(options.certificate))
+    return make_error(errc::bad_config, "the operation id " + options.certificate.substr(0, 80)
+                                            + " is not 32 hexadecimal characters");
+  TALLYMESH_TRY(const auto at, find_gateway(options.where));
+  http_client client(at.target);
+  TALLYMESH_TRY(const auto file, certificate_from(client, options, anchor));
+  TALLYMESH_TRY(auto proven, check_certificate(file, anchor));
+  TALLYMESH_CHECK(check_answer(client, proven, options));
+  if (!options.to.empty())
+    TALLYMESH_CHECK(write_certificate(options.to, json::serialize(file) + "\n"));
+  return proven;
+}
+
+result<std::vector<proven_erasure>> verify_text(const std::string& text,
+                                                const trust_anchor& anchor) {
+  TALLYMESH_TRY(const auto file, parse_json(text));
+  // Parsing drops all but one of the members with the same name.
+  if (json::serialize(file) + "\n" != text)
+    return malformed_certificate("its text was changed");
+  return check_certificate(file, anchor);
+}
+
+exit_code show(const result<std::vector<proven_erasure>>& proven, const invocation& args) {
+  if (!proven) return report_absence(proven.error());
   if (args.json())
     print_json(as_json(*proven));
   else
@@ -114,37 +156,19 @@ exit_code show(const json::value& file, const trust_anchor& anchor, const invoca
   return is_complete(*proven) ? exit_code::ok : exit_code::differs;
 }
 
-exit_code run_certificate(const erase_options& options, const trust_anchor& anchor,
-                          const invocation& args) {
-  const auto file = certificate_from(options, anchor);
-  if (!file) return report_absence(file.error());
-  if (!options.to.empty())
-    if (const auto written = write_certificate(options.to, json::serialize(*file) + "\n");
-        !written)
-      return report(written.error());
-  return show(*file, anchor, args);
-}
-
-exit_code run_verify(const erase_options& options, const trust_anchor& anchor,
-                     const invocation& args) {
-  const auto text = read_certificate(options.verify);
-  if (!text) return report(text.error());
-  const auto file = parse_json(*text);
-  if (!file) return report(file.error());
-  return show(*file, anchor, args);
-}
-
 exit_code run_erase(const erase_options& options, const invocation& args) {
-  const int chosen =
-      !options.table.empty() + !options.certificate.empty() + !options.verify.empty();
-  if (chosen != 1)
+  const bool asks = !options.table.empty() || !options.certificate.empty();
+  if (asks == !options.verify.empty()
+      || (!options.certificate.empty() && !options.reason.empty()))
     return report(
-        make_error(errc::bad_config, "expected TABLE and KEY, or --certificate, or --verify"));
-  if (!options.table.empty()) return run_order(options, args);
+        make_error(errc::bad_config,
+                   "expected TABLE and KEY with --reason, or --certificate, or --verify"));
+  if (asks && options.certificate.empty()) return run_order(options, args);
   const auto anchor = load_anchor(options.where.mesh, options.epochs);
   if (!anchor) return report(anchor.error());
-  return options.verify.empty() ? run_certificate(options, *anchor, args)
-                                : run_verify(options, *anchor, args);
+  if (asks) return show(fetch(options, *anchor), args);
+  const auto text = read_certificate(options.verify);
+  return text ? show(verify_text(*text, *anchor), args) : report(text.error());
 }
 
 } // namespace
@@ -166,8 +190,9 @@ void add_erase(command& program) {
       "KEY", options->key,
       "Key of the row; separate its parts by commas, and write \\, for a comma");
   erase.option("--reason", options->reason, "Reason; stays on the chain permanently");
-  erase.option("--certificate", options->certificate,
-               "Show the certificate for this operation");
+  erase.option(
+      "--certificate", options->certificate,
+      "Show the certificate for this operation; it must cover TABLE and KEY, if given");
   erase.option("--to", options->to, "With --certificate: save it to this file");
   erase.option("--verify", options->verify,
                "Verify a certificate file with the genesis of --mesh");
