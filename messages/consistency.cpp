@@ -8,8 +8,9 @@ static digest digest_of(const certified_table& x) {
   return hash(digest_kind::consistency, encode(x));
 }
 
-digest salted_content(bytes_view salt, const digest& rows) {
-  return hash(digest_kind::consistency, {salt, rows.raw});
+digest salted_content(const signature& secret, std::string_view order, bytes_view salt,
+                      const digest& rows) {
+  return hash(digest_kind::consistency, {secret.raw, as_bytes(order), salt, rows.raw});
 }
 
 signed_item attest(const credentials& signer, const certified_table& x) {

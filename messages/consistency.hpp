@@ -17,16 +17,19 @@ struct certified_table {
   digest content;    ///< salted, so that nobody can test guesses of the rows
   std::string order; ///< the id of the operation that has ordered the certificate
   block_height order_height = 0;
+  digest salt_digest; ///< identifies the secret in `content`
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(table, height, block, time_ms, records, content, order, order_height);
+    a(table, height, block, time_ms, records, content, order, order_height, salt_digest);
   }
   bool operator==(const certified_table&) const = default;
 };
 
-/// The digest of all rows, with the salt of the certificate.
-digest salted_content(bytes_view salt, const digest& rows);
+/// The digest of all rows, for one order. The account that orders knows `salt`, but may not
+/// read erased rows and removed fields. So only nodes know `secret`.
+digest salted_content(const signature& secret, std::string_view order, bytes_view salt,
+                      const digest& rows);
 
 signed_item attest(const credentials& signer, const certified_table& x);
 /// `keys`: of any node of the mesh.

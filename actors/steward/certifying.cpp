@@ -179,7 +179,13 @@ private:
     }
     if (!x.sum.done) return {};
     TALLYMESH_TRY(const auto block, context.ledger->block(x.height));
-    const auto digests = covers_all ? x.all.to_json(block) : "";
+    // Not that of `block`: the account chooses this one, and handovers publish some signatures.
+    TALLYMESH_TRY(const auto ordered_in, context.ledger->block(x.order_height));
+    const auto& secret = ordered_in.block->signed_by;
+    const auto salt_digest = hash(digest_kind::record, secret.raw);
+    const auto digests = covers_all
+                             ? x.all.to_json(block)
+                             : fmt::format(R"({{"salt_digest":"{}"}})", salt_digest.hex());
     if (covers_all) {
       x.sum.records = x.all.records();
       x.sum.content = hash(digest_kind::table, as_bytes(digests));
@@ -189,18 +195,19 @@ private:
                                block.block->id,
                                block.block->content.time_ms,
                                x.sum.records,
-                               salted_content(x.salt, x.sum.content),
+                               salted_content(secret, x.id, x.salt, x.sum.content),
                                x.id,
-                               x.order_height};
+                               x.order_height,
+                               salt_digest};
     owed statement{.contract = "reconciliation",
                    .action = "attest",
                    .arguments = contracts::make_row(
                        {{"id", x.id},
+                        {"digests", digests},
                         {"records", static_cast<std::int64_t>(what.records)},
                         {"content", raw(what.content.raw)},
                         {"signature", raw(attest(x.signer, what).signed_by.raw)}}),
                    .purpose = "certificate " + x.id};
-    if (covers_all) put(statement.arguments, "digests", digests);
     statements_.emplace(x.id, std::move(statement));
     begun_.reset();
     return {};

@@ -12,7 +12,7 @@ local hash  = bytes{max=32, min=32}
 local count = int64{min=0}
 local signature = bytes{max=64, min=64}
 local values = text{max=4000} -- a JSON object of texts and nulls, by field; short, because erasing pays for it
-local digests = optional(text{max=65000}) -- of each table, if all were ordered; JSON
+local digests = optional(text{max=65000}) -- JSON: of the secret salt, and of each table if all were ordered
 local anyone = { "anyone" }
 local answer = one_of{"ours_is_wrong", "yours_is_wrong", "explained"} -- said by the answering node
 
@@ -44,8 +44,8 @@ return {
       fields = { subject = text{max=130, min=3}, row = hash, node = node, discrepancy = id, values = values },
       read   = {},
     },
-    -- Only the account that ordered a certificate sees the salt. It may read the whole table, so it learns
-    -- nothing from the digest. Without the salt, nobody can test guesses of rows.
+    -- Only the account that ordered a certificate sees the salt. Nodes add a secret one, so that this account
+    -- cannot test guesses of erased rows or removed fields either.
     certificates = {
       key    = { "id" },
       fields = { id = id, subject = text{max=130, min=3}, height = int64{min=1}, salt = hash,

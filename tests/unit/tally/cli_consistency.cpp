@@ -16,7 +16,7 @@ struct four_nodes : signing_mesh {
   certified_table what;
 
   four_nodes() : signing_mesh(4) {
-    what = {"shop.orders", 17, {}, 1'000'000, 5, {}, "1", 18};
+    what = {"shop.orders", 17, {}, 1'000'000, 5, {}, "1", 18, {}};
     what.block.raw[3] = 3;
     what.content.raw[4] = 4;
   }
@@ -28,6 +28,7 @@ struct four_nodes : signing_mesh {
             {"by", name_of(node)},
             {"records", x.records},
             {"content", x.content.hex()},
+            {"digests", json::serialize(json::object{{"salt_digest", x.salt_digest.hex()}})},
             {"signature", to_hex(attest(keys, x).signed_by.raw)}};
   }
   std::string certificate(const std::vector<std::uint8_t>& nodes) const {
@@ -68,6 +69,16 @@ BOOST_AUTO_TEST_CASE(a_certificate_names_who_agrees_who_differs_and_who_has_not_
   BOOST_TEST(!read->is_quorum());
   BOOST_TEST(check_consistency(certificate({0, 2, 3}), anchor())->is_quorum());
   BOOST_TEST(refusal_of(certificate({})) == "not_found");
+}
+
+BOOST_AUTO_TEST_CASE(a_node_with_another_secret_is_not_said_to_differ) {
+  auto other = what;
+  other.salt_digest.raw[0] = other.content.raw[0] = 1;
+  const auto file = consistency_certificate(what, {row(0, other), row(1, what), row(2, what)},
+                                            members(), anchor());
+  const auto read = check_consistency(file.value(), anchor()).value();
+  BOOST_TEST(read.differ.empty());
+  BOOST_TEST((read.incomparable == std::vector<std::string>{"a"}));
 }
 
 BOOST_AUTO_TEST_CASE(a_certificate_with_one_changed_byte_is_invalid) {

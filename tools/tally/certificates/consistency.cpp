@@ -27,6 +27,7 @@ std::string written(const certified_table& of, const std::vector<statement>& all
     nodes.push_back({{"node", asked.nodes[i].name},
                      {"records", next->what.records},
                      {"digest", next->what.content.hex()},
+                     {"salt_digest", next->what.salt_digest.hex()},
                      {"signature", to_hex(next->by.signed_by.raw)}});
     ++next;
   }
@@ -60,6 +61,7 @@ result<statement> statement_of(certified_table of, const json::value& node,
                                const signer_list& asked) {
   TALLYMESH_TRY(const auto by, asked.signer_at(node));
   TALLYMESH_TRY(of.content, digest_at(node, "digest"));
+  TALLYMESH_TRY(of.salt_digest, digest_at(node, "salt_digest"));
   of.records = static_cast<std::uint64_t>(number_at(node, "records"));
   return statement{std::move(of), by};
 }
@@ -97,9 +99,10 @@ result<proven_consistency> compare(certified_table heading, std::vector<statemen
   for (std::size_t i = 0; i < asked.nodes.size(); ++i) {
     const auto found = std::find_if(all.begin(), all.end(),
                                     [&](const statement& each) { return each.by.place == i; });
-    auto& group = found == all.end()        ? out.missing
-                  : found->what == out.what ? out.agreed
-                                            : out.differ;
+    auto& group = found == all.end()                                ? out.missing
+                  : found->what == out.what                         ? out.agreed
+                  : found->what.salt_digest == out.what.salt_digest ? out.differ
+                                                                    : out.incomparable;
     group.push_back(asked.nodes[i].name);
   }
   return out;
@@ -114,9 +117,12 @@ result<std::string> consistency_certificate(const certified_table& of,
   TALLYMESH_TRY(const auto asked, only_list(members, anchor));
   std::vector<statement> all;
   for (const auto& row : signatures) {
+    const auto digests = parse_json(text_at(row, "digests"));
+    if (!digests) continue;
     const json::value node{{"node", text_at(row, "by")},
                            {"records", number_at(row, "records")},
                            {"digest", text_at(row, "content")},
+                           {"salt_digest", text_at(*digests, "salt_digest")},
                            {"signature", text_at(row, "signature")}};
     auto read = statement_of(of, node, asked);
     if (read && check_statement(*read, asked)) all.push_back(std::move(*read));

@@ -19,6 +19,8 @@ struct proven_consistency {
   certified_table what;            ///< as most voters have it
   std::vector<std::string> agreed; ///< nodes, by their numbers
   std::vector<std::string> differ;
+  /// Have used another secret, because a faulty leader has signed its block twice.
+  std::vector<std::string> incomparable;
   std::vector<std::string> missing; ///< have not signed
   proof_basis basis;
   std::size_t voters_agreed = 0; ///< only proven ones

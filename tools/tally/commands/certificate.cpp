@@ -93,6 +93,7 @@ json::value as_json(const proven_consistency& x) {
                    {"digest", x.what.content.hex()},
                    {"agreed", names(x.agreed)},
                    {"differ", names(x.differ)},
+                   {"incomparable", names(x.incomparable)},
                    {"missing", names(x.missing)}};
   x.basis.add_to(out);
   return out;
@@ -110,6 +111,9 @@ void print(const proven_consistency& x) {
       {"agreed", names(x.agreed, colour::green)},
       {"differ", names(x.differ, colour::red)},
       {"not signed", names(x.missing, colour::yellow)}};
+  if (!x.incomparable.empty())
+    lines.push_back(
+        {"not comparable", joined(x.incomparable) + " used another salt; order it again"});
   x.basis.add_to(lines);
   print_table(std::cout, {{"what"}, {"value"}}, lines);
   std::cout << '\n'
