@@ -9,7 +9,10 @@ add_library(tallymesh_machines STATIC
   machines/mempool/fetcher.cpp
   machines/mempool/lane.cpp
   machines/mempool/machine.cpp
+  machines/mempool/quotas.cpp
   machines/mempool/submissions.cpp
+  machines/shares/budget.cpp
+  machines/shares/scheduler.cpp
   machines/steward/confirmations.cpp
   machines/steward/machine.cpp
 )

@@ -14,6 +14,14 @@ account_id author_of(const operation& what, node_index lane) {
   return {std::string(name), what.home.value_or(origin_of(what, lane))};
 }
 
+batch_header sealed_batch::header() const {
+  std::size_t signatures = 0;
+  for (const auto& each : content.operations)
+    signatures += each.signatures();
+  return {tip(),     content.parent, full_bytes, content.operations.size(),
+          signed_by, content.epoch,  signatures};
+}
+
 std::size_t id_hash::operator()(const operation_id& id, const account_id& author) const {
   constexpr std::size_t before_name = 4, most_words = before_name + limits::max_name_bytes;
   static const auto key = [] {

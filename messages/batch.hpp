@@ -74,6 +74,7 @@ struct batch_header {
   std::size_t operations = 0;
   signature signed_by; ///< of the lane's owner; needed as evidence (S18)
   std::uint32_t epoch = 0;
+  std::size_t signatures = 0; ///< of authors and vouchers, which execution may verify
   auto operator<=>(const batch_header&) const = default;
 };
 
@@ -98,10 +99,7 @@ struct sealed_batch {
   signed_item as_item() const {
     return {item_kind::batch, content.lane, content.seq, id, signed_by};
   }
-  batch_header header() const {
-    return {tip(),     content.parent, full_bytes, content.operations.size(),
-            signed_by, content.epoch};
-  }
+  batch_header header() const;
 };
 using batch_ptr = std::shared_ptr<const sealed_batch>;
 

@@ -64,6 +64,8 @@ struct operation {
   std::optional<erased_arguments> erased = {};
   std::optional<voucher> carried = {};
 
+  std::size_t signatures() const { return author_signature.has_value() + carried.has_value(); }
+
   template <class Archive>
   void serialize(Archive& a) {
     a(id, contract, action, author, valid_until_ms, author_signature, home, carried,

@@ -136,8 +136,9 @@ static bytes group_digests(const std::vector<Part>& parts) {
 }
 
 digest execution_digest(const execution& x) {
-  return hash(digest_kind::execution, {encode_all(x.height, x.block, x.time_ms, x.previous),
-                                       group_digests(x.receipts), group_digests(x.changes)});
+  return hash(digest_kind::execution,
+              {encode_all(x.height, x.block, x.time_ms, x.previous, x.usage, x.resume_after_ms),
+               group_digests(x.receipts), group_digests(x.changes)});
 }
 
 digest genesis_execution(const digest& chain) {
@@ -148,5 +149,6 @@ TALLYMESH_ENCODING(receipt);
 TALLYMESH_ENCODING(change);
 TALLYMESH_ENCODING(change_place);
 TALLYMESH_ENCODING(execution);
+TALLYMESH_ENCODING(node_usage);
 
 } // namespace tallymesh

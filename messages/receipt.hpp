@@ -3,7 +3,7 @@
 #pragma once
 
 #include "messages/base/shared_bytes.hpp"
-#include "messages/batch.hpp"
+#include "messages/usage.hpp"
 
 namespace tallymesh {
 
@@ -76,9 +76,10 @@ struct event {
 struct receipt {
   operation_id id;
   block_height height = 0;
-  std::uint32_t position = 0; ///< of the operation in its block, from 0
-  node_index lane = 0;        ///< lane of its batch
-  std::uint64_t seq = 0;      ///< number of its batch
+  /// Of the operation in its block, from 0. Deferred operations (S33) follow the ordered ones.
+  std::uint32_t position = 0;
+  node_index lane = 0;   ///< lane of its batch
+  std::uint64_t seq = 0; ///< number of its batch
   account_id author;
   digest request; ///< request_digest of the operation
   outcome result{};
@@ -153,11 +154,14 @@ struct execution {
   std::int64_t time_ms = 0;
   std::vector<receipt> receipts;
   std::vector<change> changes;
-  digest previous; ///< execution digest of height - 1
+  digest previous;                    ///< execution digest of height - 1
+  std::vector<node_usage> usage = {}; ///< of the nodes that were active in this block, by node
+  /// When another block can run a deferred operation; none if no operation is deferred.
+  std::optional<std::int64_t> resume_after_ms = {};
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(height, block, time_ms, receipts, changes, previous);
+    a(height, block, time_ms, receipts, changes, previous, usage, resume_after_ms);
   }
 };
 

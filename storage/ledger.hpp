@@ -195,6 +195,8 @@ public:
   result<fetched_range> range(block_height from, std::size_t max_blocks,
                               std::size_t max_bytes) const;
 
+  /// The newest record of each node that has one, by node.
+  result<std::vector<node_usage>> usage() const;
   /// Of all epochs that have ended, oldest first.
   result<std::vector<handover>> handovers() const;
 

@@ -134,6 +134,11 @@ void appender::put_block(const ledger_commit& x, bytes_view packed) {
               seal_record(finalization_kind, key, encode(*x.finalization)));
   at.append(part_key(height, block_part::block), seal_record(block_kind, key, encode(record)));
   if (x.handover) t_.put(epochs, key, seal_record(handover_kind, key, encode(*x.handover)));
+  for (const auto& each : x.result->usage) {
+    bytes node;
+    put_integer(node, each.node);
+    t_.put(usage, node, seal_record(usage_kind, node, encode(each)));
+  }
 }
 
 table_record& appender::table(const std::string& name) {

@@ -330,7 +330,7 @@ result<std::unique_ptr<ledger>> ledger::open(const std::filesystem::path& direct
   environment::description about;
   about.store = "ledger";
   about.databases = {"blocks", "operations", "rows",    "indexes", "tables",
-                     "hidden", "erasing",    "changed", "epochs"};
+                     "hidden", "erasing",    "changed", "epochs",  "usage"};
   about.chain = domain.chain;
   about.sync_every_commit = how == durability::synced;
   TALLYMESH_TRY(auto env, environment::open(directory, std::move(about)));
@@ -401,6 +401,17 @@ result<std::vector<handover>> ledger::handovers() const {
     cursor at(t, epochs);
     for (bool more = at.seek({}); more; more = at.next())
       all.push_back(to_handover(at.key(), at.value()));
+    return all;
+  });
+}
+
+result<std::vector<node_usage>> ledger::usage() const {
+  return env_->read([&](const read_transaction& t) {
+    std::vector<node_usage> all;
+    cursor at(t, ledger_records::usage);
+    for (bool more = at.seek({}); more; more = at.next())
+      all.push_back(decode_record<node_usage>(usage_kind, at.key(),
+                                              open_record(usage_kind, at.key(), at.value())));
     return all;
   });
 }

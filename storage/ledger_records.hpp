@@ -14,7 +14,7 @@ extern template result<handover> decode<handover>(bytes_view);
 namespace tallymesh::storage::ledger_records {
 
 constexpr database blocks = 0, operations = 1, rows = 2, indexes = 3, tables = 4, hidden = 5,
-                   erasing = 6, changed = 7, epochs = 8;
+                   erasing = 6, changed = 7, epochs = 8, usage = 9;
 /// The records of a height are neighbours in `blocks`, so that a small block changes few pages.
 enum class block_part : std::uint8_t { execution, finalization, block };
 inline bytes part_key(block_height height, block_part part) {
@@ -42,6 +42,7 @@ inline bytes operation_key(const operation_id& id, const account_id& author) {
   return key;
 }
 inline constexpr record_kind operation_kind{"ledger", "operation", hex_name};
+inline constexpr record_kind usage_kind{"ledger", "usage", hex_name};
 inline constexpr record_kind row_kind{"ledger", "row", hex_name};
 std::string table_name_of(bytes_view key);
 inline constexpr record_kind table_kind{"ledger", "table", table_name_of};

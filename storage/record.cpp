@@ -108,7 +108,7 @@ bytes pack(const execution& x) {
   out(x.height, x.block, x.time_ms);
   add(x.receipts);
   add(x.changes);
-  out(x.previous);
+  out(x.previous, x.usage, x.resume_after_ms);
   out.raw(directory.written());
   bytes header;
   put_integer(header, static_cast<std::uint32_t>(x.receipts.size()));

@@ -37,6 +37,10 @@ recovered load(const node::context& context, const node::epoch_state& epoch) {
   from.tip.full_cut = with_all_lanes(from.tip.full_cut, epoch.nodes.lanes);
   from.observe_only = !epoch.has_key;
   from.sealed = context.sealed();
+  if (std::ranges::any_of(node::value_or_end(context.ledger->usage(), "consensus"),
+                          [](const node_usage& each) { return !each.backlog.empty(); }))
+    from.resume_after_ms =
+        node::value_or_end(context.ledger->execution_of(height), "consensus").resume_after_ms;
   context.votes->enter(epoch.nodes.epoch);
   from.records = node::value_or_end(context.votes->load(), "consensus");
   return from;

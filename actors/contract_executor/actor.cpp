@@ -66,6 +66,7 @@ struct actor_state {
   digest execution;
   std::vector<lane_tip> cut;
   contracts::engine runs;
+  shares::scheduler scheduler;
   contracts::contract_set_ptr rules; ///< in force after the last block executed
 
   // A block with erased arguments: its result is fetched from peers, and stored before the next
@@ -126,6 +127,15 @@ void begin_epoch(actor_state& state) {
   state.fetch.emplace((state.epoch->newest.voters.size() - 1) / 3 + 1);
 }
 
+/// All executed blocks must be stored.
+void load_scheduler(actor_state& state) {
+  const auto& context = *state.context;
+  state.scheduler = {node::value_or_end(context.ledger->usage(), "ledger"),
+                     [&](const lane_tip& tip) {
+                       return node::value_or_end(context.batches->get(tip), "batch store");
+                     }};
+}
+
 void begin(actor_state& state) {
   const auto& ledger = *state.context->ledger;
   check_books(ledger);
@@ -134,6 +144,7 @@ void begin(actor_state& state) {
   state.execution = head.execution;
   state.cut = std::move(head.full_cut);
   begin_epoch(state);
+  load_scheduler(state);
   state.hides_rows = node::value_or_end(ledger.hides_rows(), "ledger");
   state.rules =
       node::value_or_end(contracts::rules_in_force(state.context->executor.base(),
@@ -180,12 +191,16 @@ void execute(self_ptr self, const std::vector<batch_ptr>& batches) {
   std::exception_ptr raised; // `look` would report it as an error of the disk
   const auto read = state.context->ledger->look([&](const storage::ledger_view& stored) {
     const view_tables below(stored, ledger_failed);
-    const tables on{state.ahead, below,
+    const tables on{state.ahead,
+                    below,
                     [&](const account_id& author, const operation_id& id) {
                       return state.ahead_ids.contains(author, id)
                              || node::value_or_end(stored.executed(author, id), "ledger");
                     },
-                    state.runs, state.rules};
+                    state.runs,
+                    state.rules,
+                    nullptr,
+                    &state.scheduler};
     try {
       made = state.context->executor.execute(*final_block.block, batches, state.execution, on);
     } catch (...) {
@@ -207,6 +222,10 @@ void execute(self_ptr self, const std::vector<batch_ptr>& batches) {
 /// known.
 bool can_execute(const actor_state& state, const std::vector<batch_ptr>& batches) {
   if (state.fetched_unstored || state.hides_rows) return false;
+  if (state.scheduler.any_erased([&](const shares::deferred_operation& each) {
+        return !was_executed(state, each.author, each.what.id);
+      }))
+    return false;
   return std::all_of(batches.begin(), batches.end(), [&](const batch_ptr& each) {
     const auto& operations = each->content.operations;
     return each->erased == 0
@@ -285,6 +304,7 @@ void learn_stored(self_ptr self, block_height height) {
   state.stored = height;
   if (state.fetched_unstored && state.stored == state.height) {
     state.fetched_unstored = false;
+    load_scheduler(state);
     state.hides_rows = node::value_or_end(state.context->ledger->hides_rows(), "ledger");
   }
   execute_waiting(self);

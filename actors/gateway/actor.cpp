@@ -92,6 +92,7 @@ backend backend_of(self_ptr self) {
     return tokens->current()->account_of(hash, now, configs::credential::token).has_value();
   };
   x.comparisons = [context] { return context->comparisons.all(); };
+  x.usage = [context] { return context->usage.report(*context->mesh(), node::now().wall_ms); };
   x.expiries = [context] { return context->expiries.all(); };
   x.inspect = [own](report_function take) { caf::anon_send(own, std::move(take)); };
   x.is_replaying = [context] {

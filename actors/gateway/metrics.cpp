@@ -123,6 +123,33 @@ static void write_webhooks(metric_writer& out, const std::vector<webhooks::count
          });
 }
 
+static void write_usage(metric_writer& out, const std::vector<node::usage_report>& all) {
+  const auto by_node = [&](std::string_view name, std::string_view help, auto amount_of) {
+    out.family(name, "gauge", help);
+    for (const auto& each : all)
+      out.sample(name, std::to_string(std::invoke(amount_of, each)),
+                 "member=\"" + each.node + "\"");
+  };
+  const auto by_account = [&](std::string_view name, std::string_view help, auto rate) {
+    out.family(name, "gauge", help);
+    for (const auto& node : all)
+      for (const auto& each : node.accounts)
+        out.sample(name, std::to_string(each.recent.*rate),
+                   "member=\"" + node.node + "\",account=\"" + each.name + "\"");
+  };
+  using report = node::usage_report;
+  by_node("budget_bytes", "What a node may add in a day.", &report::budget_bytes);
+  by_node("budget_left_bytes", "What it may add now.", &report::budget_left_bytes);
+  by_node("deferred_operations", "Ordered operations that wait for their share.",
+          &report::deferred);
+  by_account("account_gas_per_second",
+             "Average of a minute, for the ten busiest accounts of each node.",
+             &report::rates::gas_per_second);
+  by_account("account_bytes_per_second",
+             "Average of a minute, for the ten busiest accounts of each node.",
+             &report::rates::bytes_per_second);
+}
+
 static void write_expiries(metric_writer& out, const std::vector<node::expiry>& all) {
   const auto first = [&](bool of_certificate) -> std::uint64_t {
     for (const auto& each : all)
@@ -199,6 +226,7 @@ response service::metrics() const {
                  "code=\"" + std::to_string(i) + "\"");
   write_webhooks(out, webhooks_.look());
   if (node_.comparisons) write_comparisons(out, node_.comparisons());
+  write_usage(out, node_.usage());
   if (node_.expiries) write_expiries(out, node_.expiries());
   out.gauge("resident_bytes", resident_bytes(), "Resident memory of the process.");
   out.family("cpu_seconds_total", "counter", "Processor time used by the process.");

@@ -285,6 +285,8 @@ response service::read(const admitted& what) {
     return read_changes(from);
   case resource::access:
     return read_access(from);
+  case resource::usage:
+    return read_usage(from);
   case resource::epochs:
     return read_epochs(from);
   case resource::blocks:

@@ -24,6 +24,18 @@ static refusal refusal_of(admission why, const operation_id& id) {
                                         "another node");
   case admission::retired:
     return refuse_as(errc::unavailable, "this node has left the mesh; use another node");
+  case admission::deferred:
+    return refuse_as(errc::overloaded,
+                     "earlier operations of this account still wait for their "
+                     "share of execution; try again later");
+  case admission::over_budget:
+    return refuse_as(errc::overloaded,
+                     "this account has used its share of the bytes that its node may add in a "
+                     "day; try again later, or see `tally usage`");
+  case admission::over_limit:
+    return refuse_as(errc::overloaded,
+                     "this account has reached a limit that its administrators "
+                     "have set; try again later, or see `tally account limit`");
   default:
     return refuse_as(errc::overloaded, "the node is busy; try again later");
   }

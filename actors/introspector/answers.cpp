@@ -119,6 +119,29 @@ static value_list expiring(const node::context& context) {
   return out;
 }
 
+value_list usage(const node::context& context) {
+  value_list nodes;
+  for (const auto& node : context.usage.report(*context.mesh(), node::now().wall_ms)) {
+    value_list accounts;
+    for (const auto& account : node.accounts) {
+      value_map each;
+      put(each, "account", account.name + "@" + node.node);
+      put(each, "gas_per_second", number(account.recent.gas_per_second));
+      put(each, "bytes_per_second", number(account.recent.bytes_per_second));
+      put(each, "deferred", number(account.deferred));
+      accounts.emplace_back(std::move(each));
+    }
+    value_map each;
+    put(each, "node", node.node);
+    put(each, "bytes_per_day", number(node.budget_bytes));
+    put(each, "budget_left_bytes", number(node.budget_left_bytes));
+    put(each, "deferred", number(node.deferred));
+    put(each, "accounts", std::move(accounts));
+    nodes.emplace_back(std::move(each));
+  }
+  return nodes;
+}
+
 value_map tree(const node::context& context) {
   value_map out;
   const auto board = context.board.look();
@@ -132,6 +155,7 @@ value_map tree(const node::context& context) {
   put(out, "observing_why", board.observing);
   put(out, "clock", board.clock);
   put(out, "expiring", expiring(context));
+  put(out, "usage", usage(context));
   value_list contradicting;
   for (const auto& each : context.evidence->culprits())
     contradicting.emplace_back(each);

@@ -51,16 +51,25 @@ void flush(self_ptr self) {
     node::end_process(stored.error(), "ledger");
   const auto& wired = *state.wired;
   const auto rules_before = state.context->in_force.look();
-  // Before the receipts, so that the next operation of a client finds the lane idle.
-  self->send(wired.core.mempool, mempool::cut_finalized{commits.back().full_cut});
+  std::vector<std::optional<digest>> sealed; // after each block
+  mempool::cut_finalized finalized{commits.back().full_cut};
   for (const auto& each : commits) {
-    const auto height = each.result->height;
     // Before the others are notified, because they will look up the contracts.
-    state.context->in_force.stored(height);
+    state.context->in_force.stored(each.result->height);
+    sealed.push_back(state.context->sealed());
+    std::ranges::copy(each.result->usage, std::back_inserter(finalized.usage));
+  }
+  finalized.mesh = state.context->mesh();
+  state.context->usage.update(finalized.usage);
+  // Before the receipts, so that the next operation of a client finds the lane idle.
+  self->send(wired.core.mempool, std::move(finalized));
+  for (std::size_t i = 0; i < commits.size(); ++i) {
+    const auto& each = commits[i];
+    const auto height = each.result->height;
     state.context->board.executed(height, each.result->time_ms, each.result->receipts.size());
     if (!each.handover)
-      self->send(wired.core.consensus,
-                 consensus::executed{height, each.execution, state.context->sealed()});
+      self->send(wired.core.consensus, consensus::executed{height, each.execution, sealed[i],
+                                                           each.result->resume_after_ms});
     self->send(wired.gateway, node::execution_ptr(each.result));
     self->send(wired.steward, node::execution_ptr(each.result));
     spdlog::debug("height {}: {} operations, {} changes", height, each.result->receipts.size(),

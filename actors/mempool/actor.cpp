@@ -43,6 +43,8 @@ recovered load(const node::context& context, const settings& chosen, bool has_ke
                  !has_key                    ? lane_trust::lost
                  : context.own_lane_in_doubt ? lane_trust::unsure
                                              : lane_trust::known};
+  from.usage = node::value_or_end(context.ledger->usage(), "mempool");
+  from.mesh = context.mesh();
   from.stored = node::value_or_end(store.headers_after(from.final_cut), "mempool");
   const auto old = replace_void_batches(from, chosen, [&](const lane_tip& x) {
     return node::value_or_end(store.get(x), "batch store");

@@ -10,6 +10,7 @@ add_library(tallymesh_runtime STATIC
   limited_log.cpp
   recovery.cpp
   switchboard.cpp
+  usage_board.cpp
   vote_keys.cpp
 )
 tallymesh_warm_target(tallymesh_runtime)

@@ -288,6 +288,8 @@ result<context_ptr> open_context(configs::node_config config, const start_listen
                                                             end_process(why, "ledger");
                                                           })));
   made->in_force.begin(std::move(rules));
+  TALLYMESH_TRY(const auto usage, made->ledger->usage());
+  made->usage.update(usage);
   TALLYMESH_CHECK(enter_epoch(*made));
   if (!votes.lost.empty() && made->epoch()->newest.find(config.self)) {
     spdlog::log(

@@ -13,6 +13,7 @@
 #include "actors/runtime/expiries.hpp"
 #include "actors/runtime/mesh_clock.hpp"
 #include "actors/runtime/status.hpp"
+#include "actors/runtime/usage_board.hpp"
 #include "actors/runtime/vote_keys.hpp"
 #include "configs/node_config.hpp"
 #include "configs/tokens.hpp"
@@ -122,6 +123,7 @@ struct context {
   child_board children{};
   comparison_board comparisons{};
   expiry_board expiries{};
+  usage_board usage{};
   /// Whether peers may have batches of this node's lane that its own disk lacks (S16.5).
   std::atomic<bool> own_lane_in_doubt = true;
   std::atomic<bool> is_recovering = false; ///< see recovery.hpp
@@ -134,6 +136,11 @@ struct context {
   node_index self() const { return config.self; }
   const configs::genesis& genesis() const { return config.mesh; }
   epoch_ptr epoch() const { return epochs.look(); }
+  /// As the stored tables have it.
+  std::shared_ptr<const contracts::mesh_facts> mesh() const {
+    const auto rules = in_force.look();
+    return {rules, &rules->mesh()};
+  }
   /// The next roster, once the stored tables have it (S21).
   std::optional<digest> sealed() const;
   // By the tables. While this node catches up, they can lack a node, even this one.

@@ -186,6 +186,17 @@ bool lacks_payloads(const past_block& x) {
                         [](const batch_ptr& each) { return each->erased > 0; });
 }
 
+/// Such a block has not run its operations in their order (S33).
+bool has_deferred(const past_block& x) {
+  std::size_t ordered = 0;
+  for (const auto& each : x.batches)
+    ordered += each->content.operations.size();
+  const auto& receipts = x.result.receipts;
+  return (!receipts.empty() && receipts.back().position >= ordered)
+         || std::ranges::any_of(x.result.usage,
+                                [](const auto& each) { return !each.backlog.empty(); });
+}
+
 /// Oldest first. Ends at the last change of contracts, accounts or nodes, since older blocks
 /// were executed under other rules, and at the last block with erased content, which cannot be
 /// executed again.
@@ -208,7 +219,7 @@ std::vector<past_block> recent_blocks(const storage::ledger_view& ledger,
     }
     if (operations > replayed_operations || size > replayed_bytes) break;
     past_block made{here.block, std::move(*batches), std::move(done)};
-    if (lacks_payloads(made)) break;
+    if (lacks_payloads(made) || has_deferred(made)) break;
     found.push_back(std::move(made));
     here = std::move(before);
   }

@@ -24,6 +24,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has work but finalizes no blocks"
           description: Run `tally shell --all -c why`.
+      - alert: TallymeshBudgetLow
+        expr: tallymesh_budget_left_bytes < tallymesh_budget_bytes / 10
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.member }} has used nine tenths of its daily budget"
+          description: Run `tally usage`. A quorum can raise it with `tally node budget`.
       - alert: TallymeshPeerDown
         expr: tallymesh_peers - tallymesh_peers_up > 0
         for: 5m

@@ -8,6 +8,10 @@ namespace tallymesh::contracts::accounts {
 
 namespace {
 
+constexpr std::pair<const char*, std::optional<std::uint64_t> account_limits::*>
+    limit_fields[] = {{"bytes_per_day", &account_limits::bytes_per_day},
+                      {"gas_per_second", &account_limits::gas_per_second}};
+
 refusal refused(std::string_view code) { return refuse(outcome::refused_by_contract, code); }
 
 /// The node whose accounts the author may change.
@@ -51,6 +55,10 @@ checked<void> store(transaction& tx, node_index home, const std::string& name, a
   // Null removes the former value.
   put(row, "admitted", admitted.empty() ? value() : value(std::move(admitted)));
   put(row, "key", x.key ? value(bytes(x.key->raw.begin(), x.key->raw.end())) : value());
+  for (const auto& [field, limit] : limit_fields) {
+    const auto amount = x.limits.*limit;
+    put(row, field, amount ? value(static_cast<std::int64_t>(*amount)) : value());
+  }
   TALLYMESH_CHECK(tx.put("mesh.accounts", row));
   mesh.put_account(home, name, std::move(x));
   if (!has_administrator(*mesh.nodes[home].accounts)) return refused("last_administrator");
@@ -95,6 +103,11 @@ checked<void> change(transaction& tx, const value_map& given) {
     next.admitted.insert(node);
   }
   next.admitted.erase(text_in(given, "dismiss"));
+  for (const auto& [field, limit] : limit_fields) {
+    if (find(given, field) == nullptr) continue;
+    next.limits.*limit = number_in(given, field);
+    if (next.limits.*limit == 0u) (next.limits.*limit).reset();
+  }
   return store(tx, home, name, std::move(next));
 }
 

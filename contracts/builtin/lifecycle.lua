@@ -12,6 +12,8 @@ local tier    = one_of{"level1", "level2", "level3", "service"}
 local epoch   = int64{min=0}
 local voters  = text{max=8448, min=1} -- names, separated by commas
 local proof   = bytes{max=64, min=64}
+local budget  = int64{min=1048576, max=1125899906842624} -- bytes: 1 MiB to 1 PiB
+local limit   = int64{min=0, max=1125899906842624}
 local source  = text{max=196608, min=1}
 
 return {
@@ -89,6 +91,7 @@ return {
     accounts = {
       key    = { "node", "name" },
       fields = { node = name, name = name, admin = bool, active = bool, key = optional(digest),
+                 bytes_per_day = optional(limit), gas_per_second = optional(limit),
                  admitted = optional(parties) }, -- nodes that also accept its operations
       read   = anyone,
     },
@@ -103,6 +106,7 @@ return {
                  rekeyed = optional(bool),    -- its vote key is older than its link key
                  rekeyed_ms = optional(int64), -- its votes up to this time do not count
                  asked_ms = optional(int64),  -- when its offer alone last caused an epoch
+                 bytes_per_day = optional(budget), -- none: the default
                  last_epoch = optional(epoch) },
       read   = anyone,
     },
@@ -150,6 +154,8 @@ return {
       params = { name = name, link_key = digest, address = optional(address) } },
     move_node = { may = anyone, doc = "Change the address of one's node, or vote on that of another.",
       params = { name = name, address = address } },
+    set_budget = { may = anyone, doc = "Vote on the bytes that a node may add in a day; `*` is all nodes.",
+      params = { name = name, bytes_per_day = budget } },
     upgrade_vm = { may = anyone, doc = "Vote for the VM of the next epoch.",
       params = { version = name, prices = digest } },
     ready = { may = anyone, doc = "Offer a vote key for the next epoch; by nodes only.",
@@ -163,7 +169,8 @@ return {
       params = { name = name, admin = optional(bool), key = optional(digest) } },
     change_account = { may = anyone, doc = "Change an account of one's node; for its administrators.",
       params = { name = name, admin = optional(bool), active = optional(bool),
-                 key = optional(digest), admit = optional(name), dismiss = optional(name) } },
+                 key = optional(digest), admit = optional(name), dismiss = optional(name),
+                 bytes_per_day = optional(limit), gas_per_second = optional(limit) } }, -- 0: none
     propose = { may = anyone, doc = "Propose a contract, or its next version.",
       params = { source = source, reason = optional(why) } },
     roll_back = { may = anyone, doc = "Propose to go back to a source that was in force.",

@@ -187,6 +187,21 @@ checked<void> move_node(transaction& tx, mesh_facts mesh, const value_map& given
   return set_mesh(tx, std::move(mesh));
 }
 
+checked<void> set_budget(transaction& tx, mesh_facts mesh, const value_map& given) {
+  const auto wanted = static_cast<std::uint64_t>(number_in(given, "bytes_per_day"));
+  std::span<member> subjects = mesh.nodes;
+  if (text_in(given, "name") != "*") {
+    TALLYMESH_TRY(const auto subject, subject_of(mesh, given));
+    subjects = {subject, 1};
+  }
+  bool changed = false;
+  for (auto& each : subjects)
+    if (each.role != node_role::retired)
+      changed = std::exchange(each.bytes_per_day, wanted) != wanted || changed;
+  if (!changed) return refused("same_budget");
+  return set_mesh(tx, std::move(mesh));
+}
+
 /// The result must not depend on whether this program carries the VM.
 checked<void> upgrade_vm(transaction& tx, mesh_facts mesh, const value_map& given) {
   const vm_id wanted{text_in(given, "version"), raw_in<digest>(given, "prices")};
@@ -201,7 +216,8 @@ checked<void> upgrade_vm(transaction& tx, mesh_facts mesh, const value_map& give
 using decision = checked<void> (*)(transaction&, mesh_facts, const value_map&);
 constexpr std::pair<std::string_view, decision> decisions[] = {
     {"add_node", add_node},     {"remove_node", remove_node}, {"keep_node", keep_node},
-    {"rekey_node", rekey_node}, {"move_node", move_node},     {"upgrade_vm", upgrade_vm}};
+    {"rekey_node", rekey_node}, {"move_node", move_node},     {"upgrade_vm", upgrade_vm},
+    {"set_budget", set_budget}};
 
 // --- votes
 

@@ -64,6 +64,10 @@ static checked<void> store_member(transaction& tx, node_index number,
                 {"role", std::string(to_string(x.role))},
                 {"tier", std::string(to_string(x.at))}});
   put(row, "offered", x.offered ? raw_value(*x.offered) : value()); // null removes it
+  put(row, "bytes_per_day",
+      x.bytes_per_day == default_bytes_per_day
+          ? value()
+          : value(static_cast<std::int64_t>(x.bytes_per_day)));
   return tx.put(members_table, row);
 }
 
@@ -86,7 +90,7 @@ checked<void> set_mesh(transaction& tx, mesh_facts next) {
   if (vm >= gas_table::priced_nodes)
     TALLYMESH_CHECK(tx.charge(prices.visited * next.nodes.size()));
   const auto state_of = [](const mesh_facts::node& x) {
-    return std::tie(x.role, x.address, x.link_key, x.offered);
+    return std::tie(x.role, x.address, x.link_key, x.offered, x.bytes_per_day);
   };
   for (node_index i = 0; i < next.nodes.size(); ++i)
     if (i >= now.nodes.size() || state_of(now.nodes[i]) != state_of(next.nodes[i]))
@@ -121,6 +125,7 @@ static void read_member(mesh_facts& mesh, const value_map& row) {
   x.link_key = raw_in<public_key>(row, "link_key");
   if (find(row, "offered")) x.offered = raw_in<public_key>(row, "offered");
   x.last_epoch = static_cast<std::uint32_t>(number_in(row, "last_epoch"));
+  if (find(row, "bytes_per_day")) x.bytes_per_day = number_in(row, "bytes_per_day");
 }
 
 bool read_members(mesh_facts& mesh, const table_source& tables) {

@@ -14,6 +14,15 @@ namespace tallymesh::contracts {
 /// The account that a node's own software uses. It has no token.
 constexpr std::string_view node_account = "node";
 
+/// The budget of a node until a quorum sets another one (S34).
+constexpr std::uint64_t default_bytes_per_day = std::uint64_t{16} << 30;
+
+/// Set by the administrators of the account's node, and enforced by that node.
+struct account_limits {
+  std::optional<std::uint64_t> bytes_per_day, gas_per_second;
+  bool operator==(const account_limits&) const = default;
+};
+
 /// A person or a program. Accounts are never removed, so that a name is never used again: a
 /// successor would inherit its rights and rows.
 struct account {
@@ -21,6 +30,7 @@ struct account {
   bool is_admin = false;                       ///< may add and change accounts of its node
   bool is_active = true;                       ///< false: it has no rights
   std::set<std::string, std::less<>> admitted; ///< other nodes that accept its operations
+  account_limits limits;
   bool operator==(const account&) const = default;
 };
 using account_map = std::map<std::string, account, std::less<>>;
@@ -49,6 +59,7 @@ struct mesh_facts {
     public_key link_key = {};
     std::optional<public_key> offered = {}; ///< its vote key for the next roster (S21)
     std::uint32_t last_epoch = 0; ///< in which a retired node voted; 0 if it never did
+    std::uint64_t bytes_per_day = default_bytes_per_day;
 
     bool votes() const { return role == node_role::voter || role == node_role::leaving; }
     /// Its accounts can act, and it confirms deliveries and erasures.
@@ -70,6 +81,10 @@ struct mesh_facts {
   /// only while `newest` is in force.
   bool seal_if_ready();
 
+  /// The default for a node that is not known yet.
+  std::uint64_t bytes_per_day(node_index number) const {
+    return number < nodes.size() ? nodes[number].bytes_per_day : default_bytes_per_day;
+  }
   std::optional<node_index> index_of(std::string_view node_name) const;
   /// Null if there is none, also for an unknown node.
   const account* find_account(node_index home, std::string_view name) const;

@@ -88,6 +88,7 @@ foreach(scenario under_load refusals organisations observer no_founders lost_dat
 endforeach()
 mesh_test(separate_hosts 300)
 mesh_test(twins 240)
+mesh_test(shares 300)
 mesh_test(unusable_files 120)
 mesh_test(install 300 ${CMAKE_SOURCE_DIR})
 set_tests_properties(end_to_end_install PROPERTIES SKIP_RETURN_CODE 77)

@@ -56,6 +56,44 @@ static std::optional<account_id> user_of_id(const operation& what, node_index la
   return author;
 }
 
+constexpr std::uint64_t model_bytes_per_day = std::uint64_t{1} << 41;
+
+std::shared_ptr<const contracts::mesh_facts> model_budgets() {
+  static const auto mesh = [] {
+    auto made = std::make_shared<contracts::mesh_facts>();
+    made->nodes.resize(limits::max_nodes);
+    for (auto& each : made->nodes)
+      each.bytes_per_day = model_bytes_per_day;
+    return made;
+  }();
+  return mesh;
+}
+
+/// By its digest, a tip leaves a small or a full backlog, or uses up the budget. Each block
+/// takes one entry from each backlog.
+static std::vector<node_usage> usage_after(std::vector<node_usage> usage, const block& next) {
+  for (auto& each : usage)
+    if (!each.backlog.empty()) each.backlog.pop_back();
+  for (const auto& tip : next.cut) {
+    for (node_index lane = usage.size(); lane <= tip.lane; ++lane)
+      usage.emplace_back().node = lane;
+    auto& own = usage[tip.lane];
+    const auto dice = tip.batch.raw[0] % 16;
+    if (dice < 3) own.backlog.assign(3, {tip, {}, dice == 0 ? 20'000u : 1u, 100});
+    if (dice != 3) continue;
+    own.time_ms = next.time_ms;
+    own.budget_used_bytes = model_bytes_per_day;
+    own.reserve_used_bytes = 2 * shares::reserve_bytes;
+  }
+  return usage;
+}
+
+std::optional<std::int64_t> ledger_entry::resume_after_ms() const {
+  const bool waits =
+      std::ranges::any_of(usage, [](const auto& x) { return !x.backlog.empty(); });
+  return waits ? std::optional<std::int64_t>(execution.raw[0]) : std::nullopt;
+}
+
 result<digest> model_disk::execute(const consensus::deliver& what) {
   const auto& block = what.block;
   const auto& closes = block->content.closes;
@@ -93,8 +131,10 @@ result<digest> model_disk::execute(const consensus::deliver& what) {
   const auto execution =
       hash(digest_kind::execution, {before.execution.raw, block->id.raw, ran});
   if (closes) voters_ = members_.facts.newest;
+  auto usage =
+      has_shares ? usage_after(before.usage, block->content) : std::vector<node_usage>();
   ledger_.push_back({block, with_all_lanes(what.full_cut, voters_.lanes), what.finalization,
-                     execution, std::move(ids), what.proof});
+                     execution, std::move(ids), what.proof, std::move(usage)});
   return execution;
 }
 
@@ -154,13 +194,16 @@ consensus::recovered model_disk::recover_agreement(node_index self) const {
   return {{last.block, last.cut, last.execution, last.finalization},
           in_order,
           !has_key(self),
-          sealed()};
+          sealed(),
+          last.resume_after_ms()};
 }
 
 mempool::recovered model_disk::recover_lanes(mempool::lane_trust own_lane) const {
   mempool::recovered found;
   found.final_cut = ledger_.back().cut;
   found.own_lane = own_lane;
+  found.usage = ledger_.back().usage;
+  found.mesh = model_budgets();
   for (const auto& batch : batches_)
     if (batch->content.seq > found.final_cut[batch->content.lane].seq)
       found.stored.push_back(batch->header());

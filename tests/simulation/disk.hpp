@@ -24,10 +24,18 @@ struct ledger_entry {
   digest execution;
   std::vector<operation_id> ran;
   std::optional<fetched_range> proof = {}; ///< of a closing block
+  std::vector<node_usage> usage = {};      ///< of all lanes, with strategy::shares
+
+  std::optional<std::int64_t> resume_after_ms() const;
 };
+
+/// Budgets that are refilled within seconds.
+std::shared_ptr<const contracts::mesh_facts> model_budgets();
 
 class model_disk {
 public:
+  bool has_shares = false; ///< strategy::shares
+
   explicit model_disk(const signing_domain& domain, std::uint16_t nodes);
 
   void commit(const std::vector<consensus::record>& records);

@@ -34,6 +34,7 @@ constexpr strategy_name strategy_names[] = {{strategy::all, "all"},
                                             {strategy::flood, "flood"},
                                             {strategy::treason, "treason"},
                                             {strategy::accuse, "accuse"},
+                                            {strategy::shares, "shares"},
                                             {strategy::epochs, "epochs"}};
 
 template <class Sealed>

@@ -87,6 +87,7 @@ bool world::all_final(const process& who, std::string* what) {
 std::string world::why_not_quiet() {
   if (now_us_ < untrue_until_us_ + untrue_starts_work_us)
     return "an attacker's word, or one from before healing, came just now";
+  if (longest_ledger().ledger().back().resume_after_ms()) return "operations stay deferred";
   const bool forked = std::ranges::any_of(
       processes_, [](const auto& x) { return x->honest() && x->running() && x->knows_fork(); });
   const auto settled_after_us = forked ? settle_with_fork_us : settle_us;

@@ -65,6 +65,7 @@ process::process(world& home, std::size_t id, node_index node, bool honest,
     : home_(home), id_(id), node_(node), honest_(honest), traits_(traits),
       agreement_settings_(std::move(agreement)), lanes_settings_(std::move(lanes)),
       disk_(home.domain(), home.nodes().size), chance_(mix(home.seed() ^ mix(1000 + id))) {
+  disk_.has_shares = home.has_shares();
   disk_.add_key(home.domain().epoch, quick_vote_key(node, 0));
   lanes_settings_.sign_voucher = [node](bytes_view x) { return quick_link_signature(node, x); };
 }
@@ -587,7 +588,9 @@ void process::execute() {
       return;
     }
     const auto height = next.block->content.height;
-    if (!next.proof) done.push_back({height, *executed, disk_.sealed()});
+    if (!next.proof)
+      done.push_back(
+          {height, *executed, disk_.sealed(), disk_.ledger().back().resume_after_ms()});
     if (honest_) checks().executed(node_, height, *executed, disk_.sealed());
     home_.block_stored(disk_);
   }
@@ -601,7 +604,8 @@ void process::execute() {
   if (life != life_) return;
   for (const auto& each : done)
     pass(agreement_event{each});
-  pass(lanes_event{mempool::cut_finalized{disk_.ledger().back().cut}});
+  pass(lanes_event{
+      mempool::cut_finalized{disk_.ledger().back().cut, disk_.ledger().back().usage}});
   if (disk_.ledger().back().proof) {
     disk_.destroy_old_keys(node_);
     switch_later(part::agreement);

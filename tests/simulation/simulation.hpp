@@ -106,6 +106,7 @@ enum bit : std::uint32_t {
   treason = 1 << 15,
   accuse = 1 << 16, ///< true evidence of forks in its own lane, forged evidence against others
   epochs = 1 << 17, ///< the voters change, and Byzantine nodes attack the handovers
+  shares = 1 << 18, ///< windows are small, and blocks leave backlogs and use up budgets
 };
 /// The default strategies from which a seed selects. Newer ones are not included, so that old
 /// seeds still give the same runs.

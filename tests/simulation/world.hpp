@@ -60,6 +60,7 @@ public:
   void post(node_index from, node_index to, const parcel_ptr& what, std::uint32_t epoch,
             bool promptly = false);
   void crashed(process& who);
+  bool has_shares() const { return (options_.strategies & strategy::shares) != 0; }
   void block_stored(const model_disk& at);
   void commit_happened();
 

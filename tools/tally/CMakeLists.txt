@@ -129,6 +129,7 @@ add_executable(tally
   commands/store.cpp
   commands/take.cpp
   commands/up_down.cpp
+  commands/usage.cpp
   commands/xml.cpp
   commands/webhook.cpp
 )

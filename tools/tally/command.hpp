@@ -91,6 +91,7 @@ void add_init(command& program);
 void add_processes(command& program); ///< up, down
 void add_backup(command& program);    ///< backup, restore
 void add_status(command& program);
+void add_usage(command& program);
 void add_compare(command& program);
 void add_store(command& program); ///< store, delete
 void add_upgrade(command& program);

@@ -214,7 +214,10 @@ bool loader::wait_before_resend(lane& mine, std::chrono::milliseconds pause, con
   std::unique_lock lock(mutex_);
   ++summary_.resent;
   if (!failure_ && clock::now() - mine.last_receipt > settings_.give_up_after) {
-    failure_ = make_error(why.code, why.context + "; gave up after "
+    const auto cause = mine.postponed_because.empty()
+                           ? why.context
+                           : mine.to.target.url() + ": " + mine.postponed_because;
+    failure_ = make_error(why.code, cause + "; gave up after "
                                         + std::to_string(settings_.give_up_after.count() / 1000)
                                         + " s without a receipt from " + mine.to.node
                                         + "; you can safely store the same file again");
@@ -258,6 +261,7 @@ void loader::account(lane& mine, chunk& rows, std::string_view answer) {
       const auto last = static_cast<std::uint64_t>(number_at(*parsed, "last_change"));
       if (settings_.exported_at > 0 && last > settings_.exported_at) ++summary_.outdated;
     } else if (status != "finalized") {
+      if (status == "refused") mine.postponed_because = text_at(*parsed, "detail");
       again.push_back(std::move(rows[at]));
       continue;
     } else {
@@ -280,6 +284,7 @@ void loader::account(lane& mine, chunk& rows, std::string_view answer) {
           static_cast<std::uint64_t>(std::max<std::int64_t>(0, number_at(*parsed, "height"))));
     }
     mine.last_receipt = clock::now();
+    mine.postponed_because.clear();
   }
   std::move(rows.begin() + static_cast<std::ptrdiff_t>(at), rows.end(),
             std::back_inserter(again));

@@ -92,6 +92,7 @@ private:
     std::deque<chunk> queue;
     std::size_t busy = 0; ///< chunks being sent
     clock::time_point last_receipt;
+    std::string postponed_because; ///< the last temporary refusal since then
   };
 
   void work(lane& mine);

@@ -61,6 +61,7 @@ int main(int argc, char** argv) {
     tally::add_upgrade(program);
     tally::add_backup(program);
     tally::add_status(program);
+    tally::add_usage(program);
     tally::add_compare(program);
     tally::add_console(program);
     tally::add_store(program);

@@ -3,6 +3,7 @@
 #include "messages/base/unicode.hpp"
 
 #include <algorithm>
+#include <charconv>
 #include <cstdio>
 #include <cstdlib>
 #include <ctime>
@@ -207,6 +208,33 @@ std::string joined(const std::vector<std::string>& names) {
   std::string text;
   for (const auto& each : names)
     (text += text.empty() ? "" : ", ") += each;
+  return text;
+}
+
+constexpr const char* byte_units[] = {"B", "KiB", "MiB", "GiB", "TiB", "PiB"};
+
+result<std::int64_t> bytes_in(std::string_view text) {
+  constexpr std::int64_t max_bytes = std::int64_t{1} << 50;
+  std::int64_t count = 0;
+  std::string_view unit(std::from_chars(text.begin(), text.end(), count).ptr, text.end());
+  if (unit.starts_with(' ')) unit.remove_prefix(1);
+  const auto known = std::ranges::find(byte_units, unit);
+  const auto shift = 10 * (known - std::begin(byte_units));
+  if (known != std::end(byte_units) && count > 0 && count <= max_bytes >> shift)
+    return count << shift;
+  return make_error(
+      errc::malformed,
+      "the size is " + printable(text.substr(0, 40))
+          + ", expected a whole number with B, KiB, MiB, GiB or TiB, such as 500MiB");
+}
+
+std::string bytes_text(std::int64_t x) {
+  auto size = static_cast<double>(x);
+  std::size_t unit = 0;
+  for (; size >= 1024 && unit + 1 < std::size(byte_units); size /= 1024)
+    ++unit;
+  char text[32];
+  std::snprintf(text, sizeof text, unit == 0 ? "%.0f %s" : "%.1f %s", size, byte_units[unit]);
   return text;
 }
 

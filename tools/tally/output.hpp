@@ -77,6 +77,10 @@ std::string csv_cell(std::string_view text, char separator = ',');
 std::string joined(const std::vector<std::string>& names);
 /// Formats 1234567 as "1,234,567".
 std::string grouped(std::uint64_t number);
+/// "1.5 MiB".
+std::string bytes_text(std::int64_t bytes);
+/// Reads a size such as "500MiB", from 1 B to 1 PiB. Errors: malformed.
+result<std::int64_t> bytes_in(std::string_view text);
 using text::duration_text;
 /// Formats milliseconds since 1970 as "2026-11-24 06:05:18" in local time; "-" for 0.
 std::string time_text(std::int64_t ms);

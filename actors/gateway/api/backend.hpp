@@ -8,6 +8,7 @@
 #include "actors/runtime/comparisons.hpp"
 #include "actors/runtime/expiries.hpp"
 #include "actors/runtime/status.hpp"
+#include "actors/runtime/usage_board.hpp"
 #include "configs/tokens.hpp"
 #include "configs/xml_config.hpp"
 #include "contracts/model/contract_set.hpp"
@@ -74,6 +75,9 @@ struct backend {
   /// The last result of each scheduled comparison. Optional.
   std::function<std::vector<node::comparison>()> comparisons = nullptr;
   std::function<std::vector<node::expiry>()> expiries{}; ///< as in expiry_board::all
+  std::function<std::vector<node::usage_report>()> usage = [] {
+    return std::vector<node::usage_report>();
+  };
 
   /// Asks the node's actors for their state. Must not block; calls back once, on any thread.
   std::function<void(report_function)> inspect = [](const auto& take) { take(nullptr); };

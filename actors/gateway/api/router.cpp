@@ -69,6 +69,7 @@ const std::vector<entry>& entries() {
       {"/v1/mesh", "GET", resource::mesh, {}},
       {"/v1/why", "GET", resource::why, {}},
       {"/v1/nodes", "GET", resource::nodes, {}},
+      {"/v1/usage", "GET", resource::usage, {}},
       {"/v1/epochs", "GET", resource::epochs, {"after", "limit"}},
       {"/v1/search", "GET", resource::search, {"q"}},
       {"/v1/lateness", "GET", resource::lateness, {"node"}},

@@ -43,6 +43,7 @@ enum class resource : std::uint8_t {
   why,
   nodes,
   epochs,
+  usage,
   search,
   lateness,
   row_deliveries,

@@ -63,9 +63,38 @@ response read_accounts(const reading_call& from) {
     out.key("admitted").begin_array();
     for (const auto& other : each.admitted)
       out.text(other);
-    out.end_array().end_object();
+    out.end_array();
+    if (each.limits.bytes_per_day) out.field("bytes_per_day", *each.limits.bytes_per_day);
+    if (each.limits.gas_per_second) out.field("gas_per_second", *each.limits.gas_per_second);
+    out.end_object();
   }
   out.end_array();
+  return json_answer(std::move(body));
+}
+
+response read_usage(const reading_call& call) {
+  std::string body;
+  json_out out(body);
+  const auto write_use = [&](const auto& user) {
+    out.field("gas_per_second", user.recent.gas_per_second);
+    out.field("bytes_per_second", user.recent.bytes_per_second)
+        .field("deferred", user.deferred);
+  };
+  out.begin_object().key("nodes").begin_array();
+  for (const auto& node : call.node.usage()) {
+    out.begin_object().field("node", node.node).field("bytes_per_day", node.budget_bytes);
+    out.field("budget_left_bytes", node.budget_left_bytes);
+    out.field("reserve_left_bytes", node.reserve_left_bytes);
+    write_use(node);
+    out.key("accounts").begin_array();
+    for (const auto& account : node.accounts) {
+      out.begin_object().field("account", account.name + "@" + node.node);
+      write_use(account);
+      out.end_object();
+    }
+    out.end_array().end_object();
+  }
+  out.end_array().end_object();
   return json_answer(std::move(body));
 }
 

@@ -113,6 +113,7 @@ response read_description(const reading_call& from);
 
 // chain.cpp
 response read_status(const reading_call& from);
+response read_usage(const reading_call& call);
 response read_epochs(const reading_call& from);
 response read_blocks(const reading_call& from);
 response read_block(const reading_call& from);

@@ -56,7 +56,7 @@ machine::machine(settings chosen, recovered from_storage)
     : settings_(std::move(chosen)), executed_(std::move(from_storage.tip)),
       peers_(std::max<std::size_t>(settings_.nodes.lanes, self() + 1)),
       available_(settings_.nodes.lanes), greeted_(settings_.nodes.size == 1),
-      sealed_(from_storage.sealed),
+      sealed_(from_storage.sealed), resume_after_ms_(from_storage.resume_after_ms),
       observe_only_(from_storage.observe_only || !settings_.nodes.votes(self())) {
   TALLYMESH_INVARIANT(executed_.block && executed_.full_cut.size() == settings_.nodes.lanes);
   if (executed_.block->content.closes) executed_.finalization.reset(); // S24: of the old voters
@@ -265,6 +265,8 @@ void machine::on(const executed& x) {
   }
   executed_.execution = x.execution;
   sealed_ = x.sealed;
+  resume_after_ms_ = x.resume_after_ms;
+  resume_ms_.reset();
   const auto& moved = executed_.block->content.cut;
   busy_lanes_ = moved.size() + lanes_beyond(executed_.full_cut) - lanes_beyond(moved);
   attest(x.height, x.execution, executed_.block->content.time_ms - before_ms);
@@ -737,8 +739,9 @@ bool machine::try_propose() {
     emit(cut_wanted{choice.block, parent->full_cut});
     return false;
   }
-  if (has_open_suffix(choice)
-      && now_.monotonic_ms >= entered_ms_ + settings_.delta_ms) { // S11 W2
+  const bool has_waited = now_.monotonic_ms >= entered_ms_ + settings_.delta_ms;
+  if ((has_open_suffix(choice) && has_waited) // S11 W2
+      || (must_resume(choice) && (has_waited || choice.block == executed_.block->id))) { // W3
     propose(choice, {});
     return true;
   }
@@ -1146,6 +1149,23 @@ bool machine::must_close(const parent_choice& choice) const {
   return sealed_ && parent != blocks_.end() && !ends_epoch(parent->second.block->content);
 }
 
+/// The clocks differ, so the wait ends at the earlier of two times: by the time of the block,
+/// and from now.
+void machine::plan_resume() {
+  if (!resume_after_ms_) return;
+  const auto age_ms =
+      std::max<std::int64_t>(now_.wall_ms - executed_.block->content.time_ms, 0);
+  resume_ms_ = now_.monotonic_ms + *std::exchange(resume_after_ms_, std::nullopt) - age_ms;
+}
+
+/// S11 W3.
+bool machine::must_resume(const parent_choice& choice) const {
+  const auto parent = blocks_.find(choice.block);
+  return resume_ms_ && now_.monotonic_ms >= *resume_ms_
+         && finalized_view_ <= executed_.block->content.view && parent != blocks_.end()
+         && !ends_epoch(parent->second.block->content);
+}
+
 bool machine::has_open_suffix(const parent_choice& choice) const {
   for (auto at = choice; at.view > finalized_view_;) {
     const auto held = blocks_.find(at.block);
@@ -1163,7 +1183,9 @@ void machine::measure_work() { // S11
     resolve_cut(*held);
   else
     want_block(parent.block, settings_.nodes.leader(parent.view));
-  if (!has_new_batches(parent) && !has_open_suffix(parent) && !must_close(parent))
+  plan_resume();
+  if (!has_new_batches(parent) && !has_open_suffix(parent) && !must_close(parent)
+      && !must_resume(parent))
     work_since_ms_.reset();
   else if (!work_since_ms_) {
     work_since_ms_ = now_.monotonic_ms;
@@ -1214,6 +1236,7 @@ void machine::schedule() {
   else if (behind_since_ms_ && final_chain_.size() < 2 * settings_.undelivered_blocks)
     consider(*behind_since_ms_ + settings_.delta_ms);
   if (attest_ms_) consider(*attest_ms_);
+  if (resume_ms_ && now_.monotonic_ms < *resume_ms_) consider(*resume_ms_);
   next = std::max(next, now_.monotonic_ms + 1);
   if (next == alarm_ms_) return;
   alarm_ms_ = next;

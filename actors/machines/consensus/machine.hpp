@@ -52,7 +52,8 @@ struct recovered {
   std::vector<record> records;
   /// The vote log is missing, damaged or old: never vote or propose with this key (S16.2).
   bool observe_only = false;
-  std::optional<digest> sealed = {}; ///< as in `executed`
+  std::optional<digest> sealed = {};                ///< as in `executed`
+  std::optional<std::int64_t> resume_after_ms = {}; ///< as in `executed`
 };
 
 // --- events
@@ -63,6 +64,8 @@ struct executed {
   block_height height = 0;
   digest execution;
   std::optional<digest> sealed = {}; ///< the next roster, once the tables have it (S21)
+  /// From the time of this block until another one can run a deferred operation (S33.5).
+  std::optional<std::int64_t> resume_after_ms = {};
 };
 
 /// `received` is a proposal, vote, certificate, status, fetch_block, fetched_block,
@@ -267,6 +270,8 @@ private:
   validity judge_closing(const block& content, const sealed_block& parent) const;
   /// False for the block from which this epoch started.
   bool ends_epoch(const block& x) const { return x.closes && x.epoch == settings_.nodes.epoch; }
+  bool must_resume(const parent_choice& choice) const;
+  void plan_resume();
   bool must_close(const parent_choice& parent) const;
   digest last_to_deliver(const digest& final_block);
   bool is_source(node_index peer) const;
@@ -369,6 +374,8 @@ private:
   std::optional<std::int64_t> behind_since_ms_;
   bool greeted_ = false;         ///< S16.3: by a quorum, since the start
   std::optional<digest> sealed_; ///< the next roster (S22)
+  /// S11 W3: as the executor has reported it, and then as a time of the monotonic clock.
+  std::optional<std::int64_t> resume_after_ms_, resume_ms_;
   std::vector<node_index> unknown_survivors_;
   std::optional<fetched_range>
       closed_; ///< the last block of the closing proof, and its finalization

@@ -45,35 +45,61 @@ public:
     std::size_t operations = 0;
     for (const auto& each : in_order)
       operations += each->content.operations.size();
+    if (on_.scheduler != nullptr) {
+      on_.scheduler->begin_block(made_.height, made_.time_ms, on_.rules->mesh());
+      operations += on_.scheduler->max_resumed();
+    }
     made_.receipts.reserve(operations); // `seen_` refers to them
     seen_.reserve(operations);
   }
 
   void run(const sealed_batch& sealed) {
-    const auto& from = sealed.content;
-    for (std::size_t i = 0; i < from.operations.size(); ++i) {
-      const auto& what = from.operations[i];
-      prefetch_operations(std::span(from.operations).subspan(i + 1));
+    const auto& operations = sealed.content.operations;
+    const auto lane = sealed.content.lane;
+    const auto overhead =
+        shares::batch_overhead_bytes / std::max<std::size_t>(operations.size(), 1);
+    std::uint64_t unpaid = sealed.full_bytes + shares::batch_overhead_bytes;
+    for (std::uint32_t i = 0; i < operations.size(); ++i) {
+      const auto& what = operations[i];
+      prefetch_operations(std::span(operations).subspan(i + 1));
       const auto position = position_++;
-      auto author = author_of(what, from.lane);
-      if (seen_.contains(author, what.id) || on_.executed(author, what.id)) continue;
-      // A receipt would let any node use up the ids of another node's accounts.
-      if (what.carried && !is_vouched(what)) continue; // S31.3
-      const auto origin = origin_of(what, from.lane);
-      if (author.home != origin && !may_forward(origin, author.home, what)) continue;
-      receipt answer{.id = what.id,
-                     .height = made_.height,
-                     .position = position,
-                     .lane = from.lane,
-                     .seq = from.seq,
-                     .author = std::move(author),
-                     .request = sealed.request_of(i)};
-      perform(what, answer);
-      seen_.add(made_.receipts.emplace_back(std::move(answer)));
+      auto author = author_of(what, lane);
+      if (was_executed(author, what.id) || !is_authentic(what, author.home, lane)) continue;
+      auto answer =
+          blank_receipt(what, std::move(author), position, sealed.tip(), sealed.request_of(i));
+      if (on_.scheduler == nullptr) {
+        perform(what, answer, gas_of_one());
+      } else if (in_force_->mesh().find_account(answer.author.home, what.author) == nullptr) {
+        perform(what, answer, gas_of_one());
+        unpaid += shares::receipt_bytes;
+      } else {
+        const shares::ordered_operation ordered{sealed, i};
+        const auto size = ordered.size_bytes() + overhead;
+        unpaid -= std::min<std::uint64_t>(unpaid, size);
+        if (!run_or_defer(ordered, answer, size)) continue;
+      }
+      keep(std::move(answer));
+    }
+    if (on_.scheduler != nullptr && unpaid > 0) on_.scheduler->charge_bytes({{}, lane}, unpaid);
+  }
+
+  /// S33.4.
+  void run_deferred() {
+    while (const auto* next = on_.scheduler->next()) {
+      auto answer =
+          blank_receipt(next->what, next->author, position_++, next->batch, next->request);
+      const bool is_new = !was_executed(next->author, next->what.id);
+      if (is_new && !run_metered(next->what, answer, shares::grant::full, 0)) return;
+      on_.scheduler->remove(*next, answer.gas);
+      if (is_new) keep(std::move(answer));
     }
   }
 
   executed_block finish() {
+    if (on_.scheduler != nullptr) {
+      run_deferred();
+      on_.scheduler->end_block(made_, in_force_->mesh());
+    }
     auto written = on_.newer.end_block();
     made_.changes = std::move(written.changes);
     TALLYMESH_INVARIANT(
@@ -82,8 +108,58 @@ public:
   }
 
 private:
+  bool was_executed(const account_id& author, const operation_id& id) const {
+    return seen_.contains(author, id) || on_.executed(author, id);
+  }
+
+  receipt blank_receipt(const operation& what, account_id author, std::uint32_t position,
+                        const lane_tip& batch, const digest& request) const {
+    return {.id = what.id,
+            .height = made_.height,
+            .position = position,
+            .lane = batch.lane,
+            .seq = batch.seq,
+            .author = std::move(author),
+            .request = request};
+  }
+
+  void keep(receipt answer) {
+    TALLYMESH_INVARIANT(made_.receipts.size() < made_.receipts.capacity());
+    seen_.add(made_.receipts.emplace_back(std::move(answer)));
+  }
+
+  /// S33.2. False if the operation is deferred.
+  bool run_or_defer(const shares::ordered_operation& ordered, receipt& answer,
+                    std::uint64_t size_bytes) {
+    const auto granted = on_.scheduler->grant_for(answer.author, ordered.what());
+    if (granted != shares::grant::none
+        && run_metered(ordered.what(), answer, granted, size_bytes))
+      return true;
+    on_.scheduler->charge_bytes(answer.author, size_bytes);
+    on_.scheduler->defer(answer.author, ordered);
+    return false;
+  }
+
+  /// False if the operation has changed nothing, and can succeed with more gas or in an emptier
+  /// block. Otherwise its author pays `size_bytes`, and what it has written.
+  bool run_metered(const operation& what, receipt& answer, shares::grant granted,
+                   std::uint64_t size_bytes) {
+    const bool is_full = granted == shares::grant::full;
+    const auto bytes_before = on_.newer.change_bytes();
+    perform(what, answer, is_full ? contracts::default_operation_gas : shares::base_gas);
+    on_.scheduler->charge_gas(answer.author, what, answer.gas);
+    if ((answer.result == outcome::out_of_gas && !is_full)
+        || (answer.result == outcome::block_full && bytes_before > 0))
+      return false;
+    on_.scheduler->charge_bytes(answer.author,
+                                size_bytes + shares::receipt_bytes
+                                    + answer.changes * shares::change_overhead_bytes
+                                    + on_.newer.change_bytes() - bytes_before);
+    return true;
+  }
+
   /// A refused operation only leaves a receipt.
-  void perform(const operation& what, receipt& answer) {
+  void perform(const operation& what, receipt& answer, std::uint64_t gas_limit) {
     const auto refused = [&](const contracts::refusal& why) {
       answer.result = why.why;
       answer.detail = why.detail;
@@ -99,7 +175,7 @@ private:
                                  .height = made_.height,
                                  .time_ms = made_.time_ms,
                                  .epoch = epoch_},
-                                gas_of_one());
+                                gas_limit);
     if (on_.purse != nullptr) work.limit_activation(*on_.purse);
     work.set_code_runner(&on_.runs);
     auto verdict = work.charge(contracts::prices.operation);
@@ -159,6 +235,13 @@ private:
            || (home.role != contracts::node_role::retired
                && what.author == contracts::node_account && what.contract == "mesh"
                && (what.action == "ready" || what.action == "started"));
+  }
+
+  /// If not, a receipt would let any node use up the ids of another node's accounts.
+  bool is_authentic(const operation& what, node_index home, node_index lane) const {
+    if (what.carried && !is_vouched(what)) return false; // S31.3
+    const auto origin = origin_of(what, lane);
+    return home == origin || may_forward(origin, home, what);
   }
 
   bool is_vouched(const operation& what) const {

@@ -3,6 +3,7 @@
 // not change, so any thread that owns the tables can call `execute`.
 #pragma once
 
+#include "actors/machines/shares/scheduler.hpp"
 #include "contracts/execution/engine.hpp"
 #include "messages/block.hpp"
 #include "messages/receipt.hpp"
@@ -34,6 +35,8 @@ struct tables {
   /// A gas budget for all operations together, for a node that tests a contract. Null for
   /// blocks on the chain, where each operation has its own budget.
   std::uint64_t* purse = nullptr;
+  /// Null: no operation is deferred, and no usage is recorded.
+  shares::scheduler* scheduler = nullptr;
 };
 
 struct executed_block {
@@ -53,7 +56,8 @@ public:
   /// If an operation with the same author and id was executed before, or if the node of the
   /// lane may not forward it, it gets no receipt, but it still has a position. A refused
   /// operation changes nothing. Operations see the writes of earlier ones. If several change
-  /// one row, each change is recorded.
+  /// one row, each change is recorded. The scheduler can defer operations to the end of this
+  /// block or to a later one.
   executed_block execute(const sealed_block& block, const std::vector<batch_ptr>& in_order,
                          const digest& previous, const tables& on) const;
 

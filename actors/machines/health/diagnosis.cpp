@@ -16,6 +16,7 @@ constexpr std::int64_t little_room =
     256'000'000; ///< free bytes on the disk that cause a warning
 constexpr std::int64_t longest_silence_ms = 5000; ///< idle nodes report every second
 constexpr std::int64_t max_queued_ms = 15'000;    ///< more than any `mempool.batch_delay_ms`
+constexpr std::int64_t heavy_gas_per_second = 20'000'000, heavy_bytes_per_second = 1'000'000;
 
 /// Whether an error message is about a full or broken disk.
 bool speaks_of_the_disk(std::string_view text) {
@@ -47,6 +48,7 @@ public:
     look_for_twins();
     for (const auto& each : nodes_)
       each.is_voter ? look_at(each) : look_at_observer(each);
+    look_at_usage();
     look_at_links();
     look_at_tables();
     look_at_heights();
@@ -258,6 +260,39 @@ private:
                most = number_at(x.mempool, "most_queued_operations");
     if (most > 0 && queued * 10 > most * 9)
       add(weight::harms, x.name, "queue_full", {{"operations", queued}});
+  }
+
+  /// All nodes know the usage of all, so one report for each is enough.
+  void look_at_usage() {
+    std::set<std::string> reported;
+    for (const auto& witness : nodes_)
+      for (const auto* used : maps_at(witness.tree, "usage"))
+        if (const auto name = text_at(*used, "node"); reported.insert(name).second)
+          look_at_usage(name, *used);
+  }
+
+  void look_at_usage(const std::string& node, const value_map& used) {
+    const auto left = number_at(used, "budget_left_bytes");
+    if (left == 0)
+      add(weight::harms, node, "budget_used");
+    else if (left < number_at(used, "bytes_per_day") / 10)
+      add(weight::note, node, "budget_low", {{"megabytes", left / 1'000'000}});
+    const auto accounts = maps_at(used, "accounts");
+    const auto longest = std::ranges::max_element(
+        accounts, {}, [](const auto* each) { return number_at(*each, "deferred"); });
+    if (longest != accounts.end() && number_at(**longest, "deferred") > 0)
+      add(weight::note, node, "deferred",
+          {{"operations", number_at(used, "deferred")},
+           {"account", text_at(**longest, "account")}});
+    for (const auto* each : accounts) {
+      const auto gas = number_at(*each, "gas_per_second"),
+                 bytes = number_at(*each, "bytes_per_second");
+      if (gas >= heavy_gas_per_second || bytes >= heavy_bytes_per_second)
+        add(weight::note, node, "heavy_use",
+            {{"account", text_at(*each, "account")},
+             {"busy_ms", gas / 1'000'000},
+             {"kilobytes", bytes / 1000}});
+    }
   }
 
   void look_at_links() {

@@ -16,6 +16,8 @@ struct wording {
 constexpr std::string_view start_it =
     "check that it is running (`tally up` starts it), then check the network to it";
 constexpr std::string_view renew_it = "replace gateway.tls_certificate and send HUP to tallyd";
+constexpr std::string_view raise_it =
+    "see `tally usage`; a quorum can raise it with `tally node budget`";
 
 constexpr wording wordings[] = {
     // A node can find these by itself, so the console has texts for them.
@@ -56,6 +58,14 @@ constexpr wording wordings[] = {
     {"core_restarted", "its core actors were restarted {times}; last reason: {reason}"},
     {"disk_low", "its disk has only {megabytes} MB left at {directory}",
      "free disk space; the node stops when the disk is full"},
+    {"heavy_use",
+     "its account {account} uses {busy_ms} ms of execution and {kilobytes} kB a second",
+     "see `tally usage`; its administrators can slow it down with `tally account limit`"},
+    {"deferred",
+     "{operations} of its operations wait for their share, most of them of {account}",
+     "see `tally usage`; they are executed in turn, and others are not held up"},
+    {"budget_low", "has only {megabytes} MB of its daily budget left", raise_it},
+    {"budget_used", "has used its daily budget, so its operations wait", raise_it},
     {"certificate_expires", "its TLS certificate expires on {day}", renew_it},
     {"certificate_expired", "its TLS certificate expired on {day}", renew_it},
     {"token_expires", "the token of {account} expires on {day}",

@@ -14,7 +14,7 @@ value_map machine::describe(std::int64_t now_ms) const {
   put(out, "most_queued_operations", number(settings_.queue_operations));
   put(out, "most_queued_bytes", number(settings_.queue_bytes));
   put(out, "oldest_queued_ms",
-      number(submitted_.queued().operations == 0 ? 0 : now_ms - submitted_.oldest_since_ms()));
+      number(!submitted_.has_ready() ? 0 : now_ms - submitted_.oldest_since_ms()));
   put(out, "own_unfinal_batches", number(seen.own_unfinal_batches));
   put(out, "lane_window", number(settings_.lane_window));
   put(out, "missing", number(seen.missing));
@@ -35,6 +35,7 @@ value_map machine::describe(std::int64_t now_ms) const {
     put(lane, "available", number(seen.lanes[i].available.seq));
     put(lane, "final", number(seen.lanes[i].final_tip.seq));
     put(lane, "forked", seen.lanes[i].forked);
+    put(lane, "throttled", seen.lanes[i].throttled);
     value_list supports;
     for (const auto& claim : lanes_[i].peers)
       supports.push_back(number(claim.supports));

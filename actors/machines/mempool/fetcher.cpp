@@ -100,7 +100,7 @@ void fetcher::add_for_cuts(const view& now, needs& out) {
 }
 
 void fetcher::add_for_buffered(const lane& lane, needs& out) {
-  if (lane.buffered.empty()) return;
+  if (lane.buffered.empty() || lane.is_throttled()) return;
   const auto tip = lane.tip();
   const auto& [seq, first] = *lane.buffered.begin();
   if (seq > tip.seq + 1) {
@@ -143,7 +143,7 @@ void fetcher::choose_announced(const view& now, node_index index, needs& out) {
   const auto requested = std::exchange(known.requested, std::nullopt);
   std::vector<std::pair<node_index, lane_tip>> offers;
   bool behind = false;
-  if (lane.highest_claim > tip.seq) {
+  if (lane.highest_claim > tip.seq && !lane.is_throttled()) {
     // When the lane has grown, peers that failed to deliver may have the next batches.
     if (std::exchange(known.counted_at, tip.seq) != tip.seq)
       std::fill(known.peers.begin(), known.peers.end(), reliability{});

@@ -1,8 +1,11 @@
 #include "actors/machines/mempool/lane.hpp"
 
+#include "actors/machines/shares/budget.hpp"
+
 #include <algorithm>
 #include <limits>
 #include <set>
+#include <utility>
 
 namespace tallymesh::mempool {
 
@@ -81,6 +84,27 @@ bool lane::worth_verifying(const sealed_batch& x) const {
   if (here.seq <= tip().seq || !in_window(here.seq)) return false;
   // With another parent than the tip it is on another branch, but alone it proves no fork.
   return here.seq > tip().seq + 1 || x.content.parent == tip().batch;
+}
+
+bool lane::has_room_for(const batch_header& x) const {
+  auto weight = weight_of(x.operations, x.signatures), size = x.size_bytes;
+  for (const auto& each : chain) {
+    weight += weight_of(each.operations, each.signatures);
+    size += each.size_bytes;
+  }
+  if (weight > limits.window_weight || size > limits.window_bytes) return false; // S32.1
+  const auto count = chain.size() + 1;
+  if (count <= limits.batches // S32.2
+      && size + count * shares::batch_overhead_bytes <= limits.budget_bytes)
+    return true;
+  const auto has_it = [&](const claims& peer) { return peer.latest.seq >= x.tip.seq; };
+  return std::cmp_greater_equal(std::ranges::count_if(peers, has_it),
+                                limits.witnesses); // S32.3
+}
+
+bool lane::is_throttled() const {
+  const auto next = buffered.find(tip().seq + 1);
+  return next != buffered.end() && !has_room_for(next->second.header);
 }
 
 // --- storing
@@ -217,7 +241,7 @@ bool lane::extend_once(batches& to_persist) {
     ++dropped;
     return false;
   }
-  if (!waiting->second.body) return false;
+  if (!waiting->second.body || !has_room_for(waiting->second.header)) return false;
   append(waiting->second.body, to_persist);
   drop_buffered(last.seq + 1);
   return true;

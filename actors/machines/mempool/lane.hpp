@@ -12,7 +12,19 @@ namespace tallymesh::mempool {
 lane_tip parent_of(const batch_header& x);
 signed_item item_of(const batch_header& x);
 
+/// S32.1: verifying a signature takes as long as four operations.
+constexpr std::size_t weight_of(std::size_t operations, std::size_t signatures) {
+  return operations + 4 * signatures;
+}
+
 struct lane {
+  /// How much `chain` may hold of batches without a certificate (S32).
+  struct capacity {
+    std::size_t window_weight = SIZE_MAX, window_bytes = SIZE_MAX;
+    /// By the owner's backlog and budget. Nodes can disagree on these for long, so they do not
+    /// apply to batches that `witnesses` peers have stored.
+    std::size_t batches = SIZE_MAX, budget_bytes = SIZE_MAX, witnesses = 1;
+  };
   /// What one peer has announced of this lane.
   struct claims {
     lane_tip latest;
@@ -52,6 +64,11 @@ struct lane {
   /// verified, because a faulty owner can sign any number of batches.
   bool worth_verifying(const sealed_batch& x) const;
 
+  /// Whether `x`, the next batch, fits into `limits`.
+  bool has_room_for(const batch_header& x) const;
+  /// True if the next batch has arrived, and there is no room for it.
+  bool is_throttled() const;
+
   // Functions that store batches append them to `to_persist`.
 
   /// The next batch of `chain`.
@@ -85,6 +102,7 @@ struct lane {
   void update_available(node_index self, const validator_set& nodes);
 
   lane_tip final_tip, available;
+  capacity limits;
   std::deque<batch_header> chain; ///< stored and linked, from final_tip.seq + 1 to the tip
   /// Stored, but not in `chain`: other branches, and batches without their parents.
   std::map<std::uint64_t, std::vector<batch_header>> off_chain;

@@ -68,12 +68,14 @@ machine::machine(settings chosen, recovered from_storage)
                                                .nodes = settings_.nodes,
                                                .retry_ms = settings_.fetch_retry_ms,
                                                .announce_ms = settings_.announce_ms}),
+      quotas_(settings_.keys.self),
       submitted_(settings_.keys.self, {settings_.queue_operations, settings_.queue_bytes},
                  std::min(limits::max_operation_bytes, settings_.batch_bytes)),
       courier_(settings_.keys.self), own_lane_(from_storage.own_lane),
       told_ms_(settings_.nodes.lanes, never) {
   if (!settings_.nodes.votes(settings_.keys.self)) own_lane_ = lane_trust::lost;
   if (has_lane() && settings_.nodes.size == 1) own_lane_ = lane_trust::known;
+  quotas_.update(std::move(from_storage.mesh), from_storage.usage, false);
   const std::size_t n = settings_.nodes.lanes;
   TALLYMESH_INVARIANT(n > 0 && full_cut(from_storage.final_cut, n));
   for (const auto& each : from_storage.final_cut)
@@ -93,6 +95,7 @@ machine::machine(settings chosen, recovered from_storage)
 }
 
 void machine::take_over(machine&& old) {
+  quotas_.take_over(std::move(old.quotas_));
   submitted_ = std::move(old.submitted_);
   courier_ = std::move(old.courier_);
   courier_.epoch_began();
@@ -108,7 +111,10 @@ void machine::take_over(machine&& old) {
 
 std::vector<effect> machine::handle(event happened) {
   now_ms_ = happened.at.monotonic_ms;
+  quotas_.set_time(happened.at.wall_ms);
   std::visit([this](auto& x) { on(x); }, happened.what);
+  store_throttled();
+  submitted_.review(quotas_);
   create_due_batches();
   check_cuts();
   update_work();
@@ -205,11 +211,18 @@ amount machine::in_own_lane() const {
   return out;
 }
 
+std::size_t machine::own_weight() const {
+  std::size_t weight = 0;
+  for (const auto& each : lanes_[settings_.keys.self].chain)
+    weight += weight_of(each.operations, each.signatures);
+  return weight;
+}
+
 void machine::on(operations_submitted& x) {
   if (settings_.retired)
     out_.emplace_back(admitted{x.ticket, std::vector(x.operations.size(), admission::retired)});
   else if (!has_lane() || lanes_[settings_.keys.self].forks.empty())
-    submitted_.submit(std::move(x), in_own_lane(), now_ms_);
+    submitted_.submit(std::move(x), in_own_lane(), quotas_, now_ms_);
   else
     out_.emplace_back(admitted{x.ticket, std::vector(x.operations.size(), admission::forked)});
 }
@@ -220,7 +233,7 @@ void machine::read(node_index from, const carry_request& x) {
     return each.carried && each.carried->node == from;
   });
   if (!has_lane() || !are_its_own || x.operations.size() > courier::most_operations
-      || !submitted_.carry(x.operations, in_own_lane(), now_ms_))
+      || !submitted_.carry(x.operations, in_own_lane(), quotas_, now_ms_))
     ++dropped_;
 }
 
@@ -236,7 +249,7 @@ void machine::send_parcels() {
     submitted_.refuse_queued(admission::overloaded);
   }
   answer(courier_.take_answers());
-  while (!has_lane() && !courier_.is_busy() && submitted_.queued().operations > 0) {
+  while (!has_lane() && !courier_.is_busy() && submitted_.has_ready()) {
     answer(submitted_.take_answers());
     auto parcel =
         submitted_.next_parcel({courier::most_operations, limits::max_operation_bytes / 2});
@@ -289,10 +302,17 @@ std::int64_t machine::next_own_lane_check_ms() const {
 bool machine::may_create_batch() const {
   if (!has_lane() || courier_.is_busy()) return false;
   const auto& own = lanes_[settings_.keys.self];
+  if (!submitted_.has_ready()) return false;
+  const auto unfinal = in_own_lane();
+  const bool has_room = // S32
+      own.chain.size()
+          < std::min(settings_.lane_window, quotas_.room_in(settings_.keys.self).batches)
+      && unfinal.operations < settings_.lane_operations
+      && own_weight() < settings_.window_weight / 2
+      && unfinal.bytes < settings_.window_bytes / 2;
   // S1: while batches of this node are missing here, the next free number is unknown.
-  return submitted_.queued().operations > 0 && own.chain.size() < settings_.lane_window
-         && in_own_lane().operations < settings_.lane_operations && own.buffered.empty()
-         && own.tip().seq >= own.highest_stored && own_lane_ == lane_trust::known;
+  return has_room && own.buffered.empty() && own.tip().seq >= own.highest_stored
+         && own_lane_ == lane_trust::known;
 }
 
 /// A batch costs every node a signature and a sync, as much as about 30 operations. Most
@@ -318,12 +338,31 @@ void machine::create_batch() {
   const auto before = own.tip();
   batch next{settings_.nodes.epoch, settings_.keys.self, before.seq + 1, before.batch, {}};
   const auto sealed =
-      submitted_.next_batch(std::move(next), settings_.batch_bytes, settings_.keys);
+      submitted_.next_batch(std::move(next), settings_.batch_bytes,
+                            settings_.window_weight - own_weight(), settings_.keys);
   own.append(sealed, to_persist_);
   if (peers_.size() > 1) out_.emplace_back(broadcast{batch_message{sealed}});
 }
 
 // --- batches of all lanes
+
+/// This node's own lane has no limit: peers can only have what it has created before.
+void machine::set_capacity(lane& lane) {
+  const auto owner = lane.final_tip.lane;
+  if (owner == settings_.keys.self) return;
+  const auto room = quotas_.room_in(owner);
+  lane.limits = {settings_.window_weight, settings_.window_bytes, room.batches, room.bytes,
+                 settings_.nodes.faulty() + 1u};
+}
+
+/// Time, stored blocks and announcements can each make room.
+void machine::store_throttled() {
+  for (auto& lane : lanes_) {
+    if (lane.buffered.empty()) continue;
+    set_capacity(lane);
+    lane.extend(to_persist_);
+  }
+}
 
 /// A batch without some of its arguments cannot be executed, and its owner could send each node
 /// another part. If a quorum has certified the batch, f+1 honest nodes had all of it, so
@@ -382,6 +421,7 @@ std::size_t machine::buffered_bytes() const {
 
 /// If memory is short, the lane that uses most of it gives up its last batches.
 void machine::buffer(lane& lane, const batch_ptr& x) {
+  set_capacity(lane);
   lane.buffer(x);
   while (buffered_bytes() > 2 * settings_.block_payload_bytes)
     std::max_element(lanes_.begin(), lanes_.end(), [](const auto& a, const auto& b) {
@@ -391,9 +431,10 @@ void machine::buffer(lane& lane, const batch_ptr& x) {
 
 /// S1: without a certificate, only the next batch of the chain is stored.
 void machine::store_or_buffer(lane& lane, const batch_ptr& x) {
+  set_capacity(lane);
   if (lane.rival(x->tip()))
     check_for_fork(lane, x);
-  else if (x->content.seq > lane.tip().seq + 1)
+  else if (x->content.seq > lane.tip().seq + 1 || !lane.has_room_for(x->header()))
     buffer(lane, x);
   else
     lane.append(x, to_persist_);
@@ -727,8 +768,10 @@ void machine::check_cuts() {
 
 void machine::on(const cut_finalized& x) {
   const auto unfinal = in_own_lane().operations;
+  quotas_.update(x.mesh, x.usage, true);
   for (const auto& each : x.cut) {
     if (!settings_.nodes.votes(each.lane)) continue;
+    if (!lanes_[each.lane].buffered.empty()) set_capacity(lanes_[each.lane]);
     courier_.finalized(lanes_[each.lane], each);
     lanes_[each.lane].finalize(each, to_persist_);
   }
@@ -848,6 +891,9 @@ void machine::schedule() {
   if (may_create_batch()) next = std::min(next, std::max(batch_due_ms(), now_ms_ + 1));
   if (own_lane_ == lane_trust::unsure && submitted_.queued().operations > 0)
     next = std::min(next, next_own_lane_check_ms());
+  // Budgets are refilled all the time.
+  if (submitted_.has_held() || std::ranges::any_of(lanes_, &lane::is_throttled))
+    next = std::min(next, now_ms_ + settings_.announce_ms);
   if (next == never || (alarm_ms_ && *alarm_ms_ <= next)) return;
   alarm_ms_ = next;
   out_.emplace_back(set_alarm{next});
@@ -868,7 +914,8 @@ snapshot machine::look() const {
   out.dropped = dropped_;
   out.evidence = evidence_;
   for (const auto& lane : lanes_) {
-    out.lanes.push_back({lane.tip(), lane.final_tip, lane.available, !lane.forks.empty()});
+    out.lanes.push_back(
+        {lane.tip(), lane.final_tip, lane.available, !lane.forks.empty(), lane.is_throttled()});
     out.dropped += lane.dropped;
   }
   return out;

@@ -25,6 +25,9 @@ struct settings {
   /// Own batches not yet final, and operations in them. Further operations stay queued, where
   /// accounts take turns.
   std::size_t lane_window = 64, lane_operations = 4096;
+  /// S32.1: what is stored of each lane above the final cut. An owner fills half of it, and
+  /// then adds one more batch.
+  std::size_t window_weight = 8192, window_bytes = 8 << 20;
   std::size_t block_batches = limits::max_block_batches;             ///< for each cut
   std::size_t block_payload_bytes = limits::max_block_payload_bytes; ///< for each cut
   std::size_t peer_lane_window = 1024; ///< batches above the final cut kept of a peer's lane
@@ -48,6 +51,8 @@ struct recovered {
   std::vector<lane_tip> final_cut;  ///< from the ledger: one tip for each lane
   std::vector<batch_header> stored; ///< above the final cut, in any order
   lane_trust own_lane = lane_trust::known;
+  std::vector<node_usage> usage = {};                     ///< from the ledger
+  std::shared_ptr<const contracts::mesh_facts> mesh = {}; ///< null: default budgets
 };
 
 /// S25: batches of earlier epochs above the final cut.
@@ -65,6 +70,8 @@ void_batches replace_void_batches(recovered& from, const settings& chosen,
 /// A block is stored in the ledger, so batches up to its cut are final.
 struct cut_finalized {
   std::vector<lane_tip> cut;
+  std::vector<node_usage> usage = {}; ///< of the blocks since the last event, oldest first
+  std::shared_ptr<const contracts::mesh_facts> mesh = {}; ///< null: unchanged
 };
 /// Votes are missing (S16.4), so this disk is an older copy, and own batches may be missing
 /// too.
@@ -97,7 +104,8 @@ using effect =
 /// The most important values, for status, shell and simulator.
 struct lane_snapshot {
   lane_tip stored, final_tip, available;
-  bool forked = false; ///< above the final cut
+  bool forked = false;    ///< above the final cut
+  bool throttled = false; ///< its next batch waits for room (S32)
 };
 struct snapshot {
   std::size_t queued_operations = 0, queued_bytes = 0;
@@ -165,12 +173,15 @@ private:
   void check_own_lane();
   std::int64_t next_own_lane_check_ms() const;
   amount in_own_lane() const;
+  std::size_t own_weight() const;
   bool may_create_batch() const;
   std::int64_t batch_due_ms() const;
   void create_due_batches();
   void create_batch();
 
   // batches of all lanes
+  void set_capacity(lane& lane);
+  void store_throttled();
   bool is_acceptable(const batch_ptr& x, bool certified) const;
   bool verify(node_index from, const signed_item& x);
   bool verify(node_index from, const lane& lane, const batch_ptr& x);
@@ -222,6 +233,7 @@ private:
   std::vector<pending_cut> cuts_; ///< oldest first
   bool cuts_changed_ = false;
 
+  quotas quotas_;
   submissions submitted_;
   courier courier_;
   /// When an own batch became final: how many operations were pending, and until when to expect

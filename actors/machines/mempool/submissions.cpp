@@ -1,6 +1,7 @@
 #include "actors/machines/mempool/submissions.hpp"
 
 #include "actors/machines/mempool/courier.hpp"
+#include "actors/machines/mempool/lane.hpp"
 
 #include <algorithm>
 
@@ -14,21 +15,22 @@ void admitted::refuse(admission why) {
 submissions::submissions(node_index self, amount most, std::size_t most_bytes)
     : self_(self), most_(most), most_bytes_(most_bytes) {}
 
-void submissions::submit(operations_submitted x, const amount& in_lane, std::int64_t now_ms) {
+void submissions::submit(operations_submitted x, const amount& in_lane, quotas& limits,
+                         std::int64_t now_ms) {
   auto& request = unanswered_[x.ticket];
   request.answer.ticket = x.ticket;
   request.answer.verdicts.reserve(x.operations.size());
   for (auto& each : x.operations)
-    request.answer.verdicts.push_back(admit(each, &request, in_lane, now_ms));
+    request.answer.verdicts.push_back(admit(each, &request, in_lane, limits, now_ms));
   unanswered_operations_ += x.operations.size();
   if (request.open == 0) answer(x.ticket);
 }
 
-bool submissions::carry(std::vector<operation> all, const amount& in_lane,
+bool submissions::carry(std::vector<operation> all, const amount& in_lane, quotas& limits,
                         std::int64_t now_ms) {
   if (all.empty()) return true;
   // Room for two parcels: the sender may learn before this node that the first one is final.
-  auto used = accounts_[{{}, all.front().carried->node}].pending;
+  auto used = account_of({{{}, all.front().carried->node}}).pending;
   for (const auto& each : all)
     used += {1, encode(each).size()};
   if (used.operations > 2 * courier::most_operations
@@ -38,22 +40,29 @@ bool submissions::carry(std::vector<operation> all, const amount& in_lane,
   const bool is_crowded = queued_.operations + in_lane.operations > most_.operations / 4
                           || queued_.bytes + in_lane.bytes > most_.bytes / 4;
   if (is_crowded && used.bytes > 4096) return false;
-  for (auto& each : all)
-    if (admit(each, nullptr, in_lane, now_ms) == admission::overloaded) return false;
-  return true;
+  return std::ranges::none_of(all, [&](operation& each) {
+    return is_temporary(admit(each, nullptr, in_lane, limits, now_ms));
+  });
+}
+
+submissions::account& submissions::account_of(const sender& id) {
+  const auto [at, is_new] = accounts_.try_emplace(id);
+  if (is_new) at->second.id = id;
+  return at->second;
 }
 
 /// `request`: null for an operation that this node carries.
 admission submissions::admit(operation& x, unanswered* request, const amount& in_lane,
-                             std::int64_t now_ms) {
+                             quotas& limits, std::int64_t now_ms) {
   if (x.erased) return admission::erased;
   const auto size = encode(x).size();
   // Any operation may need a voucher later.
   if (size + (x.carried ? 0 : sizeof(voucher)) > most_bytes_) return admission::too_large;
-  auto& author = accounts_[x.carried ? account_id{{}, x.carried->node} : author_of(x, self_)];
+  auto* author =
+      &account_of({x.carried ? account_id{{}, x.carried->node} : author_of(x, self_)});
   for (auto [at, end] = pending_.equal_range(x.id); at != end; ++at) {
     auto& before = at->second;
-    if (before.author != &author) continue;
+    if (before.author->id.account != author->id.account) continue;
     const auto& first = *before.what;
     if (first.carried != x.carried) continue;
     if (first.contract != x.contract || first.action != x.action
@@ -66,36 +75,58 @@ admission submissions::admit(operation& x, unanswered* request, const amount& in
     ++request->open;
     return admission::known;
   }
-  // Counting the author's share twice leaves room for others: one account gets at most half.
-  const auto& used = author.pending;
-  if (queued_.operations + in_lane.operations + used.operations >= most_.operations
-      || queued_.bytes + in_lane.bytes + used.bytes + size > most_.bytes)
-    return admission::overloaded;
-  author.pending += {1, size};
+  const auto ask = [&] {
+    // Counting the author's share twice leaves room for others: one account gets at most half.
+    const auto& used = author->pending;
+    if (queued_.operations + in_lane.operations + used.operations >= most_.operations
+        || queued_.bytes + in_lane.bytes + used.bytes + size > most_.bytes)
+      return admission::overloaded;
+    return limits.admit(author->id, size, {used.bytes, author->queue.size()});
+  };
+  auto verdict = ask();
+  // S34.3: it passes the other operations of its account only if these have to wait.
+  if (shares::is_reserved(x)
+      && (verdict != admission::accepted || limits.max_in_lane(author->id) != SIZE_MAX)) {
+    author = &account_of({author->id.account, true});
+    verdict = ask();
+  }
+  if (verdict != admission::accepted) return verdict;
+  author->pending += {1, size};
   queued_ += {1, size};
-  auto& entry = pending_.emplace(x.id, pending{&author, nullptr, size, {}})->second;
+  auto& entry = pending_.emplace(x.id, pending{author, nullptr, size, {}})->second;
   if (request) {
     entry.tickets = {request->answer.ticket};
     ++request->open;
   }
-  if (author.queue.empty()) turns_.push_back(&author);
-  author.queue.push_back({std::move(x), &entry, now_ms});
-  entry.what = &author.queue.back().what;
+  if (author->queue.empty()) turns_.push_back(author);
+  author->queue.push_back({std::move(x), &entry, now_ms});
+  entry.what = &author->queue.back().what;
   return admission::accepted;
 }
 
-batch_ptr submissions::next_batch(batch empty, std::size_t most_bytes,
+void submissions::review(const quotas& limits) {
+  turns_.insert(turns_.end(), held_.begin(), held_.end());
+  held_.clear();
+  std::erase_if(turns_, [&](account* each) {
+    each->max_in_lane = limits.max_in_lane(each->id);
+    if (each->must_wait()) held_.push_back(each);
+    return each->must_wait();
+  });
+}
+
+batch_ptr submissions::next_batch(batch empty, std::size_t most_bytes, std::size_t max_weight,
                                   const credentials& signer) {
   auto& out = empty.operations;
   out.reserve(std::min(queued_.operations, most_bytes * queued_.operations / queued_.bytes));
   std::vector<pending*> entries;
-  std::size_t size = 0;
+  std::size_t size = 0, weight = 0;
   while (!turns_.empty() && out.size() < limits::max_batch_operations) {
     auto& next = turns_.front()->queue.front();
     auto& entry = *next.entry;
     // Its sender chooses the values, of which a batch can have only so many.
     if (next.what.carried) most_bytes = std::min(most_bytes, limits::max_decoded_values);
-    if (size + entry.size_bytes > most_bytes) break;
+    weight += weight_of(1, next.what.signatures());
+    if (size + entry.size_bytes > most_bytes || weight > max_weight) break;
     size += entry.size_bytes;
     entries.push_back(next.entry);
     out.push_back(std::move(next.what));
@@ -136,7 +167,11 @@ void submissions::remove_next() {
   queued_ -= {1, author.queue.front().entry->size_bytes};
   author.queue.pop_front();
   turns_.pop_front();
-  if (!author.queue.empty()) turns_.push_back(&author);
+  if (author.queue.empty()) return;
+  if (author.must_wait())
+    held_.push_back(&author);
+  else
+    turns_.push_back(&author);
 }
 
 void submissions::finalize(std::uint64_t seq) {
@@ -148,7 +183,9 @@ void submissions::finalize(std::uint64_t seq) {
 }
 
 void submissions::refuse_queued(admission why) {
-  for (auto* author : std::exchange(turns_, {})) {
+  held_.insert(held_.end(), turns_.begin(), turns_.end());
+  turns_.clear();
+  for (auto* author : std::exchange(held_, {})) {
     for (const auto& each : author->queue)
       forget(each.what);
     author->queue.clear();

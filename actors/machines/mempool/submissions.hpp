@@ -7,7 +7,7 @@
 #include <map>
 #include <unordered_map>
 
-#include "actors/machines/mempool/admission.hpp"
+#include "actors/machines/mempool/quotas.hpp"
 #include "messages/batch.hpp"
 
 namespace tallymesh::mempool {
@@ -45,14 +45,22 @@ public:
 
   /// `in_lane`: operations in own batches that are not final, including those of an earlier
   /// process.
-  void submit(operations_submitted x, const amount& in_lane, std::int64_t now_ms);
+  void submit(operations_submitted x, const amount& in_lane, quotas& limits,
+              std::int64_t now_ms);
   /// S31: queues another node's operations, which take turns as one account. False if there was
   /// no room for the last ones.
-  bool carry(std::vector<operation> all, const amount& in_lane, std::int64_t now_ms);
+  bool carry(std::vector<operation> all, const amount& in_lane, quotas& limits,
+             std::int64_t now_ms);
   /// Takes operations out of the queue, to be carried by a voter.
   std::vector<operation> next_parcel(amount most);
-  /// Fills `empty` with operations and seals it. Something must be queued.
-  batch_ptr next_batch(batch empty, std::size_t most_bytes, const credentials& signer);
+  /// Fills `empty` with operations and seals it. `max_weight`: see `weight_of`. Something must
+  /// be ready.
+  batch_ptr next_batch(batch empty, std::size_t most_bytes, std::size_t max_weight,
+                       const credentials& signer);
+  /// Finds out whose operations are ready, and who must wait.
+  void review(const quotas& limits);
+  bool has_ready() const { return !turns_.empty(); }
+  bool has_held() const { return !held_.empty(); }
   /// Own batches up to this number are final.
   void finalize(std::uint64_t seq);
   /// No operation of the queue will ever be in a batch.
@@ -61,7 +69,7 @@ public:
   std::vector<admitted> take_answers() { return std::exchange(answers_, {}); }
 
   const amount& queued() const { return queued_; }
-  /// When the operation whose turn is next was submitted. Something must be queued.
+  /// When the operation whose turn is next was submitted. Something must be ready.
   std::int64_t next_since_ms() const { return turns_.front()->queue.front().since_ms; }
   std::int64_t oldest_since_ms() const;
   /// True if an operation with this id is queued or in a batch that is not final.
@@ -81,16 +89,20 @@ private:
     std::int64_t since_ms = 0;
   };
   struct account {
+    sender id;
     amount pending;
     std::deque<queued_operation> queue;
+    std::size_t max_in_lane = SIZE_MAX;
+    bool must_wait() const { return pending.operations - queue.size() >= max_in_lane; }
   };
   struct unanswered {
     admitted answer;
     std::size_t open = 0; ///< operations that are in no batch yet
   };
 
-  admission admit(operation& x, unanswered* request, const amount& in_lane,
+  admission admit(operation& x, unanswered* request, const amount& in_lane, quotas& limits,
                   std::int64_t now_ms);
+  account& account_of(const sender& id);
   void release(pending& entry);
   void remove_next();
   void answer(std::uint64_t ticket);
@@ -100,8 +112,9 @@ private:
   amount most_;
   std::size_t most_bytes_;
   std::unordered_multimap<operation_id, pending, id_hash> pending_;
-  std::map<account_id, account> accounts_; ///< few: all that ever submitted something
-  std::deque<account*> turns_;             ///< those with queued operations; the next one first
+  std::map<sender, account> accounts_; ///< few: all that ever submitted something
+  std::deque<account*> turns_;         ///< those with queued operations; the next one first
+  std::vector<account*> held_;         ///< those whose queued operations must wait
   amount queued_;
   std::multimap<std::uint64_t, batch_ptr> batches_; ///< by number
   std::map<std::uint64_t, unanswered> unanswered_;  ///< by ticket

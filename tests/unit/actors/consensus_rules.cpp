@@ -531,6 +531,20 @@ BOOST_AUTO_TEST_CASE(s11_a_leader_waits_briefly_for_the_parent_and_for_the_busy_
     }
 }
 
+BOOST_AUTO_TEST_CASE(s11_deferred_operations_are_work_when_they_can_run) {
+  subject leader(nodes.leader(2));
+  const auto parent = block_after(leader.genesis, 1, {tip_of(0, 1)});
+  leader.propose(parent);
+  leader.hear(leader.other(), certified(item_kind::finalize, 1, parent->id));
+  leader.tell(executed{1, {}, {}, 300});
+  leader.after_ms(200);
+  BOOST_TEST(!leader.it->look().pending);
+  leader.after_ms(100);
+  const auto proposed = leader.broadcasts<proposal>();
+  BOOST_TEST_REQUIRE(proposed.size() == 1u);
+  BOOST_TEST(proposed[0].block->content.cut.empty());
+}
+
 BOOST_AUTO_TEST_CASE(s11_a_notarized_block_is_work_only_if_it_orders_something) {
   for (const bool orders : {false, true}) {
     subject node(not_first_leader);

@@ -14,6 +14,7 @@ struct account_options {
   place where;
   std::string name, key_file, other_node, tokens_file;
   std::uint64_t days = 0; ///< 0: the token does not end
+  std::string bytes_per_day, gas_per_second;
   bool admin = false, save = false;
 };
 using options_ptr = std::shared_ptr<account_options>;
@@ -240,6 +241,31 @@ exit_code run_admit(const account_options& options, const invocation& args) {
   return made;
 }
 
+exit_code run_limit(const account_options& options, const invocation& args) {
+  json::object limits;
+  if (const auto& text = options.bytes_per_day; !text.empty()) {
+    const auto bytes = text == "none" ? 0 : bytes_in(text);
+    if (!bytes) return report(bytes.error());
+    limits["bytes_per_day"] = *bytes;
+  }
+  if (const auto& text = options.gas_per_second; !text.empty())
+    limits["gas_per_second"] = text == "none" ? "0" : text; // the gateway checks the number
+  if (limits.empty())
+    return report(make_error(
+        errc::bad_config,
+        "give --bytes-per-day or --gas-per-second; `tally account list` shows the limits"));
+  return run_change(options, args, std::move(limits), "changed the limits of");
+}
+
+std::string limits_text(const json::value& account) {
+  std::vector<std::string> limits;
+  if (const auto bytes = number_at(account, "bytes_per_day"); bytes > 0)
+    limits.push_back(bytes_text(bytes) + "/day");
+  if (const auto gas = number_at(account, "gas_per_second"); gas > 0)
+    limits.push_back(grouped(gas) + " gas/s");
+  return joined(limits);
+}
+
 exit_code run_list(const account_options& options, const invocation& args) {
   const auto at = find_gateway(options.where);
   if (!at) return report(at.error());
@@ -258,9 +284,10 @@ exit_code run_list(const account_options& options, const invocation& args) {
     lines.push_back(
         {printable(text_at(each, "account")), flag_at(each, "admin") ? "administrator" : "user",
          flag_at(each, "active") ? cell("active") : cell("disabled", colour::yellow),
-         text_at(each, "key").empty() ? "no" : "yes", joined(nodes)});
+         text_at(each, "key").empty() ? "no" : "yes", joined(nodes), limits_text(each)});
   }
-  print_table(std::cout, {{"account"}, {"role"}, {"state"}, {"key"}, {"also admitted at"}},
+  print_table(std::cout,
+              {{"account"}, {"role"}, {"state"}, {"key"}, {"also admitted at"}, {"limits"}},
               lines);
   return exit_code::ok;
 }
@@ -320,6 +347,22 @@ void add_account(command& program) {
                       });
     of_account(enable);
     enable.second->where.declare(enable.first, true);
+  }
+  {
+    auto limit = sub("limit",
+                     "Limit what an account can use of its node's shares.\nBeyond a limit, its "
+                     "operations get the status 429. Without one, an account can use\nhalf of "
+                     "what is left of the node's budget. See also `tally usage`.",
+                     {"tally account limit importer --bytes-per-day 500MiB",
+                      "tally account limit importer --gas-per-second 10000000",
+                      "tally account limit importer --bytes-per-day none"},
+                     run_limit);
+    of_account(limit);
+    limit.first.option("--bytes-per-day", limit.second->bytes_per_day,
+                       "A size such as 500MiB, or none");
+    limit.first.option("--gas-per-second", limit.second->gas_per_second,
+                       "1000000 gas is about a millisecond of execution; or none");
+    limit.second->where.declare(limit.first, true);
   }
   {
     auto token =

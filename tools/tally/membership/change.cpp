@@ -111,6 +111,7 @@ result<bool> node_change::vote(std::string_view action, const json::object& argu
   for (const auto& each : voters) {
     http_client voter(each.target);
     TALLYMESH_TRY(const auto receipt, perform(voter, "mesh", action, arguments));
+    if (text_at(receipt, "detail") == "same_budget") return true; // the command was repeated
     if (!is_done(receipt)) return end("refused", refusal_in(receipt));
     const auto count = count_in(receipt);
     report_["votes"] = number_at(count, "votes");

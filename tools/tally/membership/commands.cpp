@@ -141,6 +141,18 @@ public:
     return decided && end("in_force", name_ + " stays a voter");
   }
 
+  result<bool> set_budget() {
+    TALLYMESH_TRY(const auto bytes, bytes_in(options_.budget));
+    if (bytes < 1 << 20) return make_error(errc::malformed, "a budget is at least 1MiB");
+    if (name_ != "*" && !is_member()) return false;
+    const auto rule = fmt::format("{} may add {} a day", name_ == "*" ? "each node" : name_,
+                                  bytes_text(bytes));
+    if (!show_plan([&] { return plan{rule, now().voters(), now().alive()}; })) return false;
+    TALLYMESH_TRY(const bool decided,
+                  vote("set_budget", {{"name", name_}, {"bytes_per_day", bytes}}));
+    return decided && end("in_force", rule);
+  }
+
   result<bool> move() {
     const auto address = configs::endpoint::from_text(options_.address);
     if (!address)
@@ -476,6 +488,14 @@ void tallymesh::tally::add_node(command& program) {
   declare_change(node.add("keep", "Vote to take back a removal that is not in force yet.",
                           {"tally node keep hq"}),
                  given, &node_command::keep);
+  declare_change(
+      node.add("budget",
+               "Vote on how many bytes a node may add to the chain in a day.\nThe "
+               "default is 16GiB. NAME '*' stands for all present nodes. `tally usage` "
+               "shows what is left.",
+               {"tally node budget coop 100GiB", "tally node budget '*' 2GiB"}),
+      given, &node_command::set_budget)
+      .argument("SIZE", given->budget, "Such as 500MiB or 2GiB");
   auto& rekey = declare_change(
       node.add("rekey",
                "Vote to replace the keys of a node, if they are stolen or lost.\nWithout "

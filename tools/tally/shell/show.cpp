@@ -23,17 +23,6 @@ std::string us_text(std::int64_t us) {
   return text;
 }
 
-std::string bytes_text(std::int64_t x) {
-  static constexpr const char* units[] = {"B", "KiB", "MiB", "GiB", "TiB"};
-  auto size = static_cast<double>(x);
-  std::size_t unit = 0;
-  for (; size >= 1024 && unit + 1 < std::size(units); size /= 1024)
-    ++unit;
-  char text[32];
-  std::snprintf(text, sizeof text, unit == 0 ? "%.0f %s" : "%.1f %s", size, units[unit]);
-  return text;
-}
-
 /// The age of the oldest message. A lower bound if not all messages have a time stamp.
 std::string oldest_text(const value_map& x) {
   return (flag_at(x, "oldest_at_least") ? "> " : "") + us_text(number_at(x, "oldest_us"));

@@ -35,6 +35,10 @@ export function t(key, parameters = {}) {
 }
 
 export const number = (x) => format('NumberFormat').format(x);
+export function size(bytes) {
+  const power = Math.min(Math.floor(Math.log2(bytes || 1) / 10), 5);
+  return `${number(Math.round(10 * bytes / 1024 ** power) / 10)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'][power]}`;
+}
 export const list = (names) => (locale === 'zh-CN' ? names.join('、') : format('ListFormat').format(names));
 
 /** Milliseconds since 1970. Other nodes can store numbers that are no valid time. */

@@ -3,6 +3,7 @@ import { duration, number, t, time } from '../format.js';
 import { live, now, useLive } from '../live.js';
 import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Page, Unknown } from '../parts/basics.js';
 import { findingsOf, sickFirst, toneOf, Verdict } from '../parts/health.js';
+import { Usage } from '../parts/usage.js';
 import { to } from '../routes.js';
 import { html } from '../ui.js';
 
@@ -45,6 +46,7 @@ export function Mesh() {
               ${dense ? html`<small>${briefly(node, mesh)}</small>` : html`<${Facts} of=${factsOf(node, mesh)} />`}
             </a>`)}
         </div>`}
+      <${Usage} />
       ${mesh?.height > 0 && html`
         <p class="muted">${t('block.last')} <${BlockLink} height=${mesh.height} />${mesh.last_block_ms > 0 && ` · ${time(mesh.last_block_ms)}`}</p>`}
     <//>`;

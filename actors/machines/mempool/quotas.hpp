@@ -1,0 +1,79 @@
+// What the mempool knows of budgets and backlogs, and what follows from it: how much of each
+// lane it stores (S32, S34.4), and how much each account of this node may submit. It uses this
+// node's clock, which is safe because it only delays operations. Used by the mempool's machine.
+#pragma once
+
+#include "actors/machines/mempool/admission.hpp"
+#include "actors/machines/shares/budget.hpp"
+#include "contracts/model/mesh_facts.hpp"
+
+namespace tallymesh::mempool {
+
+/// What takes turns in a node's queue: an account, or all operations that it carries for
+/// another node (the name is empty then).
+struct sender {
+  account_id account;
+  bool reserved = false; ///< operations that pass those of the account which must wait
+  auto operator<=>(const sender&) const = default;
+};
+
+class quotas {
+public:
+  /// S32.2, for each lane. A deferred batch counts as `batch_weight` operations.
+  static constexpr std::size_t max_backlog_operations = 32'768, max_backlog_bytes = 64 << 20,
+                               batch_weight = 32, batches_with_backlog = 2;
+
+  explicit quotas(node_index self) : self_(self) {}
+
+  /// `changed`: records of stored blocks, oldest first. `is_new`: false for those that an
+  /// earlier process has seen.
+  void update(std::shared_ptr<const contracts::mesh_facts> mesh,
+              const std::vector<node_usage>& changed, bool is_new);
+  void take_over(quotas&& old) { meters_ = std::move(old.meters_), wall_ms_ = old.wall_ms_; }
+  /// Before the calls below.
+  void set_time(std::int64_t wall_ms);
+
+  /// How many batches and bytes of this lane may be stored above the final cut.
+  struct room {
+    std::size_t batches = SIZE_MAX, bytes = SIZE_MAX;
+  };
+  room room_in(node_index lane) const;
+
+  /// Operations of a sender that are not final.
+  struct pending {
+    std::size_t bytes = 0;
+    std::size_t queued = 0; ///< how many are in no batch yet
+  };
+  /// Accepts an operation of this size, or says why it must come later.
+  admission admit(const sender& source, std::size_t size_bytes, const pending& before);
+  /// How many operations of the sender may be in batches that are not final, or in a parcel.
+  std::size_t max_in_lane(const sender& source) const;
+
+private:
+  struct backlog {
+    std::size_t operations = 0, bytes = 0;
+    /// True from `quarters` / 4 of the limits on.
+    bool reaches(std::size_t quarters) const {
+      return 4 * operations >= quarters * max_backlog_operations
+             || 4 * bytes >= quarters * max_backlog_bytes;
+    }
+  };
+  /// What a sender has used lately. Both amounts drain with time.
+  struct meter {
+    double bytes = 0, gas = 0;
+  };
+
+  shares::balance balance_of(node_index node) const;
+  backlog backlog_in(node_index lane) const;
+  std::size_t deferred(const account_id& account) const;
+  contracts::account_limits limits_of(const sender& source) const;
+
+  node_index self_;
+  std::shared_ptr<const contracts::mesh_facts> mesh_; ///< null: default budgets
+  std::map<node_index, node_usage> usage_;
+  std::map<node_index, backlog> backlogs_; ///< by lane
+  std::map<sender, meter> meters_;
+  std::int64_t wall_ms_ = 0;
+};
+
+} // namespace tallymesh::mempool

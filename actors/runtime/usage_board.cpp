@@ -1,0 +1,72 @@
+#include "actors/runtime/usage_board.hpp"
+
+#include "actors/machines/shares/budget.hpp"
+
+#include <algorithm>
+#include <cmath>
+
+namespace tallymesh::node {
+
+constexpr double usage_window_seconds = 60;
+
+usage_board::totals usage_board::totals::at(std::int64_t later_ms) const {
+  if (later_ms <= time_ms) return *this;
+  const auto factor = std::exp((time_ms - later_ms) / (1000 * usage_window_seconds));
+  return {gas * factor, bytes * factor, later_ms};
+}
+
+void usage_board::update(const std::vector<node_usage>& changed) {
+  const std::lock_guard guard(lock_);
+  for (const auto& record : changed) {
+    auto& node = nodes_[record.node];
+    node.newest = record;
+    for (const auto& each : record.accounts) {
+      auto& sum = node.accounts[each.name];
+      sum = sum.at(record.time_ms);
+      sum.gas += each.gas;
+      sum.bytes += each.bytes;
+    }
+  }
+}
+
+std::vector<usage_report> usage_board::report(const contracts::mesh_facts& mesh,
+                                              std::int64_t now_ms) const {
+  constexpr std::size_t max_accounts = 10;
+  static const node_state unused;
+  const std::lock_guard guard(lock_);
+  std::vector<usage_report> all;
+  for (node_index number = 0; number < mesh.nodes.size(); ++number) {
+    if (mesh.nodes[number].role == contracts::node_role::retired) continue;
+    const auto found = nodes_.find(number);
+    const auto& node = found == nodes_.end() ? unused : found->second;
+    const shares::balance bytes(node.newest, mesh.bytes_per_day(number), now_ms);
+    auto& out = all.emplace_back();
+    out.node = mesh.nodes[number].name;
+    out.budget_bytes = bytes.budget;
+    out.budget_left_bytes = bytes.budget_left();
+    out.reserve_left_bytes = bytes.reserve_left();
+    for (const auto& [name, sum] : node.accounts) {
+      const auto now = sum.at(now_ms);
+      const auto& listed = node.newest.accounts;
+      const auto newest = std::ranges::find(listed, name, &account_usage::name);
+      const usage_report::account account{
+          name,
+          {static_cast<std::uint64_t>(now.gas / usage_window_seconds),
+           static_cast<std::uint64_t>(now.bytes / usage_window_seconds)},
+          newest == listed.end() ? 0 : newest->deferred};
+      out.recent.gas_per_second += account.recent.gas_per_second;
+      out.recent.bytes_per_second += account.recent.bytes_per_second;
+      out.deferred += account.deferred;
+      if (!name.empty() && (account.deferred > 0 || account.recent.bytes_per_second > 0))
+        out.accounts.push_back(account);
+    }
+    // A byte costs about as much time as 20 gas.
+    std::ranges::stable_sort(out.accounts, std::greater(), [](const auto& each) {
+      return each.recent.gas_per_second + 20 * each.recent.bytes_per_second;
+    });
+    if (out.accounts.size() > max_accounts) out.accounts.resize(max_accounts);
+  }
+  return all;
+}
+
+} // namespace tallymesh::node

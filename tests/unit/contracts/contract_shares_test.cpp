@@ -1,0 +1,271 @@
+// Shares of execution (S33) and budgets of bytes (S34), with the real executor. Batches come
+// as a faulty node would send them: no gateway or mempool has limited them.
+#include "actors/machines/contract_executor/machine.hpp"
+#include "contracts/rows/memory_source.hpp"
+#include "tests/unit/actors/mempool_fixture.hpp"
+
+#include <random>
+
+namespace contract_shares_tests {
+
+using namespace tallymesh;
+using namespace tallymesh::contract_executor;
+
+namespace {
+
+constexpr char source[] = R"(return { contract = "work", version = 1,
+  tables = { notes = { key = {"id"}, fields = { id = int64, text = text{max=200000} }, store = {"anyone"} } },
+  actions = {
+    spin = { may = {"anyone"}, params = { rounds = int64 }, run = function(ctx, p)
+      for i = 1, p.rounds do end end },
+    fill = { may = {"anyone"}, params = { rows = int64, letter = text{max=1} }, run = function(ctx, p)
+      local text = string.rep(p.letter, 100000)
+      for i = 1, p.rows do ctx.store("notes", { id = i, text = text }) end end } } })";
+
+constexpr std::int64_t endless = 1'000'000'000, medium = 20'000;
+
+machine make_machine(std::uint64_t bytes_per_day) {
+  genesis_facts facts;
+  facts.mesh.nodes = {{"a"}, {"b"}, {"c"}};
+  for (node_index node = 0; node < 3; ++node) {
+    facts.mesh.nodes[node].bytes_per_day = bytes_per_day;
+    for (int i = 0; i < 50; ++i)
+      facts.mesh.put_account(node, "user" + std::to_string(i), {});
+  }
+  facts.contracts = {{*contracts::parse(source, "work.lua"), source, nullptr}};
+  return *machine::make(std::move(facts));
+}
+
+struct chain {
+  explicit chain(std::uint64_t bytes_per_day = contracts::default_bytes_per_day)
+      : executor(make_machine(bytes_per_day)) {}
+
+  operation call(int user, std::string action, value_map arguments,
+                 std::string contract = "work") {
+    return {mempool_test::operation_of(++numbers).id,
+            std::move(contract),
+            std::move(action),
+            std::move(arguments),
+            "user" + std::to_string(user),
+            time_ms + 86'000'000,
+            {}};
+  }
+  operation spin(int user, std::int64_t rounds) {
+    return call(user, "spin", {{"rounds", rounds}});
+  }
+  std::vector<operation> spins(std::size_t count, int users = 1) {
+    std::vector<operation> all;
+    for (std::size_t i = 0; i < count; ++i)
+      all.push_back(spin(static_cast<int>(i) % users, endless));
+    return all;
+  }
+
+  /// Executes a block with a batch for each of these lanes.
+  execution run(std::map<node_index, std::vector<operation>> lanes = {}) {
+    std::vector<batch_ptr> ordered;
+    sealed_block block;
+    block.content.height = ++height;
+    block.content.time_ms = time_ms;
+    for (auto& [lane, operations] : lanes) {
+      ordered.push_back(
+          seal(mempool_test::keys_of(lane), {1, lane, height, {}, std::move(operations)}));
+      batches[ordered.back()->tip()] = ordered.back();
+    }
+    const auto has_receipt = [&](const account_id& author, const operation_id& id) {
+      return ids.contains({author, id});
+    };
+    auto made = executor.execute(
+        block, ordered, last_digest,
+        {newer, stored, has_receipt, engine, executor.base(), nullptr, &scheduler});
+    stored.apply(height, made.result.changes, made.indexes);
+    newer.stored(height);
+    for (const auto& each : made.result.receipts)
+      BOOST_TEST_REQUIRE(ids.emplace(each.author, each.id).second, "executed twice");
+    for (const auto& each : made.result.usage)
+      usage[each.node] = each;
+    last_digest = execution_digest(made.result);
+    resume_after_ms = made.result.resume_after_ms;
+    return std::move(made.result);
+  }
+  /// The empty block that a leader proposes for deferred operations.
+  execution resume() {
+    BOOST_TEST_REQUIRE(resume_after_ms.has_value());
+    time_ms += *resume_after_ms;
+    return run();
+  }
+  void restart() {
+    std::vector<node_usage> records;
+    for (const auto& [node, record] : usage)
+      records.push_back(*decode<node_usage>(encode(record)));
+    scheduler = {records, [&](const lane_tip& tip) { return batches.at(tip); }};
+  }
+
+  machine executor;
+  contracts::memory_source stored;
+  contracts::overlay newer;
+  contracts::engine engine;
+  shares::scheduler scheduler;
+  std::set<std::pair<account_id, operation_id>> ids;
+  std::map<lane_tip, batch_ptr> batches;
+  std::map<node_index, node_usage> usage;
+  block_height height = 0;
+  std::int64_t time_ms = 1'000'000;
+  std::uint32_t numbers = 0;
+  digest last_digest;
+  std::optional<std::int64_t> resume_after_ms;
+};
+
+std::uint64_t gas_in(const execution& block, std::optional<node_index> node = {}) {
+  std::uint64_t gas = 0;
+  for (const auto& each : block.receipts)
+    if (!node || each.author.home == node) gas += each.gas;
+  return gas;
+}
+
+bool has_done(const execution& block, const operation& what) {
+  const auto found = std::ranges::find(block.receipts, what.id, &receipt::id);
+  return found != block.receipts.end() && found->result == outcome::done;
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_SUITE(contract_shares)
+
+BOOST_AUTO_TEST_CASE(
+    s33_a_block_has_little_gas_whatever_it_orders_and_cheap_operations_do_not_wait) {
+  chain mesh;
+  auto attack = mesh.spins(1000, 40);
+  const auto colleague = mesh.spin(45, 1), other = mesh.spin(0, 1);
+  attack.push_back(colleague);
+  const auto block = mesh.run({{0, attack}, {1, mesh.spins(1000)}, {2, {other}}});
+  BOOST_TEST(gas_in(block) <= shares::block_gas + contracts::default_operation_gas);
+  BOOST_TEST(has_done(block, colleague));
+  BOOST_TEST(has_done(block, other));
+}
+
+BOOST_AUTO_TEST_CASE(s33_deferred_operations_run_once_and_in_the_order_of_their_account) {
+  chain mesh;
+  const std::vector first{mesh.spin(0, endless), mesh.spin(0, endless), mesh.spin(0, 1),
+                          mesh.spin(0, medium)};
+  const std::vector second{first[2], mesh.spin(0, 1)};
+  std::vector<operation_id> order;
+  const auto note = [&](const execution& block) {
+    for (const auto& each : block.receipts)
+      order.push_back(each.id);
+  };
+  note(mesh.run({{0, first}}));
+  note(mesh.run({{0, second}}));
+  while (mesh.resume_after_ms)
+    note(mesh.resume());
+  BOOST_TEST(
+      (order == std::vector{first[0].id, first[1].id, first[2].id, first[3].id, second[1].id}));
+  BOOST_TEST(mesh.usage.at(0).backlog.empty());
+}
+
+BOOST_AUTO_TEST_CASE(s33_nodes_get_equal_shares_however_many_accounts_they_use) {
+  chain mesh;
+  const auto start_ms = mesh.time_ms;
+  mesh.run({{0, mesh.spins(40, 40)}, {1, mesh.spins(40)}});
+  std::int64_t gas[2] = {};
+  for (int i = 0; i < 12; ++i) {
+    const auto block = mesh.resume();
+    gas[0] += gas_in(block, 0);
+    gas[1] += gas_in(block, 1);
+  }
+  BOOST_TEST(std::abs(gas[0] - gas[1]) <= std::int64_t{2 * contracts::default_operation_gas});
+  BOOST_TEST(gas[0] > 0);
+  const auto seconds = (mesh.time_ms - start_ms) / 1000.0;
+  BOOST_TEST(gas[0] + gas[1] <= 1.5 * seconds * shares::shared_gas_per_second);
+}
+
+BOOST_AUTO_TEST_CASE(s33_an_account_that_is_alone_gets_more) {
+  const auto duration_ms = [](bool is_alone) {
+    chain mesh;
+    if (!is_alone) mesh.run({{1, {mesh.spin(0, 1)}}});
+    const auto start_ms = mesh.time_ms;
+    for (mesh.run({{0, mesh.spins(8)}}); mesh.resume_after_ms;)
+      mesh.resume();
+    return mesh.time_ms - start_ms;
+  };
+  BOOST_TEST(4 * duration_ms(true) < duration_ms(false));
+}
+
+BOOST_AUTO_TEST_CASE(s33_a_colleague_of_a_heavy_user_waits_for_one_operation_at_most) {
+  chain mesh;
+  mesh.run({{0, mesh.spins(100)}});
+  mesh.resume();
+  std::vector<operation> own;
+  for (int i = 0; i < 20; ++i)
+    own.push_back(mesh.spin(1, medium));
+  BOOST_TEST_REQUIRE(!has_done(mesh.run({{0, own}}), own.front()));
+  const auto start_ms = mesh.time_ms;
+  for (auto block = mesh.resume(); !has_done(block, own.back()); block = mesh.resume())
+    BOOST_TEST_REQUIRE(mesh.time_ms - start_ms < 500);
+}
+
+BOOST_AUTO_TEST_CASE(s33_operations_are_executed_while_a_leader_has_stopped_block_time) {
+  chain mesh;
+  mesh.run({{0, mesh.spins(3)}});
+  while (mesh.resume_after_ms) {
+    mesh.run();
+    BOOST_TEST_REQUIRE(mesh.height < 100u);
+  }
+}
+
+BOOST_AUTO_TEST_CASE(s34_without_bytes_operations_wait_and_only_reserved_ones_pass) {
+  chain mesh(1 << 20);
+  const auto fill = mesh.call(0, "fill", {{"letter", "a"}, {"rows", std::int64_t{20}}});
+  const auto later = mesh.spin(1, 1), other = mesh.spin(0, 1);
+  const auto vote = mesh.call(1, "approve", {{"proposal", std::string(32, '0')}}, "mesh");
+  const auto block = mesh.run({{0, {fill, later, vote}}, {1, {other}}});
+  BOOST_TEST(has_done(block, fill));
+  BOOST_TEST(has_done(block, other));
+  BOOST_TEST(std::ranges::count(block.receipts, later.id, &receipt::id) == 0);
+  BOOST_TEST(std::ranges::count(block.receipts, vote.id, &receipt::id) == 1);
+
+  BOOST_TEST(*mesh.resume_after_ms > 70'000'000, "two budgets were used");
+  mesh.time_ms += *mesh.resume_after_ms - 1000;
+  BOOST_TEST(mesh.run().usage.empty(), "waiting adds nothing to the blocks of others");
+  BOOST_TEST(has_done(mesh.resume(), later));
+}
+
+BOOST_AUTO_TEST_CASE(s34_the_lane_pays_for_what_no_account_answers_for) {
+  chain mesh;
+  auto forged = mesh.call(0, "spin", {{"rounds", std::string(100'000, 'x')}}), unknown = forged;
+  forged.home = 1;
+  unknown.author = "nobody";
+  mesh.run({{0, {forged, unknown}}});
+  BOOST_TEST(mesh.usage.at(0).budget_used_bytes > 200'000u);
+  BOOST_TEST(!mesh.usage.contains(1));
+}
+
+BOOST_AUTO_TEST_CASE(s33_a_node_that_restarts_after_each_block_computes_the_same) {
+  for (unsigned seed = 0; seed < 5; ++seed) {
+    chain steady(2 << 20), restarted(2 << 20);
+    std::mt19937 random(seed);
+    std::size_t ordered = 0;
+    for (int i = 0; i < 60 || steady.resume_after_ms; ++i) {
+      std::map<node_index, std::vector<operation>> lanes;
+      for (auto count = i < 60 ? random() % 12 : 0; count > 0; --count, ++ordered) {
+        const int user = random() % 4, kind = random() % 30;
+        lanes[random() % 3].push_back(
+            kind == 0 ? steady.call(
+                user, "fill",
+                {{"letter", std::string(1, 'a' + i % 26)}, {"rows", std::int64_t{3}}})
+            : kind < 4
+                ? steady.call(user, "approve", {{"proposal", std::string(32, '0')}}, "mesh")
+                : steady.spin(user, kind < 15 ? 1 : random() % 400'000));
+      }
+      restarted.time_ms = steady.time_ms += i < 60 ? random() % 5 : *steady.resume_after_ms;
+      steady.run(lanes);
+      restarted.run(lanes);
+      restarted.restart();
+      BOOST_TEST_REQUIRE(steady.last_digest.hex() == restarted.last_digest.hex());
+    }
+    BOOST_TEST(steady.ids.size() == ordered);
+  }
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace contract_shares_tests
