@@ -80,6 +80,7 @@ add_library(tallymesh_gateway STATIC
   service.cpp
   trial.cpp
   waiting_room.cpp
+  workload.cpp
   xml_messages.cpp
   ${CMAKE_CURRENT_BINARY_DIR}/openapi.cpp
 )

@@ -181,7 +181,7 @@ void service::wake_subscribers(const execution& what) {
 /// no room for the task, it is tried again later.
 void service::look_for_subscribers() {
   if (looking_.exchange(true)) return;
-  const bool taken = hooks_.run("(subscribers)", [self = shared_from_this()] {
+  const bool taken = hooks_.run(workload::page, "(subscribers)", [self = shared_from_this()] {
     self->looking_ =
         false; // first, because a block that is stored from now on needs another task
     for (const auto& who : self->deliveries_.all())

@@ -1,7 +1,6 @@
-// Metrics in the text format of Prometheus 0.0.4, and digests of all tables.
+// Metrics in the text format of Prometheus 0.0.4.
 #include "actors/gateway/api/answers.hpp"
 #include "actors/gateway/service.hpp"
-#include "storage/ledger.hpp"
 
 #include <cstdio>
 #include <sys/resource.h>
@@ -50,32 +49,6 @@ std::string cpu_seconds() {
 }
 
 } // namespace
-
-static response digests_of(const storage::ledger& ledger) {
-  const auto sums = ledger.digests();
-  if (!sums) return problem(sums.error());
-  // Salted with a signature that only nodes know. Otherwise someone who sees most of a table
-  // could guess the rest and check it against the digest.
-  bytes_view salt;
-  result<storage::stored_block> head = storage::stored_block{};
-  if (sums->head.height > 0) {
-    head = ledger.block(sums->head.height);
-    if (!head) return problem(head.error());
-    salt = head->block->signed_by.raw;
-  }
-  std::string body;
-  json_out out(body);
-  out.begin_object().field("height", sums->head.height);
-  // A faulty leader can give nodes different signatures of the same block.
-  out.field("salt_digest", hash(digest_kind::record, salt).hex());
-  out.field("execution", sums->head.execution.hex()).key("tables").begin_array();
-  for (const auto& each : sums->tables) {
-    out.begin_object().field("table", each.table).field("records", each.records);
-    out.field("digest", hash(digest_kind::table, {salt, each.content.raw}).hex()).end_object();
-  }
-  out.end_array().end_object();
-  return json_answer(std::move(body));
-}
 
 static void write_comparisons(metric_writer& out, const std::vector<node::comparison>& all) {
   const auto family = [&](std::string_view name, std::string_view help, auto amount_of) {
@@ -160,32 +133,6 @@ static void write_expiries(metric_writer& out, const std::vector<node::expiry>& 
             "When the TLS certificate expires, in seconds since 1970; 0: no TLS.");
   out.gauge("token_expiry_seconds", first(false),
             "When the next token expires, in seconds since 1970; 0: never.");
-}
-
-/// Computing digests reads all tables, so it is done once for all requests that are waiting.
-void service::read_digests(const answer_function& answer) {
-  {
-    const std::lock_guard lock(digests_mutex_);
-    want_digests_.push_back(answer);
-    if (std::exchange(digesting_, true)) return;
-  }
-  const auto answer_all = [self = shared_from_this()](auto make) {
-    for (auto asked = self->next_digests(); !asked.empty(); asked = self->next_digests()) {
-      const response made = make();
-      for (const auto& each : asked)
-        each(made);
-    }
-  };
-  const bool taken = hooks_.run("(digests)", [this, answer_all] {
-    answer_all([this] { return digests_of(node_.ledger); });
-  });
-  if (!taken) answer_all(too_busy);
-}
-
-std::vector<answer_function> service::next_digests() {
-  const std::lock_guard lock(digests_mutex_);
-  digesting_ = !want_digests_.empty();
-  return std::exchange(want_digests_, {});
 }
 
 response service::metrics() const {

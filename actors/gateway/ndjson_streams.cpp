@@ -103,7 +103,7 @@ response service::stream_rows(const admitted& what, const std::string& token) {
     const auto send = [take](response x) {
       take(x.status == 200 ? std::move(x.body) : x.body + '\n');
     };
-    if (run(name, [next, send] { send(next()); })) return;
+    if (run(workload::page, name, [next, send] { send(next()); })) return;
     rest->reset();
     send(too_busy());
   };
@@ -151,7 +151,8 @@ void service::import_lines(const admitted& what, const answer_function& answer) 
     if (made.content_type != ndjson_type) return answer(with_progress(so_far, std::move(made)));
     if (count_results(so_far, group.numbers, made.body)) {
       so_far.lines = group.last;
-      if (self->hooks_.run(what.who.full_name(), [=] { self->import_lines(what, answer); }))
+      if (self->hooks_.run(workload::bulk, what.who.full_name(),
+                           [=] { self->import_lines(what, answer); }))
         return;
     }
     answer(with_progress(so_far,

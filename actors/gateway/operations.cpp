@@ -246,7 +246,7 @@ void service::hand_in(const waiting_ptr& who, submission what) {
             self->recent_.add(who->author, ids[i], who->lines[lines[i]].request);
         if (!self->room_.admitted(who, lines, verdicts)) return;
         const auto done = [self, who] { self->finish(*who, ending::complete); };
-        if (!self->hooks_.run({}, done)) done();
+        if (!self->hooks_.run(workload::quick, {}, done)) done();
       };
   node_.submit(std::move(what.operations), verdicts_came);
 }
@@ -303,8 +303,9 @@ void service::executed(std::shared_ptr<const execution> what) {
     waiting = fresh_.size();
     if (std::exchange(resolving_, true) && waiting < most_fresh) return;
   }
-  if (waiting >= most_fresh
-      || !hooks_.run({}, [self = shared_from_this()] { self->resolve_fresh(); }))
+  if (waiting >= most_fresh || !hooks_.run(workload::quick, {}, [self = shared_from_this()] {
+        self->resolve_fresh();
+      }))
     resolve_fresh();
 }
 

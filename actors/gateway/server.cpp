@@ -8,6 +8,40 @@ namespace tallymesh::gateway {
 /// For writing the last responses.
 static constexpr std::chrono::milliseconds last_writes{500};
 
+namespace {
+
+class worker_pools {
+public:
+  /// Reads have a lower priority than the rest of the node, so they cannot slow down consensus.
+  worker_pools(unsigned threads, std::size_t max_waiting)
+      : pools_{{{threads, max_waiting},
+                {threads, max_waiting},
+                {threads, max_waiting, page_niceness},
+                {threads, max_waiting, scan_niceness}}} {}
+
+  bool add(workload kind, const std::string& account, std::function<void()> task) {
+    auto& pool = pools_[static_cast<std::size_t>(kind)];
+    const bool taken = pool.add(account, std::move(task));
+    // The network thread does this once for many tasks, in after_events.
+    if (!http_front::is_network_thread()) pool.wake();
+    return taken;
+  }
+  void wake() {
+    for (auto& each : pools_)
+      each.wake();
+  }
+  void stop() {
+    for (auto& each : pools_)
+      each.stop();
+  }
+
+private:
+  static constexpr int page_niceness = 5, scan_niceness = 10;
+  std::array<worker_pool, 4> pools_; ///< by workload
+};
+
+} // namespace
+
 struct server::state {
   state(const settings& how, backend node);
   void wake_at(std::chrono::steady_clock::time_point when) {
@@ -16,7 +50,7 @@ struct server::state {
 
   const std::chrono::milliseconds drain_timeout;
   // Shared, because answers of the mempool may arrive while the server ends.
-  std::shared_ptr<worker_pool> workers;
+  std::shared_ptr<worker_pools> workers;
   http_front front;
   std::shared_ptr<service> core;
   std::mutex stopping;
@@ -26,23 +60,18 @@ struct server::state {
 server::state::state(const settings& how, backend node)
     : drain_timeout(how.drain_timeout),
       // Each request has at most two tasks at once: its own, and one for the mempool's answer.
-      workers(
-          std::make_shared<worker_pool>(how.readers, 2 * how.front.requests_in_flight + 16)),
+      workers(std::make_shared<worker_pools>(how.threads_per_pool,
+                                             2 * how.front.requests_in_flight + 16)),
       front(how.front, {[this](const request& head) { return core->screen(head); },
                         [this](unsigned status) { core->count_answer(status); },
                         [this] { workers->wake(); }}) {
   service_settings limits;
   limits.waiting_operations = how.waiting_operations;
+  limits.requests_in_flight = how.front.max_in_flight();
   limits.webhooks = how.webhooks;
-  core = std::make_shared<service>(
-      std::move(node), limits,
-      service_hooks{[pool = workers](const std::string& account, std::function<void()> task) {
-                      const bool taken = pool->add(account, std::move(task));
-                      // The network thread does this once for many tasks, in after_events.
-                      if (!http_front::is_network_thread()) pool->wake();
-                      return taken;
-                    },
-                    [this](auto when) { wake_at(when); }});
+  core = std::make_shared<service>(std::move(node), limits,
+                                   service_hooks{std::bind_front(&worker_pools::add, workers),
+                                                 [this](auto when) { wake_at(when); }});
 }
 
 server::server(settings how, backend node)

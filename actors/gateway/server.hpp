@@ -1,5 +1,5 @@
 // The gateway: the REST interface of a node, see README.md. Owned by the gateway actor. Has its
-// own threads: one for the network, `readers` for parsing and reading the ledger.
+// own threads: one for the network, and a pool for each `workload`.
 // Any thread can call it.
 #pragma once
 
@@ -11,7 +11,7 @@ namespace tallymesh::gateway {
 
 struct server_settings {
   front_settings front;
-  unsigned readers = 3; ///< one account can use two of three, see worker_pool
+  unsigned threads_per_pool = 3; ///< one account can use two of three, see worker_pool
   std::size_t waiting_operations = 200'000; ///< of all clients
   std::chrono::milliseconds drain_timeout{2'000};
   webhook_settings webhooks{};

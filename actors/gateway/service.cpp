@@ -58,8 +58,9 @@ service::service(backend node, service_settings settings, service_hooks hooks)
       hooks_(std::move(hooks)), room_(settings.waiting_operations, settings.page_bytes),
       deliveries_(settings.waiting_subscribers, settings.waiting_subscribers_each),
       source_(node_),
-      events_(std::make_shared<event_streams>(node_, source_, settings.events,
-                                              event_hooks{hooks_.run, hooks_.wake_at})),
+      events_(std::make_shared<event_streams>(
+          node_, source_, settings.events,
+          event_hooks{std::bind_front(hooks_.run, workload::page), hooks_.wake_at})),
       webhooks_(node_, source_, settings.webhooks) {}
 
 screened service::screen(const request& head) {
@@ -128,19 +129,20 @@ screened service::admit(const std::string& token, const request& head,
   }
   auto name = is_open(found->what) ? std::string() : who.full_name();
   const bool imports = found->what == resource::bulk_import;
-  return {
-      std::nullopt, std::move(name), 0,
-      [self = shared_from_this(),
-       what = admitted{std::move(*found), std::move(who), imports ? begin_import() : nullptr,
-                       token}](request from, answer_function answer) {
-        answer = negotiated(from, std::move(answer));
-        if (what.what.what == resource::soap)
-          answer = soap::with_faults(what.what, from, std::move(answer));
-        if (what.what.what == resource::xml)
-          answer = self->in_envelope(what, std::move(answer));
-        self->handle(what, std::move(from), std::move(answer));
-      },
-      imports};
+  admitted asked{std::move(*found), std::move(who), imports ? begin_import() : nullptr, token};
+  // Before the request counts as in flight, so that a flood of refused ones takes no room.
+  if (!reserve(asked, workload_of(asked.what, 0))) return {too_busy(), {}, {}, {}};
+  return {std::nullopt, std::move(name), 0,
+          [self = shared_from_this(), what = std::move(asked)](request from,
+                                                               answer_function answer) {
+            answer = negotiated(from, std::move(answer));
+            if (what.what.what == resource::soap)
+              answer = soap::with_faults(what.what, from, std::move(answer));
+            if (what.what.what == resource::xml)
+              answer = self->in_envelope(what, std::move(answer));
+            self->handle(what, std::move(from), std::move(answer));
+          },
+          imports};
 }
 
 answer_function service::counted(answer_function answer) {
@@ -161,16 +163,27 @@ void service::handle(const admitted& what, request from, answer_function given) 
   if (draining_) return given(problem(refuse_as(errc::unavailable, "the node is stopping")));
   auto answer = counted(std::move(given));
   if (is_open(what.what.what)) return answer(read(what));
-  struct task_parts {
-    request from;
-    admitted what;
-  };
-  auto parts = std::make_shared<task_parts>(task_parts{std::move(from), what});
-  const bool taken =
-      hooks_.run(parts->what.who.full_name(), [self = shared_from_this(), parts, answer] {
-        self->perform(parts->what, parts->from, answer);
-      });
-  if (!taken) answer(too_busy());
+  schedule(what, std::move(from), answer);
+}
+
+bool service::reserve(admitted& asked, workload kind) {
+  if (asked.place || (kind != workload::page && kind != workload::scan)) return true;
+  // The deleter keeps the quota alive.
+  asked.place = {new fair_quota::share, [self = shared_from_this()](auto* x) { delete x; }};
+  return (kind == workload::page ? pages_ : scans_)
+      .take(*asked.place, asked.who.full_name(), 1);
+}
+
+void service::schedule(admitted asked, request received, const answer_function& answer) {
+  const auto& routed = asked.what;
+  const bool loads_contract = routed.what == resource::soap
+                              && published_.must_load(routed.path[0], routed.find("digest"));
+  const auto kind = loads_contract ? workload::page : workload_of(routed, received.body.size());
+  if (!reserve(asked, kind)) return answer(too_busy());
+  const auto name = asked.who.full_name();
+  auto task = std::bind_front(&service::perform, shared_from_this(), std::move(asked),
+                              std::move(received), answer);
+  if (!hooks_.run(kind, name, std::move(task))) answer(too_busy());
 }
 
 void service::perform(const admitted& what, const request& from,
@@ -195,8 +208,6 @@ void service::perform(const admitted& what, const request& from,
     return read_deliveries(what, answer);
   case resource::acknowledgement:
     return acknowledge(what, from, answer);
-  case resource::digests:
-    return read_digests(answer);
   case resource::log_in:
     return answer(console::log_in(node_, *sessions_, from, what.who, what.token));
   case resource::log_out:
@@ -245,11 +256,11 @@ void service::perform_soap(const admitted& what, const request& from,
   if (what.what.what == resource::wsdl) return answer(soap::describe(*contract, from));
   auto made = soap::to_rest(what.what, from, contract);
   if (const auto* refused = std::get_if<refusal>(&made)) return answer(problem(*refused));
-  const auto& rest = std::get<soap::rest_call>(made);
-  perform({rest.what, what.who}, rest.from,
-          [answer, convert = rest.answer](response from_rest) {
-            answer(from_rest.status < 400 ? convert(from_rest) : std::move(from_rest));
-          });
+  auto& rest = std::get<soap::rest_call>(made);
+  schedule({rest.what, what.who}, std::move(rest.from),
+           [answer, convert = rest.answer](response from_rest) {
+             answer(from_rest.status < 400 ? convert(from_rest) : std::move(from_rest));
+           });
 }
 
 response service::read(const admitted& what) {
@@ -279,6 +290,8 @@ response service::read(const admitted& what) {
     return read_row(from);
   case resource::snapshot:
     return read_snapshot(from);
+  case resource::digests:
+    return read_digests(from);
   case resource::row_history:
     return read_history(from);
   case resource::changes:
@@ -326,7 +339,6 @@ response service::read(const admitted& what) {
   case resource::bulk_import:
   case resource::deliveries:
   case resource::acknowledgement:
-  case resource::digests:
   case resource::comparison:
   case resource::events:
   case resource::soap:
@@ -351,7 +363,7 @@ void service::expire(std::chrono::steady_clock::time_point now) {
   for (const auto& who : room_.expire(now))
     finish(*who, ending::timed_out);
   for (const auto& who : deliveries_.expire(now))
-    if (!hooks_.run(who->who.full_name(),
+    if (!hooks_.run(workload::page, who->who.full_name(),
                     [self = shared_from_this(), who] { self->end_waiting(who); }))
       who->answer(too_busy());
   if (look_missed_.exchange(false)) look_for_subscribers();

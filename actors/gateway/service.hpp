@@ -1,6 +1,6 @@
 // The gateway without sockets: checks tokens, reads operations, and answers requests, if
 // necessary when their block is stored. Owned by `server`; any thread. Parsing and reading the
-// ledger run in the worker pool, through `service_hooks::run`.
+// ledger run in the worker pools, through `service_hooks::run`.
 #pragma once
 
 #include "actors/gateway/api/backend.hpp"
@@ -10,10 +10,12 @@
 #include "actors/gateway/delivery_room.hpp"
 #include "actors/gateway/events/event_streams.hpp"
 #include "actors/gateway/http/failure_limiter.hpp"
+#include "actors/gateway/http/fair_quota.hpp"
 #include "actors/gateway/reads/hashed_tables.hpp"
 #include "actors/gateway/soap/published_contracts.hpp"
 #include "actors/gateway/waiting_room.hpp"
 #include "actors/gateway/webhooks/webhooks.hpp"
+#include "actors/gateway/workload.hpp"
 #include "actors/gateway/xml/exchange.hpp"
 
 #include <array>
@@ -30,6 +32,7 @@ struct import_progress;
 
 struct service_settings {
   std::size_t waiting_operations = 200'000; ///< of all requests
+  std::size_t requests_in_flight = 512;     ///< the limit of the HTTP server
   std::size_t request_lines = 10'000;
   std::size_t page_bytes = std::size_t{4} << 20; ///< a page ends when it is this long
   std::size_t waiting_subscribers = 1000;
@@ -41,7 +44,7 @@ struct service_settings {
 struct service_hooks {
   /// Runs a task on another thread, for an account or, if the name is empty, for the node.
   /// False if too many are waiting.
-  std::function<bool(const std::string& account, std::function<void()>)> run;
+  std::function<bool(workload, const std::string& account, std::function<void()>)> run;
   /// Schedules a call of `expire`.
   std::function<void(std::chrono::steady_clock::time_point)> wake_at;
 };
@@ -89,6 +92,7 @@ private:
     account who;
     std::shared_ptr<import_progress> importing{}; ///< shared by all parts of the body
     std::string token{}; ///< for backend::authenticate; it can stand for a session
+    std::shared_ptr<fair_quota::share> place{}; ///< see `reserve`
   };
   /// The account of a system that sends XML or SOAP with a TLS certificate.
   std::optional<account> certified(const request& head, const call* what) const;
@@ -97,6 +101,10 @@ private:
                  std::variant<call, misrouted> routed);
   void handle(const admitted& what, request from, answer_function answer);
   answer_function counted(answer_function answer);
+  /// Takes a place among the slow requests, if it needs one. False if there is none.
+  bool reserve(admitted& asked, workload kind);
+  /// Calls `perform` on a thread of the request's workload.
+  void schedule(admitted asked, request received, const answer_function& answer);
   void perform(const admitted& what, const request& from, const answer_function& answer);
   void perform_soap(const admitted& what, const request& from, const answer_function& answer);
   response read(const admitted& what);
@@ -155,8 +163,6 @@ private:
 
   // metrics.cpp
   response metrics() const;
-  void read_digests(const answer_function& answer);
-  std::vector<answer_function> next_digests();
 
   const std::shared_ptr<console::sessions> sessions_;
   const backend node_;
@@ -168,6 +174,9 @@ private:
   event_source source_;
   const std::shared_ptr<event_streams> events_;
   hashed_tables hashed_;
+  /// Requests that wait for slow threads must leave room for quick ones.
+  fair_quota pages_{std::max<std::size_t>(settings_.requests_in_flight / 2, 1)};
+  fair_quota scans_{std::max<std::size_t>(settings_.requests_in_flight / 3, 1)};
   console::health_requests health_;
   gateway::webhooks webhooks_;
   std::atomic<bool> looking_{false};     ///< a task for subscribers is waiting to run
@@ -184,9 +193,6 @@ private:
   std::vector<std::shared_ptr<const execution>> fresh_;
   bool resolving_ = false;
 
-  std::mutex digests_mutex_; // guards the two below
-  std::vector<answer_function> want_digests_;
-  bool digesting_ = false;
   std::array<std::atomic<std::uint64_t>, 600> answers_{};
   std::array<std::atomic<std::uint64_t>, 64> outcomes_{};
 };

@@ -60,6 +60,7 @@ mesh_test(settlement 240 CONTRACT interconnect)
 mesh_test(actions 240)
 mesh_test(xml_messages 240 ${CMAKE_SOURCE_DIR}/configs/examples/messages CONTRACT interconnect)
 mesh_test(long_bodies 240 50000) # rows
+mesh_test(long_reads 240 60000 16) # rows, accounts; 1000000 32 by hand
 mesh_test(own_files 120)
 mesh_test(hostile_text 120)
 mesh_test(workbooks 120)

@@ -284,7 +284,7 @@ void service::read_health(const admitted& what, const answer_function& answer) {
     if (!report)
       return self->health_.refuse_all(
           problem(refuse_as(errc::unavailable, "the node's introspector does not answer")));
-    if (!self->hooks_.run("(health)",
+    if (!self->hooks_.run(workload::quick, "(health)",
                           [self, report] { self->health_.answer_all(self->node_, *report); }))
       self->health_.refuse_all(too_busy());
   });

@@ -20,9 +20,7 @@ struct shared_parts {
         buffered(std::max(settings.buffered_bytes, 4 * settings.request_bytes)),
         unread(settings.unread_bytes),
         // Together fewer than all connections: an idle one can always be closed for a new one.
-        in_flight(std::clamp<std::size_t>(3 * settings.connections / 8, 1,
-                                          settings.requests_in_flight)),
-        streams(settings.connections / 2) {}
+        in_flight(settings.max_in_flight()), streams(settings.connections / 2) {}
 
   const front_settings settings;
   const front_hooks hooks;

@@ -5,6 +5,7 @@
 #include "actors/gateway/http/http.hpp"
 #include "messages/base/result.hpp"
 
+#include <algorithm>
 #include <chrono>
 #include <filesystem>
 #include <memory>
@@ -35,6 +36,10 @@ struct front_settings {
   std::chrono::milliseconds write_timeout{60'000};
   /// True if the header X-Forwarded-Proto counts from this IP address.
   std::function<bool(std::string_view)> is_trusted_proxy = [](auto) { return false; };
+
+  std::size_t max_in_flight() const {
+    return std::clamp<std::size_t>(3 * connections / 8, 1, requests_in_flight);
+  }
 };
 
 struct front_hooks {

@@ -1,14 +1,19 @@
 #include "actors/gateway/http/worker_pool.hpp"
 
 #include <algorithm>
+#include <tuple>
+#include <unistd.h>
 #include <utility>
 
 namespace tallymesh::gateway {
 
-worker_pool::worker_pool(unsigned threads, std::size_t max_waiting)
+worker_pool::worker_pool(unsigned threads, std::size_t max_waiting, int niceness)
     : max_waiting_(max_waiting), idle_(std::max(1u, threads)) {
   for (std::size_t i = idle_; i > 0; --i)
-    threads_.emplace_back([this] { work(); });
+    threads_.emplace_back([this, niceness] {
+      std::ignore = ::nice(niceness); // on Linux, only for this thread
+      work();
+    });
 }
 
 worker_pool::~worker_pool() { stop(); }

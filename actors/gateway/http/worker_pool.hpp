@@ -16,7 +16,8 @@ namespace tallymesh::gateway {
 
 class worker_pool {
 public:
-  worker_pool(unsigned threads, std::size_t max_waiting);
+  /// `niceness` lowers the priority of the threads, as in nice(2).
+  worker_pool(unsigned threads, std::size_t max_waiting, int niceness = 0);
   ~worker_pool(); ///< stops
   worker_pool(const worker_pool&) = delete;
   worker_pool& operator=(const worker_pool&) = delete;

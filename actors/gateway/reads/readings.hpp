@@ -83,6 +83,7 @@ row_lines read_row_lines(const reading_call& from);
 
 // whole_tables.cpp
 response read_snapshot(const reading_call& from);
+response read_digests(const reading_call& call);
 /// `question`: the body, an encoded comparison::question.
 response compare_rows(const reading_call& from, bytes_view question, hashed_tables& hashed);
 

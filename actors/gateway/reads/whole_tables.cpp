@@ -16,7 +16,7 @@ namespace {
 
 /// Rows that a request may compare. Reading them takes about two seconds.
 constexpr std::size_t most_compared = 2'000'000;
-/// Rows that a comparison reads at once.
+/// Rows that are read at once. A long read would block all others while the ledger grows.
 constexpr std::size_t part_bytes = 128 * 1024;
 constexpr std::size_t longest_question = 1024 * 1024;
 
@@ -89,6 +89,15 @@ response answer_from(const reading_call& from, const contracts::table& table,
   return binary(encode(out));
 }
 
+/// A signature that only nodes know. Without it, someone who sees most of a table could guess
+/// the rest and check it against the digest.
+result<bytes> digest_salt(const storage::ledger& ledger, block_height height) {
+  if (height == 0) return bytes();
+  TALLYMESH_TRY(const auto stored, ledger.block(height));
+  const auto& raw = stored.block->signed_by.raw;
+  return bytes(raw.begin(), raw.end());
+}
+
 } // namespace
 
 /// All rows that the reader may see, as they were after the block `at`, in the canonical
@@ -129,6 +138,33 @@ response read_snapshot(const reading_call& from) {
   auto out = json_answer({raw.begin(), raw.end()});
   out.content_type = "application/octet-stream";
   return out;
+}
+
+response read_digests(const reading_call& call) {
+  const auto& ledger = call.node.ledger;
+  const auto head = ledger.head();
+  if (!head) return problem(head.error());
+  const auto tables = ledger.tables();
+  if (!tables) return problem(tables.error());
+  const auto salt = digest_salt(ledger, head->height);
+  if (!salt) return problem(salt.error());
+  std::string body;
+  json_out out(body);
+  out.begin_object().field("height", head->height);
+  // A faulty leader can give nodes different signatures of the same block.
+  out.field("salt_digest", hash(digest_kind::record, *salt).hex());
+  out.field("execution", head->execution.hex()).key("tables").begin_array();
+  for (const auto& each : *tables) {
+    storage::table_sum_at sum;
+    while (!sum.done)
+      if (auto added = ledger.add_rows_at(each.table, head->height, sum, part_bytes); !added)
+        return problem(added.error());
+    if (sum.records == 0) continue; // it may be newer than the block
+    out.begin_object().field("table", each.table).field("records", sum.records);
+    out.field("digest", hash(digest_kind::table, {*salt, sum.content.raw}).hex()).end_object();
+  }
+  out.end_array().end_object();
+  return json_answer(std::move(body));
 }
 
 /// Compares all rows that the reader may see.

@@ -27,6 +27,14 @@ contract_ptr published_contracts::find(const std::string& name, const std::strin
   return read;
 }
 
+bool published_contracts::must_load(const std::string& name, const std::string* version) {
+  if (version == nullptr) return false;
+  const auto in_force = find(name, nullptr);
+  if (!in_force || *version == in_force->source.hex()) return false;
+  const std::lock_guard lock(mutex_);
+  return !former_.contains(*version);
+}
+
 /// Null if it was never proposed or in force.
 contract_ptr published_contracts::read_former(const std::string& name,
                                               const std::string& version) const {

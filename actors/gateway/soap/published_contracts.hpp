@@ -16,6 +16,8 @@ public:
   /// The version in force, or the former one with the digest `version`. Null if there is no
   /// such contract.
   contract_ptr find(const std::string& name, const std::string* version);
+  /// True if `find` would read and parse a former version, which can take long.
+  bool must_load(const std::string& name, const std::string* version);
 
 private:
   static constexpr std::size_t max_former = 32;

@@ -246,7 +246,7 @@ public:
   explicit test_gateway(service_settings settings = {})
       : core(std::make_shared<service>(
           node.as_backend(), settings,
-          service_hooks{[this](const std::string&, std::function<void()> task) {
+          service_hooks{[this](workload, const std::string&, std::function<void()> task) {
                           if (!room_for_tasks) return false;
                           task();
                           return true;
