@@ -229,9 +229,6 @@ std::uint64_t seq_in(std::span<const lane_tip> cut, node_index lane) {
   return at == cut.end() ? 0 : at->seq;
 }
 
-/// Rewritten in one transaction.
-constexpr std::size_t rewritten_at_once_bytes = std::size_t{16} << 20;
-
 struct doomed_batch {
   bytes key;
   std::vector<std::uint32_t> places;
@@ -248,22 +245,23 @@ std::vector<std::uint32_t> places_in(const batch& of, const picker& which) {
 
 /// Starts at `from` and sets it to where the next call must go on; empty at the end.
 std::vector<doomed_batch> find_doomed(const transaction& t, bytes& from,
-                                      std::span<const lane_tip> cut, const picker& which) {
+                                      std::span<const lane_tip> cut, const picker& which,
+                                      std::size_t max_bytes) {
   std::vector<doomed_batch> found;
   std::size_t taken = 0;
   cursor at(t, batches);
   for (bool more = at.seek(from); more; more = at.next()) {
-    if (taken > rewritten_at_once_bytes) {
+    if (taken > max_bytes) {
       from.assign(at.key().begin(), at.key().end());
       return found;
     }
     const auto tip = tip_of(at.key());
     if (tip.seq > seq_in(cut, tip.lane)) continue;
     const auto whole = open_stored(at.key(), at.value());
+    taken += whole->body.size();
     auto places = places_in(whole->content, which);
     if (places.empty()) continue;
     found.push_back({bytes(at.key().begin(), at.key().end()), std::move(places)});
-    taken += whole->body.size();
   }
   from.clear();
   return found;
@@ -271,32 +269,25 @@ std::vector<doomed_batch> find_doomed(const transaction& t, bytes& from,
 
 } // namespace
 
-result<bool>
-batch_store::erase(std::span<const lane_tip> cut,
-                   const std::function<bool(const batch& of, const operation& what)>& which) {
-  TALLYMESH_CHECK(empty_journal());
-  bool erased = false;
-  bytes from;
-  do {
-    TALLYMESH_TRY(const auto found, env_->read([&](const read_transaction& t) {
-      return find_doomed(t, from, cut, which);
-    }));
-    if (found.empty()) continue;
-    const std::lock_guard one_at_a_time(writing_);
-    const auto done = env_->write([&](write_transaction& t) {
-      for (const auto& each : found) {
-        const auto value = t.get(batches, each.key);
-        if (!value) fail_missing(tip_of(each.key));
-        const auto whole = open_stored(each.key, *value);
-        take_recent(whole->tip());
-        t.put(batches, each.key, to_value(each.key, *erase_arguments(*whole, each.places)));
-      }
-      t.note_erased();
-    });
-    if (!done) return done.error();
-    erased = true;
-  } while (!from.empty());
-  return erased;
+result<bytes> batch_store::erase(std::span<const lane_tip> cut, const picker& which,
+                                 bytes start, std::size_t max_bytes) {
+  if (start.empty()) TALLYMESH_CHECK(empty_journal());
+  TALLYMESH_TRY(const auto found, env_->read([&](const read_transaction& t) {
+    return find_doomed(t, start, cut, which, max_bytes);
+  }));
+  if (found.empty()) return start;
+  const std::lock_guard one_at_a_time(writing_);
+  TALLYMESH_CHECK(env_->write([&](write_transaction& t) {
+    for (const auto& each : found) {
+      const auto value = t.get(batches, each.key);
+      if (!value) fail_missing(tip_of(each.key));
+      const auto whole = open_stored(each.key, *value);
+      take_recent(whole->tip());
+      t.put(batches, each.key, to_value(each.key, *erase_arguments(*whole, each.places)));
+    }
+    t.note_erased();
+  }));
+  return start;
 }
 
 result<void> batch_store::rebuild(const std::function<void(std::size_t copied_bytes)>& told) {

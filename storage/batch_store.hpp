@@ -46,10 +46,12 @@ public:
   result<std::vector<batch_header>> headers_after(std::span<const lane_tip> cut) const;
 
   /// Erases the arguments of all operations that `which` selects, in all batches up to `cut`
-  /// and in all branches of forks. Can be interrupted and repeated. False if nothing was left
-  /// to erase. Errors: damaged, storage.
-  result<bool> erase(std::span<const lane_tip> cut,
-                     const std::function<bool(const batch& of, const operation& what)>& which);
+  /// and in all branches of forks. Begins at `start` (empty: the first batch), and ends after
+  /// the batch that exceeds `max_bytes`. Returns the next `start`; empty at the end. Can be
+  /// interrupted and repeated. Errors: damaged, storage.
+  result<bytes> erase(std::span<const lane_tip> cut,
+                      const std::function<bool(const batch& of, const operation& what)>& which,
+                      bytes start, std::size_t max_bytes);
   /// Removes erased data from the file; see environment::rebuild.
   result<void> rebuild(const std::function<void(std::size_t copied_bytes)>& told = {});
   bool holds_erased() const; ///< a rebuild is due

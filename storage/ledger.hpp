@@ -102,6 +102,13 @@ struct erase_bound {
   block_height height = 0;
   std::uint32_t position = 0;
 };
+/// A row whose history is being erased.
+struct history_cursor {
+  std::string table;
+  bytes key;
+  erase_bound through;
+  change_place next{}; ///< height 0: the row's last change
+};
 /// An operation that made an erased change. Its arguments must be erased, too.
 struct erased_origin {
   block_height height = 0;
@@ -114,7 +121,7 @@ struct erased_origin {
 struct erased_page {
   std::vector<erased_origin> origins; ///< including those of changes that were erased before
   bool changed = false;               ///< false if nothing was left to erase
-  change_place next;                  ///< pass it as `from` to continue; height 0 at the end
+  std::vector<history_cursor> rest;   ///< pass it on to continue; empty at the end
 };
 
 struct table_count {
@@ -256,12 +263,11 @@ public:
   result<void> look(const std::function<void(const ledger_view&)>& use) const;
 
   // --- erasing: README.md
-  /// Erases the content of a row in its changes, newest first, starting at `from` (height 0:
-  /// the last one), and at most `limit` changes in one call. Digests stay. Can be interrupted
-  /// and repeated. Errors: not_found, damaged, storage.
-  result<erased_page> erase_history(std::string_view table, bytes_view key,
-                                    const erase_bound& through, change_place from,
-                                    std::size_t limit);
+  /// Erases the content of rows in their changes, newest first, so that each block is rewritten
+  /// once for all rows. Ends after the block that exceeds `max_bytes`. Digests stay. Can be
+  /// interrupted and repeated. Errors: not_found, damaged, storage.
+  result<erased_page> erase_histories(std::span<const history_cursor> histories,
+                                      std::size_t max_bytes);
   /// Everything that blocks up to this height ordered to erase is erased on this node. A local
   /// note, not on the chain.
   result<block_height> erased_through() const;

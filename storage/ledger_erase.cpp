@@ -2,6 +2,7 @@
 #include "storage/ledger_records.hpp"
 
 #include <algorithm>
+#include <map>
 
 namespace tallymesh::storage {
 
@@ -21,6 +22,8 @@ public:
     }
     return what_;
   }
+  block_height height() const { return what_.height; }
+  std::size_t loaded_bytes() const { return loaded_bytes_; }
   void touched() { changed_ = true; }
   /// Erasing does not change the digest. If it is different, the record is damaged, and nothing
   /// is written.
@@ -38,20 +41,21 @@ private:
     const auto key = height_key(height);
     const auto value = t_.get(blocks, part_key(height, block_part::execution));
     if (!value) fail_damaged(execution_kind, key, "a change names it and it is not there");
-    what_ =
-        decode_record<execution>(execution_kind, key, execution_view(height, *value).encoded());
+    const auto encoded = execution_view(height, *value).encoded();
+    loaded_bytes_ += encoded.size();
+    what_ = decode_record<execution>(execution_kind, key, encoded);
     if (what_.height != height) fail_damaged(execution_kind, key, "it is of another height");
   }
 
   write_transaction& t_;
   execution what_;
+  std::size_t loaded_bytes_ = 0;
   bool changed_ = false;
 };
 
 receipt& receipt_of(execution& x, std::uint32_t position) {
-  const auto at = std::find_if(x.receipts.begin(), x.receipts.end(),
-                               [&](const receipt& r) { return r.position == position; });
-  if (at == x.receipts.end())
+  const auto at = std::ranges::lower_bound(x.receipts, position, {}, &receipt::position);
+  if (at == x.receipts.end() || at->position != position)
     fail_damaged(execution_kind, height_key(x.height),
                  "a change without the receipt of its operation");
   return *at;
@@ -62,57 +66,64 @@ bool is_within(const change_place& place, const change& what, const erase_bound&
          || (place.height == through.height && what.position <= through.position);
 }
 
-erased_page erase_changes(write_transaction& t, std::string_view table, bytes_view key,
-                          const erase_bound& through, change_place from, std::size_t limit) {
+change_place last_change(const transaction& t, const history_cursor& row) {
+  const auto table = find_table(t, row.table);
+  const auto whole = table ? row_key(table->number, row.key) : bytes{};
+  const auto value = table ? t.get(ledger_records::rows, whole) : std::nullopt;
+  if (!value) fail(errc::not_found, "ledger: " + row.table + " never had such a row");
+  return to_row(*table, whole, *value).last;
+}
+
+/// Returns the place of the previous change.
+change_place erase_change(rewriting& now, const history_cursor& row, change_place place,
+                          erased_page& page) {
+  auto& block = now.at(place.height);
+  if (place.index >= block.changes.size())
+    fail_damaged(execution_kind, height_key(place.height), "a change is missing");
+  auto& found = block.changes[place.index];
+  if (found.table != row.table || found.key != row.key || !(found.previous < place))
+    fail_damaged(execution_kind, height_key(place.height),
+                 "the history of a row leads to another row");
+  if (!is_within(place, found, row.through)) return found.previous;
+  auto& origin = receipt_of(block, found.position); // events can contain the same data
+  const bool rows_went = erase_rows(found), events_went = erase_events(origin);
+  if (rows_went || events_went) {
+    now.touched();
+    page.changed = true;
+  }
+  page.origins.push_back(
+      {place.height, found.position, origin.lane, origin.seq, origin.author, origin.id});
+  return found.previous;
+}
+
+erased_page erase_changes(write_transaction& t, std::span<const history_cursor> histories,
+                          std::size_t max_bytes) {
+  std::multimap<change_place, const history_cursor*, std::greater<>> pending;
+  for (const auto& row : histories)
+    pending.emplace(row.next.height == 0 ? last_change(t, row) : row.next, &row);
   erased_page page;
   rewriting now(t);
-  for (; from.height != 0 && limit > 0; --limit) {
-    auto& of = now.at(from.height);
-    if (from.index >= of.changes.size())
-      fail_damaged(execution_kind, height_key(from.height), "a change is missing");
-    auto& what = of.changes[from.index];
-    if (what.table != table
-        || !std::equal(what.key.begin(), what.key.end(), key.begin(), key.end())
-        || !(what.previous < from))
-      fail_damaged(execution_kind, height_key(from.height),
-                   "the history of a row leads to another row");
-    if (is_within(from, what, through)) {
-      auto& told = receipt_of(of, what.position); // events can contain the same data
-      const bool rows_went = erase_rows(what), events_went = erase_events(told);
-      if (rows_went || events_went) {
-        now.touched();
-        page.changed = true;
-      }
-      page.origins.push_back(
-          {from.height, what.position, told.lane, told.seq, told.author, told.id});
-    }
-    from = what.previous;
+  while (!pending.empty()) {
+    const auto [place, row] = *pending.begin();
+    if (place.height != now.height() && now.loaded_bytes() > max_bytes) break;
+    pending.erase(pending.begin());
+    const auto previous = erase_change(now, *row, place, page);
+    if (previous.height != 0) pending.emplace(previous, row);
   }
   now.finish();
   if (page.changed) t.note_erased();
-  page.next = from;
+  for (const auto& [place, row] : pending)
+    page.rest.push_back({row->table, row->key, row->through, place});
   return page;
 }
 
 } // namespace
 
-result<erased_page> ledger::erase_history(std::string_view table, bytes_view key,
-                                          const erase_bound& through, change_place from,
-                                          std::size_t limit) {
+result<erased_page> ledger::erase_histories(std::span<const history_cursor> histories,
+                                            std::size_t max_bytes) {
   erased_page page;
-  const auto done = env_->write([&](write_transaction& t) {
-    auto start = from;
-    if (start.height == 0) {
-      const auto of = find_table(t, table);
-      const auto whole = of ? row_key(of->number, key) : bytes{};
-      const auto value = of ? t.get(ledger_records::rows, whole) : std::nullopt;
-      if (!value)
-        fail(errc::not_found, "ledger: " + std::string(table) + " never had such a row");
-      start = to_row(*of, whole, *value).last;
-    }
-    page = erase_changes(t, table, key, through, start, limit);
-  });
-  if (!done) return done.error();
+  TALLYMESH_CHECK(env_->write(
+      [&](write_transaction& t) { page = erase_changes(t, histories, max_bytes); }));
   return page;
 }
 

@@ -12,7 +12,8 @@ constexpr std::size_t range_bytes = 1024 * 1024;
 
 struct actor_state : node::machine_state<machine, effect, persist> {
   static inline const char* name = "consensus";
-  std::deque<view_number> prunes; ///< of the last blocks, not yet carried out
+  std::optional<block_height> caught_up_height; ///< see try_end_recovery
+  std::deque<view_number> prunes;               ///< of the last blocks, not yet carried out
   bool logged_survivors = false;
 };
 value_map describe(const actor_state& x) {
@@ -117,8 +118,9 @@ void flush(self_ptr self) {
               });
   auto seen = state.machine->look();
   log_unknown_survivors(state, seen);
+  if (!context.is_recovering) state.caught_up_height.reset();
   if (context.is_recovering && seen.is_up_to_date)
-    if (const auto done = node::try_end_recovery(context); !done)
+    if (const auto done = node::try_end_recovery(context, state.caught_up_height); !done)
       node::end_process(done.error(), "recovery");
   context.board.set(std::move(seen));
   context.evidence->flush(std::chrono::steady_clock::now());

@@ -16,20 +16,24 @@ static result<void> write_recovery_file(const configs::node_config& config) {
                                "The node removes this file when it has caught up.\n");
 }
 
-static result<bool> has_pending_erasures(const context& node) {
+static result<bool> has_pending_erasures(const context& node, block_height through) {
   namespace erasure = contracts::erasure;
   const auto rules = node.in_force.look();
   const auto& orders = *rules->find_table(erasure::orders_table);
   TALLYMESH_TRY(const auto erased_through, node.ledger->erased_through());
-  const value next(static_cast<std::int64_t>(erased_through + 1));
-  const auto first =
-      contracts::encode_key(orders, orders.indexes[erasure::by_height], std::span(&next, 1));
+  if (erased_through >= through) return false;
+  const auto key_after = [&](block_height height) {
+    const value next(static_cast<std::int64_t>(height + 1));
+    return contracts::encode_key(orders, orders.indexes[erasure::by_height],
+                                 std::span(&next, 1));
+  };
   bool found = false;
-  TALLYMESH_CHECK(node.ledger->walk_entries(orders.full_name, erasure::by_height,
-                                            {first, {}, false}, [&](bytes_view, bytes_view) {
-                                              found = true;
-                                              return false;
-                                            }));
+  TALLYMESH_CHECK(node.ledger->walk_entries(
+      orders.full_name, erasure::by_height,
+      {key_after(erased_through), key_after(through), false}, [&](bytes_view, bytes_view) {
+        found = true;
+        return false;
+      }));
   return found;
 }
 
@@ -47,10 +51,12 @@ result<void> begin_recovery(context& node) {
   return write_recovery_file(node.config);
 }
 
-result<void> try_end_recovery(context& node) {
+result<void> try_end_recovery(context& node, std::optional<block_height>& caught_up_height) {
   const auto epoch = node.epoch();
   if (epoch->newest.epoch > epoch->members.epoch) return {}; // these voters were replaced
-  TALLYMESH_TRY(const bool must_erase, has_pending_erasures(node));
+  TALLYMESH_TRY(const auto head, node.ledger->head());
+  caught_up_height = caught_up_height.value_or(head.height);
+  TALLYMESH_TRY(const bool must_erase, has_pending_erasures(node, *caught_up_height));
   if (must_erase) return {};
   std::error_code ignored; // the node would only recover again after its next start
   std::filesystem::remove(recovery_file(node.config), ignored);

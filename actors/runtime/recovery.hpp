@@ -4,6 +4,7 @@
 #pragma once
 
 #include "configs/node_config.hpp"
+#include "messages/block.hpp"
 
 namespace tallymesh::node {
 
@@ -14,7 +15,8 @@ struct context;
 result<bool> must_recover(const configs::node_config& config);
 result<void> begin_recovery(context& node);
 /// Call it when peers confirm the node's height. Does nothing while rows remain to be erased:
-/// the node may have confirmed their erasure before it lost its data.
-result<void> try_end_recovery(context& node);
+/// the node may have confirmed their erasure before it lost its data. The first call sets
+/// `caught_up_height`. Later orders do not count, because they may never stop coming.
+result<void> try_end_recovery(context& node, std::optional<block_height>& caught_up_height);
 
 } // namespace tallymesh::node

@@ -102,6 +102,8 @@ void set_alarm(self_ptr self) {
     const auto at_ms = now.monotonic_ms + std::max<std::int64_t>(*at - now.wall_ms, 100);
     next = std::min(next.value_or(at_ms), at_ms);
   }
+  for (const auto& each : state.duties)
+    if (const auto at_ms = each.resume_at_ms()) next = std::min(next.value_or(*at_ms), *at_ms);
   if (next) state.alarm.set(self, *next, now.monotonic_ms);
 }
 

@@ -21,6 +21,8 @@ struct duty {
   /// For long work, of which each `look` does a part: true if `look` must be called again.
   /// Between the parts, the steward rests and looks at other duties.
   std::function<bool()> is_unfinished = [] { return false; };
+  /// For a duty that paces itself: when `look` must be called again, by the monotonic clock.
+  std::function<std::optional<std::int64_t>()> resume_at_ms = [] { return std::nullopt; };
   /// Whether a node in this role submits the operations.
   bool (*is_for)(const contracts::mesh_facts::node&) =
       [](const contracts::mesh_facts::node& x) { return x.is_present(); };

@@ -15,8 +15,12 @@ namespace {
 
 namespace chain = contracts::erasure;
 
-constexpr std::size_t page_changes = 1000;
-constexpr std::size_t orders_at_once = 256; ///< plus the rest of the last block
+constexpr std::size_t step_bytes = 256 * 1024; ///< of a store, in one transaction
+/// A round takes whole blocks until it has so many orders, or its blocks so many operations.
+constexpr std::size_t max_round_orders = 10'000, max_round_operations = 250'000;
+/// A turn ends with the step that exceeds this. The duty then rests as long as it has worked.
+constexpr std::int64_t turn_ms = 25;
+constexpr std::int64_t round_pause_ms = 250; ///< collects orders for the next round
 /// Rewriting a store stops everything else, so larger ones are rewritten only when the node
 /// starts. Until then their free pages contain erased data, and the node does not confirm the
 /// erasures.
@@ -52,17 +56,30 @@ struct moment {
 /// that tried to store one of them or to attach values to it.
 class operations_to_erase {
 public:
-  operations_to_erase(const contracts::contract_set& rules, const storage::ledger& from)
-      : rules_(rules), ledger_(from) {}
+  operations_to_erase(contracts::contract_set_ptr rules, const storage::ledger& ledger)
+      : rules_(std::move(rules)), ledger_(ledger) {}
 
-  result<void> add(const erasure& x, const std::vector<storage::erased_origin>& origins) {
+  /// All orders of one block. Blocks must come in ascending order.
+  result<void> add_orders(const std::vector<erasure>& all) {
+    TALLYMESH_TRY(auto made, moment_of(all.front().height));
+    known_operations_ += made.positions.size();
+    moments_.emplace(all.front().height, std::move(made));
+    for (const auto& each : all) {
+      auto& last = orders_[{each.table, each.key}];
+      if (std::tie(last.height, last.position) < std::tie(each.height, each.position))
+        last = each;
+    }
+    return {};
+  }
+  void add_origins(const std::vector<storage::erased_origin>& origins) {
     for (const auto& each : origins)
       origins_.emplace(each.author, each.id);
-    orders_[{x.table, x.key}].push_back(x);
-    if (moments_.contains(x.height)) return {};
-    TALLYMESH_TRY(auto made, moment_of(x.height));
-    moments_.emplace(x.height, std::move(made));
-    return {};
+  }
+
+  /// The last order for each row. It covers the earlier ones.
+  const auto& orders() const { return orders_; }
+  bool is_full() const {
+    return orders_.size() >= max_round_orders || known_operations_ >= max_round_operations;
   }
 
   bool contains(const batch& of, const operation& what) const {
@@ -92,7 +109,7 @@ private:
       return std::nullopt;
     if (attaches && row->as<bytes>() != nullptr)
       return std::pair(*name->as<std::string>(), *row->as<bytes>());
-    const auto* table = rules_.find_table(what.contract + "." + *name->as<std::string>());
+    const auto* table = rules_->find_table(what.contract + "." + *name->as<std::string>());
     if (table == nullptr || row->as<value_map>() == nullptr) return std::nullopt;
     auto key = contracts::key_of(*table, *row->as<value_map>());
     if (!key) return std::nullopt;
@@ -103,161 +120,148 @@ private:
     const auto row = row_of(what);
     const auto at = row ? orders_.find(*row) : orders_.end();
     return at != orders_.end()
-           && std::any_of(at->second.begin(), at->second.end(), [&](const erasure& x) {
-                return moments_.at(x.height).is_before(x, of, what);
-              });
+           && moments_.at(at->second.height).is_before(at->second, of, what);
   }
 
-  const contracts::contract_set& rules_;
+  const contracts::contract_set_ptr rules_;
   const storage::ledger& ledger_;
   std::set<own_id> origins_;
-  std::map<std::pair<std::string, bytes>, std::vector<erasure>> orders_;
+  std::map<std::pair<std::string, bytes>, erasure> orders_;
   std::map<block_height, moment> moments_;
+  std::size_t known_operations_ = 0; ///< in `moments_`
 };
 
-class eraser {
+/// The orders of the first block after `height` that has any.
+result<std::vector<erasure>> next_orders(const node::context& context, block_height height) {
+  const auto rules = context.in_force.look();
+  const auto& table = *rules->find_table(chain::orders_table);
+  const value next(static_cast<std::int64_t>(height + 1));
+  const auto first =
+      contracts::encode_key(table, table.indexes[chain::by_height], std::span(&next, 1));
+  std::vector<bytes> keys;
+  bytes found_height;
+  TALLYMESH_CHECK(
+      context.ledger->walk_entries(table.full_name, chain::by_height, {first, {}, false},
+                                   [&](bytes_view index_key, bytes_view key) {
+                                     if (keys.empty())
+                                       found_height.assign(index_key.begin(), index_key.end());
+                                     if (!std::ranges::equal(index_key, found_height))
+                                       return false;
+                                     keys.emplace_back(key.begin(), key.end());
+                                     return true;
+                                   }));
+  std::vector<erasure> found;
+  for (const auto& key : keys) {
+    TALLYMESH_TRY(const auto held, context.ledger->row(table.full_name, key));
+    TALLYMESH_INVARIANT(held.row.has_value()); // orders are never taken away
+    found.push_back(chain::order_of(contracts::stored_row(*held.row)));
+  }
+  return found;
+}
+
+/// Erases the rows of many orders together, in short steps. Their content stays in the free
+/// pages of the files. After a restart, the round begins again.
+class erasure_round {
 public:
-  explicit eraser(const node::context& context)
+  erasure_round(const node::context& context, block_height erased_through,
+                storage::ledger_head head)
+      : context_(context), head_(std::move(head)), through_(erased_through),
+        affected_(context.in_force.look(), *context.ledger) {}
+
+  bool is_done() const { return step_ == nullptr; }
+  bool is_empty() const { return affected_.orders().empty(); }
+  result<void> advance() { return (this->*step_)(); }
+
+private:
+  result<void> collect_orders() {
+    TALLYMESH_TRY(const auto found, next_orders(context_, through_));
+    if (!found.empty() && found.front().height <= head_.height && !affected_.is_full()) {
+      TALLYMESH_CHECK(affected_.add_orders(found));
+      through_ = found.front().height;
+      return {};
+    }
+    for (const auto& [row, x] : affected_.orders())
+      histories_.push_back({x.table, x.key, {x.height, x.position}});
+    step_ = is_empty() ? nullptr : &erasure_round::erase_histories;
+    return {};
+  }
+
+  result<void> erase_histories() {
+    TALLYMESH_TRY(auto page, context_.ledger->erase_histories(histories_, step_bytes));
+    affected_.add_origins(page.origins);
+    histories_ = std::move(page.rest);
+    if (!histories_.empty()) return {};
+    // The ledger must be on disk first: after a power loss it would need the arguments again.
+    TALLYMESH_CHECK(context_.ledger->sync());
+    step_ = &erasure_round::erase_arguments;
+    return {};
+  }
+
+  result<void> erase_arguments() {
+    const auto is_affected = std::bind_front(&operations_to_erase::contains, &affected_);
+    TALLYMESH_TRY(next_batch_, context_.batches->erase(head_.full_cut, is_affected, next_batch_,
+                                                       step_bytes));
+    if (!next_batch_.empty()) return {};
+    TALLYMESH_CHECK(context_.ledger->set_erased_through(through_));
+    for (const auto& [row, x] : affected_.orders())
+      spdlog::info("erased a row of {} and its history, as ordered by {}@{} at height {}",
+                   x.table, x.author, x.node, x.height);
+    step_ = nullptr;
+    return {};
+  }
+
+  const node::context& context_;
+  const storage::ledger_head head_; ///< later orders wait for the next round
+  block_height through_;            ///< the orders up to this height are collected
+  operations_to_erase affected_;
+  std::vector<storage::history_cursor> histories_;
+  bytes next_batch_;
+  result<void> (erasure_round::*step_)() = &erasure_round::collect_orders;
+};
+
+/// Finds the operations that are due for a page of the open orders.
+class confirmer {
+public:
+  explicit confirmer(const node::context& context)
       : context_(context), ledger_(*context.ledger), rules_(context.in_force.look()),
         self_(context.config.node), orders_(*rules_->find_table(chain::orders_table)),
         attestations_(*rules_->find_table(chain::attestations_table)) {}
 
-  result<std::vector<owed>> run(std::size_t limit) {
-    TALLYMESH_CHECK(erase_what_is_ordered());
-    TALLYMESH_CHECK(clear_files());
-    if (ledger_.holds_erased() || context_.batches->holds_erased()) {
-      spdlog::warn(
-          "restart this node to complete an erasure: its stores are too large to remove "
-          "the erased data from their files while it runs");
-      return std::vector<owed>{};
-    }
-    return unattested(limit);
-  }
-
-private:
-  // --- erasing
-
-  result<void> erase_what_is_ordered() {
-    for (;;) {
-      TALLYMESH_TRY(const auto mark, ledger_.erased_through());
-      TALLYMESH_TRY(const auto open, ordered_after(mark));
-      if (open.empty()) return {};
-      if (auto done = erase(open); !done) return done;
-      if (auto done = ledger_.set_erased_through(open.back().what.height); !done) return done;
-    }
-  }
-
-  /// In the order of their heights; never only a part of those with the same height.
-  result<std::vector<order>> ordered_after(block_height mark) const {
-    const value from(static_cast<std::int64_t>(mark + 1));
-    const auto first =
-        contracts::encode_key(orders_, orders_.indexes[chain::by_height], std::span(&from, 1));
-    std::vector<bytes> keys;
-    bytes last;
-    auto walked = ledger_.walk_entries(orders_.full_name, chain::by_height, {first, {}, false},
-                                       [&](bytes_view height, bytes_view key) {
-                                         bytes now(height.begin(), height.end());
-                                         if (keys.size() >= orders_at_once && now != last)
-                                           return false;
-                                         last = std::move(now);
-                                         keys.emplace_back(key.begin(), key.end());
-                                         return true;
-                                       });
-    if (!walked) return walked.error();
-    std::vector<order> found;
-    for (const auto& key : keys) {
-      TALLYMESH_TRY(const auto held, ledger_.row(orders_.full_name, key));
-      TALLYMESH_INVARIANT(held.row.has_value()); // orders are never taken away
-      auto row = contracts::stored_row(*held.row);
-      auto what = chain::order_of(row);
-      found.push_back({std::move(row), std::move(what)});
-    }
-    return found;
-  }
-
-  result<void> erase(const std::vector<order>& all) {
-    operations_to_erase affected(*rules_, ledger_);
-    for (const auto& each : all) {
-      TALLYMESH_TRY(const auto origins, erase_history(each.what));
-      if (auto added = affected.add(each.what, origins); !added) return added;
-    }
-    // The ledger must be on disk first: after a power loss it would need the arguments again.
-    if (auto kept = ledger_.sync(); !kept) return kept;
-    const auto head = ledger_.head();
-    if (!head) return head.error();
-    const auto erased =
-        context_.batches->erase(head->full_cut, [&](const batch& of, const operation& what) {
-          return affected.contains(of, what);
-        });
-    if (!erased) return erased.error();
-    for (const auto& each : all)
-      spdlog::info("erased a row of {} and its history, as ordered by {}@{} at height {}",
-                   each.what.table, each.what.author, each.what.node, each.what.height);
-    return {};
-  }
-
-  result<std::vector<storage::erased_origin>> erase_history(const erasure& x) {
-    std::vector<storage::erased_origin> origins;
-    change_place from;
-    do {
-      TALLYMESH_TRY(auto page, ledger_.erase_history(x.table, x.key, {x.height, x.position},
-                                                     from, page_changes));
-      origins.insert(origins.end(), page.origins.begin(), page.origins.end());
-      from = page.next;
-    } while (from.height != 0);
-    return origins;
-  }
-
-  result<void> clear_files() {
-    if (auto done = clear_file(ledger_); !done) return done;
-    return clear_file(*context_.batches);
-  }
-
-  template <class Store>
-  static result<void> clear_file(Store& store) {
-    if (!store.holds_erased() || store.used_bytes() > rebuilt_at_once_bytes) return {};
-    return store.rebuild();
-  }
-
-  // --- confirming
-
-  /// Erasures that are done here and that this node has not confirmed yet, and those that wait
-  /// only for removed nodes.
-  result<std::vector<owed>> unattested(std::size_t limit) {
+  /// For erasures up to `cleared_through` that this node has not confirmed yet, and those that
+  /// wait only for removed nodes. If there are none, moves `cursor` to the next page, or
+  /// resets it after the last one.
+  result<std::vector<owed>> unattested(block_height cleared_through,
+                                       std::optional<bytes>& cursor, std::size_t limit) {
     const auto& mesh = rules_->mesh();
     const bool may_finish = contracts::is_voter(mesh, self_)
                             && std::ranges::count(mesh.nodes, contracts::node_role::retired,
                                                   &contracts::mesh_facts::node::role)
                                    > 0;
-    TALLYMESH_TRY(const auto mark, ledger_.erased_through());
     const value ordered("ordered");
     const auto prefix = contracts::encode_key(orders_, orders_.indexes[chain::by_state],
                                               std::span(&ordered, 1));
+    TALLYMESH_TRY(auto page, ledger_.index_scan(orders_.full_name, chain::by_state, prefix,
+                                                *cursor, limit));
     std::vector<owed> found;
-    for (bytes after; found.size() < limit;) {
-      TALLYMESH_TRY(auto page, ledger_.index_scan(orders_.full_name, chain::by_state, prefix,
-                                                  after, page_changes));
-      for (const auto& each : page.entries) {
-        order x{contracts::stored_row(each.row), {}};
-        x.what = chain::order_of(x.row);
-        if (x.what.height > mark) continue;
-        TALLYMESH_TRY(const auto mine, has_attested(x, self_));
-        if (!mine) {
-          TALLYMESH_TRY(auto attestation, attestation_of(x));
-          found.push_back(std::move(attestation));
-        }
-        if (mine && may_finish) {
-          TALLYMESH_TRY(const auto complete, have_all_attested(x));
-          if (complete) found.push_back(operation_on(x, "finish"));
-        }
-        if (found.size() == limit) break;
+    for (const auto& each : page.entries) {
+      order x{contracts::stored_row(each.row), {}};
+      x.what = chain::order_of(x.row);
+      if (x.what.height > cleared_through) continue;
+      TALLYMESH_TRY(const auto mine, has_attested(x, self_));
+      if (!mine) {
+        TALLYMESH_TRY(auto attestation, attestation_of(x));
+        found.push_back(std::move(attestation));
       }
-      if (page.next.empty()) break;
-      after = std::move(page.next);
+      if (mine && may_finish) {
+        TALLYMESH_TRY(const auto complete, have_all_attested(x));
+        if (complete) found.push_back(operation_on(x, "finish"));
+      }
     }
+    if (found.empty()) cursor = page.next.empty() ? std::nullopt : std::optional(page.next);
     return found;
   }
 
+private:
   static value_list identity(const order& x) {
     return {*find(x.row, "id"), *find(x.row, "node"), *find(x.row, "number")};
   }
@@ -324,13 +328,121 @@ private:
   std::size_t awaited_ = 0; ///< checked first, because most orders wait for the same node
 };
 
+/// Rewrites take at most 5% of the time, and make less than 1% of all writes wait over a
+/// second.
+std::int64_t pause_after_rewrite_ms(std::int64_t took_ms) {
+  constexpr std::int64_t second_ms = 1000;
+  return std::max(19 * took_ms, second_ms)
+         + 100 * std::max<std::int64_t>(took_ms - second_ms, 0);
+}
+
+/// Erases in rounds, rewrites the files, and then confirms. Each `look` is one short turn,
+/// unless it rewrites.
+class eraser {
+public:
+  result<std::vector<owed>> look(const node::context& context, std::size_t limit) {
+    if (now_ms() < rest_until_ms_) {
+      resume_at_ms_ = rest_until_ms_;
+      return std::vector<owed>{};
+    }
+    resume_at_ms_.reset(); // after an error, the steward decides when to try again
+    auto began_ms = now_ms();
+    TALLYMESH_TRY(const bool has_erased, erase_until(context, began_ms + turn_ms));
+    auto worked_ms = now_ms() - began_ms;
+    if (!round_) TALLYMESH_CHECK(rewrite_if_due(*context.ledger, *context.batches));
+    if (has_erased && (needs_restart(*context.ledger) || needs_restart(*context.batches)))
+      spdlog::warn(
+          "restart this node to complete an erasure: its stores are too large to remove "
+          "the erased data from their files while it runs");
+    began_ms = now_ms();
+    TALLYMESH_TRY(auto due, confirm(context, limit));
+    worked_ms += now_ms() - began_ms;
+    rest_until_ms_ = now_ms() + std::max(worked_ms, has_erased ? round_pause_ms : 0);
+    if (round_ || has_erased || (limit > 0 && due.empty() && is_searching(context)))
+      resume_at_ms_ = rest_until_ms_;
+    else if (can_rewrite(*context.ledger) || can_rewrite(*context.batches))
+      resume_at_ms_ = rewrite_at_ms_;
+    return due;
+  }
+  std::optional<std::int64_t> resume_at_ms() const { return resume_at_ms_; }
+
+private:
+  static std::int64_t now_ms() { return node::now().monotonic_ms; }
+
+  /// True if a round with orders has ended.
+  result<bool> erase_until(const node::context& context, std::int64_t end_ms) {
+    if (!round_) {
+      TALLYMESH_TRY(const auto erased_through, context.ledger->erased_through());
+      TALLYMESH_TRY(auto head, context.ledger->head());
+      round_.emplace(context, erased_through, std::move(head));
+    }
+    do {
+      TALLYMESH_CHECK(round_->advance());
+    } while (!round_->is_done() && now_ms() < end_ms);
+    if (!round_->is_done()) return false;
+    const bool has_erased = !round_->is_empty();
+    round_.reset();
+    return has_erased;
+  }
+
+  template <class Store>
+  static bool can_rewrite(const Store& store) {
+    return store.holds_erased() && store.used_bytes() <= rebuilt_at_once_bytes;
+  }
+  template <class Store>
+  static bool needs_restart(const Store& store) {
+    return store.holds_erased() && !can_rewrite(store);
+  }
+
+  result<void> rewrite_if_due(storage::ledger& ledger, storage::batch_store& batches) {
+    const auto began_ms = now_ms();
+    if (began_ms < rewrite_at_ms_ || !(can_rewrite(ledger) || can_rewrite(batches))) return {};
+    auto done = can_rewrite(ledger) ? ledger.rebuild() : result<void>();
+    if (done && can_rewrite(batches)) done = batches.rebuild();
+    const auto took_ms = now_ms() - began_ms, pause_ms = pause_after_rewrite_ms(took_ms);
+    rewrite_at_ms_ = now_ms() + pause_ms;
+    if (done)
+      spdlog::info("removed erased data from the files in {} ms; not again for {} s", took_ms,
+                   pause_ms / 1000);
+    return done;
+  }
+
+  /// True until all open orders were checked since the last rewrite or change of nodes.
+  bool is_searching(const node::context& context) const {
+    return cursor_ || searched_ != std::pair(cleared_through_, context.in_force.look());
+  }
+
+  result<std::vector<owed>> confirm(const node::context& context, std::size_t limit) {
+    if (!context.ledger->holds_erased() && !context.batches->holds_erased()) {
+      TALLYMESH_TRY(cleared_through_, context.ledger->erased_through());
+    }
+    if (const auto now = std::pair(cleared_through_, context.in_force.look());
+        !cursor_ && searched_ != now) {
+      searched_ = now;
+      cursor_.emplace();
+    }
+    if (limit == 0 || !cursor_) return std::vector<owed>{};
+    // All duties share the limit of operations that are under way.
+    return confirmer(context).unattested(cleared_through_, cursor_, limit / 2);
+  }
+
+  std::optional<erasure_round> round_;
+  std::int64_t rest_until_ms_ = 0, rewrite_at_ms_ = 0; ///< monotonic
+  std::optional<std::int64_t> resume_at_ms_;
+  block_height cleared_through_ = 0; ///< no file contains what was ordered up to this height
+  std::optional<bytes> cursor_;      ///< of the search through the open orders
+  std::pair<block_height, contracts::contract_set_ptr> searched_; ///< when `cursor_` started
+};
+
 } // namespace
 
 duty erasing() {
+  const auto state = std::make_shared<eraser>();
   return {.name = "erasing",
-          .tables = {std::string(chain::orders_table), std::string(contracts::members_table)},
-          .look = [](const node::context& context,
-                     std::size_t limit) { return eraser(context).run(limit); },
+          .tables = {std::string(chain::orders_table), std::string(chain::attestations_table),
+                     std::string(contracts::members_table)},
+          .look = std::bind_front(&eraser::look, state),
+          .resume_at_ms = std::bind_front(&eraser::resume_at_ms, state),
           .has_local_work = true};
 }
 

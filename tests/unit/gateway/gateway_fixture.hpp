@@ -165,8 +165,8 @@ public:
   /// Erases the history of a row up to the last block, as the steward does.
   void erase(std::string_view table, const bytes& key) {
     const auto height = ledger->head()->height;
-    BOOST_TEST_REQUIRE(
-        ledger->erase_history(table, key, {height, UINT32_MAX}, {}, 100).has_value());
+    const storage::history_cursor row{std::string(table), key, {height, UINT32_MAX}};
+    BOOST_TEST_REQUIRE(ledger->erase_histories({&row, 1}, SIZE_MAX).has_value());
     BOOST_TEST_REQUIRE(ledger->set_erased_through(height).has_value());
   }
 

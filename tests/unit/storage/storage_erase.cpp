@@ -23,7 +23,6 @@ using namespace tallymesh::storage::testing;
 namespace {
 
 constexpr std::string_view table = "orders.orders";
-constexpr std::size_t all = 1000;
 
 std::unique_ptr<ledger> open_ledger(const fs::path& path) {
   auto opened = ledger::open(path, test_domain());
@@ -32,6 +31,10 @@ std::unique_ptr<ledger> open_ledger(const fs::path& path) {
 }
 
 bytes raw(std::string_view text) { return ledger_script::raw(text); }
+
+history_cursor row_named(std::string_view key, std::string_view in = table) {
+  return {std::string(in), raw(key), {4, 0}};
+}
 
 bool holds(const fs::path& directory, std::string_view text) {
   for (const auto& each : fs::directory_iterator(directory))
@@ -61,8 +64,9 @@ struct filled_ledger {
     store.reset();
     store = open_ledger(home / "ledger");
   }
-  erased_page erase(change_place from = {}, std::size_t limit = all) {
-    auto page = store->erase_history(table, raw("k"), {4, 0}, from, limit);
+  erased_page erase(const std::vector<history_cursor>& rows = {row_named("k")},
+                    std::size_t max_bytes = SIZE_MAX) {
+    auto page = store->erase_histories(rows, max_bytes);
     require_ok(page);
     return *page;
   }
@@ -76,7 +80,7 @@ BOOST_AUTO_TEST_CASE(an_erased_row_leaves_digests_in_its_history_and_the_chain_a
   filled_ledger of;
   const auto page = of.erase();
   BOOST_TEST(page.changed);
-  BOOST_TEST(page.next.height == 0u);
+  BOOST_TEST(page.rest.empty());
   BOOST_TEST_REQUIRE(page.origins.size() == 4u);
   for (std::size_t i = 0; i < 4; ++i) {
     const auto& from = of.commits[3 - i].result->receipts[0];
@@ -122,17 +126,30 @@ BOOST_AUTO_TEST_CASE(the_digest_of_an_earlier_table_is_the_same_before_and_after
 
 BOOST_AUTO_TEST_CASE(erasing_works_in_pages_and_can_be_interrupted_and_repeated) {
   filled_ledger of;
-  auto page = of.erase({}, 2);
-  BOOST_TEST(page.next.height == 2u);
+  auto page = of.erase(of.erase({row_named("k")}, 1).rest, 1);
+  BOOST_TEST(page.rest.at(0).next.height == 2u);
   of.reopen();
-  page = of.erase({}, 3);
-  BOOST_TEST(page.changed);
-  BOOST_TEST(page.origins.size() == 3u, "changes that were erased before are included");
-  page = of.erase(page.next);
+  page = of.erase({row_named("k")}, 1);
+  BOOST_TEST(!page.changed);
+  BOOST_TEST(page.origins.size() == 1u, "changes that were erased before are included");
+  page = of.erase(page.rest);
   BOOST_TEST(page.changed);
   page = of.erase();
   BOOST_TEST(!page.changed);
   BOOST_TEST(page.origins.size() == 4u);
+}
+
+BOOST_AUTO_TEST_CASE(each_block_is_visited_once_for_all_rows) {
+  filled_ledger of;
+  std::vector rest{row_named("other"), row_named("k")};
+  for (block_height height = 4; height > 0; --height) {
+    const auto page = of.erase(rest, 1);
+    BOOST_TEST(page.origins.size() == (height == 4 ? 1u : 2u));
+    for (const auto& each : page.origins)
+      BOOST_TEST(each.height == height);
+    rest = page.rest;
+  }
+  BOOST_TEST(rest.empty());
 }
 
 BOOST_AUTO_TEST_CASE(rows_stored_after_the_erasure_order_stay) {
@@ -148,10 +165,8 @@ BOOST_AUTO_TEST_CASE(rows_stored_after_the_erasure_order_stay) {
 
 BOOST_AUTO_TEST_CASE(a_row_that_never_existed_cannot_be_erased) {
   filled_ledger of;
-  BOOST_TEST(is_error(of.store->erase_history(table, raw("nobody"), {4, 0}, {}, all),
-                      errc::not_found));
-  BOOST_TEST(is_error(of.store->erase_history("no.table", raw("k"), {4, 0}, {}, all),
-                      errc::not_found));
+  for (const auto& row : {row_named("nobody"), row_named("k", "no.table")})
+    BOOST_TEST(is_error(of.store->erase_histories({&row, 1}, SIZE_MAX), errc::not_found));
 }
 
 BOOST_AUTO_TEST_CASE(a_rebuilt_ledger_contains_no_erased_bytes) {
@@ -275,13 +290,18 @@ BOOST_AUTO_TEST_CASE(erased_arguments_disappear_from_the_batch_and_from_the_file
   const auto id = lane[1]->content.operations[0].id;
   const auto is_it = [&](const batch&, const operation& what) { return what.id == id; };
   const auto erase = [&](const lane_tip& up_to) {
-    const auto done = store.erase(std::span(&up_to, 1), is_it);
-    require_ok(done);
-    return *done;
+    std::size_t parts = 0;
+    bytes next;
+    do {
+      next = store.erase(std::span(&up_to, 1), is_it, next, 1).value();
+      ++parts;
+    } while (!next.empty());
+    return parts;
   };
-  BOOST_TEST(!erase(lane[0]->tip()), "the batch is above this cut");
-  BOOST_TEST(erase(lane[2]->tip()));
-  BOOST_TEST(!erase(lane[2]->tip()));
+  erase(lane[0]->tip());
+  BOOST_TEST(!store.holds_erased(), "the batch is above this cut");
+  BOOST_TEST(erase(lane[2]->tip()) == 3u);
+  BOOST_TEST(erase(lane[2]->tip()) == 3u, "parts also end if nothing is left to erase");
   const auto got = store.get(lane[1]->tip());
   require_ok(got);
   BOOST_TEST(((*got)->id == lane[1]->id));
@@ -304,7 +324,7 @@ BOOST_AUTO_TEST_CASE(arguments_are_erased_on_both_sides_of_a_fork) {
   require_ok(store.put(std::vector{one, other}));
   const auto cut = one->tip();
   const auto any = [](const batch&, const operation&) { return true; };
-  require_ok(store.erase(std::span(&cut, 1), any));
+  require_ok(store.erase(std::span(&cut, 1), any, {}, SIZE_MAX));
   for (const auto& each : {one, other})
     BOOST_TEST(((*store.get(each->tip()))->erased == each->content.operations.size()));
 }
