@@ -92,10 +92,13 @@ response answer_from(const reading_call& from, const contracts::table& table,
 /// A signature that only nodes know. Without it, someone who sees most of a table could guess
 /// the rest and check it against the digest.
 result<bytes> digest_salt(const storage::ledger& ledger, block_height height) {
-  if (height == 0) return bytes();
-  TALLYMESH_TRY(const auto stored, ledger.block(height));
-  const auto& raw = stored.block->signed_by.raw;
-  return bytes(raw.begin(), raw.end());
+  for (; height > 0; --height) {
+    TALLYMESH_TRY(const auto stored, ledger.block(height));
+    if (stored.block->content.closes) continue; // /v1/epochs publishes its signature
+    const auto& raw = stored.block->signed_by.raw;
+    return bytes(raw.begin(), raw.end());
+  }
+  return bytes();
 }
 
 } // namespace
