@@ -375,6 +375,15 @@ class Screens(unittest.TestCase):
         mesh.call("shop.erase", {"table": "items", "key": ["0-gone"], "reason": "asked"})
         wait_for(lambda: "private" not in browser.run("return document.body.textContent"))
 
+    def test_an_export_has_no_column_for_a_hidden_field(self):
+        mesh.store("cards", {"id": "C-1", "note": "mine"})
+        browser.go("table/shop.cards")
+        browser.find("td", "C-1")
+        browser.find("button", "Export CSV").click()
+        file = scratch / "shop.cards.csv"
+        lines = wait_for(lambda: file.exists() and file.read_text("utf-8-sig").splitlines())
+        self.assertEqual(lines, ["id,note", "C-1,mine"])
+
     def test_hostile_values_stay_text_in_filter_export_and_link(self):
         key, formula = "<img src=x>,/?#%", '=1+"2"'
         mesh.store("items", {"id": key, "count": -5, "shelf": formula})

@@ -12,6 +12,8 @@ return {
               read = all, store = all, delete = all, erase = all, distribute = all },
     wide  = { key = { "id" }, fields = wide, read = all, store = all },
     many  = { key = { "id" }, fields = { id = id }, read = all, store = all },
+    cards = { key = { "id" }, fields = { id = id, pin = optional(id), note = optional(id) },
+              read = { "author" }, store = all, hide = { pin = { "service" }, note = { "author" } } },
     notes = { key = { "id" }, fields = { id = id }, read = { "author" }, store = all, distribute = all },
   },
   actions = {
