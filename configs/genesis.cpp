@@ -172,20 +172,6 @@ void read_contracts(const section& root, genesis& out, const file_source& read) 
             [](const auto& a, const auto& b) { return a.name < b.name; });
 }
 
-void read_survivors(const section& root, genesis& out) {
-  constexpr std::size_t most_lists = 1024;
-  for (auto& each : root.tables("survivors", most_lists, {"epoch", "nodes"})) {
-    auto& list = out.survivors.emplace_back();
-    each.number("epoch", list.epoch, 1, UINT32_MAX);
-    each.texts("nodes", list.nodes, limits::max_nodes);
-    if (root.state().failure) return;
-    if (list.epoch == 0 || list.nodes.empty())
-      return root.fail("survivors",
-                       "expected epoch and nodes, as `tally node list` shows them");
-    std::ranges::sort(list.nodes);
-  }
-}
-
 } // namespace
 
 result<genesis> parse_genesis(std::string_view text, const std::filesystem::path& file,
@@ -204,22 +190,13 @@ result<genesis> parse_genesis(std::string_view text, const std::filesystem::path
   read_nodes(root, out);
   read_accounts(root, out);
   read_contracts(root, out, read);
-  read_survivors(root, out);
+  if (root.has("survivors"))
+    root.fail("survivors",
+              "is no longer supported; remove these lines, and run `tally recover` "
+              "if the mesh has lost its quorum");
   read_vm(root.table("vm", {"version", "digest"}), out.vm);
   if (state.failure) return std::move(*state.failure);
   out.chain = chain_digest(out);
-  return out;
-}
-
-std::string survivors_toml(const std::vector<survivor_list>& all) {
-  std::string out;
-  for (const auto& each : all) {
-    std::string names;
-    for (const auto& name : each.nodes)
-      names += (names.empty() ? "\"" : ", \"") + name + '"';
-    out +=
-        "[[survivors]]\nepoch = " + std::to_string(each.epoch) + "\nnodes = [" + names + "]\n";
-  }
   return out;
 }
 

@@ -78,8 +78,6 @@ struct genesis {
   std::vector<genesis_account> accounts;   ///< ascending by node, then name
   std::vector<genesis_contract> contracts; ///< ascending by name
   digest chain;
-  /// Added by operators after a lost quorum (S30), so not part of `chain`.
-  std::vector<survivor_list> survivors = {};
 
   template <class Archive>
   void serialize(Archive& a) {
@@ -97,9 +95,6 @@ result<genesis> load_genesis(const std::filesystem::path& file);
 /// `file` appears in errors, and relative paths start from its folder.
 result<genesis> parse_genesis(std::string_view text, const std::filesystem::path& file,
                               const file_source& read = read_file);
-
-/// As the lines of a genesis file.
-std::string survivors_toml(const std::vector<survivor_list>& all);
 
 /// Digest of the canonical encoding.
 digest chain_digest(const genesis& x);

@@ -44,10 +44,6 @@ block_ptr genesis_block(const signing_domain& domain) {
   return std::make_shared<const sealed_block>(std::move(first));
 }
 
-digest survivors_digest(const std::vector<node_index>& nodes) {
-  return hash(digest_kind::survivors, encode_all(nodes));
-}
-
 validator_set validator_set::make(const digest& chain, std::uint32_t epoch,
                                   std::uint16_t size) {
   std::vector<node_index> voters(size);
@@ -73,8 +69,7 @@ bool validator_set::votes(node_index node) const {
 }
 
 bool validator_set::has_quorum(const std::function<bool(node_index)>& counts) const {
-  return std::ranges::count_if(voters, counts) >= quorum()
-         || (!survivors.empty() && std::ranges::all_of(survivors, counts));
+  return std::ranges::count_if(voters, counts) >= quorum();
 }
 
 std::vector<node_index> certificate::signers() const {
@@ -84,29 +79,13 @@ std::vector<node_index> certificate::signers() const {
   return out;
 }
 
-/// S30.
-static result<void> verify_mandates(const certificate& x, const validator_set& nodes,
-                                    const credentials& keys) {
-  const auto signers = x.signers();
-  if (x.mandates.size() != signers.size())
-    return make_error(errc::malformed, "a certificate without a mandate for each vote");
-  const auto all = survivors_digest(signers);
-  for (std::size_t i = 0; i < signers.size(); ++i)
-    if (!keys.check({item_kind::mandate, signers[i], 0, all, x.mandates[i]}))
-      return make_error(errc::bad_signature, "a certificate with an invalid mandate");
-  if (signers != nodes.survivors && std::ranges::count(nodes.accepted_survivors, signers) == 0)
-    return make_error(errc::forbidden, "a certificate of unknown survivors"); // S30.4
-  return {};
-}
-
 result<void> verify(const certificate& x, const validator_set& nodes, const credentials& keys) {
   const bool null = x.kind == item_kind::nullify;
   if (x.kind != item_kind::notarize && !null && x.kind != item_kind::finalize)
     return make_error(errc::malformed, "a certificate of an invalid kind");
   if (null != x.block.is_zero())
     return make_error(errc::malformed, "a certificate whose digest does not match its kind");
-  const std::size_t least = x.mandates.empty() ? nodes.quorum() : nodes.faulty() + 1;
-  if (x.votes.size() < least || x.votes.size() > nodes.size)
+  if (x.votes.size() < nodes.quorum() || x.votes.size() > nodes.size)
     return make_error(errc::malformed, "a certificate without a quorum of votes");
   for (std::size_t i = 0; i < x.votes.size(); ++i) {
     if (!nodes.votes(x.votes[i].first) || (i > 0 && x.votes[i].first <= x.votes[i - 1].first))
@@ -115,7 +94,7 @@ result<void> verify(const certificate& x, const validator_set& nodes, const cred
     if (!keys.check({x.kind, x.votes[i].first, x.view, x.block, x.votes[i].second}))
       return make_error(errc::bad_signature, "a certificate with an invalid signature");
   }
-  return x.mandates.empty() ? result<void>() : verify_mandates(x, nodes, keys);
+  return {};
 }
 
 TALLYMESH_ENCODING(block);

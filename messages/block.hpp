@@ -82,19 +82,14 @@ struct certificate {
   view_number view = 0;
   digest block; ///< zero for a nullification
   std::vector<std::pair<node_index, signature>> votes;
-  /// Only without a quorum: each signer's mandate for exactly these signers (S30).
-  std::vector<signature> mandates = {};
 
   std::vector<node_index> signers() const;
   template <class Archive>
   void serialize(Archive& a) {
-    a(closed(kind), view, block, votes, mandates);
+    a(closed(kind), view, block, votes);
   }
   auto operator<=>(const certificate&) const = default;
 };
-
-/// What a mandate signs. `nodes`: ascending.
-digest survivors_digest(const std::vector<node_index>& nodes);
 
 /// The voters of an epoch: number, quorum and order of leaders (rule S0).
 struct validator_set {
@@ -103,12 +98,6 @@ struct validator_set {
   std::vector<node_index> permutation; ///< of `voters`: the order in which they lead
   std::vector<node_index> voters;      ///< ascending
   std::uint16_t lanes = 0;             ///< above the number of every node that ever voted
-  /// S30: this node's operator has decided to continue with these voters. Ascending, more than
-  /// f, and with this node; usually none.
-  std::vector<node_index> survivors = {};
-  /// S30.4: further lists of survivors whose certificates this verifier accepts. Each
-  /// ascending.
-  std::vector<std::vector<node_index>> accepted_survivors = {};
 
   /// Ranks each voter by its digest with chain and epoch, so that all nodes get the same order.
   static validator_set make(const digest& chain, std::uint32_t epoch,
@@ -116,7 +105,7 @@ struct validator_set {
   /// Of the nodes 0 to size-1.
   static validator_set make(const digest& chain, std::uint32_t epoch, std::uint16_t size);
   bool votes(node_index node) const;
-  /// True if `counts` holds for q voters, or for all survivors.
+  /// True if `counts` holds for q voters.
   bool has_quorum(const std::function<bool(node_index)>& counts) const;
   std::uint16_t faulty() const { return static_cast<std::uint16_t>((size - 1) / 3); } ///< f
   std::uint16_t quorum() const {
@@ -125,9 +114,8 @@ struct validator_set {
   node_index leader(view_number view) const { return permutation[view % size]; }
 };
 
-/// Checks kind, signers (voters, distinct, ascending), their number (at least q, or f+1 with
-/// mandates) and all signatures. Errors: malformed, bad_signature; forbidden if it is genuine,
-/// but by survivors that `nodes` does not name.
+/// Checks kind, signers (voters, distinct, ascending), their number (at least q) and all
+/// signatures. Errors: malformed, bad_signature.
 result<void> verify(const certificate& x, const validator_set& nodes, const credentials& keys);
 
 } // namespace tallymesh

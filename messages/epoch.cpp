@@ -17,24 +17,11 @@ const roster::voter* roster::find(node_index number) const {
   return at != voters.end() && at->number == number ? &*at : nullptr;
 }
 
-std::vector<node_index> roster::numbers_of(const std::vector<std::string>& names) const {
-  std::vector<node_index> out;
-  for (const auto& each : voters)
-    if (std::ranges::count(names, each.name) > 0) out.push_back(each.number);
-  return out;
-}
-
-validator_set roster::validators(const digest& chain,
-                                 std::span<const survivor_list> accepted) const {
+validator_set roster::validators(const digest& chain) const {
   std::vector<node_index> numbers;
   for (const auto& each : voters)
     numbers.push_back(each.number);
-  auto out = validator_set::make(chain, epoch, std::move(numbers), lanes);
-  for (const auto& each : accepted)
-    if (auto found = numbers_of(each.nodes);
-        each.epoch == epoch && found.size() == each.nodes.size())
-      out.accepted_survivors.push_back(std::move(found));
-  return out;
+  return validator_set::make(chain, epoch, std::move(numbers), lanes);
 }
 
 credentials roster::verifier(const digest& chain) const {
@@ -54,8 +41,7 @@ static bool can_follow(const roster& x, const roster& before) {
                 == all.end();
 }
 
-result<void> verify(const handover& x, const roster& before, const digest& chain,
-                    std::span<const survivor_list> accepted) {
+result<void> verify(const handover& x, const roster& before, const digest& chain) {
   const auto& [blocks, finalization] = x.proof;
   if (!can_follow(x.next, before))
     return make_error(errc::malformed,
@@ -66,16 +52,7 @@ result<void> verify(const handover& x, const roster& before, const digest& chain
     return make_error(errc::malformed, "the closing block does not name these voters");
   if (finalization.kind != item_kind::finalize || finalization.block != blocks.back()->id)
     return make_error(errc::malformed, "the certificate does not finalize the closing block");
-  auto checked =
-      verify(finalization, before.validators(chain, accepted), before.verifier(chain));
-  if (checked || checked.error().code != errc::forbidden) return checked;
-  std::string names;
-  for (const auto each : finalization.signers())
-    names += (names.empty() ? "" : ", ") + before.find(each)->name;
-  return make_error(errc::forbidden, "epoch " + std::to_string(before.epoch)
-                                         + " was closed without a quorum, by " + names
-                                         + "; only if the operators have agreed on this, add "
-                                           "their [[survivors]] to genesis.toml");
+  return verify(finalization, before.validators(chain), before.verifier(chain));
 }
 
 bool departs_from(std::span<const handover> trusted, const sealed_block& x) {
@@ -106,24 +83,22 @@ std::string write_handovers(std::span<const handover> all) {
 }
 
 static result<handover> read_handover(std::string_view line, const roster& before,
-                                      const digest& chain,
-                                      std::span<const survivor_list> accepted) {
+                                      const digest& chain) {
   if (line.ends_with('\r')) line.remove_suffix(1);
   const auto raw = from_hex(line);
   if (!raw) return make_error(errc::malformed, "expected hexadecimal digits");
   TALLYMESH_TRY(auto x, decode<handover>(*raw));
-  TALLYMESH_CHECK(verify(x, before, chain, accepted));
+  TALLYMESH_CHECK(verify(x, before, chain));
   return x;
 }
 
 result<std::vector<handover>> read_handovers(std::string_view text, const roster& first,
-                                             const digest& chain,
-                                             std::span<const survivor_list> accepted) {
+                                             const digest& chain) {
   std::vector<handover> all;
   while (!text.empty()) {
     const auto line = text.substr(0, text.find('\n'));
     text.remove_prefix(std::min(line.size() + 1, text.size()));
-    auto next = read_handover(line, all.empty() ? first : all.back().next, chain, accepted);
+    auto next = read_handover(line, all.empty() ? first : all.back().next, chain);
     if (!next)
       return make_error(next.error().code,
                         "line " + std::to_string(all.size() + 1) + ": " + next.error().context);

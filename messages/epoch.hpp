@@ -18,12 +18,6 @@ struct vm_id {
   bool operator==(const vm_id&) const = default;
 };
 
-/// S30: voters that continue an epoch without a quorum, as the operators have agreed.
-struct survivor_list {
-  std::uint32_t epoch = 0;
-  std::vector<std::string> nodes; ///< ascending
-};
-
 /// The voters of one epoch.
 struct roster {
   struct voter {
@@ -53,11 +47,7 @@ struct roster {
   digest id() const;
   /// Null if this node does not vote.
   const voter* find(node_index number) const;
-  /// Ascending; without names that are no voters.
-  std::vector<node_index> numbers_of(const std::vector<std::string>& names) const;
-  /// Ignores the lists of other epochs.
-  validator_set validators(const digest& chain,
-                           std::span<const survivor_list> accepted = {}) const;
+  validator_set validators(const digest& chain) const;
   /// Verifies with the vote keys. Its `sign` is not set.
   credentials verifier(const digest& chain) const;
 };
@@ -76,9 +66,8 @@ struct handover {
 };
 
 /// Checks that the voters of `before` have closed their epoch with `x.next`. Errors: malformed,
-/// bad_signature, forbidden (closed by survivors that are not `accepted`).
-result<void> verify(const handover& x, const roster& before, const digest& chain,
-                    std::span<const survivor_list> accepted = {});
+/// bad_signature.
+result<void> verify(const handover& x, const roster& before, const digest& chain);
 
 /// S29: true if the final block `x` closes its epoch differently than `trusted`, or continues
 /// it beyond its end. `trusted`: ascending.
@@ -92,9 +81,8 @@ std::uint32_t first_epoch_of(node_index node, const public_key& link_key, const 
 /// One line of hexadecimal digits for each handover.
 std::string write_handovers(std::span<const handover> all);
 /// Reads such lines, and verifies that they follow `first` and each other. Errors: malformed,
-/// too_large, bad_signature, forbidden; each names the line.
+/// too_large, bad_signature; each names the line.
 result<std::vector<handover>> read_handovers(std::string_view text, const roster& first,
-                                             const digest& chain,
-                                             std::span<const survivor_list> accepted = {});
+                                             const digest& chain);
 
 } // namespace tallymesh

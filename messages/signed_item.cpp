@@ -5,9 +5,9 @@
 namespace tallymesh {
 
 std::string_view to_string(item_kind x) {
-  static constexpr std::string_view names[] = {"batch",   "proposal",    "notarize",
-                                               "nullify", "finalize",    "attestation",
-                                               "erasure", "consistency", "mandate"};
+  static constexpr std::string_view names[] = {"batch",   "proposal",   "notarize",
+                                               "nullify", "finalize",   "attestation",
+                                               "erasure", "consistency"};
   return known(x) ? names[static_cast<std::size_t>(x) - 1] : "unknown";
 }
 

@@ -25,9 +25,10 @@ enum class item_kind : std::uint8_t {
   attestation = 6, ///< position: height; the digest is the execution digest
   erasure = 7,     ///< position: height of the erasure; the digest is that of the erasure
   consistency = 8, ///< position: height; the digest is that of a certified_table
-  mandate = 9,     ///< position: 0; the digest is that of the survivors (S30)
 };
-constexpr bool known(item_kind x) { return x >= item_kind::batch && x <= item_kind::mandate; }
+constexpr bool known(item_kind x) {
+  return x >= item_kind::batch && x <= item_kind::consistency;
+}
 std::string_view to_string(item_kind x);
 
 /// The mesh and the epoch in which a signature is valid.

@@ -48,7 +48,7 @@ std::string_view name_of_kind(std::uint8_t kind) {
       "batch",         "have",          "fetch_batches", "fetched_batches", "proposal",
       "vote",          "certificate",   "status",        "fetch_block",     "fetched_block",
       "fetch_range",   "fetched_range", "attestation",   "fetch_execution", "fetched_execution",
-      "fork_evidence", "carry",         "mandate"};
+      "fork_evidence", "carry"};
   static_assert(std::size(names) == std::variant_size_v<wire_message>);
   return kind < std::size(names) ? names[kind] : "unknown";
 }
@@ -64,7 +64,7 @@ bool is_about_history(const wire_message& x) {
 // These check form only. The machines check signers, views and digests.
 
 static result<void> check_form(const certificate& x) {
-  if (std::max(x.votes.size(), x.mandates.size()) > limits::max_nodes)
+  if (x.votes.size() > limits::max_nodes)
     return make_error(errc::too_large, "a certificate with more than 128 votes");
   return {};
 }

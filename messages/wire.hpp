@@ -152,21 +152,10 @@ struct carry_request {
   }
 };
 
-/// The sender agrees to continue with the survivors (item_kind::mandate, S30). For consensus.
-struct mandate {
-  signature signed_by;
-  digest survivors;
-  template <class Archive>
-  void serialize(Archive& a) {
-    a(signed_by, survivors);
-  }
-};
-
 using wire_message =
     std::variant<batch_message, have_message, fetch_batches, fetched_batches, proposal, vote,
                  certificate, status, fetch_block, fetched_block, fetch_range, fetched_range,
-                 attestation, fetch_execution, fetched_execution, fork_evidence, carry_request,
-                 mandate>;
+                 attestation, fetch_execution, fetched_execution, fork_evidence, carry_request>;
 
 constexpr std::uint8_t fork_evidence_kind = 15, carry_kind = 16;
 static_assert(

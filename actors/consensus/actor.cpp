@@ -14,7 +14,6 @@ struct actor_state : node::machine_state<machine, effect, persist> {
   static inline const char* name = "consensus";
   std::optional<block_height> caught_up_height; ///< see try_end_recovery
   std::deque<view_number> prunes;               ///< of the last blocks, not yet carried out
-  bool logged_survivors = false;
 };
 value_map describe(const actor_state& x) {
   auto out = x.machine ? x.machine->describe(node::now().monotonic_ms) : value_map{};
@@ -77,20 +76,6 @@ void observe_from_now_on(self_ptr self, const std::string& why) {
   self->send(state.wired->core.mempool, mempool::own_lane_doubted{});
 }
 
-/// S30.4.
-void log_unknown_survivors(actor_state& state, const snapshot& seen) {
-  const bool any = !seen.unknown_survivors.empty();
-  if (std::exchange(state.logged_survivors, any) || !any) return;
-  std::vector<std::string> names;
-  for (const auto each : seen.unknown_survivors)
-    names.push_back(state.context->name_of(each));
-  spdlog::error("{} continue epoch {} without a quorum, and this node refuses their blocks. If "
-                "the operators have agreed on this, add their [[survivors]] to {} and restart; "
-                "otherwise these keys are being misused",
-                fmt::join(names, ", "), seen.epoch,
-                state.context->config.genesis_file.string());
-}
-
 /// S15: stores all waiting records in one commit, then carries out the other effects.
 void flush(self_ptr self) {
   auto& state = self->state;
@@ -117,7 +102,6 @@ void flush(self_ptr self) {
                   },
               });
   auto seen = state.machine->look();
-  log_unknown_survivors(state, seen);
   if (!context.is_recovering) state.caught_up_height.reset();
   if (context.is_recovering && seen.is_up_to_date)
     if (const auto done = node::try_end_recovery(context, state.caught_up_height); !done)

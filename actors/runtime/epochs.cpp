@@ -11,25 +11,6 @@ using contracts::node_role;
 
 static constexpr std::uint32_t retired_link_epochs = 8; // S28.3
 
-/// S30.
-static result<void> set_survivors(epoch_state& x, const configs::node_config& config) {
-  const survivor_list* last = nullptr;
-  for (const auto& each : config.mesh.survivors)
-    if (each.epoch == x.members.epoch) last = &each;
-  if (last == nullptr) return {};
-  const auto found = x.members.numbers_of(last->nodes);
-  if (found.size() != last->nodes.size() || found.size() <= x.nodes.faulty())
-    return make_error(
-        errc::bad_config,
-        fmt::format("{}: survivors: expected at least {} different voters of epoch {}",
-                    config.genesis_file.string(), x.nodes.faulty() + 1, x.members.epoch));
-  if (x.has_key && std::ranges::count(found, config.self) > 0) x.nodes.survivors = found;
-  spdlog::warn("continuing without a quorum, with only {}; until epoch {} begins, none of them "
-               "may be faulty",
-               fmt::join(last->nodes, ", "), x.members.epoch + 1);
-  return {};
-}
-
 /// S27.
 static result<void> take_key(epoch_state& x, context& node) {
   const auto* own = x.members.find(node.self());
@@ -82,14 +63,13 @@ result<void> enter_epoch(context& node) {
   x.members = ended.empty() ? mesh.first_roster() : ended.back().next;
   for (const auto& each : ended)
     x.ends[each.next.epoch - 1] = each.height();
-  x.nodes = x.members.validators(mesh.chain, mesh.survivors);
+  x.nodes = x.members.validators(mesh.chain);
   x.keys = x.members.verifier(mesh.chain);
   x.keys.self = node.self();
   x.first_own_epoch =
       first_epoch_of(node.self(), node.link_key.public_part(), mesh.first_roster(), ended);
   x.retired = !x.nodes.votes(node.self()) && node.role_of(node.self()) == node_role::retired;
   TALLYMESH_CHECK(take_key(x, node));
-  TALLYMESH_CHECK(set_survivors(x, node.config));
   if (const auto before = node.epoch()) {
     x.newest = before->newest;
     x.trusted = before->trusted;

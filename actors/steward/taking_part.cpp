@@ -19,7 +19,6 @@ public:
     std::vector<owed> all;
     if (self.role == role::invited) all.push_back({"mesh", "started", {}, self.link_key.hex()});
     if (rules->mesh().newest.epoch != epoch->members.epoch) return all; // S21.5
-    if (!epoch->nodes.survivors.empty()) all.push_back(survivors_of(*epoch));
     if (self.role == role::voter || self.role == role::candidate)
       TALLYMESH_CHECK(add_offer(all, *rules, epoch->has_key));
     return all;
@@ -27,17 +26,6 @@ public:
 
 private:
   using role = contracts::node_role;
-
-  /// The operator can change the list, and change it back, so each start reports it.
-  owed survivors_of(const node::epoch_state& epoch) const {
-    std::string names;
-    for (const auto each : epoch.nodes.survivors)
-      names += (names.empty() ? "" : ", ") + context_.name_of(each);
-    return {
-        "mesh", "survive",
-        contracts::make_row({{"epoch", std::int64_t{epoch.members.epoch}}, {"nodes", names}}),
-        fmt::format("{} since {}", names, context_.started_ms)};
-  }
 
   bool carries(const vm_id& vm) {
     if (contracts::gas_table_of(vm)) return true;

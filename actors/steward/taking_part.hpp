@@ -1,5 +1,5 @@
-// The duty to offer vote keys (S21), to report the start of an observer, and to name the
-// survivors of a lost quorum (S30). See contracts/membership.md.
+// The duty to offer vote keys (S21), and to report the start of an observer. See
+// contracts/membership.md.
 #pragma once
 
 #include "actors/steward/duty.hpp"

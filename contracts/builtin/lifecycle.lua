@@ -95,7 +95,7 @@ return {
                  admitted = optional(parties) }, -- nodes that also accept its operations
       read   = anyone,
     },
-    -- The nodes; membership.md explains this table and the next five. A node of genesis has a row
+    -- The nodes; membership.md explains this table and the next four. A node of genesis has a row
     -- from its first change on.
     members = {
       key    = { "name" },
@@ -129,12 +129,6 @@ return {
       fields = { action = name, subject = name, node = name, motion = digest, time_ms = int64 },
       read   = anyone,
     },
-    -- The voters with which a node continues after the quorum was lost.
-    survivors = {
-      key    = { "node" },
-      fields = { node = name, epoch = epoch, nodes = voters },
-      read   = anyone,
-    },
     -- The nodes that were asked to sign a certificate, a line each: number, name and link key.
     signers = {
       key    = { "digest" },
@@ -163,8 +157,6 @@ return {
                  vote_proof = proof, link_proof = proof } },
     started = { may = anyone, doc = "Report that an invited observer has caught up; by nodes only.",
       params = {} },
-    survive = { may = anyone, doc = "Name the survivors of a lost quorum; by nodes only.",
-      params = { epoch = epoch, nodes = voters } },
     add_account = { may = anyone, doc = "Add an account to one's node; for its administrators.",
       params = { name = name, admin = optional(bool), key = optional(digest) } },
     change_account = { may = anyone, doc = "Change an account of one's node; for its administrators.",

@@ -12,7 +12,7 @@ namespace {
 
 using member = mesh_facts::node;
 
-constexpr std::string_view votes_table = "mesh.node_votes", survivors_table = "mesh.survivors";
+constexpr std::string_view votes_table = "mesh.node_votes";
 constexpr std::size_t fewest_voters = 4;
 
 refusal refused(std::string_view code) { return refuse(outcome::refused_by_contract, code); }
@@ -173,8 +173,6 @@ checked<void> rekey_node(transaction& tx, mesh_facts mesh, const value_map& give
   TALLYMESH_CHECK(set_mesh(tx, std::move(mesh)));
   const auto& name = text_in(given, "name");
   if (!has_vote_key) return {};
-  TALLYMESH_TRY(const auto survivors, tx.get(survivors_table, {name}));
-  if (survivors) TALLYMESH_CHECK(tx.remove(survivors_table, {name}));
   return tx.put(
       members_table,
       make_row({{"name", name}, {"rekeyed", true}, {"rekeyed_ms", tx.facts().time_ms}}));
@@ -225,21 +223,6 @@ struct vote_count {
   std::size_t votes = 0, needed = 0;
 };
 
-/// S30.2: the survivors that the author's node has named, if all of them have named the same.
-checked<std::vector<std::string>> agreed_survivors(transaction& tx) {
-  std::vector<std::string> all;
-  TALLYMESH_TRY(const auto own, tx.get(survivors_table, {std::string(tx.facts().who.node)}));
-  if (!own) return all;
-  for (const auto name : names_in(text_in(*own, "nodes"))) {
-    TALLYMESH_TRY(const auto row, tx.get(survivors_table, {std::string(name)}));
-    if (!row || number_in(*row, "epoch") != tx.rules().mesh().newest.epoch
-        || text_in(*row, "nodes") != text_in(*own, "nodes"))
-      return std::vector<std::string>();
-    all.emplace_back(name);
-  }
-  return all;
-}
-
 /// S20.1: the author's vote and the equal ones among `rows`.
 checked<vote_count> count_votes(transaction& tx, const std::vector<value_map>& rows,
                                 const digest& motion) {
@@ -255,13 +238,7 @@ checked<vote_count> count_votes(transaction& tx, const std::vector<value_map>& r
     if (cast_ms > number_in(voter, "rekeyed_ms"))
       agree.insert(node); // otherwise maybe a thief's
   }
-  TALLYMESH_TRY(const auto survivors, agreed_survivors(tx));
-  if (survivors.empty() || agree.size() >= mesh.quorum())
-    return vote_count{agree.size(), mesh.quorum()};
-  vote_count out{0, survivors.size()};
-  for (const auto& each : survivors)
-    out.votes += agree.count(each);
-  return out;
+  return vote_count{agree.size(), mesh.quorum()};
 }
 
 /// S20.5: a thief can write to the lane of a rekeyed node until the closing block.
@@ -369,20 +346,6 @@ checked<void> started(transaction& tx, node_index number) {
   return set_mesh(tx, std::move(next));
 }
 
-/// S30.1.
-checked<void> survive(transaction& tx, value_map given) {
-  const auto& mesh = tx.rules().mesh();
-  if (!is_newest_epoch(tx) || number_in(given, "epoch") != tx.facts().epoch)
-    return refuse(outcome::no_change, "");
-  std::set<std::string_view> all;
-  for (const auto name : names_in(text_in(given, "nodes")))
-    if (!is_voter(mesh, name) || !all.insert(name).second) return refused("bad_survivors");
-  if (all.size() <= mesh.faulty() || !all.contains(tx.facts().who.node))
-    return refused("bad_survivors");
-  put(given, "node", std::string(tx.facts().who.node));
-  return tx.put(survivors_table, given);
-}
-
 } // namespace
 
 checked<void> perform(transaction& tx, std::string_view action, const value_map& given) {
@@ -395,7 +358,6 @@ checked<void> perform(transaction& tx, std::string_view action, const value_map&
   if (tx.facts().who.account != node_account) return refuse(outcome::forbidden, action);
   if (action == "ready") return ready(tx, *self, given);
   if (action == "started") return started(tx, *self);
-  if (action == "survive") return survive(tx, given);
   return refuse(outcome::unknown_action, action);
 }
 

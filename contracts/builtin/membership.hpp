@@ -1,4 +1,4 @@
-// Adding, removing and rekeying nodes, and selecting the VM (S19 to S21, S30.2): part of the
+// Adding, removing and rekeying nodes, and selecting the VM (S19 to S21): part of the
 // built-in contract `mesh`, whose file is lifecycle.lua. membership.md explains the actions and
 // their refusals. Pure; one thread.
 #pragma once

@@ -41,8 +41,7 @@ enum class digest_kind {
   request,
   consistency,
   roster,
-  voucher,
-  survivors
+  voucher
 };
 
 digest hash(digest_kind kind, bytes_view raw);

@@ -128,7 +128,6 @@ private:
   bool refuses_to_close(const member& x, const block& honest) const;
   parcel_ptr misclose(const member& x, block content);
   bool build_on_closing(node_index self, const member& x, view_number view);
-  void forge_mandates(node_index self, const member& x);
 
   void cast(node_index self, item_kind kind, view_number view, const digest& block,
             std::uint64_t share);

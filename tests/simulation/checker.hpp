@@ -56,7 +56,6 @@ public:
   void halted(node_index node, const std::string& reason);
   void accepted(node_index node, const operation_id& what, bool is_stored);
   void started(node_index node, const model_disk& disk);
-  void accept_survivors(const std::vector<node_index>& all) { nodes_set_.survivors = all; }
   void lost_vote_log(node_index node) {
     nodes_[node].observes_only = true;
     witnesses_[node].forget();

@@ -91,13 +91,6 @@ void world::begin_era(const model_disk& at) {
   const auto& proof = *at.ledger().back().proof;
   count(situation::epoch);
   if (proof.blocks.size() > 1) count(situation::flush_proof);
-  if (!proof.finalization.mandates.empty()) {
-    count(situation::survivors_certificate);
-    if (eras_.size() > 2) count(situation::survivors_in_later_epoch);
-    if (std::ranges::any_of(before.voters.voters,
-                            [this](const auto& x) { return adversary_.has(x.number); }))
-      count(situation::survivors_with_byzantine);
-  }
   std::size_t old_keys = 0;
   for (node_index i = 0; i < size_; ++i) {
     const auto *was = before.voters.find(i), *is = now.voters.find(i);
@@ -119,12 +112,6 @@ void world::begin_era(const model_disk& at) {
     checker_.report(-1, "few old keys",
                     std::to_string(old_keys) + " voters keep theirs"); // S21.3
   adversary_.active() ? now.enemy.start() : now.enemy.stop();
-  // S21.3 can seal with the offers of faulty voters, and without those that lost their keys.
-  if (quorum_was_lost_
-      && reliable_voters().size() < now.voters.validators(domain_.chain).quorum()) {
-    count(situation::survivors_again);
-    name_survivors();
-  }
   if (sleeper_ && now.voters.epoch >= sleeper_->disk().voters().epoch + 2)
     after(0, [this, who = std::exchange(sleeper_, nullptr)] { start(*who); });
 }
@@ -153,12 +140,6 @@ const model_disk& world::longest_ledger() const {
 void world::plan_changes() {
   changes_left_ = options_.handover_crash_at > 0 ? 1 : plan_.between(1, 5);
   const auto first_us = plan_.between(0, heal_us_ / (changes_left_ + 1));
-  const bool has_faulty =
-      std::ranges::any_of(nodes_.voters, [this](auto i) { return is_faulty(i); });
-  if (!has_faulty && nodes_.size >= 4 && plan_.chance(400))
-    return after(first_us, [this] { lose_quorum(); });
-  if (random_source own(mix(seed() ^ 0x6C6F7374)); nodes_.size >= 4 && own.chance(120))
-    quorum_loss_at_ = own.between(1, changes_left_);
   after(first_us, [this] {
     if (changes_left_ >= 2 && plan_.chance(300)) sleeper_ = pick_running();
     if (sleeper_) sleeper_->crash();
@@ -169,10 +150,6 @@ void world::plan_changes() {
 /// Some decisions are made while the last change is still under way.
 void world::change_members() {
   if (changes_left_ == 0) return;
-  if (changes_left_ == quorum_loss_at_ && why_members_change().empty()
-      && !eras_.back().is_sealed
-      && longest_ledger().voters().epoch == eras_.back().voters.epoch)
-    return lose_quorum();
   if (decisions_.empty() && (why_members_change().empty() || plan_.chance(50)))
     decide(choose_change());
   after(plan_.between(10'000, 600'000), [this] { change_members(); });
@@ -272,36 +249,6 @@ std::vector<node_index> world::reliable_voters() const {
         !is_faulty(i) && by_node_[i].front()->disk().has_key(i, newest))
       found.push_back(i);
   return found;
-}
-
-/// S30: nodes lose their votes. Together with the faulty voters, they are more than f.
-void world::lose_quorum() {
-  count(fault::lost_quorum);
-  quorum_was_lost_ = true;
-  const auto all = eras_.back().voters.validators(domain_.chain);
-  auto left = reliable_voters();
-  plan_.shuffle(left);
-  const auto lost = plan_.between(all.faulty() + 1, all.quorum() - 1);
-  for (; std::ssize(left) > all.size - lost; left.pop_back()) {
-    auto& who = *by_node_[left.back()].front();
-    who.crash();
-    lose_vote_log(who);
-  }
-  name_survivors();
-  --changes_left_;
-  change_members();
-}
-
-/// The operators react one by one.
-void world::name_survivors() {
-  const auto survivors = reliable_voters();
-  const auto epoch = eras_.back().voters.epoch;
-  eras_.back().checks.accept_survivors(survivors);
-  for (const auto& each : processes_) // S30.4
-    after(plan_.between(0, 2'000'000), [survivors, epoch, who = each.get()] {
-      who->survivors[epoch] = survivors;
-      who->crash();
-    });
 }
 
 } // namespace tallymesh::simulation

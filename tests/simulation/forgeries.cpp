@@ -320,31 +320,6 @@ bool adversary::build_on_closing(node_index self, const member& x, view_number v
   return true;
 }
 
-/// S30: a finalization by too few survivors, by nodes that do not vote, or with genuine votes
-/// of nodes that gave no mandate.
-void adversary::forge_mandates(node_index self, const member& x) {
-  home_.count(fault::forged_mandate);
-  certificate made{item_kind::finalize, frontier_, random_digest(), {}};
-  std::map<node_index, signature> votes;
-  if (!votes_.empty() && malice_.chance(500)) {
-    const auto& [key, held] = *votes_.rbegin();
-    made = {key.kind, key.view, key.what, {}};
-    votes = held;
-  }
-  for (const auto& [node, each] : members_)
-    votes.emplace(node, each.keys.make(made.kind, made.view, made.block).signed_by);
-  made.votes.assign(votes.begin(), votes.end());
-  std::vector<node_index> signers;
-  for (const auto& each : votes)
-    signers.push_back(each.first);
-  const auto all = survivors_digest(signers);
-  for (const auto each : signers)
-    made.mandates.push_back(
-        (has(each) ? keys_of(each) : x.keys).make(item_kind::mandate, 0, all).signed_by);
-  send_some(self, made, 700);
-  send_some(self, mandate{made.mandates.front(), all}, 700);
-}
-
 parcel_ptr adversary::tamper(node_index at, const parcel_ptr& what) {
   const auto* asked = std::get_if<carry_request>(&what->content);
   if (!asked || asked->operations.empty() || !does(members_.at(at), strategy::epochs))

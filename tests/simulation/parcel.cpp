@@ -31,7 +31,6 @@ struct folder {
     (*this)(x.block);
     for (const auto& [signer, signed_by] : x.votes)
       (*this)(signer), (*this)(signed_by);
-    (*this)(x.mandates);
   }
   void operator()(const batch_ptr& x) { (*this)(x->id), (*this)(x->signed_by); }
   void operator()(const block_ptr& x) {
@@ -66,7 +65,6 @@ struct folder {
   void operator()(const fork_evidence& x) { (*this)(x.what.first), (*this)(x.what.second); }
   void operator()(const operation& x) { (*this)(hash(digest_kind::request, encode(x))); }
   void operator()(const carry_request& x) { (*this)(x.operations); }
-  void operator()(const mandate& x) { (*this)(x.signed_by), (*this)(x.survivors); }
 };
 
 std::string number(std::uint64_t x) { return std::to_string(x); }
@@ -122,7 +120,6 @@ struct describer {
   std::string operator()(const carry_request& x) const {
     return number(x.operations.size()) + " operations";
   }
-  std::string operator()(const mandate& x) const { return brief(x.survivors); }
   std::string operator()(const fork_evidence& x) const {
     return describe(x.what.first) + " against " + describe(x.what.second);
   }

@@ -166,10 +166,6 @@ void process::enter_epoch(Settings& chosen) {
   const auto& voters = disk_.voters();
   const auto* own = voters.find(node_);
   chosen.nodes = voters.validators(home_.domain().chain);
-  if (const auto& listed = survivors[voters.epoch]; !listed.empty()) {
-    chosen.nodes.accepted_survivors.push_back(listed);
-    if (std::ranges::binary_search(listed, node_)) chosen.nodes.survivors = listed;
-  }
   chosen.keys = quick_credentials(node_, own ? own->vote_key : public_key{}, voters,
                                   home_.domain().chain);
   chosen.retired = has_left();

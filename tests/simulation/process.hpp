@@ -88,8 +88,6 @@ public:
   void count_talk() { talk_ = 0; }
   bool side_a = true;   ///< of a twin
   bool dormant = false; ///< not started yet, or switched off
-  /// S30: what its operator has configured, by epoch.
-  std::map<std::uint32_t, std::vector<node_index>> survivors;
 
   /// Crashes before its `nth` commit from now; 0: before every commit.
   void fail_stores(int nth) { failing_stores_ = nth; }

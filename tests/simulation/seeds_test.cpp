@@ -120,7 +120,7 @@ BOOST_AUTO_TEST_CASE(
   options what{
       .seed = 0, .duration_ms = 1000, .strategies = strategy::epochs, .benign_faults = false};
   for (const auto kind : {situation::voter_added, situation::rekeyed, situation::flush_proof,
-                          situation::survivors_certificate, situation::voter_removed}) {
+                          situation::voter_removed}) {
     what.nodes = kind == situation::voter_removed ? 5 : 4;
     what.handover_crash_at = most_commits;
     for (++what.seed; !has(run(what), kind); ++what.seed)
@@ -196,8 +196,6 @@ constexpr once_failed regressions[] = {
      "after another crash, the checker expected a vote that was lost with the vote log"},
     {4, 36, with_epochs, true, "a retired node requested parts of the next epoch forever"},
     {4, 19851, with_epochs, true, "the check for quiet began during a handover on a slow disk"},
-    {10, 298, with_epochs, true,
-     "the checker did not count replayed mandates as bad signatures"},
     {4, 3094, with_epochs, true, "a failed request to a later voter was counted out of bounds"},
 };
 } // namespace

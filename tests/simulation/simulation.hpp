@@ -47,13 +47,11 @@ enum class fault : std::uint8_t {
   wrong_flush,
   old_key,
   retired_signer,
-  forged_mandate,
   false_readiness,
   bad_carrier,
   handover_crash,
-  lost_quorum,
 };
-constexpr std::size_t fault_count = static_cast<std::size_t>(fault::lost_quorum) + 1;
+constexpr std::size_t fault_count = static_cast<std::size_t>(fault::handover_crash) + 1;
 std::string_view to_string(fault x);
 
 /// Situations around epochs. They are counted to show that the seeds reach them.
@@ -73,13 +71,9 @@ enum class situation : std::uint8_t {
   slept_two_epochs,
   unready_voter,
   crash_after_first_votes,
-  survivors_in_later_epoch,
-  survivors_with_byzantine,
-  survivors_again,
-  survivors_certificate,
 };
 constexpr std::size_t situation_count =
-    static_cast<std::size_t>(situation::survivors_certificate) + 1;
+    static_cast<std::size_t>(situation::crash_after_first_votes) + 1;
 std::string_view to_string(situation x);
 
 /// What Byzantine nodes may do: bits of options::strategies.

@@ -67,9 +67,6 @@ void witness::received(const consensus::received& x, view_number final_view, boo
       vouched(x.from, trusted || is_by_its_leader(each));
   } else if (const auto* attested = std::get_if<attestation>(&x.message)) {
     vouched(x.from, keys_.check(attested->item));
-  } else if (const auto* given = std::get_if<mandate>(&x.message)) {
-    vouched(x.from,
-            keys_.check({item_kind::mandate, x.from, 0, given->survivors, given->signed_by}));
   }
 }
 

@@ -50,11 +50,9 @@ std::string_view to_string(fault x) {
                                                "wrong_flush",
                                                "old_key",
                                                "retired_signer",
-                                               "forged_mandate",
                                                "false_readiness",
                                                "bad_carrier",
-                                               "handover_crash",
-                                               "lost_quorum"};
+                                               "handover_crash"};
   static_assert(std::size(names) == fault_count);
   return names[static_cast<std::size_t>(x)];
 }
@@ -74,11 +72,7 @@ std::string_view to_string(situation x) {
                                                "abandoned_operation",
                                                "slept_two_epochs",
                                                "unready_voter",
-                                               "crash_after_first_votes",
-                                               "survivors_in_later_epoch",
-                                               "survivors_with_byzantine",
-                                               "survivors_again",
-                                               "survivors_certificate"};
+                                               "crash_after_first_votes"};
   static_assert(std::size(names) == situation_count);
   return names[static_cast<std::size_t>(x)];
 }

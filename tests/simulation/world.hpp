@@ -130,8 +130,6 @@ private:
   void switch_off_when_safe(process& who);
   void work_until_crash();
   std::vector<node_index> reliable_voters() const;
-  void lose_quorum();
-  void name_survivors();
   void lose_vote_log(process& who);
   std::string why_members_change() const;
 
@@ -206,8 +204,6 @@ private:
   std::int64_t untrue_until_us_ = 0;
   std::set<node_index> amnesiacs_;
   std::int64_t changes_left_ = 0;
-  std::int64_t quorum_loss_at_ = 0; ///< a value of changes_left_; 0: never
-  bool quorum_was_lost_ = false;
   std::deque<member_change> decisions_; ///< not executed yet
   std::uint32_t decided_ = 0;
   std::int64_t commits_until_crash_ = 0; ///< of all nodes together; 0: no crash is planned

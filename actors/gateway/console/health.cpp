@@ -66,7 +66,6 @@ public:
     begin(out);
     out.field("chain", node_.chain.hex()).field("height", number_at(tree_, "height"));
     out.field("epoch", status_.epoch).field("sealed", mesh_->newest.epoch > status_.epoch);
-    out.field("survivors", number_at(map_at(report_, "consensus"), "survivors"));
     out.field("vm", mesh_->newest.vm.version);
     if (mesh_->next_vm) out.field("next_vm", mesh_->next_vm->version);
     out.key("nodes").begin_array();

@@ -25,8 +25,6 @@ value_map machine::describe(std::int64_t now_ms) const {
   put(out, "epoch", number(seen.epoch));
   put(out, "closing", sealed_.has_value());
   put(out, "voter", settings_.nodes.votes(self()));
-  put(out, "survivors", number(settings_.nodes.survivors.size()));
-  if (!seen.unknown_survivors.empty()) put(out, "unknown_survivors", true);
   put(out, "view", number(seen.frontier));
   put(out, "leader", number(seen.leader));
   put(out, "finalized_view", number(seen.finalized_view));

@@ -60,9 +60,6 @@ machine::machine(settings chosen, recovered from_storage)
       observe_only_(from_storage.observe_only || !settings_.nodes.votes(self())) {
   TALLYMESH_INVARIANT(executed_.block && executed_.full_cut.size() == settings_.nodes.lanes);
   if (executed_.block->content.closes) executed_.finalization.reset(); // S24: of the old voters
-  if (const auto& survivors = settings_.nodes.survivors; !survivors.empty() && !observe_only_)
-    peers_[self()].mandate =
-        settings_.keys.make(item_kind::mandate, 0, survivors_digest(survivors)).signed_by;
   auto& tip = hold(executed_.block);
   tip.full_cut = executed_.full_cut;
   tip.batches = batches_state::ready;
@@ -346,7 +343,7 @@ void machine::read(node_index from, const certificate& x) {
     return;
   if (const auto* at = find_view(x.view)) // known already: do not verify it again
     if (const auto& held = certificate_of(*at, x.kind); held && held->block == x.block) return;
-  if (accepts(from, x)) // S4.2
+  if (note_signature(from, verify(x, settings_.nodes, settings_.keys).has_value())) // S4.2
     add_certificate(x, true);
 }
 
@@ -393,7 +390,9 @@ void machine::read(node_index from, const fetched_range& x) {
       || last.content.height <= final_height())
     return;
   // S17.2: verify the certificate, then the parent digests backwards, then the leaders.
-  if (!accepts(from, x.finalization)) return;
+  if (!note_signature(from,
+                      verify(x.finalization, settings_.nodes, settings_.keys).has_value()))
+    return;
   for (std::size_t i = x.blocks.size(); i-- > 1;)
     if (!follows(x.blocks[i]->content, *x.blocks[i - 1])) return;
   for (const auto& each : x.blocks)
@@ -420,27 +419,6 @@ void machine::read(node_index from, const attestation& x) {
     return compare_attestation(x.item.signer, x.item.position, x.item.what);
   peer.early.emplace(x.item.position, x.item.what);
   if (peer.early.size() > early_attestations) peer.early.erase(peer.early.begin());
-}
-
-void machine::read(node_index from, const mandate& x) {
-  if (peers_[from].mandate || x.survivors != survivors_digest(settings_.nodes.survivors)
-      || !note_signature(
-          from, settings_.keys.check({item_kind::mandate, from, 0, x.survivors, x.signed_by})))
-    return;
-  peers_[from].mandate = x.signed_by;
-  count_own_votes();
-}
-
-/// S4.2. An honest peer can send a certificate of survivors that this node does not know
-/// (S30.4).
-bool machine::accepts(node_index from, const certificate& x) {
-  if (!x.mandates.empty() && !unknown_survivors_.empty() && x.signers() == unknown_survivors_)
-    return false;
-  const auto checked = verify(x, settings_.nodes, settings_.keys);
-  if (checked || checked.error().code != errc::forbidden)
-    return note_signature(from, checked.has_value());
-  unknown_survivors_ = x.signers();
-  return false;
 }
 
 /// S3.2: counts bad signatures. Honest nodes forward only what they have verified, so a link
@@ -545,22 +523,7 @@ void machine::add_vote(const vote& x) {
   certificate made{x.kind, x.position, x.what, {}};
   for (const auto& [signer, each] : votes_of(at, x.kind))
     if (each.what == x.what) made.votes.emplace_back(signer, each.signed_by);
-  if (made.votes.size() >= settings_.nodes.quorum())
-    add_certificate(made, true);
-  else if (!settings_.nodes.survivors.empty())
-    certify_by_survivors(std::move(made));
-}
-
-/// S30: the votes of all survivors count as a quorum.
-void machine::certify_by_survivors(certificate x) {
-  const auto& survivors = settings_.nodes.survivors;
-  std::erase_if(x.votes, [&](const auto& each) {
-    return !peers_[each.first].mandate || !std::ranges::binary_search(survivors, each.first);
-  });
-  if (x.votes.size() < survivors.size()) return;
-  for (const auto each : survivors)
-    x.mandates.push_back(*peers_[each].mandate);
-  add_certificate(x, true);
+  if (made.votes.size() >= settings_.nodes.quorum()) add_certificate(made, true);
 }
 
 bool machine::add_certificate(const certificate& x, bool verified) {
@@ -1252,8 +1215,6 @@ status machine::own_status() const {
 
 void machine::send_status() { // S14.1
   if (peers_.size() > 1) emit(broadcast{own_status()});
-  if (const auto& own = peers_[self()].mandate) // S30
-    emit(broadcast{mandate{*own, survivors_digest(settings_.nodes.survivors)}});
   next_status_ms_ =
       now_.monotonic_ms + (work_since_ms_ ? settings_.delta_ms : settings_.idle_status_ms);
 }
@@ -1467,7 +1428,6 @@ snapshot machine::look() const {
   x.pending = work_since_ms_.has_value();
   x.observing = observe_only_;
   x.halted = halted_;
-  x.unknown_survivors = unknown_survivors_;
   x.claimed_height = claimed_height();
   x.catching_up = x.claimed_height > final_height() + near_gap;
   x.views_given_up = slow_views_;

@@ -69,7 +69,7 @@ struct executed {
 };
 
 /// `received` is a proposal, vote, certificate, status, fetch_block, fetched_block,
-/// fetch_range, fetched_range, attestation or mandate. Other messages are ignored.
+/// fetch_range, fetched_range or attestation. Other messages are ignored.
 struct event {
   instant at;
   std::variant<started, received, peer_up, peer_down, work_changed, cut_built, batches_ready,
@@ -126,9 +126,8 @@ struct snapshot {
   std::size_t evidence = 0, views_held = 0, blocks_held = 0;
   std::size_t untold_evidence = 0; ///< not yet in a final block (S18.3)
   std::string waiting_for; ///< what the current view waits for, as a phrase; empty without work
-  block_height claimed_height = 0;           ///< final at f+1 peers, as they report
-  std::vector<node_index> unknown_survivors; ///< whose certificate was refused (S30.4)
-  bool is_up_to_date = false;                ///< as far as peers can confirm it (S16.7)
+  block_height claimed_height = 0; ///< final at f+1 peers, as they report
+  bool is_up_to_date = false;      ///< as far as peers can confirm it (S16.7)
 };
 
 class machine {
@@ -169,9 +168,8 @@ private:
   struct peer_record {
     bool up = false;
     bool is_observer = false;
-    std::uint32_t epoch = 0;          ///< of its last message; 0: none yet
-    std::optional<signature> mandate; ///< for this node's survivors (S30)
-    bool greeted = false; ///< S16.3: its status has come, and before it this node's votes
+    std::uint32_t epoch = 0; ///< of its last message; 0: none yet
+    bool greeted = false;    ///< S16.3: its status has come, and before it this node's votes
     std::int64_t heard_ms = 0;
     std::int64_t pushed_ms = 0;
     std::int64_t range_served_ms = 0;
@@ -233,7 +231,6 @@ private:
   void read(node_index from, const fetch_range&);
   void read(node_index from, const fetched_range&);
   void read(node_index from, const attestation&);
-  void read(node_index from, const mandate&);
   template <class Other>
   void read(node_index, const Other&) {}
 
@@ -275,8 +272,6 @@ private:
   bool must_close(const parent_choice& parent) const;
   digest last_to_deliver(const digest& final_block);
   bool is_source(node_index peer) const;
-  void certify_by_survivors(certificate votes);
-  bool accepts(node_index from, const certificate& x);
 
   // evidence (S18)
   void observe(const evidence& what);
@@ -376,7 +371,6 @@ private:
   std::optional<digest> sealed_; ///< the next roster (S22)
   /// S11 W3: as the executor has reported it, and then as a time of the monotonic clock.
   std::optional<std::int64_t> resume_after_ms_, resume_ms_;
-  std::vector<node_index> unknown_survivors_;
   std::optional<fetched_range>
       closed_; ///< the last block of the closing proof, and its finalization
   std::size_t evidence_ = 0;

@@ -106,8 +106,6 @@ private:
       lost_.push_back({x.name, why});
     }
     if (flag_at(x.tree, "recovering")) add(weight::harms, x.name, "recovering");
-    if (flag_at(x.consensus, "unknown_survivors"))
-      add(weight::stops, x.name, "unknown_survivors");
     look_at_actors(x);
     look_at_disk(x);
     look_at_mempool(x);
@@ -388,19 +386,9 @@ private:
     out_.verdict = std::move(verdict);
   }
 
-  /// S30: fewer than usual if so many nodes continue as survivors.
-  std::size_t quorum_of(std::int64_t voters) const {
-    const auto faulty = (voters - 1) / 3;
-    auto needed = voters - faulty;
-    for (const auto& each : nodes_)
-      if (const auto survivors = number_at(each.consensus, "survivors"); survivors > faulty)
-        needed = std::min(needed, survivors);
-    return needed;
-  }
-
   void judge() {
     const std::size_t n = std::ranges::count_if(nodes_, &node_facts::is_voter);
-    const auto quorum = quorum_of(n);
+    const auto quorum = n - (n - 1) / 3;
     if (quorum + std::ranges::count(out_.findings, "observing", &finding::code) > n)
       add(weight::stops, "", "quorum_lost");
     std::set<std::string> missing;

@@ -33,9 +33,6 @@ constexpr wording wordings[] = {
      "it serves them when more than a third of the voters confirm that it has caught up"},
     {"quorum_lost", "too many nodes have lost their votes, so it cannot continue by itself",
      "`tally node list` shows how the others can continue"},
-    {"unknown_survivors", "refuses the blocks of nodes that continue without a quorum",
-     "its log names them; only if the operators have agreed on this, add their [[survivors]] "
-     "to genesis.toml and restart it"},
     {"wrong_clock", "{reason}, so operations expire and its blocks get no votes",
      "set the clock and use NTP"},
     {"contradicts", "has signed contradicting statements; see `evidence` on {witness}",

@@ -343,7 +343,6 @@ void lane::add_support(node_index peer, const lane_tip& x) {
 void lane::update_available(node_index self, const validator_set& nodes) {
   const auto last = tip();
   std::vector<std::uint64_t> supports;
-  auto of_survivors = nodes.survivors.empty() ? 0 : last.seq; // S30
   for (const auto i : nodes.voters) {
     auto& peer = peers[i];
     const auto beyond = std::find_if(peer.ahead.begin(), peer.ahead.end(),
@@ -353,12 +352,10 @@ void lane::update_available(node_index self, const validator_set& nodes) {
     peer.ahead.erase(peer.ahead.begin(), beyond);
     if (links(peer.latest)) peer.supports = std::max(peer.supports, peer.latest.seq);
     supports.push_back(i == self ? last.seq : peer.supports);
-    if (std::ranges::binary_search(nodes.survivors, i))
-      of_survivors = std::min(of_survivors, supports.back());
   }
   const auto place = supports.begin() + (nodes.quorum() - 1);
   std::nth_element(supports.begin(), place, supports.end(), std::greater<>());
-  auto top = std::max(*place, of_survivors);
+  auto top = *place;
   // S1: no branch of a fork may ever reach a quorum, so batches from the fork on are no work.
   // If a block names one anyway, it is stored once the block is certified.
   top = std::min(top, first_fork() - 1);

@@ -80,7 +80,6 @@ struct subject {
   std::vector<effect> last; ///< effects of the last event
   std::size_t verified = 0; ///< signatures
   std::optional<digest> sealed;
-  std::vector<node_index> survivors;
   std::optional<machine> it;
   const block_ptr genesis = genesis_block(domain);
 
@@ -99,7 +98,6 @@ struct subject {
   void boot(bool observe_only = false) {
     settings chosen;
     chosen.nodes = nodes;
-    chosen.nodes.survivors = survivors;
     chosen.keys = keyed(self);
     chosen.keys.verify = [this, by = chosen.keys.verify](node_index who, bytes_view what,
                                                          const signature& x) {
@@ -1306,49 +1304,6 @@ BOOST_AUTO_TEST_CASE(s26_4_a_peer_that_enters_the_epoch_is_greeted_once) {
   BOOST_TEST(!greets(1));
   BOOST_TEST(greets(2));
   BOOST_TEST(!greets(2));
-}
-
-BOOST_AUTO_TEST_CASE(s30_all_survivors_with_their_mandates_are_a_quorum) {
-  subject node(not_first_leader);
-  const auto peer = first_leader;
-  node.survivors = {std::min(node.self, peer), std::max(node.self, peer)};
-  node.boot();
-  node.hear(peer, vote_of(peer, item_kind::nullify, 1));
-  BOOST_TEST(node.it->look().frontier == 1u);
-  const auto both = survivors_digest(node.survivors);
-  node.hear(peer, mandate{{}, both});
-  BOOST_TEST(node.it->look().frontier == 1u, "a mandate needs a valid signature");
-  node.hear(peer, mandate{vote_of(peer, item_kind::mandate, 0, both).signed_by, both});
-  BOOST_TEST_REQUIRE(node.it->look().frontier == 2u);
-  auto made = std::get<certificate>(node.disk.back());
-  subject other(not_first_leader); // S30.4: it has no list
-  other.boot();
-  for (int i = 0; i < 20; ++i)
-    other.hear(peer, made);
-  BOOST_TEST(other.it->look().frontier == 1u);
-  BOOST_TEST((other.it->look().unknown_survivors == node.survivors));
-  certificate usual{item_kind::nullify, 1, {}, {}};
-  for (const auto each : nodes.voters)
-    if (each != other.self)
-      usual.votes.emplace_back(each, vote_of(each, item_kind::nullify, 1).signed_by);
-  other.hear(peer, usual);
-  BOOST_TEST(other.it->look().frontier == 2u, "the peer is not ignored");
-  auto accepting = nodes;
-  accepting.accepted_survivors = {node.survivors, {node.survivors[0]}};
-  BOOST_TEST(verify(made, accepting, keyed(0)).has_value());
-  made.mandates.push_back(made.mandates[1]);
-  BOOST_TEST(!verify(made, accepting, keyed(0)), "one mandate for each vote");
-  made.mandates.pop_back();
-  made.mandates[1] =
-      vote_of(made.votes[1].first, item_kind::mandate, 0, survivors_digest(nodes.voters))
-          .signed_by;
-  BOOST_TEST(!verify(made, accepting, keyed(0)), "a mandate for other survivors");
-  made.mandates[1] = made.votes[1].second;
-  BOOST_TEST(!verify(made, accepting, keyed(0)), "an ordinary vote is no mandate");
-  const auto alone = made.votes[0].first;
-  made.votes.pop_back();
-  made.mandates = {vote_of(alone, item_kind::mandate, 0, survivors_digest({alone})).signed_by};
-  BOOST_TEST(!verify(made, accepting, keyed(0)), "f nodes are too few");
 }
 
 BOOST_AUTO_TEST_CASE(s25_4_evidence_of_another_epoch_is_not_kept) {

@@ -96,13 +96,6 @@ BOOST_AUTO_TEST_CASE(a_tip_is_available_when_a_quorum_announced_it) {
   BOOST_TEST(done[0].available.empty());
 }
 
-BOOST_AUTO_TEST_CASE(s30_a_tip_is_available_when_all_survivors_announced_it) {
-  subject node(4, 0, [](settings& x) { x.nodes.survivors = {0, 1}; });
-  const auto first = batch_of(1, 1, {});
-  BOOST_TEST(all<work_changed>(node.hear_batch(first)).empty());
-  BOOST_TEST(all<work_changed>(node.hear(1, have_message{{first->tip()}})).size() == 1u);
-}
-
 BOOST_AUTO_TEST_CASE(an_announcement_of_a_later_batch_supports_all_before_it) {
   subject node(4);
   const auto lane = lane_of(1, 3);

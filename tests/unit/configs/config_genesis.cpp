@@ -218,12 +218,9 @@ BOOST_AUTO_TEST_CASE(addresses_are_read_and_written) {
     BOOST_TEST(!endpoint::from_text(bad), bad);
 }
 
-BOOST_AUTO_TEST_CASE(survivors_do_not_change_the_chain) {
-  const std::string lines = "[[survivors]]\nepoch = 2\nnodes = [\"a\", \"b\"]\n";
-  const auto later = read_well(genesis_text() + lines);
-  BOOST_TEST(survivors_toml(later.survivors) == lines);
-  BOOST_TEST((later.chain == read_well(genesis_text()).chain));
-  BOOST_TEST(problem_of(genesis_text() + "[[survivors]]\nepoch = 2\n") != "accepted");
+BOOST_AUTO_TEST_CASE(a_list_of_survivors_is_refused_with_advice) {
+  const auto problem = problem_of(genesis_text() + "[[survivors]]\nepoch = 2\n");
+  BOOST_TEST(problem.find("`tally recover`") != problem.npos, problem);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -313,24 +313,43 @@ BOOST_AUTO_TEST_CASE(a_new_vm_needs_new_offers_and_executes_from_its_epoch_on) {
   BOOST_TEST(gas() == before + 4 * prices.visited);
 }
 
-BOOST_AUTO_TEST_CASE(s30_survivors_that_agree_can_replace_the_other_voters) {
-  const auto survive = [&](node_index node, const char* all) {
-    return act(node, "survive", {{"epoch", std::int64_t{1}}, {"nodes", all}}, "node");
+BOOST_AUTO_TEST_CASE(s20_two_of_four_voters_change_neither_members_nor_contracts) {
+  const auto both = [&](const char* action, fields given, const char* author = "admin") {
+    act(a, action, given, author);
+    return act(b, action, given, author);
   };
-  add(e);
-  ready({e, a, b});
-  for (const auto* bad : {"a", "a, a", "b, c", "a, e"})
-    BOOST_TEST(survive(a, bad) == "bad_survivors", bad);
-  survive(a, "a, b");
-  survive(b, "b, c");
-  for (const node_index each : {b, a})
-    act(each, "remove_node", {{"name", "d"}});
-  BOOST_TEST(role(d) == "voter");
-  survive(b, "a, b");
-  act(a, "remove_node", {{"name", "d"}});
-  BOOST_TEST(role(d) == "retired"); // the decision has sealed the roster
-  act(a, "move_node", {{"name", "c"}, {"address", "x:1"}});
-  BOOST_TEST(number_in(last.events.at(0).what, "needed") == 3);
+  const auto before = mesh().newest;
+  BOOST_TEST(both("survive", {{"epoch", std::int64_t{1}}, {"nodes", "a, b"}}, "node")
+             == "unknown_action");
+  both("add_node",
+       {{"name", "e"}, {"tier", "level1"}, {"address", "x:1"}, {"link_key", public_of("e")}});
+  both("rekey_node", {{"name", "c"}, {"link_key", public_of("thief")}});
+  both("move_node", {{"name", "d"}, {"address", "x:1"}});
+  ready({a, b});
+  BOOST_TEST((mesh().newest == before));
+  BOOST_TEST(mesh().nodes.size() == 4u);
+  BOOST_TEST((mesh().nodes[c].link_key == before.voters[c].link_key));
+  BOOST_TEST(mesh().nodes[d].address.empty());
+
+  BOOST_TEST_REQUIRE(act(a, "propose", {{"source", R"(return { contract = "coup", version = 1,
+    tables = { items = { key = {"id"}, fields = { id = text{max=8} }, read = {"anyone"} } } })"}})
+                     == "done");
+  const auto proposal = *find(rows("mesh.proposals").at(0), "id");
+  const value none = std::int64_t{0};
+  for (const node_index each : {a, b, c})
+    BOOST_TEST(act(each, "verdict",
+                   {{"proposal", proposal},
+                    {"good", true},
+                    {"tests", none},
+                    {"rows", none},
+                    {"replayed", none},
+                    {"differing", none}},
+                   "node")
+               == "done");
+  BOOST_TEST(both("approve", {{"proposal", proposal}}) == "done");
+  BOOST_TEST(!rules->find_contract("coup"));
+  act(c, "approve", {{"proposal", proposal}});
+  BOOST_TEST(rules->find_contract("coup"));
 }
 
 BOOST_AUTO_TEST_CASE(s31_only_a_valid_voucher_of_a_member_gets_a_receipt) {
@@ -467,11 +486,9 @@ BOOST_AUTO_TEST_CASE(s20_money_cannot_prevent_a_removal_by_force) {
 
 BOOST_AUTO_TEST_CASE(s20_a_new_link_key_voids_the_votes_of_the_node) {
   act(d, "move_node", {{"name", "c"}, {"address", "x:1"}});
-  act(d, "survive", {{"epoch", std::int64_t{1}}, {"nodes", "a, d"}}, "node");
   decide("rekey_node", {{"name", "d"}, {"link_key", public_of("new")}});
   act(a, "move_node", {{"name", "c"}, {"address", "x:1"}});
   BOOST_TEST(number_in(last.events.at(0).what, "votes") == 1);
-  BOOST_TEST(rows("mesh.survivors").empty());
 }
 
 BOOST_AUTO_TEST_CASE(s20_a_rekeyed_node_votes_again_only_after_the_closing_block) {

@@ -283,8 +283,6 @@ public:
     }
     case carry_kind:
       return carry_request{some_batch().operations};
-    case 17:
-      return mandate{some_signature(), some_digest()};
     default:
       return fork_evidence{{some_item(item_kind::batch), some_item(item_kind::batch)}};
     }

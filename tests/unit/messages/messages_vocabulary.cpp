@@ -921,28 +921,6 @@ BOOST_AUTO_TEST_CASE(s29_a_changed_or_missing_handover_is_refused) {
   BOOST_TEST(refused([](handover& x) { x.proof.blocks.clear(); }));
 }
 
-BOOST_AUTO_TEST_CASE(s30_4_a_handover_by_survivors_needs_their_list) {
-  epoch_history mesh(4, 0);
-  mesh.first.voters[0].name = "a";
-  mesh.first.voters[1].name = "b";
-  auto x = epoch_history(4, 1).all[0];
-  auto& made = x.proof.finalization;
-  made.votes.clear();
-  for (node_index i = 0; i < 2; ++i) {
-    const auto own = ed25519_credentials(i, {mesh.chain, 1}, mesh.secrets[i], {});
-    made.votes.emplace_back(i, own.make(made.kind, made.view, made.block).signed_by);
-    made.mandates.push_back(
-        own.make(item_kind::mandate, 0, survivors_digest({0, 1})).signed_by);
-  }
-  const auto verifies_with = [&](const survivor_list& list) {
-    return verify(x, mesh.first, mesh.chain, {&list, 1}).has_value();
-  };
-  BOOST_TEST(!verify(x, mesh.first, mesh.chain));
-  BOOST_TEST(verifies_with({1, {"a", "b"}}));
-  BOOST_TEST(!verifies_with({2, {"a", "b"}}));
-  BOOST_TEST(!verifies_with({1, {"a", "b", "c"}}));
-}
-
 BOOST_AUTO_TEST_CASE(s29_each_epoch_must_end_with_its_trusted_block) {
   const epoch_history mesh(4, 3), thief(4, 4);
   BOOST_TEST(!departs_from(mesh.all, *mesh.all[1].proof.blocks[0]));

@@ -200,8 +200,7 @@ static result<signer_list> parse_signers(const std::string& text,
 result<signer_lists> read_signers(const json::value& members, const trust_anchor& anchor) {
   const auto& mesh = anchor.mesh;
   std::vector<roster> rosters{mesh.first_roster()};
-  const auto handovers =
-      read_handovers(text_at(members, "handovers"), rosters[0], mesh.chain, mesh.survivors);
+  const auto handovers = read_handovers(text_at(members, "handovers"), rosters[0], mesh.chain);
   if (!handovers)
     return make_error(handovers.error().code,
                       "invalid certificate: handovers, " + handovers.error().context);

@@ -164,8 +164,7 @@ public:
     const auto make_plan = [&] {
       plan out{fmt::format("move {} from {} to {}", name_, from, to), now().voters(),
                now().alive()};
-      if (now().voters() > 1 && !now().has_survivors()
-          && others_alive() < number_at(now().answer, "quorum"))
+      if (now().voters() > 1 && others_alive() < number_at(now().answer, "quorum"))
         out.refusal = "the mesh would have no quorum while " + name_
                       + " moves; start the missing voters first";
       return out;
@@ -231,7 +230,7 @@ private:
     if (out.voters < fewest_voters)
       out.refusal = "a mesh needs at least 4 voters; add one first, or replace a lost host "
                     "with `tally node rekey`";
-    else if (out.alive < needed && !now().has_survivors())
+    else if (out.alive < needed)
       out.refusal = fmt::format("{} of the remaining voters must be alive, but only {} are; "
                                 "start or remove the missing ones first",
                                 needed, out.alive);
@@ -301,7 +300,7 @@ private:
     if (!has_key_of(x))
       if (const auto done = vote(action, arguments); !done || !*done) return done;
     TALLYMESH_TRY(const auto epochs, read_epochs(client()));
-    const auto welcome = welcome_for(mesh_, x, number_at(subject(), "number"), epochs);
+    const auto welcome = welcome_for(x, number_at(subject(), "number"), epochs);
     if (!is_local) {
       const auto file = name_ + ".welcome";
       TALLYMESH_CHECK(configs::replace_file(file, json::serialize(welcome) + "\n"));

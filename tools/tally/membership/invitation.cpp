@@ -131,16 +131,11 @@ result<invitation> prepare(const fs::path& mesh, invitation wanted) {
   return wanted;
 }
 
-json::value welcome_for(const fs::path& mesh, const invitation& x, std::int64_t number,
-                        const std::string& epochs) {
-  json::object out{{"node", x.node},
-                   {"fingerprint", x.fingerprint()},
-                   {"number", number},
-                   {"epochs", epochs}};
-  if (const auto genesis = configs::load_genesis(mesh / "genesis.toml");
-      genesis && genesis->chain.hex() == x.chain)
-    out["survivors"] = configs::survivors_toml(genesis->survivors);
-  return out;
+json::value welcome_for(const invitation& x, std::int64_t number, const std::string& epochs) {
+  return {{"node", x.node},
+          {"fingerprint", x.fingerprint()},
+          {"number", number},
+          {"epochs", epochs}};
 }
 
 result<void> join(const fs::path& mesh, const json::value& welcome) {
@@ -171,14 +166,7 @@ result<void> join(const fs::path& mesh, const json::value& welcome) {
                       std::to_string(before ? before->self : number_at(welcome, "number", -1)));
   if (is_new) text = with_setting(text, "link", "listen", toml_quoted(sent.address));
   TALLYMESH_TRY(const auto config, configs::parse_node(text, file));
-  // S30.4: the digest of the chain does not cover them, but the fingerprint of this file does.
-  if (member(welcome, "survivors")
-      && text_at(welcome, "survivors") != configs::survivors_toml(config.mesh.survivors))
-    return make_error(errc::conflict, config.genesis_file.string()
-                                          + " has other [[survivors]] than the welcome file; "
-                                            "ask its sender for a copy of genesis.toml");
-  if (const auto proven = read_handovers(epochs, config.mesh.first_roster(), config.mesh.chain,
-                                         config.mesh.survivors);
+  if (const auto proven = read_handovers(epochs, config.mesh.first_roster(), config.mesh.chain);
       !proven)
     return make_error(proven.error().code,
                       "the epochs in the welcome file do not follow from genesis: "

@@ -31,10 +31,8 @@ fs::path invitation_file(const fs::path& mesh, const std::string& node);
 result<invitation> prepare(const fs::path& mesh, invitation wanted);
 bool is_prepared(const fs::path& node_directory);
 
-/// `epochs`: as from write_handovers. Also names the survivors in the genesis file of `mesh`,
-/// if it has one.
-json::value welcome_for(const fs::path& mesh, const invitation& x, std::int64_t number,
-                        const std::string& epochs);
+/// `epochs`: as from write_handovers.
+json::value welcome_for(const invitation& x, std::int64_t number, const std::string& epochs);
 /// Completes what `prepare` has begun. Errors: malformed, conflict, bad_signature, bad_config,
 /// storage.
 result<void> join(const fs::path& mesh, const json::value& welcome);

@@ -147,8 +147,7 @@ static result<bool> verify_epochs(const place& where, http_client& client,
       configs::load_genesis(std::filesystem::path(where.mesh) / "genesis.toml");
   if (!genesis || genesis->chain.hex() != text_at(now.answer, "chain")) return false;
   TALLYMESH_TRY(const auto text, read_epochs(client));
-  const auto all =
-      read_handovers(text, genesis->first_roster(), genesis->chain, genesis->survivors);
+  const auto all = read_handovers(text, genesis->first_roster(), genesis->chain);
   const auto wrong = client.target().url() + " reports voters that do not follow from genesis";
   if (!all) return make_error(all.error().code, wrong + ": " + all.error().context);
   const auto epoch = number_at(now.answer, "epoch");
@@ -203,19 +202,6 @@ static void print_members(const overview& now) {
               lines);
 }
 
-static void print_lost_quorum(const overview& now) {
-  json::array names;
-  for (const auto& each : now.nodes())
-    if (flag_at(each, "votes")) names.emplace_back(text_at(each, "node"));
-  std::cout << "\nThis node sees no quorum. Start the missing nodes, or repair the network.\n";
-  if (now.alive() <= faulty_of(now.voters())) return;
-  std::cout << "Only if their votes are lost for good, the others can continue as survivors. "
-               "All operators must\nagree on one list; two lists can split the chain. Every "
-               "node restarts with this at the end of genesis.toml:\n\n"
-            << "  [[survivors]]\n  nodes = " << harmless_json(json::serialize(names))
-            << "\n  epoch = " << number_at(now.answer, "epoch") << '\n';
-}
-
 result<exit_code> list_nodes(const place& where, const invocation& args) {
   TALLYMESH_TRY(const auto gateways, answering_gateways(where, ""));
   http_client client(gateways.front().target);
@@ -257,12 +243,9 @@ result<exit_code> list_nodes(const place& where, const invocation& args) {
   if (!now.twins().empty()) // its links come and go, so a quorum may only seem to be lost
     std::cout << "Runs twice: " << printable(joined(now.twins()))
               << ". Stop one of the two processes.\n";
-  else if (now.has_survivors())
-    std::cout
-        << "The mesh continues with " << quorum
-        << " survivors. Start the other voters, or replace them with `tally node rekey`.\n";
   else if (now.alive() < quorum)
-    print_lost_quorum(now);
+    std::cout
+        << "\nThis node sees no quorum. Start the missing nodes, or repair the network.\n";
   if (is_stuck)
     std::cout << "Operations are waiting, but no block becomes final; `tally shell --all -c "
                  "why` names the cause.\n";

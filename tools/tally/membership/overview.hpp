@@ -28,7 +28,6 @@ struct overview {
   std::vector<std::string> members_besides(const std::vector<std::string>& asked) const;
   /// The nodes that run twice.
   std::vector<std::string> twins() const;
-  bool has_survivors() const { return number_at(answer, "survivors") > 0; }
 };
 
 /// At least as new as the node's tables are at the call.

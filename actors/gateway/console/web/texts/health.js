@@ -58,11 +58,6 @@ export default {
   'finding.quorum_lost': ['Too many nodes have lost their votes, so the mesh cannot continue by itself.',
     '丢失投票记录的节点过多，网络无法自行恢复。'],
   'advice.quorum_lost': ['`tally node list` shows how the others can continue.', '请运行 `tally node list`，查看其余节点如何继续运行。'],
-  'finding.unknown_survivors': ['{node} refuses the blocks of nodes that continue without a quorum.',
-    '部分节点在不足法定数量的情况下继续运行，{node} 拒绝了它们的区块。'],
-  'advice.unknown_survivors': [
-    'Its log names them. Only if the operators have agreed on this, add their `[[survivors]]` to `genesis.toml` and restart it.',
-    '日志中列出了这些节点。仅当各方运维人员已达成一致时，才将其 `[[survivors]]` 加入 `genesis.toml` 并重启。'],
   'finding.wrong_clock': ['The clock of {node} is wrong, so operations expire and its blocks get no votes.',
     '{node} 的时钟不准，会导致操作过期、区块得不到投票。'],
   'advice.wrong_clock': ['Set the clock and use NTP.', '请校准时钟并启用 NTP。'],
