@@ -1,7 +1,7 @@
 #include "actors/consensus/actor.hpp"
 
+#include "actors/runtime/bootstrap.hpp"
 #include "actors/runtime/machine_actor.hpp"
-#include "actors/runtime/recovery.hpp"
 
 namespace tallymesh::consensus {
 
@@ -12,7 +12,7 @@ constexpr std::size_t range_bytes = 1024 * 1024;
 
 struct actor_state : node::machine_state<machine, effect, persist> {
   static inline const char* name = "consensus";
-  std::optional<block_height> caught_up_height; ///< see try_end_recovery
+  std::optional<block_height> caught_up_height; ///< see try_end_bootstrap
   std::deque<view_number> prunes;               ///< of the last blocks, not yet carried out
 };
 value_map describe(const actor_state& x) {
@@ -70,8 +70,8 @@ void observe_from_now_on(self_ptr self, const std::string& why) {
       "{}; this node observes only, until the mesh has accepted a new vote key from it", why);
   if (const auto done = node::give_up_vote(*state.context, why); !done)
     node::end_process(done.error(), "vote log");
-  if (const auto done = node::begin_recovery(*state.context); !done)
-    node::end_process(done.error(), "recovery");
+  if (const auto done = node::begin_bootstrap(*state.context); !done)
+    node::end_process(done.error(), "bootstrap");
   self->send(state.wired->steward, node::epoch_atom::value);
   self->send(state.wired->core.mempool, mempool::own_lane_doubted{});
 }
@@ -102,10 +102,10 @@ void flush(self_ptr self) {
                   },
               });
   auto seen = state.machine->look();
-  if (!context.is_recovering) state.caught_up_height.reset();
-  if (context.is_recovering && seen.is_up_to_date)
-    if (const auto done = node::try_end_recovery(context, state.caught_up_height); !done)
-      node::end_process(done.error(), "recovery");
+  if (!context.is_bootstrapping) state.caught_up_height.reset();
+  if (context.is_bootstrapping && seen.is_up_to_date)
+    if (const auto done = node::try_end_bootstrap(context, state.caught_up_height); !done)
+      node::end_process(done.error(), "bootstrap");
   context.board.set(std::move(seen));
   context.evidence->flush(std::chrono::steady_clock::now());
 }

@@ -101,7 +101,7 @@ backend backend_of(self_ptr self) {
     const auto seen = context->board.look();
     return seen.consensus.claimed_height > seen.height + far_blocks;
   };
-  x.is_recovering = [context] { return context->is_recovering.load(); };
+  x.is_bootstrapping = [context] { return context->is_bootstrapping.load(); };
   x.batches = context->batches.get();
   x.hosts = context->config.gateway.hosts;
   x.hosts.push_back(context->config.gateway.listen.host);

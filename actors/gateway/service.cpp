@@ -37,7 +37,7 @@ response wrong_path(const misrouted& wrong) {
   return out;
 }
 
-/// What operators need to watch a node that recovers.
+/// What operators need to watch a node that bootstraps.
 bool is_diagnostic(resource x) {
   using enum resource;
   return x == status || x == metrics || x == mesh || x == nodes || x == why || x == session
@@ -111,7 +111,7 @@ screened service::admit(const std::string& token, const request& head,
   auto* found = std::get_if<call>(&routed);
   account who;
   if (!found || !is_open(found->what)) {
-    const bool is_recovering = node_.is_recovering(); // before the account is looked up
+    const bool is_bootstrapping = node_.is_bootstrapping(); // before the account is looked up
     // The token is checked first, so that others do not even learn which paths exist.
     auto known = token.empty() ? certified(head, found) : node_.authenticate(token);
     if (!known)
@@ -120,7 +120,8 @@ screened service::admit(const std::string& token, const request& head,
               {},
               {}};
     if (node_.lane >= node_.nodes()->nodes.size()
-        || (is_recovering && (!found || !is_diagnostic(found->what) || !known->barred.empty())))
+        || (is_bootstrapping
+            && (!found || !is_diagnostic(found->what) || !known->barred.empty())))
       return {catching_up(found, *known), {}, {}, {}};
     if (!known->barred.empty())
       return {problem(refuse_as(errc::forbidden, known->barred)), {}, {}, {}};

@@ -151,7 +151,7 @@ value_map tree(const node::context& context) {
   put(out, "halted", board.halted);
   put(out, "observing",
       board.consensus.observing && context.epoch()->nodes.votes(context.self()));
-  put(out, "recovering", context.is_recovering.load());
+  put(out, "bootstrapping", context.is_bootstrapping.load());
   put(out, "observing_why", board.observing);
   put(out, "clock", board.clock);
   put(out, "expiring", expiring(context));

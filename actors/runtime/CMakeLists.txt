@@ -1,6 +1,7 @@
 # What all actors of a node share. Parsing CAF's headers takes seconds, so its users share one
 # precompiled header.
 add_library(tallymesh_runtime STATIC
+  bootstrap.cpp
   children.cpp
   context.cpp
   epochs.cpp
@@ -8,7 +9,6 @@ add_library(tallymesh_runtime STATIC
   log_tap.cpp
   mesh_clock.cpp
   limited_log.cpp
-  recovery.cpp
   switchboard.cpp
   usage_board.cpp
   vote_keys.cpp

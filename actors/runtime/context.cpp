@@ -1,7 +1,7 @@
 #include "actors/runtime/context.hpp"
 
+#include "actors/runtime/bootstrap.hpp"
 #include "actors/runtime/ledger_tables.hpp"
-#include "actors/runtime/recovery.hpp"
 #include "contracts/execution/rules_in_force.hpp"
 
 #include "actors/runtime/log.hpp"
@@ -152,7 +152,7 @@ gateway::node_status context::status() const {
   using phase = gateway::node_status::phase;
   const auto& c = board_now.consensus;
   x.state = c.halted                             ? phase::halted
-            : is_recovering                      ? phase::catching_up
+            : is_bootstrapping                   ? phase::catching_up
             : c.observing && nodes.votes(self()) ? phase::observing
             : c.catching_up                      ? phase::catching_up
                                                  : phase::running;
@@ -172,7 +172,7 @@ gateway::node_status context::status() const {
   x.evidence = c.evidence + board_now.mempool.evidence;
   x.clock = board_now.clock;
   x.uptime_ms = at.wall_ms - started_ms;
-  x.ready = !c.halted && !c.catching_up && !is_recovering && own && own->is_present()
+  x.ready = !c.halted && !c.catching_up && !is_bootstrapping && own && own->is_present()
             && nodes.has_quorum(
                 [&](node_index i) { return i == self() || board_now.peers[i].first; });
   x.counters = {
@@ -257,7 +257,7 @@ result<context_ptr> open_context(configs::node_config config, const start_listen
   const auto how = config.durability.ledger == configs::ledger_durability::synced
                        ? storage::durability::synced
                        : storage::durability::lazy;
-  TALLYMESH_TRY(const bool is_recovering, must_recover(config));
+  TALLYMESH_TRY(const bool is_bootstrapping, must_bootstrap(config));
   auto ledger = storage::ledger::open(config.data_directory / "ledger", domain, how);
   if (!ledger) return ledger.error();
   auto batches = storage::batch_store::open(config.data_directory / "batches", domain);
@@ -279,8 +279,8 @@ result<context_ptr> open_context(configs::node_config config, const start_listen
       context_ptr(new context{config, keys.link, std::move(executor), std::move(*ledger),
                               std::move(*batches), std::move(votes.log), std::move(evidence),
                               now().wall_ms, vote_keys(config), operators(config.operators)});
-  made->is_recovering = is_recovering;
-  if (!votes.lost.empty()) TALLYMESH_CHECK(begin_recovery(*made));
+  made->is_bootstrapping = is_bootstrapping;
+  if (!votes.lost.empty()) TALLYMESH_CHECK(begin_bootstrap(*made));
   made->board.executed(head->height, head->time_ms, 0);
   TALLYMESH_TRY(auto rules, contracts::rules_in_force(made->executor.base(),
                                                       contract_executor::ledger_tables(

@@ -126,7 +126,7 @@ struct context {
   usage_board usage{};
   /// Whether peers may have batches of this node's lane that its own disk lacks (S16.5).
   std::atomic<bool> own_lane_in_doubt = true;
-  std::atomic<bool> is_recovering = false; ///< see recovery.hpp
+  std::atomic<bool> is_bootstrapping = false; ///< see bootstrap.hpp
   /// Restarts that operators have ordered. Used by the introspector only; kept here, because it
   /// must survive a restart of the introspector.
   std::deque<std::int64_t> operators_restarts_ms{};

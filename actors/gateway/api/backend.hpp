@@ -87,7 +87,7 @@ struct backend {
 
   /// True while the tables may lack what clients were told, because the node is new or has lost
   /// data (S16.7).
-  std::function<bool()> is_recovering = [] { return false; };
+  std::function<bool()> is_bootstrapping = [] { return false; };
 
   /// To find the action of an executed operation. Optional.
   const storage::batch_store* batches = nullptr;

@@ -211,7 +211,7 @@ private:
       if (each.node != x.link.node || each.how == health::weight::note || each.code == "differs"
           || each.code == "waiting")
         continue;
-      if (each.code == "recovering") return "catching_up";
+      if (each.code == "bootstrapping") return "catching_up";
       const bool is_public = each.node != node_.node || each.code == "halted"
                              || each.code == "observing" || each.code == "behind"
                              || each.code == "catching_up" || each.code == "runs_twice";

@@ -79,7 +79,7 @@ void webhooks::advance(const entry_ptr& on) {
   std::unique_lock lock(mutex_);
   disable_if_revoked(*on);
   if (on->is_busy || !on->kept.disabled.empty() || clock::now() < on->pause_until) return;
-  if (node_.is_recovering()) return pause(on, std::chrono::seconds(1));
+  if (node_.is_bootstrapping()) return pause(on, std::chrono::seconds(1));
   on->is_busy = true;
   // Since the events were read, the account may have lost rights, or rows may be erased.
   if (on->next < on->ready.size() && on->rules == node_.rules()
@@ -203,8 +203,8 @@ std::string webhooks::why_revoked(const webhook& hook) const {
 }
 
 void webhooks::disable_if_revoked(entry& on) {
-  // A node that recovers does not know the present accounts.
-  if (!on.kept.disabled.empty() || node_.is_recovering()) return;
+  // A node that bootstraps does not know the present accounts.
+  if (!on.kept.disabled.empty() || node_.is_bootstrapping()) return;
   const auto why = why_revoked(on.kept);
   if (why.empty()) return;
   disable(on, why);

@@ -105,7 +105,7 @@ private:
     } else if (const auto why = stuck_core(x); !why.empty()) {
       lost_.push_back({x.name, why});
     }
-    if (flag_at(x.tree, "recovering")) add(weight::harms, x.name, "recovering");
+    if (flag_at(x.tree, "bootstrapping")) add(weight::harms, x.name, "bootstrapping");
     look_at_actors(x);
     look_at_disk(x);
     look_at_mempool(x);

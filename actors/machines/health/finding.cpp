@@ -29,7 +29,7 @@ constexpr wording wordings[] = {
      "again"},
     {"observing", "only observes, because its key can no longer vote: {reason}",
      "it gets a new vote key within an hour if the mesh has a quorum"},
-    {"recovering", "is new or has lost data, and answers its clients with 503",
+    {"bootstrapping", "is new or has lost data, and answers its clients with 503",
      "it serves them when more than a third of the voters confirm that it has caught up"},
     {"quorum_lost", "too many nodes have lost their votes, so it cannot continue by itself",
      "`tally node list` shows how the others can continue"},

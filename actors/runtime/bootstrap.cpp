@@ -1,4 +1,4 @@
-#include "actors/runtime/recovery.hpp"
+#include "actors/runtime/bootstrap.hpp"
 
 #include "actors/runtime/context.hpp"
 #include "contracts/builtin/erasure.hpp"
@@ -7,12 +7,12 @@
 
 namespace tallymesh::node {
 
-static std::filesystem::path recovery_file(const configs::node_config& config) {
-  return config.data_directory / "recovering";
+static std::filesystem::path bootstrap_file(const configs::node_config& config) {
+  return config.data_directory / "bootstrapping";
 }
 
-static result<void> write_recovery_file(const configs::node_config& config) {
-  return configs::replace_file(recovery_file(config),
+static result<void> write_bootstrap_file(const configs::node_config& config) {
+  return configs::replace_file(bootstrap_file(config),
                                "The node removes this file when it has caught up.\n");
 }
 
@@ -37,30 +37,30 @@ static result<bool> has_pending_erasures(const context& node, block_height throu
   return found;
 }
 
-result<bool> must_recover(const configs::node_config& config) {
+result<bool> must_bootstrap(const configs::node_config& config) {
   std::error_code ignored; // opening the ledger reports it
   if (exists(config.data_directory / "ledger" / "data.mdb", ignored))
-    return exists(recovery_file(config), ignored);
+    return exists(bootstrap_file(config), ignored);
   create_directories(config.data_directory, ignored);
-  TALLYMESH_CHECK(write_recovery_file(config));
+  TALLYMESH_CHECK(write_bootstrap_file(config));
   return true;
 }
 
-result<void> begin_recovery(context& node) {
-  node.is_recovering = true;
-  return write_recovery_file(node.config);
+result<void> begin_bootstrap(context& node) {
+  node.is_bootstrapping = true;
+  return write_bootstrap_file(node.config);
 }
 
-result<void> try_end_recovery(context& node, std::optional<block_height>& caught_up_height) {
+result<void> try_end_bootstrap(context& node, std::optional<block_height>& caught_up_height) {
   const auto epoch = node.epoch();
   if (epoch->newest.epoch > epoch->members.epoch) return {}; // these voters were replaced
   TALLYMESH_TRY(const auto head, node.ledger->head());
   caught_up_height = caught_up_height.value_or(head.height);
   TALLYMESH_TRY(const bool must_erase, has_pending_erasures(node, *caught_up_height));
   if (must_erase) return {};
-  std::error_code ignored; // the node would only recover again after its next start
-  std::filesystem::remove(recovery_file(node.config), ignored);
-  node.is_recovering = false;
+  std::error_code ignored; // the node would only bootstrap again after its next start
+  std::filesystem::remove(bootstrap_file(node.config), ignored);
+  node.is_bootstrapping = false;
   spdlog::info("caught up at height {}; this node serves clients", node.board.look().height);
   return {};
 }

@@ -1,6 +1,6 @@
-// A node *recovers* from its first start, or from a loss of data, until its peers confirm that
-// it has caught up (S16.7). Meanwhile its tables may lack what clients were told. A file in the
-// data directory keeps this state across restarts. Any thread.
+// A node *bootstraps* from its first start, or from a loss of data, until its peers confirm
+// that it has caught up (S16.7). Meanwhile its tables may lack what clients were told. A file
+// in the data directory keeps this state across restarts. Any thread.
 #pragma once
 
 #include "configs/node_config.hpp"
@@ -12,11 +12,11 @@ struct context;
 
 /// Call it before the ledger is opened. True if the ledger is missing, or if the node has not
 /// recovered before it stopped. Errors of all functions: those of the disk.
-result<bool> must_recover(const configs::node_config& config);
-result<void> begin_recovery(context& node);
+result<bool> must_bootstrap(const configs::node_config& config);
+result<void> begin_bootstrap(context& node);
 /// Call it when peers confirm the node's height. Does nothing while rows remain to be erased:
 /// the node may have confirmed their erasure before it lost its data. The first call sets
 /// `caught_up_height`. Later orders do not count, because they may never stop coming.
-result<void> try_end_recovery(context& node, std::optional<block_height>& caught_up_height);
+result<void> try_end_bootstrap(context& node, std::optional<block_height>& caught_up_height);
 
 } // namespace tallymesh::node
