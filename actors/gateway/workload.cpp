@@ -42,6 +42,7 @@ workload workload_of(const call& routed, std::size_t body_bytes) {
   case resource::access:
   case resource::blocks:
   case resource::epochs:
+  case resource::usage:
   case resource::discrepancies:
   case resource::discrepancy:
   case resource::deliveries:

@@ -11,7 +11,7 @@ namespace tallymesh::node {
 struct context;
 
 /// Call it before the ledger is opened. True if the ledger is missing, or if the node has not
-/// recovered before it stopped. Errors of all functions: those of the disk.
+/// caught up before it stopped. Errors of all functions: those of the disk.
 result<bool> must_bootstrap(const configs::node_config& config);
 result<void> begin_bootstrap(context& node);
 /// Call it when peers confirm the node's height. Does nothing while rows remain to be erased:

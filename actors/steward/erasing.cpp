@@ -56,8 +56,13 @@ struct moment {
 /// that tried to store one of them or to attach values to it.
 class operations_to_erase {
 public:
-  operations_to_erase(contracts::contract_set_ptr rules, const storage::ledger& ledger)
-      : rules_(std::move(rules)), ledger_(ledger) {}
+  operations_to_erase(contracts::contract_set_ptr rules, const storage::ledger& ledger,
+                      const std::vector<node_usage>& usage)
+      : rules_(std::move(rules)), ledger_(ledger) {
+    for (const auto& node : usage)
+      for (const auto& each : node.backlog)
+        deferred_.emplace(std::pair(each.tip.lane, each.tip.seq), each);
+  }
 
   /// All orders of one block. Blocks must come in ascending order.
   result<void> add_orders(const std::vector<erasure>& all) {
@@ -119,12 +124,25 @@ private:
   bool names_such_a_row(const batch& of, const operation& what) const {
     const auto row = row_of(what);
     const auto at = row ? orders_.find(*row) : orders_.end();
-    return at != orders_.end()
-           && moments_.at(at->second.height).is_before(at->second, of, what);
+    return at != orders_.end() && moments_.at(at->second.height).is_before(at->second, of, what)
+           && !runs_after(at->second, of, what);
+  }
+
+  /// A deferred operation (S33) counts where it is executed. It still needs its arguments.
+  bool runs_after(const erasure& order, const batch& ordered_in, const operation& what) const {
+    const auto [first, end] = deferred_.equal_range({ordered_in.lane, ordered_in.seq});
+    for (auto each = first; each != end; ++each)
+      if (each->second.contains(&what - ordered_in.operations.data())) return true;
+    const auto done = ledger_.receipt(what.id, author_of(what, ordered_in.lane));
+    if (!done && done.error().code != errc::not_found)
+      node::end_process(done.error(), "ledger");
+    return done
+           && std::tie(done->height, done->position) > std::tie(order.height, order.position);
   }
 
   const contracts::contract_set_ptr rules_;
   const storage::ledger& ledger_;
+  std::multimap<std::pair<node_index, std::uint64_t>, deferred_batch> deferred_; ///< by batch
   std::set<own_id> origins_;
   std::map<std::pair<std::string, bytes>, erasure> orders_;
   std::map<block_height, moment> moments_;
@@ -164,9 +182,9 @@ result<std::vector<erasure>> next_orders(const node::context& context, block_hei
 class erasure_round {
 public:
   erasure_round(const node::context& context, block_height erased_through,
-                storage::ledger_head head)
+                storage::ledger_head head, const std::vector<node_usage>& usage)
       : context_(context), head_(std::move(head)), through_(erased_through),
-        affected_(context.in_force.look(), *context.ledger) {}
+        affected_(context.in_force.look(), *context.ledger, usage) {}
 
   bool is_done() const { return step_ == nullptr; }
   bool is_empty() const { return affected_.orders().empty(); }
@@ -374,7 +392,8 @@ private:
     if (!round_) {
       TALLYMESH_TRY(const auto erased_through, context.ledger->erased_through());
       TALLYMESH_TRY(auto head, context.ledger->head());
-      round_.emplace(context, erased_through, std::move(head));
+      TALLYMESH_TRY(const auto usage, context.ledger->usage()); // not older than the head
+      round_.emplace(context, erased_through, std::move(head), usage);
     }
     do {
       TALLYMESH_CHECK(round_->advance());

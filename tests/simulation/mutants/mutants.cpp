@@ -180,6 +180,10 @@ constexpr named_rule rules[] = {
     {rule::s31_own_vouchers, "s31_own_vouchers"},
     {rule::s31_share_of_the_queue, "s31_share_of_the_queue"},
     {rule::s31_unchanged, "s31_unchanged"},
+    {rule::s11_deferred_is_work, "s11_deferred_is_work"},
+    {rule::s32_window, "s32_window"},
+    {rule::s32_budget, "s32_budget"},
+    {rule::s32_witnesses, "s32_witnesses"},
 };
 
 constexpr bool as_declared() {

@@ -168,9 +168,13 @@ enum class rule : std::uint8_t {
   s31_own_vouchers,
   s31_share_of_the_queue,
   s31_unchanged,
+  s11_deferred_is_work,
+  s32_window,
+  s32_budget,
+  s32_witnesses,
 };
 
-constexpr std::size_t rule_count = static_cast<std::size_t>(rule::s31_unchanged) + 1;
+constexpr std::size_t rule_count = static_cast<std::size_t>(rule::s32_witnesses) + 1;
 
 /// Several checks, because some protect against the same mistake.
 class rule_set {
