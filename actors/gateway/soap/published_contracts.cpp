@@ -35,7 +35,7 @@ bool published_contracts::must_load(const std::string& name, const std::string* 
   return !former_.contains(*version);
 }
 
-/// Null if it was never proposed or in force.
+/// Null if it was never in force. A source that is only proposed can take long to parse.
 contract_ptr published_contracts::read_former(const std::string& name,
                                               const std::string& version) const {
   const auto all = node_.contracts();
@@ -43,6 +43,13 @@ contract_ptr published_contracts::read_former(const std::string& name,
       std::find_if(all->begin(), all->end(), [](const auto& x) { return x.name == "mesh"; });
   const auto* sources = mesh == all->end() ? nullptr : mesh->find_table("sources");
   if (sources == nullptr) return nullptr;
+  const auto& versions = *mesh->find_table("versions");
+  const auto version_key =
+      contracts::key_from_text(versions, versions.key, std::vector{name, version});
+  if (!version_key) return nullptr;
+  if (const auto known = node_.ledger.row(versions.full_name, *version_key);
+      !known || !known->row)
+    return nullptr;
   const auto key = contracts::key_from_text(*sources, sources->key, std::vector{version});
   if (!key) return nullptr;
   const auto stored = node_.ledger.row(sources->full_name, *key);

@@ -233,6 +233,11 @@ BOOST_AUTO_TEST_CASE(a_client_of_a_former_version_gets_the_fields_that_it_knows)
     put(row, "digest", bytes(raw.begin(), raw.end()));
     put(row, "source", former);
     BOOST_TEST(work.put("mesh.sources", row).has_value());
+    const value_map version{{"contract", "divisions"},
+                            {"digest", bytes(raw.begin(), raw.end())},
+                            {"height", std::int64_t{0}},
+                            {"version", std::int64_t{1}}};
+    BOOST_TEST(work.put("mesh.versions", version).has_value());
   };
   client.core->executed(client.node.make_block());
   const auto get = envelope("<Get_cities><code>4301</code></Get_cities>");
