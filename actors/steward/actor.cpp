@@ -22,6 +22,7 @@ namespace {
 
 using answered_atom = caf::atom_constant<caf::atom("answered")>;
 using continue_atom = caf::atom_constant<caf::atom("continue")>;
+using rested_atom = caf::atom_constant<caf::atom("rested")>;
 
 constexpr std::size_t looked_at_once = 256;
 /// Pause before a duty is retried that failed because of a full disk or a running backup.
@@ -37,6 +38,7 @@ struct actor_state {
   std::optional<class machine> machine;
   std::vector<duty> duties;
   std::vector<bool> due;                   ///< for each duty, whether it must be checked
+  std::vector<bool> resting;               ///< for each duty, see duty::rests
   std::optional<std::int64_t> retry_at_ms; ///< monotonic; set when the disk was full
   node::alarm alarm;
   std::optional<contracts::node_role>
@@ -138,6 +140,19 @@ void continue_unfinished(self_ptr self) {
   look_soon(self);
 }
 
+void rest(self_ptr self, std::uint32_t duty, std::int64_t began_ms) {
+  const std::chrono::milliseconds pause(node::now().monotonic_ms - began_ms + 1);
+  self->state.resting[duty] = true;
+  self->delayed_send(self, pause, rested_atom::value, duty);
+}
+
+void end_rest(self_ptr self, std::uint32_t duty) {
+  auto& state = self->state;
+  state.resting[duty] = false;
+  if (state.duties[duty].is_unfinished()) state.due[duty] = true;
+  if (state.due[duty]) look_soon(self);
+}
+
 void look(self_ptr self) {
   auto& state = self->state;
   state.flush_due = false;
@@ -151,13 +166,16 @@ void look(self_ptr self) {
   }
   const auto role = own ? std::optional(own->role) : std::nullopt;
   if (std::exchange(state.acts_as, role) != role) state.due.assign(state.due.size(), true);
-  const bool all_look = std::find(state.due.begin(), state.due.end(), false) == state.due.end();
+  const bool all_look = std::find(state.due.begin(), state.due.end(), false) == state.due.end()
+                        && std::ranges::count(state.resting, true) == 0;
   for (std::size_t i = 0; i < state.duties.size(); ++i) {
-    if (!state.due[i]) continue;
+    if (!state.due[i] || state.resting[i]) continue;
     state.due[i] = false;
     const bool submits = own && state.duties[i].is_for(*own);
     if (!submits && !state.duties[i].has_local_work) continue;
+    const auto duty_began_ms = node::now().monotonic_ms;
     const auto owed = state.duties[i].look(context, submits ? looked_at_once : 0);
+    if (state.duties[i].rests) rest(self, static_cast<std::uint32_t>(i), duty_began_ms);
     if (!owed
         && (owed.error().code == errc::too_large || owed.error().code == errc::overloaded)) {
       state.retry_at_ms = node::now().monotonic_ms + duty_retry_ms;
@@ -175,7 +193,9 @@ void look(self_ptr self) {
                   describe(why.result));
   set_alarm(self);
   // Rests as long as it has worked, so that a long duty takes at most half a core.
-  if (own && std::ranges::any_of(state.duties, [](const duty& x) { return x.is_unfinished(); }))
+  if (own && std::ranges::any_of(state.duties, [](const duty& x) {
+        return !x.rests && x.is_unfinished();
+      }))
     continue_after(self, node::now().monotonic_ms - began_ms + 1);
 }
 
@@ -197,6 +217,7 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
   state.machine.emplace(machine_settings(*state.context));
   state.duties = duties_of(*state.context);
   state.due.assign(state.duties.size(), true);
+  state.resting.assign(state.duties.size(), false);
   node::prepare(self);
   return {
       [=](node::wired_atom, const node::wiring_ptr& wired) {
@@ -221,6 +242,7 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
       },
       [=](node::flush_atom) { look(self); },
       [=](continue_atom) { continue_unfinished(self); },
+      [=](rested_atom, std::uint32_t duty) { end_rest(self, duty); },
   };
 }
 

@@ -20,11 +20,6 @@ static owed verdict_of(const std::string& proposal, const findings& x) {
 }
 
 result<findings> candidates::found_in(const waiting& x) {
-  if (begun_.ended_the_node(x.id)) {
-    findings none;
-    none.refuse("cannot be verified here: the verification ended the node");
-    return none;
-  }
   TALLYMESH_CHECK(begun_.begin(x.id));
   auto found = look_(x);
   TALLYMESH_CHECK(begun_.finish(x.id));
@@ -45,18 +40,25 @@ result<void> candidates::forget_others(const std::vector<waiting>& open) {
 
 result<std::vector<owed>> candidates::verdicts_on(const std::vector<waiting>& open) {
   TALLYMESH_CHECK(forget_others(open));
-  std::vector<owed> all;
-  bool looked = false; // at one each time: it takes seconds, and other duties wait
+  std::vector<const waiting*> unverified;
   for (const auto& each : open) {
-    auto at = found_.find(each.id);
-    if (at == found_.end()) {
-      if (looked) continue;
-      looked = !begun_.ended_the_node(each.id);
-      TALLYMESH_TRY(auto found, found_in(each));
-      at = found_.emplace(each.id, std::move(found)).first;
-    }
-    all.push_back(verdict_of(each.id, at->second));
+    if (found_.contains(each.id)) continue;
+    if (begun_.ended_the_node(each.id))
+      found_[each.id].refuse("cannot be verified here: the verification ended the node");
+    else
+      unverified.push_back(&each);
   }
+  if (!unverified.empty()) { // one each time: it can take seconds, and other duties wait
+    const auto& next = *turns_.next(unverified, [](const waiting* each) {
+      return each->proposer.substr(each->proposer.find('@') + 1);
+    });
+    TALLYMESH_TRY(auto found, found_in(next));
+    found_.emplace(next.id, std::move(found));
+  }
+  std::vector<owed> all;
+  for (const auto& each : open)
+    if (const auto at = found_.find(each.id); at != found_.end())
+      all.push_back(verdict_of(each.id, at->second));
   return all;
 }
 

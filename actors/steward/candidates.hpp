@@ -5,6 +5,7 @@
 
 #include "actors/machines/steward/machine.hpp"
 #include "actors/steward/begun_verifications.hpp"
+#include "actors/steward/turns.hpp"
 #include "actors/steward/verification.hpp"
 #include "contracts/builtin/lifecycle.hpp"
 
@@ -19,8 +20,8 @@ public:
       : begun_(std::move(begun)), look_(std::move(look)) {}
 
   /// The verdicts on those that wait for this node's, in their order, as far as they were
-  /// looked at; looks at one more. It is called again when a verdict is on the chain. Errors:
-  /// storage.
+  /// looked at; looks at one more, in turns between the proposing nodes. It is called again
+  /// when a verdict is on the chain. Errors: storage.
   result<std::vector<owed>> verdicts_on(const std::vector<waiting>& open);
 
 private:
@@ -29,6 +30,7 @@ private:
 
   begun_verifications begun_;
   look_at look_;
+  turns turns_;
   std::map<std::string, findings> found_; ///< by proposal
 };
 

@@ -1,6 +1,7 @@
 #include "actors/steward/certifying.hpp"
 
 #include "actors/runtime/log.hpp"
+#include "actors/steward/turns.hpp"
 #include "contracts/builtin/reconciliation.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "messages/consistency.hpp"
@@ -14,7 +15,7 @@ namespace {
 namespace reconciliation = contracts::reconciliation;
 
 constexpr std::size_t part_bytes = std::size_t{4} << 20;
-constexpr std::size_t most_orders = 1000; ///< in one search
+constexpr std::size_t max_unsigned_orders = 4; ///< of one node, in one search
 
 bytes raw(bytes_view x) { return {x.begin(), x.end()}; }
 
@@ -89,22 +90,27 @@ private:
 class certifier {
 public:
   result<std::vector<owed>> look(const node::context& context, std::size_t limit) {
-    TALLYMESH_TRY(const auto open, unsigned_orders(context, limit));
+    std::vector<order> open;
+    for (const auto rules = context.in_force.look(); const auto& node : rules->mesh().nodes)
+      TALLYMESH_CHECK(add_unsigned_orders(context, *rules, node.name, open));
     std::erase_if(statements_, [&](const auto& each) { return !is_among(open, each.first); });
-    if (begun_ && !is_among(open, begun_->id)) begun_.reset();
-    if (!begun_) begin_first(open);
-    if (begun_) TALLYMESH_CHECK(continue_with(context));
-    if (!begun_) begin_first(open);
+    std::erase_if(begun_, [&](const auto& each) { return !is_among(open, each.first); });
+    std::erase_if(open, [&](const order& each) { return statements_.contains(each.id); });
+    if (!open.empty()) {
+      const auto& next = turns_.next(open, [](const order& each) { return each.node; });
+      TALLYMESH_CHECK(continue_with(context, begun_.try_emplace(next.id, next).first->second));
+    }
+    is_unfinished_ = open.size() > 1 || !begun_.empty();
     std::vector<owed> all;
     for (const auto& [id, statement] : statements_)
-      all.push_back(statement);
+      if (all.size() < limit) all.push_back(statement);
     return all;
   }
-  bool is_unfinished() const { return begun_.has_value(); }
+  bool is_unfinished() const { return is_unfinished_; }
 
 private:
   struct order {
-    std::string id, table;
+    std::string id, node, table;
     block_height height = 0, order_height = 0;
     bytes salt;
     credentials signer;
@@ -116,28 +122,29 @@ private:
     return std::any_of(all.begin(), all.end(), [&](const auto& each) { return each.id == id; });
   }
 
-  /// The oldest first.
-  result<std::vector<order>> unsigned_orders(const node::context& context, std::size_t limit) {
-    const auto rules = context.in_force.look();
-    const auto* orders = rules->find_table(reconciliation::certificates_table);
-    const auto* signatures = rules->find_table(reconciliation::signatures_table);
+  /// Adds orders of this node, the oldest first.
+  result<void> add_unsigned_orders(const node::context& context,
+                                   const contracts::contract_set& rules,
+                                   const std::string& node, std::vector<order>& into) {
+    const auto* orders = rules.find_table(reconciliation::certificates_table);
+    const auto* signatures = rules.find_table(reconciliation::signatures_table);
     TALLYMESH_INVARIANT(orders != nullptr && signatures != nullptr);
     const auto& ledger = *context.ledger;
     TALLYMESH_TRY(const auto head, ledger.head());
-    from_ms_ = std::max(from_ms_, head.time_ms - reconciliation::longest_order_ms);
-    const value from(from_ms_);
-    std::vector<bytes> keys;
-    TALLYMESH_CHECK(ledger.walk_entries(
-        orders->full_name, reconciliation::by_time,
-        {contracts::encode_key(*orders, orders->indexes[reconciliation::by_time],
-                               std::span(&from, 1)),
-         {},
-         false},
-        [&](bytes_view, bytes_view key) {
-          keys.push_back(raw(key));
-          return keys.size() < most_orders;
-        }));
-    std::vector<order> found;
+    auto& from_ms = from_ms_[node];
+    from_ms = std::max(from_ms, head.time_ms - reconciliation::longest_order_ms);
+    const auto index_key = [&](std::int64_t ordered_ms) {
+      return contracts::encode_key(*orders, orders->indexes[reconciliation::by_node],
+                                   value_list{node, ordered_ms});
+    };
+    std::vector<bytes> keys; // the contract limits the orders of an hour
+    TALLYMESH_CHECK(ledger.walk_entries(orders->full_name, reconciliation::by_node,
+                                        {index_key(from_ms), index_key(INT64_MAX), false},
+                                        [&](bytes_view, bytes_view key) {
+                                          keys.push_back(raw(key));
+                                          return true;
+                                        }));
+    std::size_t found = 0;
     for (const auto& key : keys) {
       TALLYMESH_TRY(const auto held, ledger.row(orders->full_name, key));
       TALLYMESH_INVARIANT(held.row.has_value()); // orders are never deleted
@@ -146,31 +153,23 @@ private:
       const auto own = contracts::key_of(*signatures, value_list{id, context.config.node});
       TALLYMESH_INVARIANT(own.has_value());
       // All older ones are signed, so the next search starts here.
-      if (found.empty()) from_ms_ = contracts::number_in(row, "ordered_ms");
+      if (found == 0) from_ms = contracts::number_in(row, "ordered_ms");
       TALLYMESH_TRY(const auto signature, ledger.row(signatures->full_name, *own));
       if (signature.row) continue;
-      found.push_back({id,
-                       contracts::text_in(row, "subject"),
-                       static_cast<block_height>(contracts::number_in(row, "height")),
-                       held.created.height,
-                       *find(row, "salt")->as<bytes>(),
-                       signer_for(context, row),
-                       {}});
-      if (found.size() == limit) break;
+      into.push_back({id,
+                      node,
+                      contracts::text_in(row, "subject"),
+                      static_cast<block_height>(contracts::number_in(row, "height")),
+                      held.created.height,
+                      *find(row, "salt")->as<bytes>(),
+                      signer_for(context, row),
+                      {}});
+      if (++found == max_unsigned_orders) break;
     }
-    return found;
+    return {};
   }
 
-  void begin_first(const std::vector<order>& open) {
-    for (const auto& each : open)
-      if (!statements_.contains(each.id)) {
-        begun_ = each;
-        return;
-      }
-  }
-
-  result<void> continue_with(const node::context& context) {
-    auto& x = *begun_;
+  result<void> continue_with(const node::context& context, order& x) {
     const bool covers_all = x.table == reconciliation::all_tables;
     if (covers_all) {
       TALLYMESH_TRY(x.sum.done, x.all.advance(*context.ledger, x.height));
@@ -209,12 +208,15 @@ private:
                         {"signature", raw(attest(x.signer, what).signed_by.raw)}}),
                    .purpose = "certificate " + x.id};
     statements_.emplace(x.id, std::move(statement));
-    begun_.reset();
+    begun_.erase(std::string(x.id));
     return {};
   }
 
-  std::int64_t from_ms_ = 0;               ///< all older orders are signed or too old
-  std::optional<order> begun_;             ///< its digest is being computed
+  /// By node. All its older orders are signed or too old.
+  std::map<std::string, std::int64_t> from_ms_;
+  turns turns_;
+  bool is_unfinished_ = false;
+  std::map<std::string, order> begun_;     ///< their digests are being computed
   std::map<std::string, owed> statements_; ///< signed, and not on the chain yet
 };
 
@@ -222,12 +224,12 @@ private:
 
 duty certifying() {
   const auto state = std::make_shared<certifier>();
-  return {"certificates of consistency",
-          {std::string(reconciliation::certificates_table)},
-          [state](const node::context& context, std::size_t limit) {
-            return state->look(context, limit);
-          },
-          [state] { return state->is_unfinished(); }};
+  return {.name = "certificates of consistency",
+          .tables = {std::string(reconciliation::certificates_table)},
+          .look = [state](const node::context& context,
+                          std::size_t limit) { return state->look(context, limit); },
+          .is_unfinished = [state] { return state->is_unfinished(); },
+          .rests = true};
 }
 
 } // namespace tallymesh::steward

@@ -28,6 +28,9 @@ struct duty {
       [](const contracts::mesh_facts::node& x) { return x.is_present(); };
   /// If true, `look` is also called while the node submits nothing, with a limit of 0.
   bool has_local_work = false;
+  /// For work that other nodes can cause at will. If true, `look` is not called again before it
+  /// has rested as long as it has worked, however often its tables change.
+  bool rests = false;
 };
 
 std::vector<duty> duties_of(node::context& context);

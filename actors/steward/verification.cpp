@@ -1,7 +1,6 @@
 #include "actors/steward/verification.hpp"
 
 #include "actors/runtime/ledger_tables.hpp"
-#include "contracts/execution/activation.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/execution/engine.hpp"
 #include "contracts/execution/rules_in_force.hpp"
@@ -348,13 +347,17 @@ void replay(findings& into, const candidate& x, const contracts::contract& decla
 
 } // namespace
 
-findings verify(const std::string& source, const std::string& proposer,
-                const surroundings& at) {
+findings verify(const std::string& source, const std::string& proposer, const surroundings& at,
+                const std::optional<contracts::proposed_version>& proposed) {
   findings made;
   auto gas_left = at.gas;
   const auto declared = contracts::parse(source, "contract");
   if (!declared) {
     made.refuse(declared.error().context);
+    return made;
+  }
+  if (auto why = proposed ? contracts::mismatch(*proposed, *declared) : std::nullopt) {
+    made.refuse(std::move(*why));
     return made;
   }
   contracts::contract_set_ptr now;

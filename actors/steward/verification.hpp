@@ -3,6 +3,7 @@
 #pragma once
 
 #include "actors/machines/contract_executor/machine.hpp"
+#include "contracts/execution/activation.hpp"
 #include "storage/batch_store.hpp"
 #include "storage/ledger.hpp"
 
@@ -45,6 +46,7 @@ struct surroundings {
 };
 
 /// Always ends, because each part has a gas limit.
-findings verify(const std::string& source, const std::string& proposer, const surroundings& at);
+findings verify(const std::string& source, const std::string& proposer, const surroundings& at,
+                const std::optional<contracts::proposed_version>& proposed = {});
 
 } // namespace tallymesh::steward

@@ -36,8 +36,9 @@ result<std::vector<lifecycle::waiting_proposal>> waiting(const node::context& co
 
 findings look_at(const node::context& context, const lifecycle::waiting_proposal& x) {
   spdlog::info("contract proposal {}: verifying", x.id);
-  auto found = verify(x.source, x.proposer,
-                      {context.executor, *context.ledger, *context.batches, end_by_ledger});
+  auto found =
+      verify(x.source, x.proposer,
+             {context.executor, *context.ledger, *context.batches, end_by_ledger}, x.proposed);
   spdlog::info("contract proposal {}: {}; {} tests passed, {} rows checked, {} operations "
                "replayed, {} of them with a different result{}{}",
                x.id, found.good ? "good" : "not good", found.tests, found.rows, found.replayed,
@@ -64,7 +65,8 @@ duty verify_proposals() {
         TALLYMESH_TRY(const auto open, waiting(context, std::min(limit, candidates_at_once)));
         return (*mine)->verdicts_on(open);
       },
-      .is_for = [](const contracts::mesh_facts::node& x) { return x.votes(); }};
+      .is_for = [](const contracts::mesh_facts::node& x) { return x.votes(); },
+      .rests = true};
 }
 
 } // namespace tallymesh::steward

@@ -44,7 +44,10 @@ bool has_administrator(const account_map& accounts) {
 /// In force from the next operation on.
 checked<void> store(transaction& tx, node_index home, const std::string& name, account x) {
   auto mesh = tx.rules().mesh();
-  TALLYMESH_CHECK(tx.charge(prices.visited * mesh.nodes[home].accounts->size()));
+  auto copied = mesh.nodes[home].accounts->size();
+  for (const auto& [other, each] : *mesh.nodes[home].accounts)
+    copied += each.admitted.size();
+  TALLYMESH_CHECK(tx.charge(copying_gas(mesh) + prices.visited * copied));
   std::string admitted;
   for (const auto& node : x.admitted)
     admitted += (admitted.empty() ? "" : ", ") + node;

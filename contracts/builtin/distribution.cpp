@@ -161,6 +161,8 @@ static checked<subject> subject_of(transaction& tx, const request& what) {
 
 static checked<void> distribute_or_stop(transaction& tx, const request& what) {
   TALLYMESH_TRY(const auto row, subject_of(tx, what));
+  // A name can be a tier, whose nodes are all inserted into a set.
+  TALLYMESH_CHECK(tx.charge_node_searches(20 * what.recipients.size()));
   TALLYMESH_TRY(const auto all, recipients_of(what, tx.rules().mesh()));
   for (const auto& each : all)
     TALLYMESH_CHECK(deliver(tx, row, each, what.deadline_ms));
@@ -257,7 +259,10 @@ static checked<void> hand_over(transaction& tx, const value_map& given) {
   return for_each_open(
       tx, std::string(who.node), given, [&](const value_map& delivery) -> checked<void> {
         const auto& table = text_in(delivery, "table");
-        if (!may_take(tx.rules().find_table(table), delivery, who)) return {};
+        const auto* declared = tx.rules().find_table(table);
+        if (declared != nullptr)
+          TALLYMESH_CHECK(tx.charge(prices.comparison * declared->readers.size()));
+        if (!may_take(declared, delivery, who)) return {};
         if (!of_table.empty() && of_table != table) return {};
         if (!is_selected(only, number_in(delivery, "number") - first)) return {};
         auto row = reached(tx, delivery, "handed_over");

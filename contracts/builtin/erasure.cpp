@@ -40,10 +40,9 @@ static checked<bytes> delete_row(transaction& tx, const table& from, const value
 }
 
 static checked<void> order(transaction& tx, const table& from, const value_list& key,
-                           std::string_view reason) {
+                           std::string_view reason, const digest& signers) {
   TALLYMESH_TRY(auto row_key, delete_row(tx, from, key));
   TALLYMESH_TRY(const auto number, next_number(tx));
-  TALLYMESH_TRY(const auto signers, record_signers(tx));
   const auto& facts = tx.facts();
   tx.count(&effect_counts::erased);
   return tx.put(orders_table, make_row({{"id", raw(facts.operation)},
@@ -63,14 +62,20 @@ static checked<void> order(transaction& tx, const table& from, const value_list&
 /// Also erases the values that nodes have attached to the row in discrepancies.
 static checked<void> order_with_attachments(transaction& tx, const table& subject,
                                             const value_list& key, std::string_view reason) {
-  TALLYMESH_CHECK(order(tx, subject, key, reason));
+  TALLYMESH_TRY(const auto signers, record_signers(tx));
+  TALLYMESH_CHECK(order(tx, subject, key, reason, signers));
   const auto& attachments = *tx.rules().find_table(reconciliation::attachments_table);
   const auto row = reconciliation::attached_row(*key_of(subject, key));
+  TALLYMESH_CHECK(tx.allow_long_work());
+  // Other nodes decide how much is attached, so it must not use up the gas of this operation.
+  // The search is paid as usual.
+  TALLYMESH_CHECK(tx.charge(prices.walk));
+  const transaction::separate_gas budget(tx, tx.gas_of_activation());
   TALLYMESH_TRY(const auto attached, tx.range(attachments.full_name, {subject.full_name, row},
                                               tx.rules().mesh().nodes.size()));
   for (const auto& each : attached)
-    TALLYMESH_CHECK(
-        order(tx, attachments, {subject.full_name, row, text_in(each, "node")}, reason));
+    TALLYMESH_CHECK(order(tx, attachments, {subject.full_name, row, text_in(each, "node")},
+                          reason, signers));
   return {};
 }
 

@@ -5,6 +5,7 @@
 #include "contracts/builtin/sources.hpp"
 #include "contracts/execution/activation.hpp"
 #include "contracts/execution/builtin_rows.hpp"
+#include "contracts/lua/loading/reading.hpp"
 
 #include <algorithm>
 
@@ -46,7 +47,8 @@ std::size_t threshold(const mesh_facts& mesh, std::int64_t asked) {
   return asked == 0 ? mesh.quorum() : std::max(least, static_cast<std::size_t>(asked));
 }
 
-checked<void> check_party(const transaction& tx, std::string_view grantees) {
+checked<void> check_party(transaction& tx, std::string_view grantees) {
+  TALLYMESH_CHECK(tx.charge(names_gas(grantees)));
   if (!is_named(grantees, tx.facts().who, tx.rules().mesh()))
     return refuse(outcome::forbidden, "mesh");
   return {};
@@ -57,16 +59,6 @@ checked<void> check_party(const transaction& tx, std::string_view grantees) {
 checked<void> check_proposer(transaction& tx, std::string_view contract) {
   TALLYMESH_TRY(const auto rules, rules_for(tx, contract));
   return check_party(tx, rules.propose);
-}
-
-/// Only parsing reveals the name of a proposed contract. An account that may propose none must
-/// not cause this work.
-checked<void> check_proposer_of_any(transaction& tx) {
-  if (check_proposer(tx, "*")) return {};
-  TALLYMESH_TRY(const auto all, tx.range("mesh.rules", {}, SIZE_MAX));
-  for (const auto& rule : all)
-    if (check_party(tx, text_in(rule, "propose"))) return {};
-  return refuse(outcome::forbidden, "mesh");
 }
 
 checked<std::optional<value_map>> row_of(transaction& tx, std::string_view table, value key) {
@@ -176,8 +168,12 @@ checked<void> open_proposal(transaction& tx, std::string_view kind, std::string_
   TALLYMESH_TRY(const auto taken, row_of(tx, "mesh.proposals", facts.operation.hex()));
   if (taken) return refuse(outcome::not_unique, "id");
   const bool verified = kind == "install" || kind == "rollback";
-  if (verified)
+  if (verified) {
+    TALLYMESH_TRY(const auto limited, reached_hourly_limit(tx, {"mesh.proposals", 3, "time_ms"},
+                                                           max_proposals_per_hour));
+    if (limited) return refused("too_often");
     if (auto base = base_of(tx, contract); !base.is_null()) put(row, "base", std::move(base));
+  }
   TALLYMESH_TRY(auto brought_by, base_proposal_of(tx, kind, contract));
   if (!brought_by.is_null()) put(row, "base_proposal", std::move(brought_by));
   put(row, "contract", std::string(contract));
@@ -202,24 +198,22 @@ checked<void> store_source(transaction& tx, const digest& of, std::string_view s
                 make_row({{"digest", digest_value(of)}, {"source", std::string(source)}}));
 }
 
-/// The gas for parsing a file of this size.
-std::uint64_t reading_gas(std::size_t bytes) { return 1'000'000 + 50 * bytes; }
-
+/// The source is not parsed here: gas cannot bound the time of Lua's compiler on hostile input.
+/// Verification and activation check that it declares this name and version.
 checked<void> propose(transaction& tx, const value_map& given) {
-  TALLYMESH_CHECK(check_proposer_of_any(tx));
-  const auto& source = text_in(given, "source");
-  TALLYMESH_CHECK(tx.charge(reading_gas(source.size())));
-  const auto candidate = parse(source, "contract");
-  if (!candidate) return refused("not_parsed");
-  TALLYMESH_CHECK(check_proposer(tx, candidate->name));
-  const auto* active = tx.rules().find_contract(candidate->name);
-  if (active != nullptr && active->source == candidate->source) return refused("same_source");
-  if (active != nullptr && candidate->version <= active->version) return refused("old_version");
-  TALLYMESH_CHECK(store_source(tx, candidate->source, source));
-  return open_proposal(tx, "install", candidate->name,
-                       make_row({{"digest", digest_value(candidate->source)},
-                                 {"version", std::int64_t{candidate->version}}}),
-                       given);
+  const auto &name = text_in(given, "contract"), &source = text_in(given, "source");
+  TALLYMESH_CHECK(check_proposer(tx, name));
+  TALLYMESH_CHECK(tx.charge(6 * prices.comparison * source.size())); // for check_source
+  if (find_builtin(name) != nullptr || !check_source(source, name))
+    return refused("not_parsed");
+  const auto id = hash(digest_kind::contract, as_bytes(source));
+  const auto version = number_in(given, "version");
+  const auto* active = tx.rules().find_contract(name);
+  if (active != nullptr && active->source == id) return refused("same_source");
+  if (active != nullptr && version <= active->version) return refused("old_version");
+  TALLYMESH_CHECK(store_source(tx, id, source));
+  return open_proposal(tx, "install", name,
+                       make_row({{"digest", digest_value(id)}, {"version", version}}), given);
 }
 
 checked<void> roll_back(transaction& tx, const value_map& given) {
@@ -247,20 +241,25 @@ checked<void> propose_state(transaction& tx, std::string_view kind, const value_
 
 /// Whether these nodes can propose and decide under the rule. The account `node` does not
 /// count, as it has no token.
-bool can_meet(const value_map& rule, const mesh_facts& mesh) {
-  std::size_t proposers = 0, approvers = 0;
-  for (const auto& node : mesh.nodes) {
-    proposers += node.is_present() && has_account(node, text_in(rule, "propose"));
-    approvers += node.votes() && has_account(node, text_in(rule, "approve"));
-  }
-  return proposers > 0 && approvers >= threshold(mesh, number_in(rule, "approvals"))
+checked<bool> can_meet(transaction& tx, const value_map& rule, const mesh_facts& mesh) {
+  using node = mesh_facts::node;
+  TALLYMESH_TRY(const auto proposers, nodes_with_account(tx, mesh, text_in(rule, "propose")));
+  TALLYMESH_TRY(const auto approvers, nodes_with_account(tx, mesh, text_in(rule, "approve")));
+  const std::size_t voters = std::ranges::count_if(approvers, &node::votes);
+  return std::ranges::any_of(proposers, &node::is_present)
+         && voters >= threshold(mesh, number_in(rule, "approvals"))
          && mesh.voters() >= threshold(mesh, number_in(rule, "verdicts"));
 }
 
 /// Now, and after the changes of nodes that are decided.
-bool will_meet(const value_map& rule, const mesh_facts& mesh) {
-  return can_meet(rule, mesh) && can_meet(rule, projected(mesh, false))
-         && can_meet(rule, projected(mesh, true));
+checked<bool> will_meet(transaction& tx, const value_map& rule) {
+  const auto& now = tx.rules().mesh();
+  TALLYMESH_CHECK(tx.charge(3 * copying_gas(now)));
+  for (const auto& mesh : {now, projected(now, false), projected(now, true)}) {
+    TALLYMESH_TRY(const auto met, can_meet(tx, rule, mesh));
+    if (!met) return false;
+  }
+  return true;
 }
 
 checked<void> propose_rules(transaction& tx, const value_map& given) {
@@ -270,7 +269,8 @@ checked<void> propose_rules(transaction& tx, const value_map& given) {
   value_map row;
   for (const std::string_view list : {"propose", "approve"}) {
     const auto& grantees = text_in(given, list);
-    if (unknown_name(grantees, mesh)) return refused("unknown_party");
+    TALLYMESH_TRY(const auto unknown, unknown_name(tx, grantees));
+    if (unknown) return refused("unknown_party");
     put(row, std::string(list), grantees);
   }
   for (const std::string_view number : {"approvals", "verdicts"}) {
@@ -280,7 +280,8 @@ checked<void> propose_rules(transaction& tx, const value_map& given) {
     put(row, std::string(number), asked);
   }
   // Rules that cannot be satisfied could never be changed again.
-  if (!will_meet(row, mesh)) return refused("bad_threshold");
+  TALLYMESH_TRY(const auto met, will_meet(tx, row));
+  if (!met) return refused("bad_threshold");
   return open_proposal(tx, "rules", name, std::move(row), given);
 }
 
@@ -299,6 +300,7 @@ struct count {
 checked<count> count_verdicts(transaction& tx, std::string_view proposal) {
   TALLYMESH_TRY(auto rows, tx.range("mesh.verdicts", value_list{std::string(proposal)},
                                     limits::max_members));
+  TALLYMESH_CHECK(tx.charge_node_searches(rows.size()));
   count made;
   for (const auto& each : rows)
     if (is_voter(tx.rules().mesh(), text_in(each, "node")))
@@ -311,6 +313,8 @@ checked<count> count_votes(transaction& tx, std::string_view proposal,
                            const approval_rules& rules) {
   TALLYMESH_TRY(auto rows, tx.range("mesh.approvals", value_list{std::string(proposal)},
                                     limits::max_members));
+  TALLYMESH_CHECK(tx.charge_node_searches(rows.size()));
+  TALLYMESH_CHECK(tx.charge(names_gas(rules.approve) * rows.size()));
   count made;
   for (const auto& each : rows) {
     const auto& mesh = tx.rules().mesh();
@@ -369,10 +373,11 @@ checked<std::string> why_outdated(transaction& tx, const value_map& proposal) {
   const auto& contract = text_in(proposal, "contract");
   if (is_about_state(kind) && tx.rules().is_frozen(contract) == (kind == "freeze"))
     return std::string("same_state");
-  const auto& mesh = tx.rules().mesh();
-  if (!is_present(mesh, text_in(proposal, "node"))
-      || (kind == "rules" && !will_meet(proposal, mesh)))
-    return std::string("outdated");
+  if (!is_present(tx.rules().mesh(), text_in(proposal, "node"))) return std::string("outdated");
+  if (kind == "rules") {
+    TALLYMESH_TRY(const auto met, will_meet(tx, proposal));
+    if (!met) return std::string("outdated");
+  }
   const bool of_version = kind == "install" || kind == "rollback";
   if (of_version && base_of(tx, contract) != or_null(proposal, "base"))
     return std::string("outdated");
@@ -386,10 +391,12 @@ checked<reason> install(transaction& tx, const value_map& proposal) {
   TALLYMESH_INVARIANT(kept.has_value()); // stored with the proposal and never removed
   const auto& name = text_in(proposal, "contract");
   TALLYMESH_CHECK(store_current_version(tx, name));
+  TALLYMESH_CHECK(tx.allow_long_work());
   // The migration runs on behalf of the proposer, not of the account that voted last.
   const auto proposer = party_named(tx.rules().mesh(), text_in(proposal, "proposer"));
   TALLYMESH_INVARIANT(proposer.has_value()); // a retired node keeps its name
-  auto why = activate(tx, text_in(*kept, "source"), *proposer);
+  auto why = activate(tx, text_in(*kept, "source"), *proposer,
+                      proposed_version{name, number_in(proposal, "version")});
   if (!why || *why) return why;
   const auto& now = *tx.rules().find_contract(name);
   TALLYMESH_CHECK(record_version(tx, now, signed_height(tx), text_in(proposal, "id")));
@@ -400,6 +407,7 @@ checked<reason> install(transaction& tx, const value_map& proposal) {
 checked<reason> set_frozen(transaction& tx, const value_map& proposal, bool frozen) {
   const auto& name = text_in(proposal, "contract");
   TALLYMESH_CHECK(store_current_version(tx, name));
+  TALLYMESH_CHECK(tx.charge(copying_gas(tx.rules().mesh())));
   tx.set_rules(tx.rules().with_frozen(name, frozen));
   TALLYMESH_CHECK(record_active(tx, *tx.rules().find_contract(name), frozen, proposal));
   return reason();
@@ -542,40 +550,54 @@ checked<approval_rules> rules_for(transaction& tx, std::string_view contract) {
 
 checked<bool> breaks_rules(transaction& tx, const mesh_facts& before, const mesh_facts& after) {
   TALLYMESH_TRY(const auto all, tx.range("mesh.rules", {}, SIZE_MAX));
-  return std::ranges::any_of(all, [&](const value_map& each) {
-    return can_meet(each, before) && !can_meet(each, after);
-  });
+  for (const auto& rule : all) {
+    TALLYMESH_TRY(const auto met_after, can_meet(tx, rule, after));
+    if (met_after) continue;
+    TALLYMESH_TRY(const auto met_before, can_meet(tx, rule, before));
+    if (met_before) return true;
+  }
+  return false;
 }
 
-/// Adds proposals in this state that have a source and have not expired.
+/// Adds proposals in this state that have a source, have not expired, and lack a verdict of
+/// `node`.
 static checked<void> add_waiting(transaction& tx, const std::string& state,
-                                 std::string_view node, std::int64_t now_ms, std::size_t most,
-                                 std::vector<waiting_proposal>& into) {
+                                 std::string_view node, std::int64_t now_ms,
+                                 std::vector<value_map>& into) {
   // All open proposals are read, the oldest first; of the refused ones, only the latest.
   const bool open = state != "refused";
   const auto looked_at = open ? max_open_of_node * tx.rules().mesh().nodes.size() : 64;
-  TALLYMESH_TRY(const auto found,
-                tx.find("mesh.proposals", 0, value_list{state}, looked_at, !open));
-  for (const auto& each : found) {
-    if (into.size() == most) return {};
-    const auto digest = or_null(each, "digest");
-    if (digest.is_null() || now_ms > number_in(each, "until_ms")) continue;
+  TALLYMESH_TRY(auto found, tx.find("mesh.proposals", 0, value_list{state}, looked_at, !open));
+  for (auto& each : found) {
+    if (find(each, "digest") == nullptr || now_ms > number_in(each, "until_ms")) continue;
     if (text_in(each, "outcome") == "outdated") continue;
-    const auto& id = text_in(each, "id");
-    TALLYMESH_TRY(const auto said, tx.get("mesh.verdicts", value_list{id, std::string(node)}));
-    if (said) continue;
-    TALLYMESH_TRY(const auto source, tx.get("mesh.sources", value_list{digest}));
-    TALLYMESH_INVARIANT(source.has_value()); // kept when it was proposed
-    into.push_back({id, text_in(*source, "source"), text_in(each, "proposer")});
+    TALLYMESH_TRY(const auto said,
+                  tx.get("mesh.verdicts", value_list{text_in(each, "id"), std::string(node)}));
+    if (!said) into.push_back(std::move(each));
   }
   return {};
 }
 
 checked<std::vector<waiting_proposal>> unverified(transaction& tx, std::string_view node,
                                                   std::int64_t now_ms, std::size_t most) {
-  std::vector<waiting_proposal> waiting;
+  std::vector<value_map> all;
   for (const std::string state : {"verifying", "voting", "refused"})
-    TALLYMESH_CHECK(add_waiting(tx, state, node, now_ms, most, waiting));
+    TALLYMESH_CHECK(add_waiting(tx, state, node, now_ms, all));
+  std::set<std::string> proposing_nodes;
+  std::vector<const value_map*> ordered, later;
+  for (const auto& each : all)
+    (proposing_nodes.insert(text_in(each, "node")).second ? ordered : later).push_back(&each);
+  ordered.insert(ordered.end(), later.begin(), later.end());
+  ordered.resize(std::min(ordered.size(), most));
+  std::vector<waiting_proposal> waiting;
+  for (const auto* each : ordered) {
+    TALLYMESH_TRY(const auto source, row_of(tx, "mesh.sources", or_null(*each, "digest")));
+    TALLYMESH_INVARIANT(source.has_value()); // kept when it was proposed
+    waiting.push_back({text_in(*each, "id"),
+                       text_in(*source, "source"),
+                       text_in(*each, "proposer"),
+                       {text_in(*each, "contract"), number_in(*each, "version")}});
+  }
   return waiting;
 }
 

@@ -2,7 +2,7 @@
 // lifecycle.lua declares its tables, lifecycle.md explains the process. Pure; one thread.
 #pragma once
 
-#include "contracts/execution/builtins.hpp"
+#include "contracts/execution/activation.hpp"
 
 namespace tallymesh::contracts::lifecycle {
 
@@ -11,7 +11,7 @@ namespace tallymesh::contracts::lifecycle {
 ///
 /// | code             | cause                                                              |
 /// |------------------|--------------------------------------------------------------------|
-/// | not_parsed       | the source is not a valid contract; see `tally contract check`     |
+/// | not_parsed       | the name is built in, or the source has a forbidden character      |
 /// | old_version      | the version is not higher than the active one                      |
 /// | same_source      | this source is already active                                      |
 /// | unknown_contract | there is no such contract to roll back or freeze                   |
@@ -20,6 +20,7 @@ namespace tallymesh::contracts::lifecycle {
 /// | already_open     | the account has an open proposal of this kind for this contract    |
 /// | unknown_party    | the rules name a node or an account that the mesh does not have    |
 /// | too_many_open    | the account or its node has too many open proposals                |
+/// | too_often        | the node has made max_proposals_per_hour proposals                 |
 /// | bad_threshold    | the rules require fewer than f+1 nodes, or more than may approve   |
 /// | not_open         | the proposal is decided, withdrawn or expired                      |
 /// | not_proposer     | only the proposer may withdraw a proposal                          |
@@ -39,6 +40,8 @@ checked<bool> breaks_rules(transaction& tx, const mesh_facts& before, const mesh
 
 /// Limits on open proposals, since every node has to verify each of them.
 constexpr std::size_t max_open_of_account = 4, max_open_of_node = 12;
+/// After so many proposals of a node, decided or not, it cannot propose a source or a rollback.
+constexpr std::size_t max_proposals_per_hour = 100;
 
 constexpr std::int64_t proposal_days = 14;
 
@@ -47,9 +50,11 @@ struct waiting_proposal {
   std::string id;
   std::string source;
   std::string proposer = {}; ///< "clerk@hq"
+  proposed_version proposed = {};
 };
 /// Proposals without a verdict of `node`, at most `most`: open ones first, the oldest first,
-/// then recently refused ones, since each node publishes its own verdict.
+/// then recently refused ones, since each node publishes its own verdict. The first one of
+/// each proposing node comes before all others.
 checked<std::vector<waiting_proposal>> unverified(transaction& tx, std::string_view node,
                                                   std::int64_t now_ms, std::size_t most);
 

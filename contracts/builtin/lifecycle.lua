@@ -59,7 +59,7 @@ return {
                  outcome_cause = optional(text{max=64}), outcome_detail = optional(text{max=64}),
                  decided_height = optional(int64) },
       index  = { {"state", "height", "position"}, {"contract", "height", "position"},
-                 {"node", "state"} },
+                 {"node", "state"}, {"node", "time_ms"} },
       read   = anyone,
     },
     -- What each node found when it verified by itself.
@@ -163,8 +163,8 @@ return {
       params = { name = name, admin = optional(bool), active = optional(bool),
                  key = optional(digest), admit = optional(name), dismiss = optional(name),
                  bytes_per_day = optional(limit), gas_per_second = optional(limit) } }, -- 0: none
-    propose = { may = anyone, doc = "Propose a contract, or its next version.",
-      params = { source = source, reason = optional(why) } },
+    propose = { may = anyone, doc = "Propose a contract, or its next version, with the name and version in the file.",
+      params = { contract = name, version = int64{min=1}, source = source, reason = optional(why) } },
     roll_back = { may = anyone, doc = "Propose to go back to a source that was in force.",
       params = { contract = name, digest = digest, reason = optional(why) } },
     propose_freeze = { may = anyone,

@@ -42,6 +42,7 @@ checked<void> set_field(transaction& tx, const std::string& node, const char* fi
 checked<void> seal(transaction& tx) {
   const auto& now = tx.rules().mesh();
   if (!is_newest_epoch(tx) || !now.needs_epoch()) return {}; // S21.5
+  TALLYMESH_CHECK(tx.charge(copying_gas(now)));
   auto next = now;
   if (!next.seal_if_ready()) return {};
   for (const auto& each : now.nodes)
@@ -87,12 +88,27 @@ checked<member*> subject_of(mesh_facts& mesh, const value_map& given) {
 /// S20.4.
 checked<void> check_rules(transaction& tx, const mesh_facts& before) {
   for (const bool all_start : {false, true}) {
+    TALLYMESH_CHECK(tx.charge(2 * copying_gas(before)));
     TALLYMESH_TRY(const auto breaks,
                   lifecycle::breaks_rules(tx, projected(before, all_start),
                                           projected(tx.rules().mesh(), all_start)));
     if (breaks) return refused("approval_rules");
   }
   return {};
+}
+
+/// The gas for the long checks of a vote that does not decide.
+constexpr std::uint64_t trial_gas = default_operation_gas / 2;
+
+/// S20.4. Years of periods need more than the gas of an operation. Only a quorum can cause so
+/// much work; earlier votes stop checking at `trial_gas`.
+checked<void> check_money(transaction& tx, const std::string& node) {
+  TALLYMESH_CHECK(tx.allow_long_work());
+  const transaction::separate_gas budget(tx, tx.gas_of_activation());
+  auto settled = settlement::check_removal(tx, node);
+  const bool gave_up = !settled && settled.error().why == outcome::out_of_gas
+                       && tx.gas_of_activation() == trial_gas;
+  return gave_up ? checked<void>() : settled;
 }
 
 // --- decisions. Each gets a copy of the facts.
@@ -152,7 +168,7 @@ checked<void> remove_node(transaction& tx, mesh_facts mesh, const value_map& giv
       return refused("too_few_voters"); // S19.3
     TALLYMESH_CHECK(clear_needless_offers(tx, mesh));
   }
-  if (!find(given, "force")) TALLYMESH_CHECK(settlement::check_removal(tx, x->name)); // S20.4
+  if (!find(given, "force")) TALLYMESH_CHECK(check_money(tx, x->name));
   return set_mesh(tx, std::move(mesh));
 }
 
@@ -272,6 +288,8 @@ checked<void> cast_vote(transaction& tx, const std::string& action, decision dec
   const bool decided = counted.votes >= counted.needed;
   // Each vote is tried as if it decided, so that already the first one gets a refusal.
   const auto before = tx.mark();
+  if (!decided) tx.limit_activation(trial_gas);
+  TALLYMESH_CHECK(tx.charge(copying_gas(mesh)));
   TALLYMESH_CHECK(decide(tx, mesh, given));
   if (decide == add_node || decide == remove_node || decide == keep_node)
     TALLYMESH_CHECK(check_rules(tx, mesh));
@@ -302,7 +320,6 @@ digest offer_digest(const mesh_facts& mesh, std::string_view node, const public_
 }
 
 checked<void> check_offer(transaction& tx, const member& self, const value_map& given) {
-  constexpr std::uint64_t signature_gas = 60'000;
   const auto& mesh = tx.rules().mesh();
   if (!is_newest_epoch(tx) || number_in(given, "epoch") - 1 != tx.facts().epoch // S21.1
       || self.offered == raw_in<public_key>(given, "vote_key"))
@@ -315,7 +332,7 @@ checked<void> check_offer(transaction& tx, const member& self, const value_map& 
       < static_cast<std::int64_t>(tx.facts().height) - most_blocks_behind)
     return refuse(outcome::wrong_state, "height"); // S21.2
   TALLYMESH_TRY(const auto key, unused_key(mesh, given, "vote_key"));
-  TALLYMESH_CHECK(tx.charge(2 * signature_gas));
+  TALLYMESH_CHECK(tx.charge(2 * prices.signature));
   const auto what = offer_digest(mesh, self.name, key);
   if (!verify(key, what.raw, raw_in<signature>(given, "vote_proof"))
       || !verify(self.link_key, what.raw, raw_in<signature>(given, "link_proof")))

@@ -128,6 +128,7 @@ checked<bool> is_busy(transaction& tx) {
   const auto& mesh = tx.rules().mesh();
   TALLYMESH_TRY(auto signatures,
                 tx.range(signatures_table, {text_in(last[0], "id")}, limits::max_members));
+  TALLYMESH_CHECK(tx.charge_node_searches(signatures.size()));
   std::erase_if(signatures,
                 [&](const auto& each) { return !is_voter(mesh, text_in(each, "by")); });
   return signatures.size() < mesh.quorum();
@@ -143,6 +144,8 @@ checked<void> certify(transaction& tx, const value_map& given) {
   } else {
     const auto* of = tx.rules().find_table(name);
     if (of == nullptr) return refuse(outcome::unknown_table, name);
+    if (!may_read(*of, facts.who)) return refuse(outcome::forbidden, name);
+    TALLYMESH_CHECK(tx.charge_hiding(*of, 1));
     if (!sees_everything(*of, facts.who)) return refuse(outcome::forbidden, name);
   }
   const auto now = static_cast<std::int64_t>(facts.height);
@@ -150,6 +153,12 @@ checked<void> certify(transaction& tx, const value_map& given) {
   if (height > now) return refuse(outcome::out_of_range, "height");
   TALLYMESH_TRY(const auto busy, is_busy(tx));
   if (busy) return refused("busy");
+  const bool is_admin = is_named("admins", facts.who, tx.rules().mesh());
+  TALLYMESH_TRY(
+      const auto limited,
+      reached_hourly_limit(tx, {certificates_table, by_node, "ordered_ms"},
+                           max_orders_per_hour + (is_admin ? reserved_orders_per_hour : 0)));
+  if (limited) return refused("too_often");
   const auto id = facts.operation.hex();
   TALLYMESH_TRY(const auto same, tx.get(certificates_table, {id}));
   if (same) return refused("id_taken");
@@ -159,6 +168,7 @@ checked<void> certify(transaction& tx, const value_map& given) {
                                               {"subject", name},
                                               {"height", height},
                                               {"salt", *find(given, "salt")},
+                                              {"node", std::string(facts.who.node)},
                                               {"ordered_by", full_name(facts.who)},
                                               {"ordered_ms", facts.time_ms}}));
 }

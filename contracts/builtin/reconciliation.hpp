@@ -14,9 +14,11 @@ constexpr std::string_view signatures_table = "reconciliation.signatures";
 /// The subject of a certificate that covers all tables, for `tally compare`.
 constexpr std::string_view all_tables = "*.*";
 /// The indexes of `certificates_table`.
-constexpr std::uint8_t by_time = 0, by_account = 1;
+constexpr std::uint8_t by_node = 0, by_account = 1;
 /// Nodes sign an order during this time.
 constexpr std::int64_t longest_order_ms = 3'600'000;
+/// Orders of one node. Its administrators have a reserve that other accounts cannot use up.
+constexpr std::size_t max_orders_per_hour = 300, reserved_orders_per_hour = 60;
 
 /// Whether `who` may read all rows and all fields.
 bool sees_everything(const table& of, const actor& who);
@@ -37,6 +39,7 @@ constexpr std::size_t most_open = 1000;
 /// | id_taken     | another account has used this operation id |
 /// | not_answered | `link` and `close` need an answer          |
 /// | busy         | a quorum has not signed this account's last certificate yet |
+/// | too_often    | the node has ordered max_orders_per_hour certificates |
 builtin contract();
 
 } // namespace tallymesh::contracts::reconciliation

@@ -49,8 +49,8 @@ return {
     certificates = {
       key    = { "id" },
       fields = { id = id, subject = text{max=130, min=3}, height = int64{min=1}, salt = hash,
-                 ordered_by = party, ordered_ms = int64, signers = hash }, -- a row of mesh.signers
-      index  = { {"ordered_ms"}, {"ordered_by", "ordered_ms"} },
+                 node = node, ordered_by = party, ordered_ms = int64, signers = hash }, -- a row of mesh.signers
+      index  = { {"node", "ordered_ms"}, {"ordered_by", "ordered_ms"} },
       read   = { "author" },
     },
     signatures = {

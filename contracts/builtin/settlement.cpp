@@ -427,8 +427,8 @@ static checked<void> release(transaction& tx, arguments given) {
 static checked<void> set_rule(transaction& tx, arguments given) {
   TALLYMESH_CHECK(require_right(tx, "rules"));
   const auto& may = text_in(given, "may");
-  if (const auto unknown = unknown_name(may, tx.rules().mesh()))
-    return refuse(outcome::not_found, *unknown);
+  TALLYMESH_TRY(const auto unknown, unknown_name(tx, may));
+  if (unknown) return refuse(outcome::not_found, *unknown);
   return tx.put("settlement.rules", make_row({{"rule", text_in(given, "rule")}, {"may", may}}));
 }
 

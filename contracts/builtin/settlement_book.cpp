@@ -47,6 +47,7 @@ checked<void> check_amount(const currency& in, money units) {
 checked<postings::account*> postings::at(const std::string& node) {
   for (auto& each : accounts_)
     if (each.node == node) return &each;
+  TALLYMESH_CHECK(tx_.charge_node_searches(1));
   if (!allows_former_ && !is_staying(tx_.rules().mesh(), node))
     return refuse(outcome::not_found, node);
   TALLYMESH_TRY(auto opened, tx_.open("settlement.accounts", {in_.name, node}));
@@ -191,7 +192,8 @@ checked<void> renew_payments(transaction& tx, const std::string& period,
                              const std::string& currency) {
   TALLYMESH_TRY(auto open, open_positions(tx, period, currency));
   if (const auto nodes = std::min(open.size(), exact_netting_nodes + 1); nodes > 0)
-    TALLYMESH_CHECK(tx.charge(nodes << std::min(nodes, exact_netting_nodes)));
+    TALLYMESH_CHECK(tx.charge((2 * nodes << std::min(nodes, exact_netting_nodes))
+                              + open.size() * open.size()));
   std::map<std::pair<std::string, std::string>, money> due;
   for (auto& each : fewest_payments(std::move(open)))
     due[{each.from, each.to}] = each.units;
@@ -243,6 +245,7 @@ checked<void> require_right(transaction& tx, std::string_view rule) {
   if (!tx.facts().caller.empty()) return refuse(outcome::forbidden, rule);
   TALLYMESH_TRY(const auto row, tx.get("settlement.rules", {std::string(rule)}));
   const auto may = row ? std::string_view(text_in(*row, "may")) : default_right(rule);
+  TALLYMESH_CHECK(tx.charge(names_gas(may)));
   if (is_named(may, tx.facts().who, tx.rules().mesh())) return {};
   if (!row && may == "level1" && !has_level1(tx.rules().mesh())) return {};
   return refuse(outcome::forbidden, rule);

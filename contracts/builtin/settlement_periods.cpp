@@ -66,7 +66,7 @@ static checked<void> enter_positions(transaction& tx, const std::string& period,
     return {};
   };
   for (const auto& found : rows) {
-    const auto each = stored_row(*found.held.row);
+    TALLYMESH_TRY(const auto each, tx.decoded(*found.held.row));
     TALLYMESH_TRY(const auto b_gains,
                   add(units_in(each, "a_owes"), -units_in(each, "b_owes"), "amount"));
     TALLYMESH_CHECK(change(text_in(each, "a"), -b_gains));
@@ -111,6 +111,7 @@ checked<void> close_period(transaction& tx, arguments given) {
   TALLYMESH_CHECK(tx.put(
       "settlement.periods",
       make_row({{"period", period}, {"state", "closed"}, {"closed_ms", tx.facts().time_ms}})));
+  TALLYMESH_CHECK(tx.allow_long_work());
   // With many nodes, the statements need more than the gas of an operation.
   const transaction::separate_gas budget(tx, tx.gas_of_activation());
   TALLYMESH_TRY(const auto next, latest_open(tx));
@@ -348,17 +349,16 @@ static checked<void> check_settled(transaction& tx, const std::string& node,
 static checked<bool> sets_rules_alone(transaction& tx, const std::string& node) {
   TALLYMESH_TRY(const auto rule, tx.get("settlement.rules", {"rules"}));
   if (!rule) return false;
+  TALLYMESH_TRY(const auto nodes,
+                nodes_with_account(tx, tx.rules().mesh(), text_in(*rule, "may")));
   std::vector<std::string> able;
-  for (const auto& each : tx.rules().mesh().nodes)
-    if (each.is_present() && each.role != node_role::leaving
-        && has_account(each, text_in(*rule, "may")))
-      able.push_back(each.name);
+  for (const auto* each : nodes)
+    if (each->is_present() && each->role != node_role::leaving) able.push_back(each->name);
   return able == std::vector{node};
 }
 
 checked<void> check_removal(transaction& tx, const std::string& node) {
   constexpr std::uint8_t by_payee = 1;
-  const transaction::separate_gas budget(tx, tx.gas_of_activation()); // for years of periods
   TALLYMESH_TRY(const auto holds, tx.find("settlement.holds", by_payee, {node, "held"}, 1));
   if (!holds.empty()) return unsettled();
   TALLYMESH_TRY(const auto all, currencies(tx));

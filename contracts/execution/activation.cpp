@@ -1,5 +1,7 @@
 #include "contracts/execution/activation.hpp"
 
+#include "contracts/lua/loading/reading.hpp"
+#include "contracts/lua/vm_gas.hpp"
 #include "messages/encoding.hpp"
 
 #include <algorithm>
@@ -8,9 +10,9 @@ namespace tallymesh::contracts {
 
 std::string_view to_string(activation_fault x) {
   static constexpr std::string_view names[] = {
-      "not_parsed",         "built_in",        "cannot_run",       "closed_rows",
-      "contradicts_others", "table_has_rows",  "row_does_not_fit", "key_would_change",
-      "too_much_work",      "migration_failed"};
+      "not_parsed",       "other_contract",     "built_in",        "cannot_run",
+      "closed_rows",      "contradicts_others", "table_has_rows",  "row_does_not_fit",
+      "key_would_change", "too_much_work",      "migration_failed"};
   return names[static_cast<std::size_t>(x)];
 }
 
@@ -128,12 +130,44 @@ std::vector<index_change> entries_moved(const std::string& table, const bytes& r
   return made;
 }
 
+/// The gas for copying all contracts into a new set, which checks every grantee.
+std::uint64_t linking_gas(const contract_set& rules, const contract& next) {
+  const auto declaration =
+      vm_prices.declaration + prices.comparison * rules.mesh().nodes.size();
+  auto gas = declaration * count_declarations(next);
+  for (const auto& [name, entry] : rules.contracts())
+    gas += declaration * count_declarations(entry.declared) + prices.byte * entry.source.size();
+  return gas;
+}
+
 /// One activation. Each step returns the first fault that it finds.
 class activation {
 public:
   explicit activation(transaction& tx) : tx_(tx) {}
 
-  fault run(contract_entry next, const actor& proposer) {
+  fault run(std::string_view source, const actor& proposer,
+            const std::optional<proposed_version>& proposed) {
+    std::uint64_t load_gas = 0;
+    auto declared = parse_metered(source, load_gas);
+    if (auto why = charge(load_gas)) return why;
+    if (!declared) return refused(activation_fault::not_parsed, declared.error().context);
+    if (proposed)
+      if (auto text = mismatch(*proposed, *declared))
+        return refused(activation_fault::other_contract, std::move(*text));
+    // A program loads the file up to twice. A cached one costs the same, as on other nodes.
+    const auto program_gas = declared->has_code() ? 2 * load_gas : 0;
+    if (auto why = charge(program_gas + linking_gas(tx_.rules(), *declared))) return why;
+    return install({std::move(*declared), std::string(source), nullptr}, proposer);
+  }
+
+private:
+  fault charge(std::uint64_t gas) {
+    const auto paid = tx_.charge(gas);
+    if (paid) return std::nullopt;
+    return refused(activation_fault::too_much_work, paid.error(), "it cannot be loaded");
+  }
+
+  fault install(contract_entry next, const actor& proposer) {
     const auto name = next.declared.name;
     if (auto why = check_code(next)) return why;
     const auto now = tx_.rules().find_entry(name);
@@ -150,7 +184,6 @@ public:
     return convert(before, *tx_.rules().find_entry(name), proposer);
   }
 
-private:
   fault check_code(const contract_entry& next) {
     if (find_builtin(next.declared.name) != nullptr)
       return refused(activation_fault::built_in,
@@ -188,13 +221,25 @@ private:
     return refused(activation_fault::migration_failed, done.error(), "its migration failed");
   }
 
+  /// Also charges for what the visitors do: they decode, check and index each row.
+  checked<std::vector<transaction::keyed_row>> scan(const table& table, const key_range& range,
+                                                    std::size_t limit) {
+    TALLYMESH_TRY(auto page, tx_.scan(table, range, limit));
+    for (const auto& [key, held] : page) {
+      TALLYMESH_CHECK(tx_.charge_validation(table.fields));
+      TALLYMESH_CHECK(tx_.charge(prices.value * row_view(*held.row).size()
+                                 * (1 + table.indexes.size() / 2)));
+    }
+    return page;
+  }
+
   /// Reads pages, since the visitor may write to the table.
   template <class F>
   fault for_each_row(const table& of, F visit) {
     constexpr std::size_t page_rows = 256;
     key_range rest;
     for (;;) {
-      const auto page = tx_.scan(of, rest, page_rows);
+      const auto page = scan(of, rest, page_rows);
       if (!page) {
         auto why = refused(activation_fault::too_much_work, page.error(),
                            of.full_name + " has too many rows");
@@ -283,14 +328,22 @@ private:
 
 } // namespace
 
-checked<fault> activate(transaction& tx, std::string_view source, const actor& proposer) {
-  auto declared = parse(source, "contract");
-  if (!declared) return refused(activation_fault::not_parsed, declared.error().context);
+std::optional<std::string> mismatch(const proposed_version& proposed,
+                                    const contract& declared) {
+  if (declared.name == proposed.contract && declared.version == proposed.version)
+    return std::nullopt;
+  return "the file declares " + declared.name + " version " + std::to_string(declared.version)
+         + ", but was proposed as " + proposed.contract + " version "
+         + std::to_string(proposed.version);
+}
+
+checked<fault> activate(transaction& tx, std::string_view source, const actor& proposer,
+                        const std::optional<proposed_version>& proposed) {
   const auto before = tx.mark();
   fault why;
   {
     const transaction::separate_gas budget(tx, tx.gas_of_activation());
-    why = activation(tx).run({std::move(*declared), std::string(source), nullptr}, proposer);
+    why = activation(tx).run(source, proposer, proposed);
   }
   if (!why) return why;
   tx.rewind(before);

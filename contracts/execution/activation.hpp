@@ -9,6 +9,7 @@ namespace tallymesh::contracts {
 /// Why a version cannot be in force.
 enum class activation_fault : std::uint8_t {
   not_parsed,         ///< the source is not a valid contract
+  other_contract,     ///< it declares another name or version than the proposal
   built_in,           ///< a built-in contract has this name
   cannot_run,         ///< its code does not compile
   closed_rows,        ///< it would reopen settled rows
@@ -31,10 +32,19 @@ struct activation_refusal {
   std::string text;
 };
 
+/// What a proposal says about its source. The rights of proposer and voters depend on the name.
+struct proposed_version {
+  std::string contract;
+  std::int64_t version = 0;
+};
+/// Says how the source differs from the proposal; nothing if it does not.
+std::optional<std::string> mismatch(const proposed_version& proposed, const contract& declared);
+
 /// Activates the version for all following actions. The migration runs on behalf of `proposer`.
 /// Returns nothing, or why the version was refused; then nothing has changed. The work has a
 /// gas budget of its own. Refusal: block_full.
-checked<std::optional<activation_refusal>> activate(transaction& tx, std::string_view source,
-                                                    const actor& proposer);
+checked<std::optional<activation_refusal>>
+activate(transaction& tx, std::string_view source, const actor& proposer,
+         const std::optional<proposed_version>& proposed = {});
 
 } // namespace tallymesh::contracts

@@ -45,6 +45,16 @@ const std::string& text_in(const value_map& row, std::string_view field) {
   return *found->as<std::string>();
 }
 
+checked<bool> reached_hourly_limit(transaction& tx, const node_time_index& rows,
+                                   std::size_t count) {
+  constexpr std::int64_t hour_ms = 3'600'000;
+  const auto& facts = tx.facts();
+  TALLYMESH_TRY(const auto newest,
+                tx.find(rows.table, rows.index, {std::string(facts.who.node)}, count, true));
+  return newest.size() == count
+         && number_in(newest.back(), rows.time_field) + hour_ms > facts.time_ms;
+}
+
 std::string key_text(const value_list& key) {
   std::string text;
   for (const auto& each : key) {
@@ -100,15 +110,18 @@ std::optional<actor> party_named(const mesh_facts& mesh, std::string_view accoun
   return actor{account_at_node.substr(0, at), node.name, node.at};
 }
 
-std::optional<std::string> unknown_name(std::string_view grantees, const mesh_facts& mesh) {
+checked<std::optional<std::string>> unknown_name(transaction& tx, std::string_view grantees) {
+  const auto& mesh = tx.rules().mesh();
+  TALLYMESH_CHECK(tx.charge(names_gas(grantees)));
   for (const auto& name : names_in(grantees)) {
+    TALLYMESH_CHECK(tx.charge_node_searches(1));
     const bool has_no_token = name.substr(0, name.find('@')) == node_account;
     const bool known = name == "anyone" || name == "admins" || tier_named(name)
                        || mesh.index_of(name)
                        || (mesh.find_account(name) != nullptr && !has_no_token);
-    if (!known) return std::string(name);
+    if (!known) return std::optional<std::string>(name);
   }
-  return std::nullopt;
+  return std::optional<std::string>();
 }
 
 } // namespace tallymesh::contracts

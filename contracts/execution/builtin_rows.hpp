@@ -15,6 +15,17 @@ std::int64_t number_in(const value_map& row, std::string_view field);
 std::int64_t units_in(const value_map& row, std::string_view field); ///< of a decimal
 const std::string& text_in(const value_map& row, std::string_view field);
 
+/// An index of a table over the fields "node" and `time_field`.
+struct node_time_index {
+  std::string_view table;
+  std::uint8_t index;
+  std::string_view time_field;
+};
+/// Whether the author's node has added `count` rows within the last hour. It limits operations
+/// that all nodes answer with work and operations of their own.
+checked<bool> reached_hourly_limit(transaction& tx, const node_time_index& rows,
+                                   std::size_t count);
+
 /// The values of a key, separated by commas, as in URLs and on command lines.
 std::string key_text(const value_list& key);
 
@@ -23,9 +34,13 @@ std::vector<std::string_view> names_in(std::string_view list);
 /// Whether a list such as "level1, treasurer@hq", "admins" or "anyone" includes `who`.
 bool is_named(std::string_view grantees, const actor& who, bool is_admin);
 bool is_named(std::string_view grantees, const actor& who, const mesh_facts& mesh);
+/// The price of `names_in` or `is_named` for this list.
+inline std::uint64_t names_gas(std::string_view list) {
+  return 4 * prices.comparison * list.size();
+}
 /// The first name in `grantees` that the mesh does not have, or nothing. Names such as
 /// "node@hq" count as unknown, since nobody can act with these accounts.
-std::optional<std::string> unknown_name(std::string_view grantees, const mesh_facts& mesh);
+checked<std::optional<std::string>> unknown_name(transaction& tx, std::string_view grantees);
 
 std::string full_name(const actor& who);
 /// The account with its node's tier; nothing if there is no such node. The result refers to

@@ -13,6 +13,30 @@ actor acting(const call_facts& facts) {
   return who;
 }
 
+// --- the price of arguments
+
+static std::uint64_t decoding_gas(const value& argument);
+
+static std::uint64_t decoding_gas(const value_map& arguments) {
+  std::uint64_t gas = 0;
+  for (const auto& [name, argument] : arguments)
+    gas += prices.byte * name.size() + decoding_gas(argument);
+  return gas;
+}
+
+static std::uint64_t decoding_gas(const value& argument) {
+  // The bytes are copied, checked and hashed.
+  constexpr auto byte = 3 * prices.byte;
+  auto gas = prices.value;
+  if (const auto* text = argument.as<std::string>()) return gas + byte * text->size();
+  if (const auto* raw = argument.as<bytes>()) return gas + byte * raw->size();
+  if (const auto* map = argument.as<value_map>()) return gas + decoding_gas(*map);
+  if (const auto* list = argument.as<value_list>())
+    for (const auto& each : *list)
+      gas += decoding_gas(each);
+  return gas;
+}
+
 // --- programs
 
 result<program*> engine::program_of(const contract_entry& x) {
@@ -79,6 +103,7 @@ checked<value> store_row(transaction& tx, const contract& of, const value_map& g
   TALLYMESH_TRY(const auto about, subject_of<value_map>(of, given, "row"));
   if (!may_store(*about.where, acting(tx.facts())))
     return refuse(outcome::forbidden, about.where->name);
+  TALLYMESH_CHECK(tx.charge_hiding(*about.where, 1));
   using same_values = transaction::same_values;
   const auto then = sees_all(*about.where, *about.what, acting(tx.facts()))
                         ? same_values::keep
@@ -114,6 +139,7 @@ static refusal refusal_of(run_outcome ended) { return {ended.why, std::move(ende
 
 checked<value> engine::perform(transaction& tx, std::string_view contract_name,
                                std::string_view action_name, const value_map& arguments) {
+  if (tx.facts().caller.empty()) TALLYMESH_CHECK(tx.charge(decoding_gas(arguments)));
   const auto* entry = tx.rules().find_entry(contract_name);
   if (entry == nullptr) return refuse(outcome::unknown_contract, contract_name);
   const auto& of = entry->declared;
@@ -135,6 +161,7 @@ checked<value> engine::perform(transaction& tx, std::string_view contract_name,
 checked<value> engine::run_declared(transaction& tx, const contract_entry& of,
                                     const action& what, const value_map& arguments) {
   if (!may_call(what, acting(tx.facts()))) return refuse(outcome::forbidden, what.name);
+  TALLYMESH_CHECK(tx.charge_validation(what.params));
   TALLYMESH_TRY(const auto params, convert_params(what, arguments));
   if (depth_ == max_call_depth) return refuse(outcome::too_deep, of.declared.name);
   struct level {
@@ -144,6 +171,7 @@ checked<value> engine::run_declared(transaction& tx, const contract_entry& of,
   } const here(depth_);
   TALLYMESH_CHECK(tx.charge(prices.call));
   if (of.native != nullptr) {
+    TALLYMESH_CHECK(tx.charge_node_searches(2)); // the author's node, and one in the arguments
     TALLYMESH_CHECK(of.native->perform(tx, what.name, params));
     return value();
   }

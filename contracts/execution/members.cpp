@@ -27,11 +27,41 @@ mesh_facts projected(mesh_facts mesh, bool all_start) {
   return mesh;
 }
 
-bool has_account(const mesh_facts::node& node, std::string_view grantees) {
-  return std::ranges::any_of(*node.accounts, [&](const auto& each) {
-    return each.second.is_active
-           && is_named(grantees, {each.first, node.name, node.at}, each.second.is_admin);
+/// Adds the number of visited accounts to `visited`.
+static bool has_account(const mesh_facts::node& node, std::string_view grantee,
+                        std::size_t& visited) {
+  const auto& accounts = *node.accounts;
+  if (const auto at = grantee.find('@'); at != grantee.npos) {
+    if (grantee.substr(at + 1) != node.name) return false;
+    const auto found = accounts.find(grantee.substr(0, at));
+    return found != accounts.end() && found->second.is_active;
+  }
+  const bool needs_admin = grantee == "admins";
+  if (!needs_admin && grantee != "anyone" && grantee != node.name
+      && tier_named(grantee) != node.at)
+    return false;
+  return std::ranges::any_of(accounts, [&](const auto& each) {
+    ++visited;
+    return each.second.is_active && (each.second.is_admin || !needs_admin);
   });
+}
+
+checked<std::vector<const mesh_facts::node*>>
+nodes_with_account(transaction& tx, const mesh_facts& mesh, std::string_view grantees) {
+  TALLYMESH_CHECK(tx.charge(names_gas(grantees)));
+  const auto names = names_in(grantees);
+  std::vector<const mesh_facts::node*> found;
+  for (const auto& node : mesh.nodes) {
+    std::size_t visited = 0;
+    for (const auto name : names) {
+      ++visited;
+      if (!has_account(node, name, visited)) continue;
+      found.push_back(&node);
+      break;
+    }
+    TALLYMESH_CHECK(tx.charge(4 * prices.comparison * visited));
+  }
+  return found;
 }
 
 static roster roster_in(const value_map& row) {
@@ -89,6 +119,9 @@ checked<void> set_mesh(transaction& tx, mesh_facts next) {
   TALLYMESH_TRY(const auto vm, gas_table_of(tx));
   if (vm >= gas_table::priced_nodes)
     TALLYMESH_CHECK(tx.charge(prices.visited * next.nodes.size()));
+  // The executor then goes through all contracts to drop unused programs.
+  TALLYMESH_CHECK(
+      tx.charge(copying_gas(next) + prices.visited * tx.rules().contracts().size()));
   const auto state_of = [](const mesh_facts::node& x) {
     return std::tie(x.role, x.address, x.link_key, x.offered, x.bytes_per_day);
   };
@@ -164,7 +197,8 @@ checked<digest> record_signers(transaction& tx) {
   for (std::size_t i = 0; i < mesh.nodes.size(); ++i)
     if (const auto& x = mesh.nodes[i]; x.is_present())
       nodes += std::to_string(i) + " " + x.name + " " + x.link_key.hex() + "\n";
-  TALLYMESH_CHECK(tx.charge(prices.visited * mesh.nodes.size()));
+  TALLYMESH_CHECK(
+      tx.charge(prices.visited * mesh.nodes.size() + 3 * prices.byte * nodes.size()));
   const auto id = signers_digest(mesh.newest.epoch, nodes);
   TALLYMESH_CHECK(tx.put(signers_table, make_row({{"digest", raw_value(id)},
                                                   {"epoch", std::int64_t{mesh.newest.epoch}},

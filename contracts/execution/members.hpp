@@ -36,8 +36,14 @@ bool is_staying(const mesh_facts& mesh, std::string_view node);
 /// The roles after the next sealing. `all_start`: also candidates without an offer join.
 mesh_facts projected(mesh_facts mesh, bool all_start);
 
-/// Whether the node has an active account among `grantees`.
-bool has_account(const mesh_facts::node& node, std::string_view grantees);
+/// The nodes of `mesh` that have an active account among `grantees`.
+checked<std::vector<const mesh_facts::node*>>
+nodes_with_account(transaction& tx, const mesh_facts& mesh, std::string_view grantees);
+
+/// The price of copying `mesh`, and of freeing the copy.
+inline std::uint64_t copying_gas(const mesh_facts& mesh) {
+  return prices.visited * (mesh.nodes.size() + mesh.newest.voters.size());
+}
 
 /// Of the VM that executes this operation.
 checked<gas_table> gas_table_of(transaction& tx);

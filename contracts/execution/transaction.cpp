@@ -23,6 +23,20 @@ checked<void> transaction::charge(std::uint64_t gas) {
   return {};
 }
 
+checked<void> transaction::charge_validation(const std::vector<field>& fields) {
+  std::size_t steps = 0;
+  for (const auto& each : fields)
+    steps += 4 + each.choices.size();
+  return charge(prices.comparison * steps);
+}
+
+checked<void> transaction::charge_hiding(const table& table, std::size_t rows) {
+  std::size_t steps = 0;
+  for (const auto& [field, grantees] : table.hidden)
+    steps += table.fields.size() + grantees.size();
+  return charge(prices.comparison * steps * rows);
+}
+
 checked<void> transaction::emit(std::string_view name, value_map what) {
   if (name.empty() || name.size() > limits::max_name_bytes || !is_utf8(name))
     return refuse(outcome::malformed_arguments, "event");
@@ -30,7 +44,8 @@ checked<void> transaction::emit(std::string_view name, value_map what) {
     return refuse(outcome::out_of_range, "events");
   const auto encoded = encode(what);
   const auto size = name.size() + encoded.size();
-  TALLYMESH_CHECK(charge(prices.event + prices.byte * size));
+  // It is encoded and decoded. A value can be as short as one byte.
+  TALLYMESH_CHECK(charge(prices.event + 8 * prices.byte * size));
   // An event that cannot be decoded would make the whole block unreadable.
   if (!decode<value_map>(encoded)) return refuse(outcome::malformed_arguments, name);
   if (event_bytes_ + size > limits::max_operation_event_bytes)
@@ -79,6 +94,11 @@ checked<void> transaction::charge_size(const held_row& found) {
   return found.row ? charge(prices.byte * found.row->size()) : checked<void>();
 }
 
+checked<value_map> transaction::decoded(bytes_view row) {
+  TALLYMESH_CHECK(charge(prices.value * row_view(row).size()));
+  return stored_row(row);
+}
+
 checked<held_row> transaction::held(const table& of, const bytes& key) {
   TALLYMESH_CHECK(charge(prices.look_up));
   auto found = over_.row(of.full_name, key, below_);
@@ -96,7 +116,8 @@ checked<std::optional<value_map>> transaction::get(const table& of,
                                                    std::span<const value> key) {
   TALLYMESH_TRY(const auto found, get_encoded(of, key));
   if (!found) return std::optional<value_map>();
-  return std::optional(stored_row(*found));
+  TALLYMESH_TRY(auto row, decoded(*found));
+  return std::optional(std::move(row));
 }
 
 checked<std::optional<shared_bytes>> transaction::get_encoded(const table& of,
@@ -168,8 +189,10 @@ checked<std::vector<value_map>> transaction::range(const table& of, const key_ra
   TALLYMESH_TRY(const auto found, scan(of, wanted, limit));
   std::vector<value_map> rows;
   rows.reserve(found.size());
-  for (const auto& each : found)
-    rows.push_back(stored_row(*each.held.row));
+  for (const auto& each : found) {
+    TALLYMESH_TRY(auto row, decoded(*each.held.row));
+    rows.push_back(std::move(row));
+  }
   return rows;
 }
 
@@ -206,7 +229,8 @@ checked<std::vector<value_map>> transaction::find(std::string_view table, std::u
   for (const auto& key : keys) {
     TALLYMESH_TRY(const auto found, held(*of, key));
     TALLYMESH_INVARIANT(found.row.has_value()); // deleted rows have no index entries
-    rows.push_back(stored_row(*found.row));
+    TALLYMESH_TRY(auto row, decoded(*found.row));
+    rows.push_back(std::move(row));
   }
   return rows;
 }
@@ -296,7 +320,8 @@ checked<void> transaction::check_constraints(const table& of, const bytes& key,
   TALLYMESH_CHECK(check_references(of, fields));
   if (!of.has_check) return {};
   if (runner_ == nullptr) return refuse(outcome::contract_error, of.name);
-  return runner_->check_row(*this, of, stored_row(row));
+  TALLYMESH_TRY(const auto values, decoded(row));
+  return runner_->check_row(*this, of, values);
 }
 
 // --- writes
@@ -330,6 +355,7 @@ checked<bool> transaction::put(const table& to, const value_map& row, same_value
 
 checked<bool> transaction::put(opened_row at, given_row row, same_values then) {
   const auto& to = *at.of;
+  TALLYMESH_CHECK(charge_validation(to.fields));
   row_merge merged(to);
   TALLYMESH_CHECK(merged.apply(row, at.before.row));
   const auto& after = merged.after();

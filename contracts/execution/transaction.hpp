@@ -127,6 +127,9 @@ public:
   /// Refusals: those of `get`.
   checked<opened_row> open(std::string_view table, std::initializer_list<given_value> key);
 
+  /// Decodes a stored row, and charges for it.
+  checked<value_map> decoded(bytes_view row);
+
   // --- writes. Checked: declaration, unique, references, check, built-in guards, limits.
 
   /// Merges `row` over the existing row, as the native store does.
@@ -165,6 +168,14 @@ public:
 
   /// Refusal: out_of_gas; then all gas is used.
   checked<void> charge(std::uint64_t gas);
+  /// For searches of a node by its name.
+  checked<void> charge_node_searches(std::size_t count) {
+    return charge(prices.comparison * count * rules().mesh().nodes.size());
+  }
+  /// For checking values against their declarations.
+  checked<void> charge_validation(const std::vector<field>& fields);
+  /// For checking which fields of so many rows an account may see.
+  checked<void> charge_hiding(const table& table, std::size_t rows);
   std::uint64_t gas_used() const { return gas_used_; }
   std::uint64_t gas_limit() const { return gas_limit_; }
   /// For a small read that older VMs do not pay for.
@@ -173,6 +184,10 @@ public:
     auto out = reading();
     gas_used_ = used;
     return out;
+  }
+  /// Call it before `separate_gas`. An operation with a small limit must not begin long work.
+  checked<void> allow_long_work() {
+    return gas_limit_ < min_gas_for_long_work ? charge(UINT64_MAX) : checked<void>();
   }
   /// Until it is destroyed, work is paid from a separate budget.
   class separate_gas {

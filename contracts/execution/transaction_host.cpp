@@ -42,11 +42,12 @@ checked<const table*> transaction_host::readable(std::string_view name) const {
 }
 
 /// Removes fields that another contract hides from this one.
-template <class Rows>
-Rows transaction_host::visible(const table& of, Rows rows) const {
-  if (!is_own(of))
-    for (auto& row : rows)
-      hide_fields(of, row, reading(), false);
+checked<std::vector<value_map>> transaction_host::visible(const table& of,
+                                                          std::vector<value_map> rows) const {
+  if (is_own(of)) return rows;
+  TALLYMESH_CHECK(tx_.charge_hiding(of, rows.size()));
+  for (auto& row : rows)
+    hide_fields(of, row, reading(), false);
   return rows;
 }
 
@@ -57,7 +58,8 @@ checked<std::optional<shared_bytes>> transaction_host::get(std::string_view tabl
   TALLYMESH_TRY(const auto of, readable(table));
   auto found = tx_.get_encoded(*of, key);
   if (!found || !*found || of->hidden.empty() || is_own(*of)) return found;
-  auto row = stored_row(**found);
+  TALLYMESH_TRY(auto row, tx_.decoded(**found));
+  TALLYMESH_CHECK(tx_.charge_hiding(*of, 1));
   hide_fields(*of, row, reading(), false);
   return std::optional(shared_bytes(encode(row)));
 }

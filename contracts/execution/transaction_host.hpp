@@ -43,8 +43,7 @@ private:
   checked<const table*> readable(std::string_view name) const;
   bool is_own(const table& x) const { return running_.declared.find_table(x.name) == &x; }
   actor reading() const;
-  template <class Rows>
-  Rows visible(const table& of, Rows rows) const;
+  checked<std::vector<value_map>> visible(const table& of, std::vector<value_map> rows) const;
   checked<const table*> own(std::string_view name) const;
 
   engine& by_;

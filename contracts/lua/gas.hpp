@@ -8,20 +8,26 @@
 namespace tallymesh::contracts {
 
 struct gas_prices {
-  std::uint64_t operation = 200; ///< each operation
-  std::uint64_t look_up = 800;   ///< reading a row by its key
-  std::uint64_t walk = 1500;     ///< starting a range query
-  std::uint64_t visited = 150;   ///< each row or index entry of a range, including deleted ones
-  std::uint64_t write = 1500;    ///< storing or deleting a row
-  std::uint64_t index = 400;     ///< each index of a written row
-  std::uint64_t byte = 1;        ///< each byte of rows read or written, and of events
+  std::uint64_t operation = 2000; ///< each operation, with its receipt
+  std::uint64_t look_up = 800;    ///< reading a row by its key
+  std::uint64_t walk = 1500;      ///< starting a range query
+  std::uint64_t visited = 150; ///< each row or index entry of a range, including deleted ones
+  std::uint64_t write = 1500;  ///< storing or deleting a row
+  std::uint64_t index = 400;   ///< each index of a written row
+  std::uint64_t byte = 1;      ///< each byte of rows read or written, and of events
   std::uint64_t event = 200;
-  std::uint64_t call = 500; ///< calling an action
+  std::uint64_t call = 500;         ///< calling an action
+  std::uint64_t value = 50;         ///< each value of the arguments, and of a decoded row
+  std::uint64_t comparison = 5;     ///< each step of a search in a list, such as the nodes
+  std::uint64_t signature = 60'000; ///< checking one
 };
 inline constexpr gas_prices prices;
 
 /// The separate budget for activating a contract, which converts all rows of changed tables.
 constexpr std::uint64_t activation_gas = 5'000'000'000;
+
+/// An operation with a lower limit gets no separate budget.
+constexpr std::uint64_t min_gas_for_long_work = 100'000;
 
 /// The gas limit of an operation.
 constexpr std::uint64_t default_operation_gas = 50'000'000;

@@ -8,6 +8,7 @@
 #include "messages/base/result.hpp"
 
 #include <algorithm>
+#include <bit>
 #include <cstring>
 #include <lua.hpp>
 #include <set>
@@ -323,6 +324,8 @@ static std::vector<ordered_key> ordered_keys(lua_State* lua, int content) {
     spend_entries(lua, 1);
     found.push_back(key_at(lua, -1));
   }
+  for (const auto& key : found) // for its comparisons
+    spend_bytes(lua, std::bit_width(found.size()) * (96 + key.text.size() / 4));
   std::sort(found.begin(), found.end());
   return found;
 }
@@ -382,6 +385,7 @@ static int library_next(lua_State* lua) {
     lua_pop(lua, 1);
     spend_entries(lua, 1);
     const auto key = key_at(lua, -1);
+    spend_bytes(lua, key.text.size());
     if ((from_start || key > after) && (!least || key < *least)) least = key;
   }
   if (!least) {
@@ -497,7 +501,10 @@ static int library_assert(lua_State* lua) {
 static int library_pcall(lua_State* lua) {
   spend_call(lua);
   if (lua_isnone(lua, 1)) raise_argument(lua, 1, "a function");
-  const int failed = lua_pcall(lua, lua_gettop(lua) - 1, LUA_MULTRET, 0);
+  lua_pushcfunction(lua, &sandbox::charge_unwinding);
+  lua_insert(lua, 1);
+  const int failed = lua_pcall(lua, lua_gettop(lua) - 2, LUA_MULTRET, 1);
+  lua_remove(lua, 1);
   // A negative status means a C++ exception, after which the state is undefined.
   TALLYMESH_INVARIANT(failed >= LUA_OK);
   auto& box = sandbox::of(lua);

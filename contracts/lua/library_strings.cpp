@@ -91,11 +91,13 @@ static int string_rep(lua_State* lua) {
   if (times > max_text_bytes) check_size(lua, times);
   check_size(lua, times * text.size() + (times - 1) * between.size());
   spend_bytes(lua, times * (text.size() + between.size()));
-  std::string made;
-  for (std::size_t i = 0; i < times; ++i) {
-    if (i > 0) made += between;
-    made += text;
-  }
+  // Doubling takes less time than gas allows for appending each short text.
+  auto made = std::string(text).append(between);
+  const auto size = times * made.size() - between.size();
+  made.reserve(size);
+  while (made.size() < size)
+    made.append(made, 0, size - made.size());
+  made.resize(size);
   push_text(lua, made);
   return 1;
 }
@@ -274,7 +276,8 @@ static int string_format(lua_State* lua) {
       const auto how = take_directive(lua, rest);
       const auto size_before = made.size();
       made += formatted(lua, how, ++argument);
-      spend_bytes(lua, 8 + made.size() - size_before);
+      sandbox::of(lua).spend(lua, vm_prices.formatted);
+      spend_bytes(lua, made.size() - size_before);
       check_size(lua, made.size());
     }
   }

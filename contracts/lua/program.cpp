@@ -269,8 +269,7 @@ checked<value_map> convert_params(const action& x, const value_map& given) {
   for (std::size_t i = 0; i < given.size(); ++i) {
     const auto& name = given[i].first;
     if (i > 0 && given[i - 1].first >= name) return refuse(outcome::malformed_arguments, name);
-    const bool known = std::any_of(x.params.begin(), x.params.end(),
-                                   [&](const field& each) { return each.name == name; });
+    const bool known = std::ranges::binary_search(x.params, name, {}, &field::name);
     if (!known) return refuse(outcome::unknown_field, name);
   }
   value_map made;

@@ -3,6 +3,7 @@
 #include "contracts/lua/library.hpp"
 #include "contracts/lua/loading/constructors.hpp"
 #include "contracts/lua/sandbox.hpp"
+#include "contracts/lua/vm_gas.hpp"
 #include "messages/base/limits.hpp"
 
 #include <algorithm>
@@ -196,7 +197,8 @@ private:
   }
   void count(std::size_t size) {
     spend_entries(lua_, 1);
-    spend_bytes(lua_, size);
+    sandbox::of(lua_).spend(lua_, vm_prices.exported_value);
+    spend_bytes(lua_, 8 * size); // checking UTF-8 is slower than copying
     bytes_ += size;
     if (++entries_ > max_value_entries || bytes_ > max_value_bytes)
       raise(lua_, "this is too much at once; at most 16384 values and 1 MiB of text");

@@ -9,6 +9,7 @@
 #include <limits>
 #include <locale.h>
 #include <lua.hpp>
+#include <utility>
 
 namespace tallymesh::contracts {
 
@@ -65,6 +66,7 @@ void* sandbox::allocate(void* self, void* old, std::size_t old_size, std::size_t
   auto& box = *static_cast<sandbox*>(self);
   const int tag = old == nullptr ? static_cast<int>(old_size) : 0;
   if (old == nullptr) old_size = 0;
+  box.measure_newest_text();
   box.moved_bytes_ += old_size + new_size;
   if (new_size == 0) {
     if (old == nullptr) return nullptr;
@@ -77,6 +79,7 @@ void* sandbox::allocate(void* self, void* old, std::size_t old_size, std::size_t
     if (old == box.stack_) box.note_stack();
     return nullptr;
   }
+  box.deferred_gas_ += vm_prices.allocation;
   if (++box.allocations_ == 2) box.fix_seed();
   if (new_size > old_size) {
     if (!box.may_grow(old_size, new_size)) {
@@ -125,7 +128,7 @@ static constexpr std::size_t bytes_a_node =
 // nodes.
 void sandbox::measure_new(int tag, const void* piece, std::size_t size) {
   if (tag == LUA_TSTRING) {
-    ++load_.texts;
+    newest_text_ = piece;
     load_.text_bytes = std::max(load_.text_bytes, size);
     if (reading_) texts_read_.emplace(piece, size);
     return;
@@ -138,12 +141,31 @@ void sandbox::measure_new(int tag, const void* piece, std::size_t size) {
   if (reading_ && nodes > vm_prices.free_entries) nodes_read_.emplace(piece, nodes);
 }
 
+/// Lua keeps each short string once, in a hash table with chaining. Returns the length of the
+/// chain from this string on; 0 for a long string. The offsets are those of Lua's TString.
+static std::size_t chain_length(const void* text) {
+  constexpr std::size_t type_offset = 8, next_offset = 16;
+  if (static_cast<const char*>(text)[type_offset] != LUA_TSTRING) return 0;
+  std::size_t length = 0;
+  for (; text != nullptr; ++length)
+    std::memcpy(&text, static_cast<const char*>(text) + next_offset, sizeof text);
+  return length;
+}
+
+/// Lua puts a string at the head of its chain right after allocating it.
+void sandbox::measure_newest_text() {
+  if (const auto* text = std::exchange(newest_text_, nullptr))
+    load_.collisions = std::max(load_.collisions, chain_length(text));
+}
+
 /// Measures what remains after loading.
 void sandbox::measure_saved() {
+  newest_text_ = nullptr;
   load_ = {};
-  load_.texts = texts_read_.size();
-  for (const auto& [piece, size] : texts_read_)
+  for (const auto& [piece, size] : texts_read_) {
     load_.text_bytes = std::max(load_.text_bytes, size);
+    load_.collisions = std::max(load_.collisions, chain_length(piece));
+  }
   for (const auto& [piece, nodes] : nodes_read_)
     load_.nodes = std::max(load_.nodes, nodes);
   saved_load_ = load_;
@@ -155,23 +177,24 @@ static std::uint64_t above(std::uint64_t count, std::uint64_t free, std::uint64_
   return count > free ? (count - free) / a_gas : 0;
 }
 
+std::uint64_t sandbox::collision_surcharge() const {
+  return above(load_.nodes, vm_prices.free_entries, vm_prices.entries_a_gas)
+         + above(load_.collisions, vm_prices.free_collisions, 1) * vm_prices.collision;
+}
+
 std::uint64_t sandbox::surcharge() const {
   const auto& x = load_;
   return above(x.text_bytes, vm_prices.free_text_bytes, vm_prices.text_bytes_a_gas)
-         + (zero_bytes_ ? x.text_bytes / vm_prices.zero_bytes_a_gas : 0)
-         + above(x.nodes, vm_prices.free_entries, vm_prices.entries_a_gas)
-         + above(x.texts, vm_prices.free_texts, vm_prices.texts_a_gas)
+         + (zero_bytes_ ? x.text_bytes / vm_prices.zero_bytes_a_gas : 0) + collision_surcharge()
          + above(x.stack_bytes, vm_prices.free_stack_bytes, vm_prices.stack_bytes_a_gas);
 }
 
 void sandbox::spend_walk(lua_State* lua) {
   const auto most = std::max(load_.entries, load_.nodes);
-  spend(lua, above(most, vm_prices.free_entries, vm_prices.entries_a_gas));
+  spend(lua, above(most, vm_prices.free_entries, 2 * vm_prices.entries_a_gas));
 }
 
-std::uint64_t sandbox::look_up_price() const {
-  return reading_ ? 0 : above(load_.nodes, vm_prices.free_entries, vm_prices.entries_a_gas);
-}
+std::uint64_t sandbox::look_up_price() const { return reading_ ? 0 : collision_surcharge(); }
 
 void sandbox::hold_outside(lua_State* lua, std::size_t size) {
   held_bytes_ += size;
@@ -190,13 +213,30 @@ void sandbox::hold_outside(lua_State* lua, std::size_t size) {
 std::uint64_t sandbox::price_of_period() {
   const auto moved = moved_bytes_ / vm_prices.moved_bytes_a_gas;
   moved_bytes_ %= vm_prices.moved_bytes_a_gas;
-  return instructions_between_counts * surcharge() + moved;
+  measure_newest_text();
+  return instructions_between_counts * surcharge() + moved + std::exchange(deferred_gas_, 0);
+}
+
+std::uint64_t sandbox::load_gas() {
+  return spent_ + load_surcharges_ + price_of_period()
+         + vm_prices.load_allocation * allocations_;
+}
+
+// An error is a C++ exception, whose time grows with the depth of the C stack. Lua limits that.
+int sandbox::charge_unwinding(lua_State* lua) {
+  constexpr int max_c_calls = 200;
+  lua_Debug unused;
+  int depth = 1;
+  while (depth < max_c_calls && lua_getstack(lua, depth, &unused) != 0)
+    depth *= 2;
+  of(lua).deferred_gas_ += vm_prices.unwound_call * depth;
+  return 1;
 }
 
 void sandbox::on_hook(lua_State* lua, lua_Debug*) {
   auto& box = of(lua);
   auto gas = instructions_between_counts * vm_prices.instruction;
-  if (!box.reading_) gas += box.price_of_period();
+  (box.reading_ ? box.load_surcharges_ : gas) += box.price_of_period();
   box.spend(lua, gas);
 }
 
@@ -317,7 +357,7 @@ int sandbox::on_error(lua_State* lua) {
     box.error_line_ = at.currentline;
     break;
   }
-  return 1;
+  return charge_unwinding(lua);
 }
 
 sandbox::run_end sandbox::run_sealed(std::uint64_t gas,
@@ -330,7 +370,7 @@ sandbox::run_end sandbox::run_sealed(std::uint64_t gas,
   error_line_ = 0;
   load_ = saved_load_;
   zero_bytes_ = false;
-  moved_bytes_ = 0;
+  moved_bytes_ = deferred_gas_ = 0;
   lua_pushcfunction(lua_, &on_error);
   lua_pushcfunction(lua_, &call_body);
   lua_pushlightuserdata(lua_, const_cast<std::function<void(lua_State*)>*>(&body));
@@ -350,7 +390,7 @@ sandbox::run_end sandbox::run_sealed(std::uint64_t gas,
   end.stopped = stop_;
   if (stop_ == stop_reason::refusal) end.why = std::move(refusal_);
   // The last period is incomplete, but its surcharge is charged in full.
-  end.spent = spent_ + price_of_period();
+  end.spent = spent_ + price_of_period() + (ended == LUA_OK ? 0 : vm_prices.caught_error);
   memory_.restore();
   held_bytes_ = saved_held_bytes_;
   stack_ = saved_stack_;

@@ -68,6 +68,8 @@ public:
   [[noreturn]] void stop(lua_State* lua, refusal why);
   stop_reason stopped() const { return stop_; }
   void note_memory_error();
+  /// A message handler for lua_pcall. It charges for unwinding the stack.
+  static int charge_unwinding(lua_State* lua);
   /// Charges for Lua's iteration over a table, which also visits empty slots.
   void spend_walk(lua_State* lua);
   /// The surcharge for a table lookup by the library: in a large table all keys may collide.
@@ -83,6 +85,8 @@ public:
   const void* decimal_metatable = nullptr; ///< identifies userdata that is a decimal
 
   bool reading() const { return reading_; }
+  /// The gas of loading the file so far, with all surcharges.
+  std::uint64_t load_gas();
   std::size_t saved_bytes() const { return memory_.saved_bytes(); }
 
 private:
@@ -93,6 +97,8 @@ private:
   void note_stack();
   void measure_new(int tag, const void* piece, std::size_t size);
   void measure_saved();
+  void measure_newest_text();
+  std::uint64_t collision_surcharge() const;
   std::uint64_t surcharge() const;
   std::uint64_t price_of_period();
   static int call_body(lua_State* lua);
@@ -116,10 +122,13 @@ private:
   std::size_t latest_size_ = 0;
   /// Makes single instructions more expensive, see vm_gas.hpp.
   struct load {
-    std::size_t text_bytes = 0, nodes = 0, entries = 0, texts = 0, stack_bytes = 0;
+    std::size_t text_bytes = 0, nodes = 0, entries = 0, collisions = 0, stack_bytes = 0;
   };
   load load_, saved_load_;
   std::uint64_t moved_bytes_ = 0;
+  std::uint64_t deferred_gas_ = 0;    ///< charged at the end of the period
+  const void* newest_text_ = nullptr; ///< a string whose collisions are not counted yet
+  std::uint64_t load_surcharges_ = 0; ///< they do not count towards parse_limits::steps
   std::unordered_map<const void*, std::size_t> texts_read_, nodes_read_; ///< while loading
   bool reading_ = true;
   bool zero_bytes_ = false; ///< see note_zero_byte

@@ -68,6 +68,9 @@ target_compile_definitions(unit_program_differential PRIVATE
 
 tallymesh_test(unit_lifecycle LABEL unit SANITIZE LINK tallymesh_contracts SOURCES contracts/contract_lifecycle_test.cpp)
 
+# Not with sanitizers, because it measures time.
+tallymesh_test(unit_prices LABEL unit TIMEOUT_S 300 LINK tallymesh_machines SOURCES contracts/prices_test.cpp)
+
 foreach(test unit_contracts unit_program unit_settlement)
   tallymesh_link_first(${test} messages contracts)
 endforeach()

@@ -2,6 +2,7 @@
 
 #include "contracts/lua/library.hpp"
 #include "contracts/lua/sandbox.hpp"
+#include "contracts/lua/vm_gas.hpp"
 #include "contracts/rows/dates.hpp"
 #include "messages/value.hpp"
 
@@ -191,6 +192,7 @@ static int make_datetime_value(lua_State* lua) {
   const auto ms = whole_argument(lua, 1);
   if (ms < min_datetime_ms || ms > max_datetime_ms)
     raise(lua, "datetime takes milliseconds since 1970, and only times of the years 1 to 9999");
+  sandbox::of(lua).spend(lua, 2 * vm_prices.formatted);
   const auto text = datetime_text(ms);
   lua_pushlstring(lua, text.data(), text.size());
   return 1;

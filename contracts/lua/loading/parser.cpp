@@ -3,6 +3,7 @@
 #include "contracts/lua/loading/constructors.hpp"
 #include "contracts/lua/loading/reading.hpp"
 #include "contracts/lua/sandbox.hpp"
+#include "contracts/lua/vm_gas.hpp"
 #include "contracts/model/contract.hpp"
 #include "contracts/rows/dates.hpp"
 #include "messages/base/unicode.hpp"
@@ -583,8 +584,8 @@ static std::optional<std::size_t> find_zero_byte(std::string_view source) {
   return std::nullopt;
 }
 
-static result<void> check_source(std::string_view source, const std::string& file_name,
-                                 const parse_limits& limits) {
+result<void> check_source(std::string_view source, const std::string& file_name,
+                          const parse_limits& limits) {
   if (source.size() > limits.source_bytes)
     return make_error(errc::too_large, file_name + ": a contract file has at most "
                                            + std::to_string(limits.source_bytes / 1024)
@@ -665,6 +666,37 @@ result<contract> parse(std::string_view source, std::string_view file_name,
   sandbox box(limits);
   made_types types;
   return read_file(box, types, source, shown_file_name(file_name), limits, options, {});
+}
+
+result<contract> parse_metered(std::string_view source, std::uint64_t& gas) {
+  sandbox box({});
+  made_types types;
+  auto declared = read_file(box, types, source, "contract", {}, {}, {});
+  const auto jumps = count_jump_words(source);
+  const auto declarations = types.all.size() + (declared ? count_declarations(*declared) : 0);
+  gas = vm_prices.load + vm_prices.source_byte * source.size() + jumps * jumps + box.load_gas()
+        + vm_prices.declaration * declarations;
+  return declared;
+}
+
+std::size_t count_declarations(const contract& declared) {
+  std::size_t count = declared.tables.size() + declared.actions.size();
+  const auto add_fields = [&](const std::vector<field>& fields) {
+    for (const auto& each : fields)
+      count += 1 + each.choices.size();
+  };
+  for (const auto& table : declared.tables) {
+    add_fields(table.fields);
+    count += table.readers.size() + table.storers.size() + table.deleters.size()
+             + table.erasers.size() + table.distributors.size();
+    for (const auto& [field, grantees] : table.hidden)
+      count += grantees.size();
+  }
+  for (const auto& action : declared.actions) {
+    add_fields(action.params);
+    count += action.may.size();
+  }
+  return count;
 }
 
 } // namespace tallymesh::contracts

@@ -288,6 +288,25 @@ BOOST_AUTO_TEST_CASE(candidates_are_verified_one_at_a_time) {
   BOOST_TEST(node.verified == 2);
 }
 
+BOOST_AUTO_TEST_CASE(proposing_nodes_take_turns) {
+  const temporary_directory home;
+  process node(home / "verifying");
+  const candidates::waiting first{"a", "source", "admin@east"},
+      second{"b", "source", "clerk@east"}, other{"c", "source", "admin@hq"};
+  BOOST_TEST(node.verdicts_on({first, second, other}) == "a good");
+  BOOST_TEST(node.verdicts_on({second, other}) == "c good");
+}
+
+BOOST_AUTO_TEST_CASE(a_source_must_declare_the_proposed_name) {
+  const idle_node here;
+  const auto found =
+      verify(jobs(""), "clerk@hq",
+             {here.executor, *here.ledger, *here.batches, [](const error&) { std::abort(); }},
+             contracts::proposed_version{"other", 1});
+  BOOST_TEST(!found.good);
+  BOOST_TEST(found.text(200).find("proposed as other version 1") != std::string::npos);
+}
+
 BOOST_AUTO_TEST_CASE(the_tests_of_a_candidate_share_one_gas_budget) {
   const auto source =
       jobs("a = " + expensive_test + ", b = " + expensive_test + ", c = " + expensive_test);
@@ -332,8 +351,8 @@ BOOST_AUTO_TEST_CASE(the_memory_for_the_rows_of_a_test_is_limited) {
 }
 
 BOOST_AUTO_TEST_CASE(a_test_cannot_propose_contracts) {
-  const auto source =
-      jobs(R"(a = function(t) t.call("mesh", "propose", { source = "x" }) end)");
+  const auto source = jobs(
+      R"(a = function(t) t.call("mesh", "propose", { contract = "x", version = 1, source = "x" }) end)");
   auto gas_left = std::uint64_t{100'000'000};
   const auto ended =
       contracts::test_runner::make(source, "jobs.lua").value()->run("a", gas_left);

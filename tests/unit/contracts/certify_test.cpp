@@ -10,12 +10,16 @@ using namespace settlement_test;
 namespace {
 
 struct certifying : mesh_in_memory {
-  std::uint8_t next_id = 0;
+  std::uint16_t next_id = 0;
 
+  operation_id last_id() const {
+    return {{static_cast<std::uint8_t>(next_id), static_cast<std::uint8_t>(next_id >> 8)}};
+  }
   refusal certify(std::string_view node, std::string_view table, std::int64_t at = 0,
-                  std::string_view caller = {}) {
-    auto as = facts(node, "clerk", caller);
-    as.operation.raw[0] = ++next_id;
+                  std::string_view caller = {}, std::string_view account = "clerk") {
+    auto as = facts(node, account, caller);
+    ++next_id;
+    as.operation = last_id();
     return run(as, [&](transaction& tx) {
       auto given = make_row({{"table", std::string(table)}, {"salt", bytes(32, 5)}});
       if (at > 0) put(given, "height", n(at));
@@ -23,10 +27,8 @@ struct certifying : mesh_in_memory {
     });
   }
   outcome attest(std::string_view node, std::string_view account = "node") {
-    operation_id id;
-    id.raw[0] = next_id;
     return act("reconciliation", node, "attest",
-               {{"id", id.hex()},
+               {{"id", last_id().hex()},
                 {"records", n(1)},
                 {"content", bytes(32)},
                 {"signature", bytes(64)}},
@@ -71,6 +73,16 @@ BOOST_AUTO_TEST_CASE(an_account_orders_again_when_a_quorum_has_signed_or_an_hour
   BOOST_TEST(certify("hq", "shop.orders").detail == "busy");
   time_ms += reconciliation::longest_order_ms + 1;
   BOOST_TEST(certify("hq", "shop.orders").why == outcome::done);
+}
+
+BOOST_AUTO_TEST_CASE(all_accounts_of_a_node_share_a_limit_and_administrators_have_a_reserve) {
+  for (std::size_t i = 0; i < reconciliation::max_orders_per_hour; ++i)
+    BOOST_TEST(certify("desk", "*.*", 0, {}, "user" + std::to_string(i)).why == outcome::done);
+  BOOST_TEST(certify("desk", "*.*", 0, {}, "guest").detail == "too_often");
+  BOOST_TEST(certify("desk", "*.*").why == outcome::done);
+  BOOST_TEST(certify("hq", "*.*", 0, {}, "guest").why == outcome::done);
+  time_ms += 3'600'000;
+  BOOST_TEST(certify("desk", "*.*", 0, {}, "guest").why == outcome::done);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -366,11 +366,11 @@ BOOST_AUTO_TEST_CASE(a_run_pays_for_restoring_the_state_after_it) {
 
 BOOST_AUTO_TEST_CASE(every_lookup_in_a_large_table_costs_gas) {
   // One call has few instructions, but looks up 199 entries. Each lookup could collide with all
-  // other entries of the 8192 slots.
-  constexpr std::uint64_t calls = 10, entries = 199, gas_per_lookup = (8192 - 128) / 8;
+  // other entries of the 2048 slots.
+  constexpr std::uint64_t calls = 10, entries = 199, gas_per_lookup = (2048 - 32) / 2;
   for (const std::string look_up : {"table.unpack(t, 1, 199)", "table.concat(t, '', 1, 199)"}) {
     const auto gas_with = [&](std::uint64_t count) {
-      return gas_of("local t = {} for i = 1, 199 do t[i] = 1 end for i = 1, 5000 do t['k' .. "
+      return gas_of("local t = {} for i = 1, 199 do t[i] = 1 end for i = 1, 1500 do t['k' .. "
                     "i] = 1 end for i = 1, "
                     + std::to_string(count) + " do " + look_up + " end");
     };

@@ -319,7 +319,11 @@ BOOST_AUTO_TEST_CASE(only_contracts_in_force_are_kept_compiled) {
   call("orders", "who");
   const auto before = runs.held();
   const auto decide = [&](const std::string& source) {
-    const auto asked = call("mesh", "propose", map_of({{"source", source}}));
+    const auto declared = contracts::parse(source, "proposed.lua").value();
+    const auto asked = call("mesh", "propose",
+                            map_of({{"contract", declared.name},
+                                    {"source", source},
+                                    {"version", std::int64_t{declared.version}}}));
     BOOST_TEST(outcome_text(asked) == "done");
     const auto id = asked.id.hex();
     const auto verdict = [&] {

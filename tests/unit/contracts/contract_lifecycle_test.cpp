@@ -104,10 +104,20 @@ struct mesh_fixture {
                == "done");
   }
 
+  /// Proposes `source` with the name and version that it declares.
+  std::string offer(std::string_view node, const std::string& source,
+                    std::string_view account = "clerk") {
+    const auto declared = parse(source, "offered.lua");
+    return act(node, "propose",
+               {{"contract", declared ? declared->name : "shop"},
+                {"version", std::int64_t{declared ? declared->version : 2}},
+                {"source", source}},
+               account);
+  }
   /// Proposes `source` and returns the id of the proposal.
   std::string propose(const std::string& source, std::string_view node = "coop",
                       std::string_view account = "clerk") {
-    BOOST_TEST(act(node, "propose", {{"source", source}}, account) == "done");
+    BOOST_TEST(offer(node, source, account) == "done");
     return last_id();
   }
   std::string last_id() const {
@@ -187,7 +197,7 @@ BOOST_AUTO_TEST_CASE(a_proposal_cannot_replace_another_one_with_the_same_operati
   const auto proposal = propose(second);
   all_good(proposal);
   operations = 0; // `propose` had the first id
-  BOOST_TEST(act("east", "propose", {{"source", narrow}}) == "not_unique");
+  BOOST_TEST(offer("east", narrow) == "not_unique");
   BOOST_TEST((*find(row("mesh.proposals", {proposal}), "digest") == digest_of(second)));
 }
 
@@ -221,7 +231,7 @@ BOOST_AUTO_TEST_CASE(every_node_can_send_one_verdict_even_after_the_decision) {
 }
 
 BOOST_AUTO_TEST_CASE(by_default_only_administrators_propose_and_vote) {
-  BOOST_TEST(act("hq", "propose", {{"source", "return {"}}, "guest") == "forbidden");
+  BOOST_TEST(offer("hq", "return {", "guest") == "forbidden");
   for (const auto* action :
        {"roll_back", "propose_freeze", "propose_unfreeze", "propose_rules"})
     BOOST_TEST(act("hq", action, {{"contract", "shop"}}, "guest") == "forbidden");
@@ -247,8 +257,31 @@ BOOST_AUTO_TEST_CASE(a_rule_lets_an_account_propose_only_its_contract) {
   all_approve(last_id());
   auto source = first;
   propose(source.replace(source.find("shop"), 4, "parts"), "hq", "guest");
-  BOOST_TEST(act("hq", "propose", {{"source", second}}, "guest") == "forbidden");
-  BOOST_TEST(act("coop", "propose", {{"source", "return {"}}, "guest") == "forbidden");
+  BOOST_TEST(offer("hq", second, "guest") == "forbidden");
+  BOOST_TEST(offer("coop", "return {", "guest") == "forbidden");
+}
+
+BOOST_AUTO_TEST_CASE(a_source_is_activated_only_with_the_proposed_name_and_version) {
+  for (const auto& [name, number] : {std::pair{"parts", 2}, {"shop", 3}}) {
+    BOOST_TEST(act("hq", "propose",
+                   {{"contract", name}, {"version", std::int64_t{number}}, {"source", second}})
+               == "done");
+    const auto proposal = last_id();
+    all_good(proposal);
+    all_approve(proposal);
+    BOOST_TEST(state(proposal) == "refused other_contract");
+    BOOST_TEST(version() == 1u);
+  }
+}
+
+BOOST_AUTO_TEST_CASE(withdrawn_proposals_count_towards_the_limit_of_an_hour) {
+  for (std::size_t i = 0; i < lifecycle::max_proposals_per_hour; ++i)
+    BOOST_TEST(act("hq", "withdraw", {{"proposal", propose(second, "hq")}}) == "done");
+  BOOST_TEST(offer("hq", second, "second") == "too_often");
+  BOOST_TEST(act("hq", "propose_freeze", {{"contract", "shop"}}) == "done");
+  propose(second, "coop");
+  time_ms += 3'600'000;
+  propose(second, "hq");
 }
 
 BOOST_AUTO_TEST_CASE(a_contract_cannot_vote_for_the_account_that_calls_it) {
@@ -274,7 +307,7 @@ BOOST_AUTO_TEST_CASE(open_proposals_are_limited_per_account_and_per_node) {
     for (std::size_t i = 0; i < lifecycle::max_open_of_account; ++i)
       propose(parts(made++), "hq", account);
   BOOST_TEST(made == lifecycle::max_open_of_node);
-  BOOST_TEST(act("hq", "propose", {{"source", parts(99)}}, "fourth") == "too_many_open");
+  BOOST_TEST(offer("hq", parts(99), "fourth") == "too_many_open");
   propose(parts(99), "coop"); // other nodes are not affected
   time_ms += (lifecycle::proposal_days + 1) * 86'400'000;
   propose(parts(98), "hq", "fourth");
@@ -482,13 +515,12 @@ BOOST_AUTO_TEST_CASE(a_node_has_one_vote_and_may_change_it_while_the_proposal_is
 }
 
 BOOST_AUTO_TEST_CASE(a_source_that_is_not_a_next_version_cannot_be_proposed) {
-  BOOST_TEST(act("hq", "propose", {{"source", "return {"}}) == "not_parsed");
-  BOOST_TEST(act("hq", "propose", {{"source", first}}) == "same_source");
-  BOOST_TEST(act("hq", "propose", {{"source", shop(1, "amount = bool")}}) == "old_version");
-  BOOST_TEST(act("hq", "propose", {{"source", "return { contract = \"mesh\" }"}})
-             == "not_parsed");
+  BOOST_TEST(offer("hq", "--\rreturn {") == "not_parsed");
+  BOOST_TEST(offer("hq", first) == "same_source");
+  BOOST_TEST(offer("hq", shop(1, "amount = bool")) == "old_version");
+  BOOST_TEST(act("hq", "propose", {{"contract", "mesh"}, {"source", second}}) == "not_parsed");
   propose(second);
-  BOOST_TEST(act("coop", "propose", {{"source", narrow}}) == "already_open");
+  BOOST_TEST(offer("coop", narrow) == "already_open");
 }
 
 BOOST_AUTO_TEST_CASE(a_new_contract_can_be_proposed_too) {
@@ -584,7 +616,7 @@ BOOST_AUTO_TEST_CASE(the_rules_for_proposals_are_changed_by_a_proposal) {
   operation_id proposal;
   proposal.raw[0] = operations;
   all_approve(proposal.hex());
-  BOOST_TEST(act("east", "propose", {{"source", second}}) == "forbidden");
+  BOOST_TEST(offer("east", second) == "forbidden");
   const auto next = propose(second, "coop");
   BOOST_TEST(verdict("east", next, true) == "done");
   BOOST_TEST(verdict("west", next, true) == "done");

@@ -544,7 +544,7 @@ BOOST_AUTO_TEST_CASE(the_digest_of_the_gas_table_is_fixed) {
   // then update the digest here and in configs/examples.
 #ifdef __x86_64__
   BOOST_TEST(vm_digest().hex()
-             == "1e8a2a87089a4df895b1c9aa6853b541437ef42f12f4d3e6c9b01b99c25b254b");
+             == "03d0845015afccc6f9e78afb2a48594ee9166f83e41a18d2639b0dfcd02b7a04");
 #endif
 }
 

@@ -331,7 +331,10 @@ BOOST_AUTO_TEST_CASE(s20_two_of_four_voters_change_neither_members_nor_contracts
   BOOST_TEST((mesh().nodes[c].link_key == before.voters[c].link_key));
   BOOST_TEST(mesh().nodes[d].address.empty());
 
-  BOOST_TEST_REQUIRE(act(a, "propose", {{"source", R"(return { contract = "coup", version = 1,
+  BOOST_TEST_REQUIRE(act(a, "propose",
+                         {{"contract", "coup"},
+                          {"version", std::int64_t{1}},
+                          {"source", R"(return { contract = "coup", version = 1,
     tables = { items = { key = {"id"}, fields = { id = text{max=8} }, read = {"anyone"} } } })"}})
                      == "done");
   const auto proposal = *find(rows("mesh.proposals").at(0), "id");

@@ -209,6 +209,10 @@ private:
     if (text_at(receipt, "detail") == "busy")
       return make_error(errc::overloaded,
                         "the nodes are still working on this account's last order");
+    if (text_at(receipt, "detail") == "too_often")
+      return make_error(errc::conflict,
+                        "this node has ordered too many comparisons and certificates within an "
+                        "hour; try again later, or as an administrator");
     return make_error(errc::conflict, "the order was refused: " + reason_of(receipt));
   }
 

@@ -25,6 +25,7 @@ std::string_view meaning_of(std::string_view code) {
                        "`tally contract status`"},
       {"unknown_party", "there is no such node or account"},
       {"too_many_open", "you or your node have too many open proposals; withdraw one"},
+      {"too_often", "your node has made too many proposals within an hour; try again later"},
       {"bad_threshold", "the number must be higher than the number of nodes that may be "
                         "faulty, and not higher than the number of nodes that can approve"},
       {"not_open", "the proposal has already been decided, withdrawn or expired"},
@@ -74,7 +75,8 @@ exit_code run_propose(const contract_options& options, const invocation& args) {
   if (!source) return report(source.error());
   const auto checked = check_contract(*source, options.file);
   if (!checked) return report_file(checked.error());
-  return act(options, args, "propose", {{"source", *source}},
+  return act(options, args, "propose",
+             {{"contract", checked->name}, {"version", checked->version}, {"source", *source}},
              "proposed " + checked->name + " version " + std::to_string(checked->version));
 }
 

@@ -85,6 +85,7 @@ std::string outcome_text(const json::value& x) {
       {"outdated", "another version came into force in the meantime; propose it again"},
       {"same_state", "the contract was already in this state"},
       {"not_parsed", "the source is not a valid contract"},
+      {"other_contract", "the source declares another name or version than the proposal"},
       {"built_in", "a built-in contract has this name"},
       {"cannot_run", "the code cannot run"},
       {"closed_rows", "settled rows would become changeable"},
