@@ -1115,7 +1115,7 @@ bool machine::must_close(const parent_choice& choice) const {
 /// The clocks differ, so the wait ends at the earlier of two times: by the time of the block,
 /// and from now.
 void machine::plan_resume() {
-  if (!resume_after_ms_) return;
+  if (!resume_after_ms_ || settings_.retired) return;
   const auto age_ms =
       std::max<std::int64_t>(now_.wall_ms - executed_.block->content.time_ms, 0);
   resume_ms_ = now_.monotonic_ms + *std::exchange(resume_after_ms_, std::nullopt) - age_ms;

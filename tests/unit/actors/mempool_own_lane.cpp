@@ -143,8 +143,10 @@ BOOST_AUTO_TEST_CASE(an_operation_that_cannot_fit_a_batch_is_too_large) {
 }
 
 BOOST_AUTO_TEST_CASE(the_largest_batch_opens_at_its_receiver) {
-  subject node(4, 0,
-               [](settings& x) { x.batch_bytes = 16 << 20, x.lane_operations = 100'000; });
+  subject node(4, 0, [](settings& x) {
+    x.batch_bytes = x.window_bytes = 16 << 20;
+    x.lane_operations = x.window_weight = 100'000;
+  });
   std::vector<operation> many;
   for (std::uint32_t i = 0; i < 20'000; ++i)
     many.push_back(operation_of(i, 20));

@@ -194,11 +194,12 @@ BOOST_AUTO_TEST_CASE(an_account_beyond_its_limit_must_wait) {
 BOOST_AUTO_TEST_CASE(an_account_with_a_backlog_does_not_fill_the_lane) {
   subject node(4);
   learn(node, with_backlog(0, 1000));
-  node.submit(many(0, 1100));
+  node.submit(many(0, 1000));
   node.submit(many(2000, 5, "colleague"));
   node.wait(100);
-  BOOST_TEST(batched(node, "clerk") <= 24u);
+  BOOST_TEST(batched(node, "clerk") == 24u);
   BOOST_TEST(batched(node, "colleague") == 5u);
+  node.submit(many(1000, 48));
   BOOST_TEST((verdict_on(node, operation_of(5000)) == admission::deferred));
 
   learn(node, usage_of(0, 0));

@@ -197,10 +197,10 @@ BOOST_AUTO_TEST_CASE(s33_a_colleague_of_a_heavy_user_waits_for_one_operation_at_
   std::vector<operation> own;
   for (int i = 0; i < 20; ++i)
     own.push_back(mesh.spin(1, medium));
-  BOOST_TEST_REQUIRE(!has_done(mesh.run({{0, own}}), own.front()));
   const auto start_ms = mesh.time_ms;
-  for (auto block = mesh.resume(); !has_done(block, own.back()); block = mesh.resume())
+  for (auto block = mesh.run({{0, own}}); !has_done(block, own.back()); block = mesh.resume())
     BOOST_TEST_REQUIRE(mesh.time_ms - start_ms < 500);
+  BOOST_TEST(mesh.ids.size() <= own.size() + 3);
 }
 
 BOOST_AUTO_TEST_CASE(s33_operations_are_executed_while_a_leader_has_stopped_block_time) {
