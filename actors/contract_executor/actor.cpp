@@ -66,8 +66,8 @@ struct actor_state {
   digest execution;
   std::vector<lane_tip> cut;
   contracts::engine runs;
-  shares::scheduler scheduler;
-  contracts::contract_set_ptr rules; ///< in force after the last block executed
+  std::optional<shares::scheduler> scheduler; ///< none: not read from the ledger yet
+  contracts::contract_set_ptr rules;          ///< in force after the last block executed
 
   // A block with erased arguments: its result is fetched from peers, and stored before the next
   // block is executed.
@@ -127,13 +127,15 @@ void begin_epoch(actor_state& state) {
   state.fetch.emplace((state.epoch->newest.voters.size() - 1) / 3 + 1);
 }
 
-/// All executed blocks must be stored.
-void load_scheduler(actor_state& state) {
+/// Reads it when it is first needed, and after a fetched block. Then all blocks are stored.
+shares::scheduler& scheduler_of(actor_state& state) {
   const auto& context = *state.context;
-  state.scheduler = {node::value_or_end(context.ledger->usage(), "ledger"),
-                     [&](const lane_tip& tip) {
-                       return node::value_or_end(context.batches->get(tip), "batch store");
-                     }};
+  if (!state.scheduler)
+    state.scheduler.emplace(
+        node::value_or_end(context.ledger->usage(), "ledger"), [&](const lane_tip& tip) {
+          return node::value_or_end(context.batches->get(tip), "batch store");
+        });
+  return *state.scheduler;
 }
 
 void begin(actor_state& state) {
@@ -144,7 +146,6 @@ void begin(actor_state& state) {
   state.execution = head.execution;
   state.cut = std::move(head.full_cut);
   begin_epoch(state);
-  load_scheduler(state);
   state.hides_rows = node::value_or_end(ledger.hides_rows(), "ledger");
   state.rules =
       node::value_or_end(contracts::rules_in_force(state.context->executor.base(),
@@ -200,7 +201,7 @@ void execute(self_ptr self, const std::vector<batch_ptr>& batches) {
                     state.runs,
                     state.rules,
                     nullptr,
-                    &state.scheduler};
+                    &*state.scheduler};
     try {
       made = state.context->executor.execute(*final_block.block, batches, state.execution, on);
     } catch (...) {
@@ -222,10 +223,6 @@ void execute(self_ptr self, const std::vector<batch_ptr>& batches) {
 /// known.
 bool can_execute(const actor_state& state, const std::vector<batch_ptr>& batches) {
   if (state.fetched_unstored || state.hides_rows) return false;
-  if (state.scheduler.any_erased([&](const shares::deferred_operation& each) {
-        return !was_executed(state, each.author, each.what.id);
-      }))
-    return false;
   return std::all_of(batches.begin(), batches.end(), [&](const batch_ptr& each) {
     const auto& operations = each->content.operations;
     return each->erased == 0
@@ -273,6 +270,7 @@ void take_over(self_ptr self, execution x) {
     state.context->in_force.change(x.height, state.rules);
   }
   state.fetched_unstored = true;
+  state.scheduler.reset();
   commit_block(self, std::move(final_block), std::move(x), std::move(indexes));
 }
 
@@ -281,7 +279,7 @@ bool execute_next(self_ptr self) {
   auto& state = self->state;
   const auto& next = state.waiting.front();
   const auto batches = gather(state, next);
-  if (can_execute(state, batches)) {
+  if (can_execute(state, batches) && !scheduler_of(state).has_erased()) {
     execute(self, batches);
     return true;
   }
@@ -304,7 +302,6 @@ void learn_stored(self_ptr self, block_height height) {
   state.stored = height;
   if (state.fetched_unstored && state.stored == state.height) {
     state.fetched_unstored = false;
-    load_scheduler(state);
     state.hides_rows = node::value_or_end(state.context->ledger->hides_rows(), "ledger");
   }
   execute_waiting(self);

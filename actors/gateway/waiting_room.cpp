@@ -29,6 +29,9 @@ static refusal refusal_of(admission why, const operation_id& id) {
                      "earlier operations of this account still wait for their "
                      "share of execution; try again later");
   case admission::over_budget:
+    return refuse_as(errc::overloaded, "the node has used the bytes that it may add in a day; "
+                                       "try again later, or see `tally usage`");
+  case admission::over_share:
     return refuse_as(errc::overloaded,
                      "this account has used its share of the bytes that its node may add in a "
                      "day; try again later, or see `tally usage`");

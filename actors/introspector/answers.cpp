@@ -461,6 +461,29 @@ result<bool> find_in_batches(const node::context& context, const storage::ledger
   return false;
 }
 
+/// S33.
+result<bool> find_deferred(const node::context& context, const operation_id& id,
+                           value_map& out) {
+  constexpr std::size_t max_bytes = 16 << 20;
+  std::size_t read_bytes = 0;
+  TALLYMESH_TRY(const auto usage, context.ledger->usage());
+  for (const auto& node : usage)
+    for (const auto& each : node.backlog) {
+      if (read_bytes > max_bytes) {
+        put(out, "unsure", "too many operations are deferred to search them");
+        return false;
+      }
+      TALLYMESH_TRY(const auto batch, context.batches->get(each.tip));
+      read_bytes += batch->body.size();
+      const auto& operations = batch->content.operations;
+      const auto found = std::ranges::find(operations, id, &operation::id);
+      if (!each.contains(found - operations.begin())) continue;
+      put(out, "where", "deferred");
+      return true;
+    }
+  return false;
+}
+
 } // namespace
 
 result<value_map> find_operation(const node::context& context, const operation_id& id) {
@@ -472,7 +495,8 @@ result<value_map> find_operation(const node::context& context, const operation_i
     add_receipt(out, found.front(), static_cast<std::int64_t>(head->height));
     return out;
   }
-  TALLYMESH_CHECK(find_in_batches(context, *head, id, out));
+  TALLYMESH_TRY(const bool is_in_batch, find_in_batches(context, *head, id, out));
+  if (!is_in_batch) TALLYMESH_CHECK(find_deferred(context, id, out));
   return out;
 }
 

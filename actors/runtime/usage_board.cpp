@@ -39,7 +39,8 @@ std::vector<usage_report> usage_board::report(const contracts::mesh_facts& mesh,
     if (mesh.nodes[number].role == contracts::node_role::retired) continue;
     const auto found = nodes_.find(number);
     const auto& node = found == nodes_.end() ? unused : found->second;
-    const shares::balance bytes(node.newest, mesh.bytes_per_day(number), now_ms);
+    const shares::balance bytes(
+        found == nodes_.end() ? node_usage{.node = number} : node.newest, mesh, now_ms);
     auto& out = all.emplace_back();
     out.node = mesh.nodes[number].name;
     out.budget_bytes = bytes.budget;

@@ -37,6 +37,9 @@ constexpr std::size_t max_execution_bytes = 192 * 1024 * 1024;
 constexpr std::size_t max_execution_part_bytes = 1024 * 1024;
 /// In one message. A value that is encoded in one byte takes 40 in memory.
 constexpr std::size_t max_decoded_values = 512 * 1024;
+/// How long an operation may stay valid, counted from the time of its block. A gateway allows a
+/// day by its own clock.
+constexpr std::int64_t max_validity_ms = 25 * 3'600'000;
 /// Name of a node, account, contract, table, action or field.
 constexpr std::size_t max_name_bytes = 64;
 

@@ -2,6 +2,8 @@
 // Replaces control characters in all text for terminals. Main thread only.
 #pragma once
 
+#include "messages/base/result.hpp"
+
 #include "messages/text/duration.hpp"
 
 #include <chrono>

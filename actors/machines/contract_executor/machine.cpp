@@ -64,7 +64,7 @@ public:
       prefetch_operations(std::span(operations).subspan(i + 1));
       const auto position = position_++;
       auto author = author_of(what, lane);
-      if (was_executed(author, what.id) || !is_authentic(what, author.home, lane)) continue;
+      if (is_known(author, what.id) || !is_authentic(what, author.home, lane)) continue;
       auto answer =
           blank_receipt(what, std::move(author), position, sealed.tip(), sealed.request_of(i));
       if (on_.scheduler == nullptr) {
@@ -86,12 +86,13 @@ public:
   /// S33.4.
   void run_deferred() {
     while (const auto* next = on_.scheduler->next()) {
-      auto answer =
-          blank_receipt(next->what, next->author, position_++, next->batch, next->request);
-      const bool is_new = !was_executed(next->author, next->what.id);
-      if (is_new && !run_metered(next->what, answer, shares::grant::full, 0)) return;
+      const auto what = decode<operation>(next->encoded);
+      TALLYMESH_INVARIANT(what.has_value()); // it was decoded as a part of its batch
+      auto answer = blank_receipt(*what, next->author, position_++, next->batch, next->request);
+      if (!run_metered(*what, answer, {contracts::default_operation_gas, next->is_reserved}, 0))
+        return;
       on_.scheduler->remove(*next, answer.gas);
-      if (is_new) keep(std::move(answer));
+      keep(std::move(answer));
     }
   }
 
@@ -108,8 +109,10 @@ public:
   }
 
 private:
-  bool was_executed(const account_id& author, const operation_id& id) const {
-    return seen_.contains(author, id) || on_.executed(author, id);
+  /// Executed or deferred.
+  bool is_known(const account_id& author, const operation_id& id) const {
+    return seen_.contains(author, id) || on_.executed(author, id)
+           || (on_.scheduler != nullptr && on_.scheduler->is_deferred(author, id));
   }
 
   receipt blank_receipt(const operation& what, account_id author, std::uint32_t position,
@@ -132,11 +135,10 @@ private:
   bool run_or_defer(const shares::ordered_operation& ordered, receipt& answer,
                     std::uint64_t size_bytes) {
     const auto granted = on_.scheduler->grant_for(answer.author, ordered.what());
-    if (granted != shares::grant::none
-        && run_metered(ordered.what(), answer, granted, size_bytes))
+    if (granted.gas > 0 && run_metered(ordered.what(), answer, granted, size_bytes))
       return true;
     on_.scheduler->charge_bytes(answer.author, size_bytes);
-    on_.scheduler->defer(answer.author, ordered);
+    on_.scheduler->defer(answer.author, ordered, granted.is_reserved);
     return false;
   }
 
@@ -144,12 +146,12 @@ private:
   /// block. Otherwise its author pays `size_bytes`, and what it has written.
   bool run_metered(const operation& what, receipt& answer, shares::grant granted,
                    std::uint64_t size_bytes) {
-    const bool is_full = granted == shares::grant::full;
     const auto bytes_before = on_.newer.change_bytes();
-    perform(what, answer, is_full ? contracts::default_operation_gas : shares::base_gas);
-    on_.scheduler->charge_gas(answer.author, what, answer.gas);
-    if ((answer.result == outcome::out_of_gas && !is_full)
-        || (answer.result == outcome::block_full && bytes_before > 0))
+    perform(what, answer, granted.gas);
+    on_.scheduler->charge_gas(answer.author, answer.gas, granted.is_reserved);
+    if ((answer.result == outcome::out_of_gas && granted.gas < contracts::default_operation_gas)
+        || (answer.result == outcome::block_full
+            && bytes_before > limits::max_block_change_bytes / 8))
       return false;
     on_.scheduler->charge_bytes(answer.author,
                                 size_bytes + shares::receipt_bytes
@@ -214,7 +216,7 @@ private:
   /// (contracts/README.md).
   checked<contracts::actor> admit(const operation& what, const receipt& answer) const {
     if (made_.time_ms > what.valid_until_ms) return refuse(outcome::expired, "");
-    if (what.valid_until_ms > made_.time_ms + most_validity_ms)
+    if (what.valid_until_ms > made_.time_ms + limits::max_validity_ms)
       return refuse(outcome::valid_too_long, "");
     const auto home = answer.author.home;
     const auto& mesh = in_force_->mesh();

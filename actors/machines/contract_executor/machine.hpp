@@ -20,10 +20,6 @@ struct genesis_facts {
   std::vector<contracts::contract_entry> contracts;
 };
 
-/// How long an operation may stay valid, counted from the time of its block. A gateway allows a
-/// day by its own clock.
-constexpr std::int64_t most_validity_ms = 25 * 3'600'000;
-
 /// Tables and contracts before the block.
 struct tables {
   contracts::overlay& newer;

@@ -11,7 +11,8 @@ enum class admission : std::uint8_t {
   conflict,    ///< another operation with this author and id is not final yet
   overloaded,  ///< the queue is full; the client can try again later
   deferred,    ///< many operations of the account wait for their turn (S33)
-  over_budget, ///< the node, or the account's share of it, has no bytes left (S34)
+  over_budget, ///< the account's node has no bytes left (S34)
+  over_share,  ///< the account has used its part of them
   over_limit,  ///< the account has reached a limit that its administrators have set
   too_large,
   erased,  ///< its arguments are missing, so nobody could execute it
@@ -22,7 +23,7 @@ enum class admission : std::uint8_t {
 /// The operation can be accepted later.
 constexpr bool is_temporary(admission x) {
   return x == admission::overloaded || x == admission::deferred || x == admission::over_budget
-         || x == admission::over_limit;
+         || x == admission::over_share || x == admission::over_limit;
 }
 
 } // namespace tallymesh::mempool

@@ -6,10 +6,11 @@ namespace tallymesh::mempool {
 
 namespace {
 
-/// While an account has deferred operations: how many may be deferred or in the lane, and how
-/// many may be queued behind them.
-constexpr std::size_t max_deferred_of_account = 1024, max_queued_behind_deferred = 1024;
-/// In the lane for each sender, while the backlog of the lane is large.
+/// While an account has deferred operations: how many may be deferred or in the lane, how large
+/// the deferred ones may be, and how many may be queued behind them.
+constexpr std::size_t max_deferred_of_account = 1024, max_deferred_bytes_of_account = 4 << 20,
+                      max_queued_behind_deferred = 1024;
+/// In the lane, for a sender that should get only its most urgent operations through.
 constexpr std::size_t few_operations = 8;
 
 } // namespace
@@ -29,37 +30,36 @@ void quotas::update(std::shared_ptr<const contracts::mesh_facts> mesh,
     }
     known = each;
     if (!is_new || each.node != self_) continue;
-    for (const auto& account : each.accounts) {
-      if (account.name.empty()) continue;
-      auto& used = meters_[{{account.name, self_}}];
-      used.bytes += account.bytes;
-      used.gas += account.gas;
-    }
+    for (const auto& account : each.accounts)
+      if (limits_of({account.name, self_}).gas_per_second)
+        gas_used_[account.name] += account.gas;
   }
+}
+
+void quotas::take_over(quotas&& old) {
+  gas_used_ = std::move(old.gas_used_);
+  foreign_bytes_ = std::move(old.foreign_bytes_);
+  wall_ms_ = old.wall_ms_;
 }
 
 void quotas::set_time(std::int64_t wall_ms) {
-  const double seconds = std::max<std::int64_t>(wall_ms - wall_ms_, 0) / 1000.0;
-  wall_ms_ = wall_ms;
-  if (seconds == 0 || meters_.empty()) return;
-  // One share of the refill stays free for a sender that has used nothing yet.
-  const auto share = balance_of(self_).budget / (meters_.size() + 1);
-  for (auto& [source, used] : meters_) {
-    const auto limits = limits_of(source);
-    used.bytes =
-        std::max(used.bytes - seconds / 86'400 * limits.bytes_per_day.value_or(share), 0.0);
-    used.gas =
-        limits.gas_per_second ? std::max(used.gas - seconds * *limits.gas_per_second, 0.0) : 0;
+  const double seconds = (wall_ms - std::exchange(wall_ms_, wall_ms)) / 1000.0;
+  if (seconds <= 0) return;
+  for (auto& [name, gas] : gas_used_) {
+    const auto limit = limits_of({name, self_}).gas_per_second;
+    gas = limit ? gas - seconds * *limit : 0;
   }
-  std::erase_if(meters_,
-                [](const auto& x) { return x.second.bytes == 0 && x.second.gas == 0; });
+  for (auto& [home, bytes] : foreign_bytes_)
+    bytes -= seconds / 86'400 * mesh_->bytes_per_day(self_) / (foreign_bytes_.size() + 1);
+  const auto is_drained = [](const auto& each) { return each.second <= 0; };
+  std::erase_if(gas_used_, is_drained);
+  std::erase_if(foreign_bytes_, is_drained);
 }
 
 shares::balance quotas::balance_of(node_index node) const {
-  static const node_usage unused;
   const auto at = usage_.find(node);
-  return {at == usage_.end() ? unused : at->second,
-          mesh_ ? mesh_->bytes_per_day(node) : contracts::default_bytes_per_day, wall_ms_};
+  if (at != usage_.end()) return {at->second, *mesh_, wall_ms_};
+  return {node_usage{.node = node}, *mesh_, wall_ms_};
 }
 
 quotas::backlog quotas::backlog_in(node_index lane) const {
@@ -67,63 +67,87 @@ quotas::backlog quotas::backlog_in(node_index lane) const {
   return at == backlogs_.end() ? backlog() : at->second;
 }
 
-/// With an empty name: of all accounts of the node.
-std::size_t quotas::deferred(const account_id& account) const {
+/// With an empty name: the deferred operations of all accounts of the node.
+account_usage quotas::usage_of(const account_id& account) const {
+  account_usage sum{.name = account.name};
   const auto at = usage_.find(account.home);
-  if (at == usage_.end() || at->second.backlog.empty()) return 0;
-  std::size_t count = 0;
-  for (const auto& each : at->second.accounts)
-    if (account.name.empty() || each.name == account.name) count += each.deferred;
-  return count;
+  if (at == usage_.end()) return sum;
+  for (const auto& each : at->second.accounts) {
+    if (account.name.empty()) {
+      sum.deferred += each.deferred;
+      sum.deferred_bytes += each.deferred_bytes;
+    } else if (each.name == account.name) {
+      return each;
+    }
+  }
+  return sum;
 }
 
-contracts::account_limits quotas::limits_of(const sender& source) const {
-  const auto& [name, home] = source.account;
-  const auto* found = mesh_ && !source.reserved ? mesh_->find_account(home, name) : nullptr;
+contracts::account_limits quotas::limits_of(const account_id& account) const {
+  const auto* found = mesh_->find_account(account.home, account.name);
   return found ? found->limits : contracts::account_limits();
 }
 
 quotas::room quotas::room_in(node_index lane) const {
-  const auto waiting = backlog_in(lane);
+  const auto own = usage_.find(lane);
   const auto bytes = balance_of(lane);
-  return {waiting.reaches(4)       ? 0
-          : waiting.operations > 0 ? batches_with_backlog
-                                   : SIZE_MAX,
+  return {backlog_in(lane).reaches(4)                           ? 0
+          : own != usage_.end() && !own->second.backlog.empty() ? batches_with_backlog
+                                                                : SIZE_MAX,
           bytes.budget_left() + bytes.reserve_left()};
 }
 
+bool quotas::is_reserved(const operation& what) const {
+  return !what.carried && what.home.value_or(self_) == self_
+         && shares::is_reserved(what, self_, *mesh_);
+}
+
+/// None of the checks depends on the size, so a small operation cannot pass a large one.
 admission quotas::admit(const sender& source, std::size_t size_bytes, const pending& before) {
-  const auto node = balance_of(self_);
-  const auto limits = limits_of(source);
-  auto& used = meters_[source];
-  // None of the checks depends on the size, so a small operation cannot pass a large one.
-  if (!node.allows(source.reserved)) return admission::over_budget;
-  if (limits.gas_per_second && used.gas > *limits.gas_per_second) return admission::over_limit;
-  // Without a limit, a sender must leave as much of the budget free as it has used.
-  const auto left = node.budget_left() + (source.reserved ? node.reserve_left() : 0);
-  if (used.bytes + before.bytes >= limits.bytes_per_day.value_or(left))
-    return limits.bytes_per_day ? admission::over_limit : admission::over_budget;
-  if (!source.reserved && before.queued >= max_queued_behind_deferred
-      && deferred(source.account) > 0)
+  const auto& [name, home] = source.account;
+  const auto own = balance_of(self_);
+  if (source.reserved)
+    return own.allows_reserved() ? admission::accepted : admission::over_budget;
+  if (own.budget_left() == 0) return admission::over_budget;
+  const auto used = usage_of(source.account);
+  if (used.deferred > 0 && before.queued >= max_queued_behind_deferred)
     return admission::deferred;
-  // For accounts of this node, `update` will bring the exact amount.
-  if (source.account.home != self_ || source.reserved)
-    used.bytes += size_bytes + shares::receipt_bytes;
+  if (!name.empty()) {
+    const auto payer = balance_of(home);
+    const auto limits = limits_of(source.account);
+    if (payer.budget_left() == 0) return admission::over_budget;
+    if (!payer.allows(used, before.bytes))
+      return limits.bytes_per_day ? admission::over_limit : admission::over_share;
+    if (const auto gas = gas_used_.find(name); home == self_ && limits.gas_per_second
+                                               && gas != gas_used_.end()
+                                               && gas->second > *limits.gas_per_second)
+      return admission::over_limit;
+  }
+  if (home == self_) return admission::accepted;
+  // This lane pays for what turns out to be invalid or repeated (S34.2).
+  auto& sent = foreign_bytes_[home];
+  if (sent >= own.budget_left()) return admission::over_share;
+  sent += size_bytes + shares::receipt_bytes;
   return admission::accepted;
 }
 
+/// Keeps the backlog of this lane below its limit, so that the node can always vote.
 std::size_t quotas::max_in_lane(const sender& source) const {
   if (source.reserved) return SIZE_MAX;
-  const bool is_carried = source.account.name.empty();
+  const auto& [name, home] = source.account;
   const auto lane = backlog_in(self_);
-  if (lane.reaches(3) || !balance_of(self_).allows(false)
-      || (is_carried && !balance_of(source.account.home).allows(false)))
+  const auto payer = balance_of(home);
+  const auto used = usage_of(source.account);
+  if (lane.reaches(3) || balance_of(self_).budget_left() == 0
+      || used.deferred_bytes >= max_deferred_bytes_of_account
+      || !(name.empty() ? payer.allows_reserved() : payer.allows(used)))
     return 0;
-  const auto allowed = lane.reaches(is_carried ? 1 : 2) ? few_operations : SIZE_MAX;
-  const auto waiting = deferred(source.account);
+  if (lane.reaches(home == self_ ? 2 : 1)) return used.deferred > 0 ? 0 : few_operations;
   // Another node limits each of its accounts itself.
-  const auto limit = (is_carried ? 4 : 1) * max_deferred_of_account;
-  return waiting == 0 ? allowed : std::min(allowed, limit - std::min(limit, waiting));
+  const auto limit = (name.empty() ? 4 : 1) * max_deferred_of_account;
+  const auto allowed =
+      used.deferred == 0 ? SIZE_MAX : limit - std::min<std::size_t>(limit, used.deferred);
+  return payer.budget_left() == 0 ? std::min(allowed, few_operations) : allowed;
 }
 
 } // namespace tallymesh::mempool

@@ -20,7 +20,7 @@ struct sender {
 class quotas {
 public:
   /// S32.2, for each lane. A deferred batch counts as `batch_weight` operations.
-  static constexpr std::size_t max_backlog_operations = 32'768, max_backlog_bytes = 64 << 20,
+  static constexpr std::size_t max_backlog_operations = 65'536, max_backlog_bytes = 64 << 20,
                                batch_weight = 32, batches_with_backlog = 2;
 
   explicit quotas(node_index self) : self_(self) {}
@@ -29,7 +29,7 @@ public:
   /// earlier process has seen.
   void update(std::shared_ptr<const contracts::mesh_facts> mesh,
               const std::vector<node_usage>& changed, bool is_new);
-  void take_over(quotas&& old) { meters_ = std::move(old.meters_), wall_ms_ = old.wall_ms_; }
+  void take_over(quotas&& old);
   /// Before the calls below.
   void set_time(std::int64_t wall_ms);
 
@@ -39,6 +39,8 @@ public:
   };
   room room_in(node_index lane) const;
 
+  /// Whether an operation of an own account may use the reserve.
+  bool is_reserved(const operation& what) const;
   /// Operations of a sender that are not final.
   struct pending {
     std::size_t bytes = 0;
@@ -58,21 +60,20 @@ private:
              || 4 * bytes >= quarters * max_backlog_bytes;
     }
   };
-  /// What a sender has used lately. Both amounts drain with time.
-  struct meter {
-    double bytes = 0, gas = 0;
-  };
 
   shares::balance balance_of(node_index node) const;
   backlog backlog_in(node_index lane) const;
-  std::size_t deferred(const account_id& account) const;
-  contracts::account_limits limits_of(const sender& source) const;
+  account_usage usage_of(const account_id& account) const;
+  contracts::account_limits limits_of(const account_id& account) const;
 
   node_index self_;
-  std::shared_ptr<const contracts::mesh_facts> mesh_; ///< null: default budgets
+  std::shared_ptr<const contracts::mesh_facts> mesh_ =
+      std::make_shared<contracts::mesh_facts>();
   std::map<node_index, node_usage> usage_;
   std::map<node_index, backlog> backlogs_; ///< by lane
-  std::map<sender, meter> meters_;
+  // Both drain with time.
+  std::map<std::string, double> gas_used_;     ///< by own accounts that have a limit
+  std::map<node_index, double> foreign_bytes_; ///< accepted for accounts of other nodes
   std::int64_t wall_ms_ = 0;
 };
 

@@ -84,9 +84,9 @@ admission submissions::admit(operation& x, unanswered* request, const amount& in
     return limits.admit(author->id, size, {used.bytes, author->queue.size()});
   };
   auto verdict = ask();
-  // S34.3: it passes the other operations of its account only if these have to wait.
-  if (shares::is_reserved(x)
-      && (verdict != admission::accepted || limits.max_in_lane(author->id) != SIZE_MAX)) {
+  // S34.4: it passes the other operations of its account only if these cannot go on.
+  if (limits.is_reserved(x)
+      && (verdict != admission::accepted || limits.max_in_lane(author->id) == 0)) {
     author = &account_of({author->id.account, true});
     verdict = ask();
   }

@@ -2,39 +2,56 @@
 // Pure functions; any thread.
 #pragma once
 
+#include "contracts/model/mesh_facts.hpp"
 #include "messages/usage.hpp"
 
 namespace tallymesh::shares {
 
 /// What a node can use beyond its budget, for the operations that `is_reserved` selects.
 constexpr std::uint64_t reserve_bytes = 16 << 20;
+/// Budgets are refilled in steps, so that not each block resumes a single operation.
+constexpr std::int64_t refill_step_ms = 10'000;
 
-// What the stores need besides arguments and rows, roughly.
+// What the stores need besides operations and rows, roughly.
 constexpr std::uint64_t batch_overhead_bytes = 2048; ///< includes a block with its certificate
-constexpr std::uint64_t operation_overhead_bytes = 96;
 constexpr std::uint64_t receipt_bytes = 160;
 constexpr std::uint64_t change_overhead_bytes = 64;
 
-/// Votes, verdicts, attestations, and the other operations that keep the mesh governable.
-bool is_reserved(const operation& what);
+/// S34.4: votes of administrators, and verdicts, attestations and offers of the node itself.
+bool is_reserved(const operation& what, node_index home, const contracts::mesh_facts& mesh);
 
-/// A node's use of its budget at one time.
-struct balance {
-  /// `usage` after the refill up to `time_ms`. The reserve is refilled first.
-  balance(const node_usage& usage, std::uint64_t bytes_per_day, std::int64_t time_ms);
+/// What a node and its accounts have used of its budget, at one time.
+class balance {
+public:
+  /// `usage` after the refill up to `time_ms`. `mesh` must outlive the balance.
+  balance(const node_usage& usage, const contracts::mesh_facts& mesh, std::int64_t time_ms);
 
   std::uint64_t budget_left() const { return budget - std::min(budget, budget_used); }
   std::uint64_t reserve_left() const {
     return reserve_bytes - std::min(reserve_bytes, reserve_used);
   }
-  /// Whether an operation may start.
-  bool allows(bool reserved) const {
-    return budget_left() > 0 || (reserved && reserve_left() > 0);
-  }
-  /// The time after which it `allows` again.
-  std::int64_t wait_ms(bool reserved) const;
+  bool allows_reserved() const { return budget_left() > 0 || reserve_left() > 0; }
+
+  // `account` is from the same record.
+  std::uint64_t used_by(const account_usage& account) const;
+  /// S34.3: whether the account may start an operation, after `pending_bytes` more.
+  bool allows(const account_usage& account, std::uint64_t pending_bytes = 0) const;
+
+  /// The time after which `allows` or `allows_reserved` holds, at the latest.
+  std::int64_t wait_ms(const account_usage& account) const;
+  std::int64_t reserved_wait_ms() const;
 
   std::uint64_t budget, budget_used, reserve_used; ///< bytes
+
+private:
+  std::optional<std::uint64_t> limit_of(const account_usage& account) const;
+  std::uint64_t refill(std::uint64_t bytes_per_day) const;
+  std::int64_t time_to_refill_ms(std::uint64_t bytes, std::uint64_t bytes_per_day) const;
+
+  const contracts::mesh_facts& mesh_;
+  node_index node_;
+  std::int64_t since_ms_, time_ms_;
+  std::uint64_t account_bytes_per_day_; ///< the refill of an account without a limit
 };
 
 } // namespace tallymesh::shares

@@ -14,34 +14,40 @@ constexpr std::int64_t block_us = 2'000;
 constexpr std::int64_t burst_us = 100'000;
 /// An account is alone if no other one has run an operation for this long.
 constexpr std::int64_t recent_ms = 10'000;
-/// The work for an operation outside its transaction: decoding, receipt, digests.
-constexpr std::uint64_t handling_gas = 8'000;
-
-template <class Map>
-auto& entry_named(Map& map, std::string_view name) {
-  const auto at = map.find(name);
-  return at != map.end() ? at->second : map[std::string(name)];
-}
+/// The work for a deferred operation outside its transaction, and for each queue that is
+/// compared to choose it.
+constexpr std::uint64_t handling_gas = 8'000, queue_gas = 400;
+/// A record keeps the use of so many accounts without a limit: the highest ones.
+constexpr std::size_t max_metered_accounts = 16;
 
 } // namespace
 
 std::uint32_t ordered_operation::size_bytes() const {
-  return batch.arguments.at(index).size_bytes + operation_overhead_bytes;
+  constexpr std::size_t other_bytes = 40;
+  const auto& x = what();
+  return static_cast<std::uint32_t>(batch.arguments.at(index).size_bytes + x.contract.size()
+                                    + x.action.size() + x.author.size()
+                                    + x.signatures() * sizeof(signature) + other_bytes);
 }
 
 scheduler::scheduler(std::vector<node_usage> stored,
                      const std::function<batch_ptr(const lane_tip&)>& read) {
   for (auto& usage : stored) {
     auto& node = nodes_[usage.node];
+    batch_ptr batch;
     for (const auto& each : usage.backlog) {
-      const auto batch = read(each.tip);
-      for (std::uint32_t i = 0; i < batch->content.operations.size(); ++i)
-        if (each.contains(i))
-          enqueue(node, author_of(batch->content.operations[i], each.tip.lane), {*batch, i});
+      if (!batch || batch->tip() != each.tip) batch = read(each.tip);
+      for (std::uint32_t i = 0; i < batch->content.operations.size(); ++i) {
+        if (!each.contains(i)) continue;
+        const auto& what = batch->content.operations[i];
+        enqueue(node, author_of(what, each.tip.lane), {*batch, i}, each.is_reserved);
+        has_erased_ = has_erased_ || what.erased;
+      }
     }
-    for (const auto& each : usage.accounts)
-      if (const auto at = node.queues.find(each.name); at != node.queues.end())
-        at->second.turn_gas = each.turn_gas;
+    for (auto each : usage.accounts) {
+      each.gas = each.bytes = 0;
+      if (each.deferred > 0 || each.used_bytes > 0) node.accounts.emplace(each.name, each);
+    }
     node.usage = std::move(usage);
   }
 }
@@ -54,90 +60,127 @@ void scheduler::begin_block(block_height height, std::int64_t time_ms,
   block_gas_used_ = 0;
   busy_.clear();
   recent_.clear();
+  blocked_.clear();
   for (const auto& [number, node] : nodes_) {
     if (node.usage.busy_until_us > clock_us_ - burst_us) busy_.insert(number);
     if (node.usage.active_ms > time_ms - recent_ms) recent_.insert(number);
   }
 }
 
-balance scheduler::balance_of(const node_state& node, const contracts::mesh_facts& mesh) const {
-  return {node.usage, mesh.bytes_per_day(node.usage.node), time_ms_};
-}
-
+/// Brings the record to the time of this block.
 scheduler::node_state& scheduler::active(node_index number) {
   auto& node = nodes_[number];
   if (!active_.insert(number).second) return node;
-  node.usage.node = number;
-  const auto now = balance_of(node, *mesh_);
-  node.usage.time_ms = time_ms_;
-  node.usage.budget_used_bytes = now.budget_used;
-  node.usage.reserve_used_bytes = now.reserve_used;
+  auto& usage = node.usage;
+  usage.node = number;
+  const balance now(usage, *mesh_, time_ms_);
+  for (auto& [name, account] : node.accounts)
+    account.used_bytes = now.used_by(account);
+  usage.time_ms = time_ms_;
+  usage.bytes_per_day = now.budget;
+  usage.budget_used_bytes = now.budget_used;
+  usage.reserve_used_bytes = now.reserve_used;
   return node;
+}
+
+account_usage& scheduler::account_of(node_state& node, const std::string& name) {
+  const auto [at, is_new] = node.accounts.try_emplace(name);
+  if (is_new) at->second.name = name;
+  return at->second;
 }
 
 // --- operations that the block orders
 
 grant scheduler::grant_for(const account_id& author, const operation& what) { // S33.2
-  const auto& node = active(author.home);
-  const bool reserved = is_reserved(what);
-  if (!balance_of(node, *mesh_).allows(reserved)) return grant::none; // S34.3
-  if (node.queues.empty() && node.usage.busy_until_us <= clock_us_
+  auto& node = active(author.home);
+  const auto& account = account_of(node, author.name);
+  const balance bytes(node.usage, *mesh_, time_ms_);
+  const bool has_bytes = bytes.allows(account);
+  // S33.1: it passes other operations of its account only if these wait for bytes.
+  const bool reserved = is_reserved(what, author.home, *mesh_)
+                        && (!has_bytes || !node.queues.contains(author.name));
+  if (reserved ? !bytes.allows_reserved() : !has_bytes) return {0, reserved};
+  if (node.usage.backlog.empty() && node.usage.busy_until_us <= clock_us_
       && block_gas_used_ < block_gas)
-    return grant::full;
-  // The last vote for a contract activates it, which must not be tried twice.
-  return reserved || node.queues.contains(author.name) ? grant::none : grant::base;
+    return {contracts::default_operation_gas, reserved};
+  return {account.deferred > 0 ? 0 : base_gas, reserved};
 }
 
 void scheduler::enqueue(node_state& node, const account_id& author,
-                        const ordered_operation& ordered) {
-  entry_named(node.queues, queue_name(author, ordered.what()))
-      .operations.push_back({ordered.what(), author, ordered.batch.tip(), ordered.index,
-                             ordered.size_bytes(), ordered.batch.request_of(ordered.index),
-                             ++arrivals_});
-  ++entry_named(node.accounts, author.name).deferred;
-  erased_ += ordered.what().erased.has_value();
+                        const ordered_operation& ordered, bool is_reserved) {
+  const auto& what = ordered.what();
+  (is_reserved ? node.reserved : node.queues[author.name])
+      .push_back({encode(what), what.id, author, ordered.batch.tip(), ordered.index,
+                  ordered.size_bytes(), ordered.batch.request_of(ordered.index),
+                  what.valid_until_ms, ++arrivals_, is_reserved});
+  ids_.emplace(what.id, author);
   waiting_.insert(author.home);
 }
 
-void scheduler::defer(const account_id& author, const ordered_operation& ordered) {
+void scheduler::defer(const account_id& author, const ordered_operation& ordered,
+                      bool is_reserved) {
   auto& node = active(author.home);
-  enqueue(node, author, ordered);
+  enqueue(node, author, ordered, is_reserved);
+  auto& account = account_of(node, author.name);
+  ++account.deferred;
+  account.deferred_bytes += ordered.size_bytes();
+
   auto& backlog = node.usage.backlog;
-  if (backlog.empty() || backlog.back().tip != ordered.batch.tip())
-    backlog.push_back({.tip = ordered.batch.tip(), .bitmap = {}});
-  auto& batch = backlog.back();
-  batch.bitmap.resize(ordered.index / 8 + 1);
-  batch.bitmap.back() |= 1 << ordered.index % 8;
-  ++batch.operations;
-  batch.size_bytes += ordered.size_bytes();
+  const auto tip = ordered.batch.tip();
+  auto batch =
+      std::find_if(backlog.end() - std::min<std::size_t>(backlog.size(), 2), backlog.end(),
+                   [&](const auto& x) { return x.tip == tip && x.is_reserved == is_reserved; });
+  if (batch == backlog.end())
+    batch = backlog.insert(batch, {.tip = tip, .is_reserved = is_reserved});
+  batch->bitmap.resize(ordered.index / 8 + 1);
+  batch->bitmap.back() |= 1 << ordered.index % 8;
+  ++batch->operations;
+  batch->size_bytes += ordered.size_bytes();
 }
 
 // --- deferred operations
 
-const scheduler::queue* scheduler::next_queue(const node_state& node) const { // S33.4
+/// An operation that will only be refused needs no bytes.
+std::int64_t scheduler::bytes_wait_ms(const node_state& node, const balance& bytes,
+                                      const deferred_operation& first) const {
+  const auto& [name, home] = first.author;
+  if (!mesh_->find_account(home, name)->is_active
+      || mesh_->nodes[home].role == contracts::node_role::retired
+      || first.valid_until_ms < time_ms_
+      || first.valid_until_ms > time_ms_ + limits::max_validity_ms)
+    return 0;
+  return std::min(first.valid_until_ms + 1 - time_ms_,
+                  first.is_reserved ? bytes.reserved_wait_ms()
+                                    : bytes.wait_ms(node.accounts.at(name)));
+}
+
+const deferred_operation* scheduler::next_of(const node_state& node) const { // S33.4
   if (node.usage.busy_until_us > clock_us_) return nullptr;
-  const auto bytes = balance_of(node, *mesh_);
-  if (const auto at = node.queues.find(reserved_queue); at != node.queues.end())
-    return bytes.allows(true) ? &at->second : nullptr;
-  if (!bytes.allows(false)) return nullptr;
-  return &std::ranges::min_element(node.queues, {}, [](const auto& each) {
-            return std::pair(each.second.turn_gas, each.second.operations.front().arrival);
-          })->second;
+  const balance bytes(node.usage, *mesh_, time_ms_);
+  const auto can_run = [&](const queue& x) {
+    return bytes_wait_ms(node, bytes, x.front()) == 0;
+  };
+  if (!node.reserved.empty()) return can_run(node.reserved) ? &node.reserved.front() : nullptr;
+  const deferred_operation* best = nullptr;
+  std::pair<std::uint64_t, std::uint64_t> lowest{UINT64_MAX, UINT64_MAX};
+  for (const auto& [name, each] : node.queues) {
+    const std::pair turn(node.accounts.at(name).turn_gas, each.front().arrival);
+    if (turn >= lowest || !can_run(each)) continue;
+    lowest = turn;
+    best = &each.front();
+  }
+  return best;
 }
 
 const deferred_operation* scheduler::next() {
-  if (block_gas_used_ >= block_gas) return nullptr;
-  const queue* best = nullptr;
-  auto earliest_us = INT64_MAX;
-  for (const auto number : waiting_) {
-    const auto& node = nodes_.at(number);
-    if (node.usage.busy_until_us >= earliest_us) continue;
-    if (const auto* found = next_queue(node)) {
-      best = found;
-      earliest_us = node.usage.busy_until_us;
-    }
+  while (block_gas_used_ < block_gas && waiting_.size() > blocked_.size()) {
+    const auto number = std::ranges::min(waiting_, {}, [&](node_index each) {
+      return blocked_.contains(each) ? INT64_MAX : nodes_.at(each).usage.busy_until_us;
+    });
+    if (const auto* found = next_of(nodes_.at(number))) return found;
+    blocked_.insert(number);
   }
-  return best ? &best->operations.front() : nullptr;
+  return nullptr;
 }
 
 std::size_t scheduler::max_resumed() const {
@@ -145,47 +188,56 @@ std::size_t scheduler::max_resumed() const {
 }
 
 void scheduler::remove(const deferred_operation& done, std::uint64_t gas) {
-  const auto home = done.author.home;
+  const auto [name, home] = done.author;
   auto& node = active(home);
-  block_gas_used_ += std::min(gas, base_gas) + handling_gas;
-  erased_ -= done.what.erased.has_value();
-  --node.accounts.at(done.author.name).deferred;
+  // Otherwise cheap operations would keep their node first, and use the gas of each block.
+  use_credit(node, std::min(gas, base_gas) + handling_gas + queue_gas * node.queues.size());
+  ids_.erase({done.id, done.author});
+  auto& account = node.accounts.at(name);
+  --account.deferred;
+  account.deferred_bytes -= done.size_bytes;
+
   auto& backlog = node.usage.backlog;
-  const auto batch = std::ranges::find(backlog, done.batch, &deferred_batch::tip);
+  const auto batch = std::ranges::find_if(backlog, [&](const deferred_batch& x) {
+    return x.tip == done.batch && x.is_reserved == done.is_reserved;
+  });
   batch->bitmap[done.index / 8] &= ~(1 << done.index % 8);
   batch->size_bytes -= done.size_bytes;
   if (--batch->operations == 0) backlog.erase(batch);
+  if (backlog.empty()) waiting_.erase(home);
+  if (done.is_reserved) return node.reserved.pop_front();
 
   // Start-time fair queueing, counted from the start of the last operation, so that a new
   // queue is next.
-  const auto own = node.queues.find(queue_name(done.author, done.what));
-  if (own->first != reserved_queue) {
-    const auto start = own->second.turn_gas;
-    for (auto& [name, each] : node.queues)
-      each.turn_gas -= std::min(each.turn_gas, start);
-    own->second.turn_gas = gas + handling_gas;
-  }
-  own->second.operations.pop_front();
-  if (own->second.operations.empty()) node.queues.erase(own);
-  if (node.queues.empty()) waiting_.erase(home);
-}
-
-bool scheduler::any_erased(const std::function<bool(const deferred_operation&)>& test) const {
-  if (erased_ == 0) return false;
-  for (const auto number : waiting_)
-    for (const auto& [name, waiting] : nodes_.at(number).queues)
-      for (const auto& each : waiting.operations)
-        if (each.what.erased && test(each)) return true;
-  return false;
+  for (const auto start = account.turn_gas; auto& [other, each] : node.accounts)
+    each.turn_gas -= std::min(each.turn_gas, start);
+  auto& own = node.queues.at(name);
+  own.pop_front();
+  account.turn_gas = own.empty() ? 0 : gas + handling_gas;
+  if (own.empty()) node.queues.erase(name);
 }
 
 // --- charges
 
-void scheduler::charge_gas(const account_id& author, const operation& what, std::uint64_t gas) {
-  auto& node = active(author.home);
+void scheduler::use_credit(node_state& node, std::uint64_t gas) { // S33.3
   auto& usage = node.usage;
-  entry_named(node.accounts, author.name).gas += gas;
-  if (!is_reserved(what)) {
+  block_gas_used_ += gas;
+  busy_.insert(usage.node);
+  const bool is_alone = recent_.size() == recent_.count(usage.node)
+                        && usage.author_changed_ms <= time_ms_ - recent_ms;
+  const auto rate = (is_alone ? sole_gas_per_second : shared_gas_per_second) / busy_.size();
+  usage.busy_until_us = std::max(usage.busy_until_us, clock_us_ - burst_us)
+                        + static_cast<std::int64_t>(gas * 1'000'000 / rate);
+}
+
+void scheduler::charge_gas(const account_id& author, std::uint64_t gas, bool is_reserved) {
+  auto& node = active(author.home);
+  account_of(node, author.name).gas += gas;
+  if (is_reserved) {
+    // A quorum has asked for an activation, so the last voter does not pay for it.
+    gas = std::min(gas, contracts::default_operation_gas);
+  } else {
+    auto& usage = node.usage;
     if (usage.last_author != author.name) {
       usage.last_author = author.name;
       usage.author_changed_ms = usage.active_ms;
@@ -193,23 +245,16 @@ void scheduler::charge_gas(const account_id& author, const operation& what, std:
     usage.active_ms = time_ms_;
     recent_.insert(author.home);
   }
-  if (gas <= base_gas) return;
-  // S33.3. A quorum has asked for an activation, so the last voter does not pay for it.
-  const auto paced = std::min(gas, contracts::default_operation_gas) - base_gas;
-  block_gas_used_ += paced;
-  busy_.insert(author.home);
-  const bool is_alone = recent_.size() == recent_.count(author.home)
-                        && usage.author_changed_ms <= time_ms_ - recent_ms;
-  const auto rate = (is_alone ? sole_gas_per_second : shared_gas_per_second) / busy_.size();
-  usage.busy_until_us = std::max(usage.busy_until_us, clock_us_ - burst_us)
-                        + static_cast<std::int64_t>(paced * 1'000'000 / rate);
+  if (gas > base_gas) use_credit(node, gas - base_gas);
 }
 
 void scheduler::charge_bytes(const account_id& author, std::uint64_t bytes) { // S34.2
   auto& node = active(author.home);
-  entry_named(node.accounts, author.name).bytes += bytes;
+  auto& account = account_of(node, author.name);
+  account.bytes += bytes;
+  if (!author.name.empty()) account.used_bytes += bytes;
   auto& usage = node.usage;
-  const bool has_budget = usage.budget_used_bytes < mesh_->bytes_per_day(author.home);
+  const bool has_budget = usage.budget_used_bytes < usage.bytes_per_day;
   (has_budget ? usage.budget_used_bytes : usage.reserve_used_bytes) += bytes;
 }
 
@@ -218,23 +263,36 @@ void scheduler::charge_bytes(const account_id& author, std::uint64_t bytes) { //
 void scheduler::close_record(node_state& node) {
   constexpr std::uint64_t entry_bytes = 64;
   auto& usage = node.usage;
-  if (!usage.backlog.empty()) { // it fills this record, and causes another block
-    auto size = batch_overhead_bytes + entry_bytes * node.accounts.size();
-    for (const auto& each : usage.backlog)
-      size += entry_bytes + each.bitmap.size();
-    charge_bytes({{}, usage.node}, size);
-  }
+  auto size = entry_bytes * node.accounts.size();
+  if (!usage.backlog.empty()) size += batch_overhead_bytes; // it causes another block
+  for (const auto& each : usage.backlog)
+    size += entry_bytes + each.bitmap.size();
+  charge_bytes({{}, usage.node}, size);
+
+  std::vector<account_usage*> metered;
+  for (auto& [name, account] : node.accounts)
+    if (account.used_bytes > 0 && account.deferred == 0) {
+      const auto* found = mesh_->find_account(usage.node, name);
+      if (!found->limits.bytes_per_day) metered.push_back(&account);
+    }
+  std::ranges::stable_sort(metered, std::greater(), &account_usage::used_bytes);
+  for (std::size_t i = max_metered_accounts; i < metered.size(); ++i)
+    metered[i]->used_bytes = 0;
+
   usage.accounts.clear();
+  usage.metered_accounts = 0;
   for (auto& [name, account] : node.accounts) {
-    const auto own = node.queues.find(name);
-    usage.accounts.push_back({name, std::exchange(account.gas, 0),
-                              std::exchange(account.bytes, 0), account.deferred,
-                              own == node.queues.end() ? 0 : own->second.turn_gas});
+    usage.accounts.push_back(account);
+    usage.metered_accounts += account.used_bytes > 0;
+    account.gas = account.bytes = 0;
   }
-  std::erase_if(node.accounts, [](const auto& each) { return each.second.deferred == 0; });
+  std::erase_if(node.accounts, [](const auto& each) {
+    return each.second.deferred == 0 && each.second.used_bytes == 0;
+  });
 }
 
 void scheduler::end_block(execution& result, const contracts::mesh_facts& mesh) {
+  mesh_ = &mesh;
   for (const auto number : active_) {
     auto& node = nodes_.at(number);
     close_record(node);
@@ -243,9 +301,14 @@ void scheduler::end_block(execution& result, const contracts::mesh_facts& mesh) 
   active_.clear();
   for (const auto number : waiting_) { // S33.5
     const auto& node = nodes_.at(number);
-    const auto wait_ms =
-        std::max((node.usage.busy_until_us - clock_us_) / 1000,
-                 balance_of(node, mesh).wait_ms(node.queues.contains(reserved_queue)));
+    const balance bytes(node.usage, mesh, time_ms_);
+    auto wait_ms = INT64_MAX;
+    if (!node.reserved.empty())
+      wait_ms = bytes_wait_ms(node, bytes, node.reserved.front());
+    else
+      for (const auto& [name, each] : node.queues)
+        wait_ms = std::min(wait_ms, bytes_wait_ms(node, bytes, each.front()));
+    wait_ms = std::max(wait_ms, (node.usage.busy_until_us - clock_us_) / 1000);
     result.resume_after_ms = std::min(wait_ms, result.resume_after_ms.value_or(wait_ms));
   }
   mesh_ = nullptr;

@@ -4,11 +4,11 @@
 #pragma once
 
 #include "actors/machines/shares/budget.hpp"
-#include "contracts/model/mesh_facts.hpp"
 #include "messages/receipt.hpp"
 
 #include <deque>
 #include <functional>
+#include <unordered_set>
 
 namespace tallymesh::shares {
 
@@ -26,22 +26,27 @@ struct ordered_operation {
   std::uint32_t index;
 
   const operation& what() const { return batch.content.operations[index]; }
-  /// As it counts for the budget.
+  /// About the length of its encoding. The same after an erasure.
   std::uint32_t size_bytes() const;
 };
 
-/// A copy, so that the rest of its batch does not stay in memory.
 struct deferred_operation {
-  operation what;
+  bytes encoded; ///< decoded values can be 40 times as large
+  operation_id id;
   account_id author;
   lane_tip batch;
   std::uint32_t index = 0, size_bytes = 0;
   digest request;
+  std::int64_t valid_until_ms = 0;
   std::uint64_t arrival = 0; ///< grows with each one
+  bool is_reserved = false;
 };
 
-/// How much gas an operation may use now.
-enum class grant : std::uint8_t { none, base, full };
+/// What an operation may use now.
+struct grant {
+  std::uint64_t gas = 0; ///< 0: it must wait
+  bool is_reserved = false;
+};
 
 class scheduler {
 public:
@@ -49,8 +54,10 @@ public:
   /// `stored`: the newest record of each node. `read` returns a final batch.
   scheduler(std::vector<node_usage> stored,
             const std::function<batch_ptr(const lane_tip&)>& read);
+  /// True if a stored operation has lost its arguments, so that this node cannot execute it.
+  bool has_erased() const { return has_erased_; }
 
-  /// `mesh` has the budgets for this block, and must stay valid until `end_block`.
+  /// `mesh` has the budgets and accounts for this block, and must stay valid until `end_block`.
   void begin_block(block_height height, std::int64_t time_ms,
                    const contracts::mesh_facts& mesh);
   /// Sets `usage` and `resume_after_ms`. `mesh`: after the block.
@@ -58,9 +65,12 @@ public:
 
   // `author` is authenticated, and its account exists.
 
+  bool is_deferred(const account_id& author, const operation_id& id) const {
+    return !ids_.empty() && ids_.contains({id, author});
+  }
   /// For an operation that this block orders.
   grant grant_for(const account_id& author, const operation& what);
-  void defer(const account_id& author, const ordered_operation& ordered);
+  void defer(const account_id& author, const ordered_operation& ordered, bool is_reserved);
   /// The deferred operation that runs next with all its gas; null if none may run now.
   const deferred_operation* next();
   /// How many operations of earlier blocks can run in one block.
@@ -68,47 +78,45 @@ public:
   /// Removes what `next` has returned.
   void remove(const deferred_operation& done, std::uint64_t gas);
 
-  void charge_gas(const account_id& author, const operation& what, std::uint64_t gas);
+  void charge_gas(const account_id& author, std::uint64_t gas, bool is_reserved);
   /// An empty name stands for the node itself.
   void charge_bytes(const account_id& author, std::uint64_t bytes);
 
-  /// Whether `test` holds for any deferred operation whose arguments are erased.
-  bool any_erased(const std::function<bool(const deferred_operation&)>& test) const;
-
 private:
-  struct queue {
-    std::deque<deferred_operation> operations;
-    std::uint64_t turn_gas = 0;
-  };
-  /// The queue of a node's reserved operations. No account has this name.
-  static constexpr std::string_view reserved_queue = "";
+  using queue = std::deque<deferred_operation>;
   struct node_state {
     node_usage usage;
-    std::map<std::string, queue, std::less<>> queues; ///< by account; none is empty
-    std::map<std::string, account_usage, std::less<>> accounts;
+    std::map<std::string, account_usage> accounts;
+    queue reserved;
+    std::map<std::string, queue> queues; ///< by account; none is empty
   };
 
-  static std::string_view queue_name(const account_id& author, const operation& what) {
-    return is_reserved(what) ? reserved_queue : std::string_view(author.name);
-  }
-  balance balance_of(const node_state& node, const contracts::mesh_facts& mesh) const;
   node_state& active(node_index number);
-  void enqueue(node_state& node, const account_id& author, const ordered_operation& ordered);
-  const queue* next_queue(const node_state& node) const;
+  static account_usage& account_of(node_state& node, const std::string& name);
+  void enqueue(node_state& node, const account_id& author, const ordered_operation& ordered,
+               bool is_reserved);
+  std::int64_t bytes_wait_ms(const node_state& node, const balance& bytes,
+                             const deferred_operation& first) const;
+  const deferred_operation* next_of(const node_state& node) const;
+  void use_credit(node_state& node, std::uint64_t gas);
   void close_record(node_state& node);
 
   std::map<node_index, node_state> nodes_;
-  std::set<node_index> waiting_; ///< nodes with a queue
+  std::set<node_index> waiting_; ///< nodes with deferred operations
+  std::unordered_set<std::pair<operation_id, account_id>, id_hash>
+      ids_; ///< of these operations
   std::uint64_t arrivals_ = 0;
-  std::size_t erased_ = 0; ///< deferred operations without their arguments
+  bool has_erased_ = false;
 
   // The current block.
   const contracts::mesh_facts* mesh_ = nullptr;
   std::int64_t time_ms_ = 0, clock_us_ = 0;
   std::uint64_t block_gas_used_ = 0;
   std::set<node_index> active_; ///< whose records have changed
-  std::set<node_index> busy_;   ///< that wait, or use their share of gas
+  std::set<node_index> busy_;   ///< that use their share of gas
   std::set<node_index> recent_; ///< that have run an operation lately
+  std::set<node_index>
+      blocked_; ///< whose deferred operations cannot run any more in this block
 };
 
 } // namespace tallymesh::shares

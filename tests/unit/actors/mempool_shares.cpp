@@ -16,7 +16,9 @@ std::shared_ptr<contracts::mesh_facts> facts() {
   mesh->nodes.resize(4);
   for (auto& each : mesh->nodes)
     each.bytes_per_day = budget;
-  mesh->put_account(0, "clerk", {});
+  contracts::account admin;
+  admin.is_admin = true;
+  mesh->put_account(0, "clerk", admin);
   mesh->put_account(0, "colleague", {});
   return mesh;
 }
@@ -33,7 +35,7 @@ node_usage usage_of(node_index node, std::uint64_t budget_used,
 
 node_usage with_backlog(node_index node, std::uint32_t operations) {
   auto usage = usage_of(node, 0);
-  usage.accounts = {{"clerk", 0, 0, operations}};
+  usage.accounts = {{.name = "clerk", .deferred = operations}};
   usage.backlog = {{{node, 1, {}}, {}, operations, 1000}};
   return usage;
 }
@@ -122,12 +124,12 @@ BOOST_AUTO_TEST_CASE(s32_2_a_batch_beyond_budget_and_reserve_is_stored_after_the
   node.hear_batch(batch);
   node.wait(10'000);
   BOOST_TEST(!node.has(batch));
-  node.wait(4'000);
+  node.wait(10'000);
   BOOST_TEST(node.has(batch));
 }
 
 BOOST_AUTO_TEST_CASE(s32_2_a_backlog_narrows_the_window_and_finally_closes_it) {
-  for (const auto& [deferred, stored] : {std::pair(10u, 2u), std::pair(40'000u, 0u)}) {
+  for (const auto& [deferred, stored] : {std::pair(10u, 2u), std::pair(70'000u, 0u)}) {
     subject node(4);
     learn(node, with_backlog(1, deferred));
     for (const auto& each : lane_of(1, 5))
@@ -163,6 +165,9 @@ BOOST_AUTO_TEST_CASE(s34_without_a_budget_only_reserved_operations_are_accepted)
   learn(node, usage_of(0, budget + mebibyte));
   BOOST_TEST((verdict_on(node, operation_of(1)) == admission::over_budget));
   BOOST_TEST((verdict_on(node, vote(2)) == admission::accepted));
+  auto pretended = vote(3);
+  pretended.author = "colleague";
+  BOOST_TEST((verdict_on(node, pretended) == admission::over_budget));
   node.wait(2 * mebibyte);
   BOOST_TEST((verdict_on(node, operation_of(1)) == admission::accepted));
 }
@@ -170,9 +175,9 @@ BOOST_AUTO_TEST_CASE(s34_without_a_budget_only_reserved_operations_are_accepted)
 BOOST_AUTO_TEST_CASE(s34_an_account_leaves_half_of_the_budget_to_its_colleagues) {
   subject node(4);
   auto usage = usage_of(0, budget / 2 + mebibyte);
-  usage.accounts = {{"clerk", 0, budget / 2 + mebibyte}};
+  usage.accounts = {{.name = "clerk", .used_bytes = budget / 2 + mebibyte}};
   learn(node, usage);
-  BOOST_TEST((verdict_on(node, operation_of(1)) == admission::over_budget));
+  BOOST_TEST((verdict_on(node, operation_of(1)) == admission::over_share));
   BOOST_TEST((verdict_on(node, many(2, 1, "colleague")[0]) == admission::accepted));
 }
 
@@ -205,6 +210,24 @@ BOOST_AUTO_TEST_CASE(an_account_with_a_backlog_does_not_fill_the_lane) {
   learn(node, usage_of(0, 0));
   node.wait(100);
   BOOST_TEST(node.here->look().queued_operations == 0u);
+}
+
+BOOST_AUTO_TEST_CASE(what_a_voter_carries_cannot_close_its_lane) {
+  for (const char* action : {"store", "ready"}) {
+    subject node(4);
+    auto usage = with_backlog(1, 20);
+    usage.backlog[0].tip.lane = 0;
+    usage.accounts[0].deferred_bytes = usage.backlog[0].size_bytes = 5 * mebibyte;
+    learn(node, usage);
+    auto carried = operation_of(1);
+    carried.contract = "mesh";
+    carried.action = action;
+    carried.author = "node";
+    carried.carried = voucher{1, {}};
+    node.hear(1, carry_request{{carried}});
+    BOOST_TEST((verdict_on(node, operation_of(2)) == admission::accepted));
+    BOOST_TEST(batched(node, "node") == 0u);
+  }
 }
 
 BOOST_AUTO_TEST_SUITE_END()

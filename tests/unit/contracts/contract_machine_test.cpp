@@ -590,10 +590,10 @@ BOOST_AUTO_TEST_CASE(another_node_cannot_use_up_the_ids_of_an_account) {
 
 BOOST_AUTO_TEST_CASE(an_operation_cannot_stay_valid_for_longer_than_a_day) {
   auto lasting = store(1, item("a", 1));
-  lasting.valid_until_ms = now_ms + most_validity_ms + 1;
+  lasting.valid_until_ms = now_ms + limits::max_validity_ms + 1;
   CHECK_OUTCOME(outcome_of(lasting), outcome::valid_too_long, "");
   lasting = store(2, item("a", 1));
-  lasting.valid_until_ms = now_ms + most_validity_ms;
+  lasting.valid_until_ms = now_ms + limits::max_validity_ms;
   CHECK_OUTCOME(outcome_of(lasting), outcome::done, "");
 }
 

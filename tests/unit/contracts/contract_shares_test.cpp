@@ -29,8 +29,11 @@ machine make_machine(std::uint64_t bytes_per_day) {
   facts.mesh.nodes = {{"a"}, {"b"}, {"c"}};
   for (node_index node = 0; node < 3; ++node) {
     facts.mesh.nodes[node].bytes_per_day = bytes_per_day;
-    for (int i = 0; i < 50; ++i)
-      facts.mesh.put_account(node, "user" + std::to_string(i), {});
+    for (int i = 0; i < 50; ++i) {
+      contracts::account user;
+      user.is_admin = i == 1;
+      facts.mesh.put_account(node, "user" + std::to_string(i), user);
+    }
   }
   facts.contracts = {{*contracts::parse(source, "work.lua"), source, nullptr}};
   return *machine::make(std::move(facts));
@@ -47,7 +50,7 @@ struct chain {
             std::move(action),
             std::move(arguments),
             "user" + std::to_string(user),
-            time_ms + 86'000'000,
+            time_ms + limits::max_validity_ms,
             {}};
   }
   operation spin(int user, std::int64_t rounds) {
@@ -217,16 +220,77 @@ BOOST_AUTO_TEST_CASE(s34_without_bytes_operations_wait_and_only_reserved_ones_pa
   const auto fill = mesh.call(0, "fill", {{"letter", "a"}, {"rows", std::int64_t{20}}});
   const auto later = mesh.spin(1, 1), other = mesh.spin(0, 1);
   const auto vote = mesh.call(1, "approve", {{"proposal", std::string(32, '0')}}, "mesh");
-  const auto block = mesh.run({{0, {fill, later, vote}}, {1, {other}}});
+  const auto pretended = mesh.call(2, "approve", vote.arguments, "mesh");
+  const auto block = mesh.run({{0, {fill, later, vote, pretended}}, {1, {other}}});
+  BOOST_TEST(std::ranges::count(block.receipts, pretended.id, &receipt::id) == 0);
   BOOST_TEST(has_done(block, fill));
   BOOST_TEST(has_done(block, other));
   BOOST_TEST(std::ranges::count(block.receipts, later.id, &receipt::id) == 0);
   BOOST_TEST(std::ranges::count(block.receipts, vote.id, &receipt::id) == 1);
 
   BOOST_TEST(*mesh.resume_after_ms > 70'000'000, "two budgets were used");
-  mesh.time_ms += *mesh.resume_after_ms - 1000;
+  mesh.time_ms += *mesh.resume_after_ms - 3 * shares::refill_step_ms;
   BOOST_TEST(mesh.run().usage.empty(), "waiting adds nothing to the blocks of others");
-  BOOST_TEST(has_done(mesh.resume(), later));
+  while (!has_done(mesh.resume(), later)) {
+  }
+}
+
+BOOST_AUTO_TEST_CASE(s34_one_request_cannot_use_more_than_half_of_the_budget) {
+  chain mesh(20 << 20);
+  std::vector<operation> greedy;
+  for (char letter = 'a'; letter <= 'z'; ++letter)
+    greedy.push_back(
+        mesh.call(0, "fill", {{"letter", std::string(1, letter)}, {"rows", std::int64_t{5}}}));
+  for (mesh.run({{0, greedy}}); *mesh.resume_after_ms < 1000;)
+    mesh.resume();
+  BOOST_TEST(mesh.usage.at(0).budget_used_bytes < 12u << 20);
+  const auto colleague = mesh.spin(2, 1);
+  BOOST_TEST(has_done(mesh.run({{0, {colleague}}}), colleague));
+
+  mesh.time_ms += limits::max_validity_ms;
+  while (mesh.resume_after_ms)
+    mesh.resume();
+  BOOST_TEST(mesh.ids.size() == greedy.size() + 1);
+}
+
+BOOST_AUTO_TEST_CASE(s33_votes_keep_their_place_among_the_operations_of_their_account) {
+  for (const bool vote_is_first : {false, true}) {
+    chain mesh;
+    mesh.run({{0, mesh.spins(3)}});
+    std::vector own{
+        mesh.spin(1, vote_is_first ? 1 : medium),
+        mesh.call(1, "change_account", {{"active", false}, {"name", "user9"}}, "mesh")};
+    if (vote_is_first) std::swap(own[0], own[1]);
+    std::vector<operation_id> order;
+    for (auto block = mesh.run({{0, own}});; block = mesh.resume()) {
+      for (const auto& each : block.receipts)
+        if (each.author.name == "user1") order.push_back(each.id);
+      if (!mesh.resume_after_ms) break;
+    }
+    BOOST_TEST((order == std::vector{own[0].id, own[1].id}));
+  }
+}
+
+BOOST_AUTO_TEST_CASE(s33_cheap_deferred_operations_of_one_node_do_not_starve_another) {
+  chain mesh;
+  auto flood = mesh.spins(2);
+  for (int i = 0; i < 8000; ++i)
+    flood.push_back(mesh.spin(0, 500));
+  const auto honest = mesh.spin(0, medium);
+  mesh.run({{0, flood}, {1, {mesh.spin(0, endless), mesh.spin(0, endless), honest}}});
+  while (!has_done(mesh.resume(), honest)) {
+  }
+  BOOST_TEST(!mesh.usage.at(0).backlog.empty());
+}
+
+BOOST_AUTO_TEST_CASE(s33_a_deferred_operation_counts_once_and_with_its_whole_size) {
+  chain mesh;
+  mesh.run({{0, mesh.spins(5)}});
+  const auto padded = mesh.call(0, std::string(100'000, 'x'), {});
+  mesh.run({{0, {padded, padded}}});
+  const auto& last = mesh.usage.at(0).backlog.at(1);
+  BOOST_TEST(last.operations == 1u);
+  BOOST_TEST(last.size_bytes > 100'000u);
 }
 
 BOOST_AUTO_TEST_CASE(s34_the_lane_pays_for_what_no_account_answers_for) {

@@ -303,6 +303,9 @@ bool explain_operation(shell_session& session, const std::string& id) {
              + session.name_of(number_at(x, "lane"))
              + (flag_at(x, "available") ? ", stored by a quorum, waiting for a block"
                                         : ", not yet stored by a quorum");
+    } else if (where == "deferred") {
+      ++known;
+      says = "ordered, and waiting for its share; see `tally usage`";
     } else if (where == "queue") {
       ++known;
       says = "waiting for a batch, not accepted yet";
