@@ -11,6 +11,7 @@ add_library(tallymesh_machines STATIC
   machines/mempool/machine.cpp
   machines/mempool/quotas.cpp
   machines/mempool/submissions.cpp
+  machines/recovery/plan.cpp
   machines/shares/budget.cpp
   machines/shares/scheduler.cpp
   machines/steward/confirmations.cpp

@@ -42,6 +42,10 @@ roster genesis::first_roster() const {
   return out;
 }
 
+bool genesis::has_accepted(const recovery_plan& plan) const {
+  return std::ranges::count(accepted_plans, plan.block->id) > 0;
+}
+
 digest chain_digest(const genesis& x) { return hash(digest_kind::genesis, encode(x)); }
 
 namespace {
@@ -172,15 +176,36 @@ void read_contracts(const section& root, genesis& out, const file_source& read) 
             [](const auto& a, const auto& b) { return a.name < b.name; });
 }
 
+/// A plan replaces those that are not on its chain.
+void read_recoveries(const section& root, genesis& out) {
+  constexpr std::size_t max_recoveries = 256;
+  for (auto& each : root.tables("recovery", max_recoveries, {"block"})) {
+    std::string text;
+    each.text("block", text, presence::required, 2 * limits::max_block_bytes);
+    if (root.state().failure) return;
+    const auto body = from_hex(text);
+    auto plan = recovery_plan::open(body ? *body : bytes());
+    if (!plan) return each.fail("block", "is not what `tally recover accept` has written");
+    auto& chain = out.recoveries;
+    while (!chain.empty() && chain.back().block->id != plan->terms.previous)
+      chain.pop_back();
+    if (chain.empty() && !plan->terms.previous.is_zero())
+      return each.fail("block", "follows the recovery " + plan->terms.previous.fingerprint()
+                                    + ", which is missing; copy genesis.toml from a node");
+    out.accepted_plans.push_back(plan->block->id);
+    chain.push_back(std::move(*plan));
+  }
+}
+
 } // namespace
 
 result<genesis> parse_genesis(std::string_view text, const std::filesystem::path& file,
                               const file_source& read) {
   TALLYMESH_TRY(const auto document, parse_toml(text, file.string()));
   reading state{file.string(), {}};
-  section root(
-      state, document, "", 1,
-      {"mesh", "epoch", "created", "limits", "vm", "node", "account", "contract", "survivors"});
+  section root(state, document, "", 1,
+               {"mesh", "epoch", "created", "limits", "vm", "node", "account", "contract",
+                "recovery", "survivors"});
   genesis out;
   root.name("mesh", out.mesh);
   root.number("epoch", out.epoch, 1, INT32_MAX);
@@ -190,6 +215,7 @@ result<genesis> parse_genesis(std::string_view text, const std::filesystem::path
   read_nodes(root, out);
   read_accounts(root, out);
   read_contracts(root, out, read);
+  read_recoveries(root, out);
   if (root.has("survivors"))
     root.fail("survivors",
               "is no longer supported; remove these lines, and run `tally recover` "
@@ -203,6 +229,19 @@ result<genesis> parse_genesis(std::string_view text, const std::filesystem::path
 result<genesis> load_genesis(const std::filesystem::path& file) {
   TALLYMESH_TRY(const auto text, read_file(file));
   return parse_genesis(text, file);
+}
+
+result<void> add_recovery(const std::filesystem::path& file, const recovery_plan& plan) {
+  TALLYMESH_TRY(auto text, read_file(file));
+  TALLYMESH_TRY(const auto before, parse_genesis(text, file));
+  if (before.has_accepted(plan)) return {};
+  text += "\n# The recovery " + plan.fingerprint() + " after height "
+          + std::to_string(plan.base_height()) + ". Never remove it.\n[[recovery]]\nblock = \""
+          + to_hex(plan.block->body) + "\"\n";
+  if (text.size() > max_config_bytes)
+    return make_error(errc::too_large, file.string() + ": would be larger than 1 MiB");
+  TALLYMESH_CHECK(parse_genesis(text, file));
+  return replace_file(file, text);
 }
 
 } // namespace tallymesh::configs

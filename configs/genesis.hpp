@@ -78,6 +78,9 @@ struct genesis {
   std::vector<genesis_account> accounts;   ///< ascending by node, then name
   std::vector<genesis_contract> contracts; ///< ascending by name
   digest chain;
+  // Added by `tally recover accept` (S30.4), so not part of `chain`.
+  std::vector<recovery_plan> recoveries = {}; ///< on the chain, oldest first
+  std::vector<digest> accepted_plans = {};    ///< their blocks, and those of replaced plans
 
   template <class Archive>
   void serialize(Archive& a) {
@@ -88,6 +91,7 @@ struct genesis {
   const genesis_account* find_account(std::string_view name, std::string_view node) const;
   signing_domain domain() const { return {chain, epoch}; }
   roster first_roster() const;
+  bool has_accepted(const recovery_plan& plan) const;
 };
 
 /// Errors: not_found, too_large, bad_config.
@@ -95,6 +99,10 @@ result<genesis> load_genesis(const std::filesystem::path& file);
 /// `file` appears in errors, and relative paths start from its folder.
 result<genesis> parse_genesis(std::string_view text, const std::filesystem::path& file,
                               const file_source& read = read_file);
+
+/// Appends the plan to a genesis file, unless it is there. Errors: those of load_genesis;
+/// storage.
+result<void> add_recovery(const std::filesystem::path& file, const recovery_plan& plan);
 
 /// Digest of the canonical encoding.
 digest chain_digest(const genesis& x);

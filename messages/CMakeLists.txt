@@ -14,6 +14,7 @@ add_library(tallymesh_messages STATIC
   operation.cpp
   receipt.cpp
   signed_item.cpp
+  statement.cpp
   table_page.cpp
   value.cpp
   wire.cpp

@@ -20,12 +20,13 @@ struct execution_claim {
 
 /// In the block that closes an epoch (S22), and in the flush blocks after it (S23).
 struct closing {
-  digest next;  ///< of the next roster
-  digest first; ///< the closing block; zero in that block itself
+  digest next;         ///< of the next roster
+  digest first;        ///< the closing block; zero in that block itself
+  bytes recovery = {}; ///< only in a recovery block: the encoded recovery_terms (S30)
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(next, first);
+    a(next, first, recovery);
   }
   auto operator<=>(const closing&) const = default;
 };
@@ -42,6 +43,7 @@ struct block {
   std::vector<evidence> contradictions;
   std::optional<closing> closes = {};
 
+  bool is_recovery() const { return closes && !closes->recovery.empty(); }
   bool is_flush() const { return closes && !closes->first.is_zero(); }
   template <class Archive>
   void serialize(Archive& a) {

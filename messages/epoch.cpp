@@ -41,11 +41,70 @@ static bool can_follow(const roster& x, const roster& before) {
                 == all.end();
 }
 
-result<void> verify(const handover& x, const roster& before, const digest& chain) {
+recovery_plan recovery_plan::make(const sealed_block& base, recovery_terms terms) {
+  sealed_block made;
+  made.content = {.epoch = terms.next.epoch - 1,
+                  .view = base.content.view + 1,
+                  .height = base.content.height + 1,
+                  .parent_view = base.content.view,
+                  .parent = base.id,
+                  .time_ms = base.content.time_ms,
+                  .closes = closing{terms.next.id(), {}, encode(terms)}};
+  made.body = encode(made.content);
+  made.id = hash(digest_kind::block, bytes_view(made.body));
+  return {std::make_shared<const sealed_block>(std::move(made)), std::move(terms)};
+}
+
+result<recovery_plan> recovery_plan::open(bytes body) {
+  TALLYMESH_TRY(auto block, open_block(std::move(body), 0, {}));
+  const auto& content = block->content;
+  if (!content.is_recovery() || content.is_flush() || !content.cut.empty())
+    return make_error(errc::malformed, "not a recovery block");
+  TALLYMESH_TRY(auto terms, decode<recovery_terms>(content.closes->recovery));
+  if (!can_follow(terms.next, {.epoch = content.epoch}) || !terms.next.find(terms.source)
+      || terms.next.id() != content.closes->next || terms.final_height >= content.height)
+    return make_error(errc::malformed, "a recovery block with impossible terms");
+  return recovery_plan{std::move(block), std::move(terms)};
+}
+
+handover recovery_plan::as_handover() const {
+  return {terms.next, {{block}, {item_kind::finalize, block->content.view, block->id, {}}}};
+}
+
+const recovery_plan* find_plan(std::span<const recovery_plan> accepted, std::uint32_t epoch) {
+  const auto found = std::ranges::find(
+      accepted, epoch, [](const recovery_plan& each) { return each.block->content.epoch; });
+  return found == accepted.end() ? nullptr : &*found;
+}
+
+bool departs_from(std::span<const recovery_plan> accepted, const sealed_block& x) {
+  const auto* plan = find_plan(accepted, x.content.epoch);
+  if (!plan) return x.content.is_recovery();
+  return (x.content.closes || x.content.height > plan->base_height())
+         && x.id != plan->block->id;
+}
+
+/// S30.4.
+static result<void> verify_consent(const handover& x, const roster& before,
+                                   std::span<const recovery_plan> accepted) {
+  const auto* plan = find_plan(accepted, before.epoch);
+  if (plan && encode(x) == encode(plan->as_handover())) return {};
+  return make_error(
+      errc::forbidden,
+      "epoch " + std::to_string(before.epoch) + " was ended by the recovery "
+          + x.proof.blocks[0]->id.fingerprint()
+          + ", which genesis.toml does not accept; only if the operators have "
+            "agreed on it, run `tally recover accept`, or copy their genesis.toml");
+}
+
+result<void> verify(const handover& x, const roster& before, const digest& chain,
+                    std::span<const recovery_plan> accepted) {
   const auto& [blocks, finalization] = x.proof;
   if (!can_follow(x.next, before))
     return make_error(errc::malformed,
                       "expected the voters of epoch " + std::to_string(before.epoch + 1));
+  if (!blocks.empty() && blocks[0]->content.is_recovery())
+    return verify_consent(x, before, accepted);
   const auto next = x.next.id();
   if (blocks.empty() || blocks.size() > 2 || blocks[0]->content.closes != closing{next, {}}
       || (blocks.size() == 2 && blocks[1]->content.closes != closing{next, blocks[0]->id}))
@@ -83,22 +142,29 @@ std::string write_handovers(std::span<const handover> all) {
 }
 
 static result<handover> read_handover(std::string_view line, const roster& before,
-                                      const digest& chain) {
+                                      const digest& chain,
+                                      std::span<const recovery_plan> accepted) {
   if (line.ends_with('\r')) line.remove_suffix(1);
   const auto raw = from_hex(line);
   if (!raw) return make_error(errc::malformed, "expected hexadecimal digits");
   TALLYMESH_TRY(auto x, decode<handover>(*raw));
-  TALLYMESH_CHECK(verify(x, before, chain));
+  TALLYMESH_CHECK(verify(x, before, chain, accepted));
+  if (departs_from(accepted, *x.proof.blocks[0]))
+    return make_error(errc::forbidden,
+                      "epoch " + std::to_string(x.next.epoch)
+                          + " is void, because the recovery in genesis.toml has given it up; a "
+                            "node must run `tally recover accept`");
   return x;
 }
 
 result<std::vector<handover>> read_handovers(std::string_view text, const roster& first,
-                                             const digest& chain) {
+                                             const digest& chain,
+                                             std::span<const recovery_plan> accepted) {
   std::vector<handover> all;
   while (!text.empty()) {
     const auto line = text.substr(0, text.find('\n'));
     text.remove_prefix(std::min(line.size() + 1, text.size()));
-    auto next = read_handover(line, all.empty() ? first : all.back().next, chain);
+    auto next = read_handover(line, all.empty() ? first : all.back().next, chain, accepted);
     if (!next)
       return make_error(next.error().code,
                         "line " + std::to_string(all.size() + 1) + ": " + next.error().context);

@@ -1,5 +1,5 @@
 // Epochs: who votes with which key, and the proofs that lead from genesis to the voters of
-// today (rules S19 to S29). Value types; any thread.
+// today (rules S19 to S30). Value types; any thread.
 #pragma once
 
 #include "messages/wire.hpp"
@@ -65,9 +65,49 @@ struct handover {
   }
 };
 
-/// Checks that the voters of `before` have closed their epoch with `x.next`. Errors: malformed,
-/// bad_signature.
-result<void> verify(const handover& x, const roster& before, const digest& chain);
+/// What the operators agree on in a recovery (S30).
+struct recovery_terms {
+  digest previous;       ///< the last recovery block on this chain; zero if there is none
+  roster next;           ///< the participants, with new vote keys
+  node_index source = 0; ///< the participant whose ledger leads to the base
+  /// Up to here the chain has a finalization. Above, the plan alone says what is final.
+  block_height final_height = 0;
+  block_height shared_height = 0; ///< more than f of `next` have executed it
+  bool is_lossless = false;       ///< S30.8
+
+  template <class Archive>
+  void serialize(Archive& a) {
+    a(previous, next, source, final_height, shared_height, is_lossless);
+  }
+};
+
+/// S30: a closing block that nobody signs. It is final at the nodes whose operators accept it.
+struct recovery_plan {
+  block_ptr block; ///< its parent is the base
+  recovery_terms terms;
+
+  static recovery_plan make(const sealed_block& base, recovery_terms terms);
+  /// From the body of the block. Errors: malformed, too_large.
+  static result<recovery_plan> open(bytes body);
+
+  block_height base_height() const { return block->content.height - 1; }
+  std::string fingerprint() const { return block->id.fingerprint(); }
+  /// Its finalization has no votes.
+  handover as_handover() const;
+};
+
+/// Null if no plan ends this epoch.
+const recovery_plan* find_plan(std::span<const recovery_plan> accepted, std::uint32_t epoch);
+
+/// Checks that the voters of `before` have closed their epoch with `x.next`, or that an
+/// accepted plan does. Errors: malformed, bad_signature, forbidden (a plan that is not
+/// accepted).
+result<void> verify(const handover& x, const roster& before, const digest& chain,
+                    std::span<const recovery_plan> accepted = {});
+
+/// S30.7: true if the final block `x` is in the part of its epoch that a plan has given up, or
+/// is the block of another plan.
+bool departs_from(std::span<const recovery_plan> accepted, const sealed_block& x);
 
 /// S29: true if the final block `x` closes its epoch differently than `trusted`, or continues
 /// it beyond its end. `trusted`: ascending.
@@ -81,8 +121,10 @@ std::uint32_t first_epoch_of(node_index node, const public_key& link_key, const 
 /// One line of hexadecimal digits for each handover.
 std::string write_handovers(std::span<const handover> all);
 /// Reads such lines, and verifies that they follow `first` and each other. Errors: malformed,
-/// too_large, bad_signature; each names the line.
+/// too_large, bad_signature, forbidden (they do not agree with `accepted`); each names the
+/// line.
 result<std::vector<handover>> read_handovers(std::string_view text, const roster& first,
-                                             const digest& chain);
+                                             const digest& chain,
+                                             std::span<const recovery_plan> accepted = {});
 
 } // namespace tallymesh

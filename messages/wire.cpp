@@ -1,7 +1,7 @@
 #include "messages/wire.hpp"
 
 #include "messages/encoding_archive.hpp"
-#include "messages/epoch.hpp"
+#include "messages/statement.hpp"
 
 namespace tallymesh {
 
@@ -139,5 +139,6 @@ result<wire_message> open_frame(bytes_view frame) {
 
 TALLYMESH_ENCODING(wire_message);
 TALLYMESH_ENCODING(handover);
+TALLYMESH_ENCODING(statement);
 
 } // namespace tallymesh

@@ -188,6 +188,15 @@ void vote_log::enter(std::uint32_t epoch) {
   if (epoch_.exchange(epoch) != epoch) pruned_through_ = 0;
 }
 
+result<void> vote_log::forget_later_epochs() {
+  const std::lock_guard lock(writing_);
+  return records_->commit([&](write_transaction& t) {
+    cursor at(t, records);
+    while (at.seek(start_key(epoch_ + 1, 0)))
+      at.erase();
+  });
+}
+
 result<void> vote_log::append(std::span<const vote_record> added) {
   if (added.empty()) return {};
   const std::lock_guard lock(writing_);

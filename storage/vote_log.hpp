@@ -38,6 +38,9 @@ public:
   /// Pruning also forgets all earlier epochs.
   void enter(std::uint32_t epoch);
 
+  /// S30.4: removes the records of all later epochs; synced.
+  result<void> forget_later_epochs();
+
   /// Atomic and synced. A record can be stored again. A second, different vote for the
   /// same view and kind, or a second proposal for a view, is a conflict, and nothing is
   /// written.

@@ -115,6 +115,8 @@ settings machine_settings(const node::context& context, const node::epoch_state&
   x.nodes = epoch.nodes;
   x.keys = epoch.keys;
   x.retired = epoch.retired;
+  if (const auto* plan = find_plan(context.genesis().recoveries, epoch.nodes.epoch))
+    x.recovery = *plan;
   x.delta_ms = context.config.consensus.delta.count();
   x.follow_batch_delay(context.config.mempool.batch_delay.count());
   return x;

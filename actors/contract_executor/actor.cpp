@@ -75,7 +75,8 @@ struct actor_state {
   bool fetched_unstored = false; ///< the last block was fetched and is not stored yet
   bool hides_rows = false;       ///< of some rows only the digest is known
   std::optional<execution_fetch> fetch;
-  std::uint64_t fetch_steps = 0; ///< grows with each useful answer
+  std::optional<node_index> only_witness; ///< whose answer is enough for `fetch` (S30.5)
+  std::uint64_t fetch_steps = 0;          ///< grows with each useful answer
   node::peer_handles peers;
   execution_server server;
   bool serves_later = false; ///< serve_atom is on its way
@@ -117,14 +118,31 @@ void check_books(const storage::ledger& ledger) {
                       "ledger");
 }
 
+void choose_witnesses(actor_state& state, std::optional<node_index> only) {
+  state.only_witness = only;
+  // The voters of an old epoch may be gone, so the newest ones vouch for erased blocks.
+  state.fetch.emplace(only ? 1 : (state.epoch->newest.voters.size() - 1) / 3 + 1);
+}
+
+/// S30.5: the source of a recovery, if too few other participants can have executed this
+/// height.
+std::optional<node_index> only_witness_of(const actor_state& state, block_height height) {
+  const auto* plan =
+      find_plan(state.context->genesis().recoveries, state.epoch->newest.epoch - 1);
+  if (!plan || !plan->terms.next.find(state.context->self())
+      || plan->terms.source == state.context->self() || height <= plan->terms.shared_height
+      || height > plan->block->content.height)
+    return std::nullopt;
+  return plan->terms.source;
+}
+
 void begin_epoch(actor_state& state) {
   state.epoch = state.context->epoch();
   const auto& members = state.epoch->members;
   if (const auto carried = contracts::check_vm(members.vm.version, members.vm.prices); !carried)
     node::end_process(carried.error(), "epoch " + std::to_string(members.epoch));
   state.cut = with_all_lanes(state.cut, state.epoch->nodes.lanes);
-  // The voters of an old epoch may be gone, so the newest ones vouch for erased blocks.
-  state.fetch.emplace((state.epoch->newest.voters.size() - 1) / 3 + 1);
+  choose_witnesses(state, std::nullopt);
 }
 
 /// Reads it when it is first needed, and after a fetched block. Then all blocks are stored.
@@ -251,6 +269,8 @@ void ask_later(self_ptr self) {
 void begin_fetch(self_ptr self, block_height height) {
   auto& state = self->state;
   spdlog::debug("height {}: arguments were erased; fetching the result from peers", height);
+  if (const auto only = only_witness_of(state, height); only != state.only_witness)
+    choose_witnesses(state, only);
   ask(self, state.fetch->begin(height));
   ask_later(self);
 }
@@ -322,7 +342,7 @@ void serve(self_ptr self) {
 void take_answer(self_ptr self, node_index from, const fetched_execution& x) {
   auto& state = self->state;
   if (!state.fetch->under_way() || x.height != state.fetch->height()
-      || !state.epoch->newest.find(from))
+      || !state.epoch->newest.find(from) || from != state.only_witness.value_or(from))
     return;
   const auto questions = state.fetch->take(from, x);
   if (!questions.empty()) {

@@ -105,6 +105,7 @@ backend backend_of(self_ptr self) {
   x.batches = context->batches.get();
   x.hosts = context->config.gateway.hosts;
   x.hosts.push_back(context->config.gateway.listen.host);
+  x.recoveries = mesh.recoveries;
   x.xml = context->config.xml;
   for (const auto& each : mesh.nodes)
     x.first_addresses.push_back(each.address.to_text());

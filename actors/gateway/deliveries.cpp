@@ -111,12 +111,18 @@ inbox_page read_inbox(const reading_call& from) {
   out.begin_object().key("deliveries").begin_array();
   std::size_t taken = 0;
   auto next = *after;
+  // One acknowledgement must cover the page, and the numbers have a gap after a recovery.
+  std::optional<std::int64_t> first;
   for (const auto& each : *rows) {
     const auto delivery = contracts::stored_row(each.row);
     if (text_in(delivery, "node") != from.who.node || taken == page.limit
-        || (taken > 0 && body.size() > from.page_bytes)
-        || number_in(delivery, "number") > *after + distribution::most_at_once)
+        || (taken > 0 && body.size() > from.page_bytes))
       break;
+    if (!first) first = number_in(delivery, "number");
+    if (number_in(delivery, "number") >= *first + distribution::most_at_once) {
+      made.is_news = true;
+      break;
+    }
     next = number_in(delivery, "number");
     if (!distribution::is_open(delivery)) continue;
     if (!page.table.empty() && page.table != text_in(delivery, "table")) continue;
@@ -128,7 +134,7 @@ inbox_page read_inbox(const reading_call& from) {
   }
   out.end_array().field("next", next).end_object();
   // An empty page in the middle of the inbox is news, too: the subscriber continues after it.
-  made.is_news = taken > 0 || next >= *after + distribution::most_at_once;
+  made.is_news |= taken > 0 || next >= *after + distribution::most_at_once;
   made.answer = json_answer(std::move(body));
   return made;
 }

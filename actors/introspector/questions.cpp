@@ -31,6 +31,8 @@ static value_map describe_link(const link_info& x) {
   put(out, "dropped_frames", number(x.dropped_frames));
   put(out, "handshake_failures", number(x.handshake_failures));
   put(out, "times_up", number(x.times_up));
+  if (x.has_old_copy) put(out, "old_copy", true);
+  if (!x.unknown_plan.empty()) put(out, "unknown_plan", x.unknown_plan);
   return out;
 }
 

@@ -77,6 +77,8 @@ void flush(self_ptr self) {
   }
   self->send(wired.core.contract_executor, node::stored_atom::value,
              commits.back().result->height);
+  if (const auto& last = *commits.back().block; last.content.is_recovery())
+    spdlog::warn("the recovery {} takes effect", last.id.fingerprint());
   if (commits.back().handover) begin_epoch(self);
   if (commits.back().handover || state.context->in_force.look() != rules_before)
     self->send(caf::actor_cast<caf::actor>(wired.supervisor), node::members_atom::value);

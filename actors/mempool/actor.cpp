@@ -105,6 +105,7 @@ settings machine_settings(const node::context& context, const node::epoch_state&
   x.nodes = epoch.nodes;
   x.keys = epoch.keys;
   x.retired = epoch.retired;
+  x.follows_recovery = find_plan(context.genesis().recoveries, epoch.nodes.epoch - 1);
   x.first_own_epoch = epoch.first_own_epoch;
   x.sign_voucher = [key = context.link_key](bytes_view what) { return key.sign(what); };
   x.batch_bytes = chosen.batch_bytes != 0 ? chosen.batch_bytes : limits.batch_bytes;

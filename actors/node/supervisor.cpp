@@ -110,6 +110,7 @@ peer_link::link_settings settings_of_links(const context& context) {
                              {},
                              {}};
   x.peers = peers_of(context);
+  x.plans = context.genesis().accepted_plans;
   x.timing.handshake_deadline = chosen.handshake_timeout;
   x.timing.ping_after = chosen.heartbeat;
   x.timing.silence = chosen.peer_timeout;

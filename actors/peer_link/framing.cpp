@@ -14,15 +14,22 @@ std::array<std::uint8_t, frame_header_bytes> frame_header(frame_kind kind,
           static_cast<std::uint8_t>(kind)};
 }
 
-bytes hello_frame(const digest& chain, std::uint64_t process) {
+bytes hello_frame(const digest& chain, std::uint64_t process, const digest& plan) {
   const auto header = frame_header(frame_kind::hello, hello_body_bytes);
   bytes out(header.begin(), header.end());
   out.push_back(static_cast<std::uint8_t>(protocol_version));
   out.push_back(static_cast<std::uint8_t>(protocol_version >> 8));
   out.insert(out.end(), chain.raw.begin(), chain.raw.end());
+  out.insert(out.end(), plan.raw.begin(), plan.raw.end());
   out.resize(out.size() + sizeof process);
   write_little_endian(out.data() + out.size() - sizeof process, process);
   return out;
+}
+
+digest plan_in(bytes_view hello_body) {
+  digest plan;
+  std::copy_n(hello_body.begin() + 2 + plan.raw.size(), plan.raw.size(), plan.raw.begin());
+  return plan;
 }
 
 std::uint64_t process_in(bytes_view hello_body) {

@@ -16,23 +16,25 @@ enum class frame_kind : std::uint8_t {
   data = 0,  ///< body: a wire_message, at least one byte
   ping = 1,  ///< no body; answered with a pong
   pong = 2,  ///< body: i64 the sender's clock, milliseconds since 1970
-  hello = 3, ///< body: u16 protocol version | 32 bytes chain digest | u64 process id; the first
-             ///< frame
+  hello = 3, ///< body: u16 protocol version | chain digest | last recovery block | u64 process
+             ///< id; the first frame
   refusal =
       4,    ///< body: text, why the connection ends; allowed at any time, always the last frame
   twin = 5, ///< no body; another process uses the receiver's key, too
 };
 
-constexpr std::uint16_t protocol_version = 5;
+constexpr std::uint16_t protocol_version = 6;
 constexpr std::size_t frame_header_bytes = 5;
-constexpr std::size_t hello_body_bytes = 2 + 32 + 8;
+constexpr std::size_t hello_body_bytes = 2 + 32 + 32 + 8;
 constexpr std::size_t pong_body_bytes = 8;
 constexpr std::size_t max_refusal_bytes = 200;
 
 std::array<std::uint8_t, frame_header_bytes> frame_header(frame_kind kind,
                                                           std::size_t body_bytes);
 /// `process`: random; tells apart two processes with the same key.
-bytes hello_frame(const digest& chain, std::uint64_t process = 0);
+/// `plan`: the block of the last accepted recovery; zero if there is none.
+bytes hello_frame(const digest& chain, std::uint64_t process = 0, const digest& plan = {});
+digest plan_in(bytes_view hello_body);
 std::uint64_t process_in(bytes_view hello_body);
 
 bytes pong_frame(std::int64_t clock_ms);

@@ -450,12 +450,29 @@ bool hub::take(connection& x, link_frame frame) {
   return true;
 }
 
+/// S30.9: why the peer is refused; empty if it is not. The shell of an operator has no plans.
+std::string hub::check_fence(peer_session& peer, const digest& plan) {
+  if (settings_.as_operator || plan == settings_.last_plan()) return {};
+  if (plan.is_zero() || std::ranges::count(settings_.plans, plan) > 0) {
+    peer.old_copy_until = twin_expiry();
+    return "it has not accepted the recovery " + settings_.last_plan().fingerprint();
+  }
+  peer.unknown_plan = plan;
+  peer.unknown_plan_until = twin_expiry();
+  return "it has accepted the recovery " + plan.fingerprint()
+         + ", and this node has not; see `tally recover`";
+}
+
 /// False if the connection has ended; then `x` is destroyed.
 bool hub::take_hello(connection& x, bytes_view body) {
   if (auto good = check_hello(body, settings_.chain); !good)
     return refuse(x, "hello", good.error().context), false;
   x.process = process_in(body);
-  if (auto* peer = dynamic_cast<peer_session*>(x.with.get())) look_for_twin(x, *peer);
+  if (auto* peer = dynamic_cast<peer_session*>(x.with.get())) {
+    if (const auto why = check_fence(*peer, plan_in(body)); !why.empty())
+      return refuse(x, "recovery", why), false;
+    look_for_twin(x, *peer);
+  }
   if (!x.is_probe) return come_up(x);
   if (x.dialed) return true; // the other side may still report a twin
   return finish(x, ending::let_finish, "it was a probe"), false;
@@ -515,7 +532,7 @@ void hub::resume_reading(connection& x) {
 bool hub::send_hello(connection& x) {
   x.sent_hello = true;
   if (const auto why = reason_to_refuse(x); !why.empty()) return send_refusal(x, why), false;
-  write_plain(x, hello_frame(settings_.chain, process_));
+  write_plain(x, hello_frame(settings_.chain, process_, settings_.last_plan()));
   return true;
 }
 
@@ -746,6 +763,8 @@ std::vector<link_info> hub::report() const {
     info.dropped_frames = peer->dropped->load();
     info.peer_runs_twice = now_ < peer->peer_twin_until;
     info.we_run_twice = now_ < peer->own_twin_until;
+    info.has_old_copy = now_ < peer->old_copy_until;
+    if (now_ < peer->unknown_plan_until) info.unknown_plan = peer->unknown_plan.fingerprint();
     if (peer->link != nullptr) info.queue_bytes = peer->link->queue->bytes();
   }
   return out;

@@ -88,6 +88,7 @@ private:
   bool read_frames(connection& x, bytes_view plain);
   bool take(connection& x, link_frame frame);
   bool take_hello(connection& x, bytes_view body);
+  std::string check_fence(peer_session& peer, const digest& plan);
   bool come_up(connection& x);
   void resume_reading(connection& x);
 

@@ -73,6 +73,10 @@ struct link_settings {
   std::vector<operator_identity> operators;
   /// For an operator's shell: dial all peers and do not listen. `link_key` is the operator's.
   bool as_operator = false;
+  /// The blocks of the accepted recoveries. Peers must have the same last one (S30.9).
+  std::vector<digest> plans = {};
+
+  digest last_plan() const { return plans.empty() ? digest() : plans.back(); }
 };
 
 /// The messages to `sink`, and those to the returned actor, are listed in

@@ -76,6 +76,9 @@ public:
   steady_clock::time_point next_probe;
   /// Until then, link_info says that the peer, or this node, runs twice.
   steady_clock::time_point peer_twin_until, own_twin_until;
+  /// The same for a hello with an earlier recovery, or with one that this node does not know.
+  steady_clock::time_point old_copy_until, unknown_plan_until;
+  digest unknown_plan;
 
 private:
   const caf::actor& sink_;

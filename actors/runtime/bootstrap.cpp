@@ -11,7 +11,7 @@ static std::filesystem::path bootstrap_file(const configs::node_config& config) 
   return config.data_directory / "bootstrapping";
 }
 
-static result<void> write_bootstrap_file(const configs::node_config& config) {
+result<void> require_bootstrap(const configs::node_config& config) {
   return configs::replace_file(bootstrap_file(config),
                                "The node removes this file when it has caught up.\n");
 }
@@ -42,13 +42,13 @@ result<bool> must_bootstrap(const configs::node_config& config) {
   if (exists(config.data_directory / "ledger" / "data.mdb", ignored))
     return exists(bootstrap_file(config), ignored);
   create_directories(config.data_directory, ignored);
-  TALLYMESH_CHECK(write_bootstrap_file(config));
+  TALLYMESH_CHECK(require_bootstrap(config));
   return true;
 }
 
 result<void> begin_bootstrap(context& node) {
   node.is_bootstrapping = true;
-  return write_bootstrap_file(node.config);
+  return require_bootstrap(node.config);
 }
 
 result<void> try_end_bootstrap(context& node, std::optional<block_height>& caught_up_height) {

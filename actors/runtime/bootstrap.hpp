@@ -13,6 +13,8 @@ struct context;
 /// Call it before the ledger is opened. True if the ledger is missing, or if the node has not
 /// caught up before it stopped. Errors of all functions: those of the disk.
 result<bool> must_bootstrap(const configs::node_config& config);
+/// For a node that does not run.
+result<void> require_bootstrap(const configs::node_config& config);
 result<void> begin_bootstrap(context& node);
 /// Call it when peers confirm the node's height. Does nothing while rows remain to be erased:
 /// the node may have confirmed their erasure before it lost its data. The first call sets

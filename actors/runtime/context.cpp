@@ -294,7 +294,8 @@ result<context_ptr> open_context(configs::node_config config, const start_listen
   if (!votes.lost.empty() && made->epoch()->newest.find(config.self)) {
     spdlog::log(
         votes.is_expected ? spdlog::level::warn : spdlog::level::err,
-        "{}. This node only observes until the mesh has accepted a new vote key from it",
+        "{}. This node only observes until the mesh has accepted a new vote key from it. If a "
+        "third of the voters or more have lost their votes, that needs `tally recover`",
         votes.lost);
     made->board.observes(votes.lost);
   }

@@ -13,7 +13,10 @@ static constexpr std::uint32_t retired_link_epochs = 8; // S28.3
 
 /// S27.
 static result<void> take_key(epoch_state& x, context& node) {
-  const auto* own = x.members.find(node.self());
+  const auto& recoveries = node.genesis().recoveries;
+  const bool is_ended = // S30.5
+      !recoveries.empty() && x.members.epoch < recoveries.back().terms.next.epoch;
+  const auto* own = is_ended ? nullptr : x.members.find(node.self());
   TALLYMESH_TRY(
       const auto key,
       node.keys.keep_only(own ? std::optional(own->vote_key) : std::nullopt, x.members.epoch));
@@ -34,6 +37,12 @@ static result<void> take_key(epoch_state& x, context& node) {
 
 result<void> check_trusted(const context& node, const epoch_state& epoch,
                            const sealed_block& x) {
+  if (departs_from(node.genesis().recoveries, x)) // S30.7
+    return make_error(
+        errc::conflict,
+        fmt::format("this node's block at height {} contradicts the recoveries in "
+                    "{}; `tally recover accept` with the last statements says why",
+                    x.content.height, node.config.genesis_file.string()));
   if (!departs_from(epoch.trusted, x)) return {};
   return make_error(errc::conflict,
                     fmt::format("{} ends epoch {} differently than this node's chain at height "
@@ -50,7 +59,7 @@ static result<void> load_trusted(epoch_state& x, const context& node,
   for (const auto& each : ended)
     TALLYMESH_CHECK(check_trusted(node, x, *each.proof.blocks.front()));
   TALLYMESH_TRY(const auto head, node.ledger->head());
-  if (head.height == 0 || x.trusted.empty()) return {};
+  if (head.height == 0) return {};
   TALLYMESH_TRY(const auto last, node.ledger->block(head.height));
   return check_trusted(node, x, *last.block);
 }

@@ -48,7 +48,8 @@ private:
 /// Starts the epoch of the ledger's head, and destroys the vote keys that are no longer needed.
 /// Errors: those of ledger and keys; bad_config.
 result<void> enter_epoch(context& node);
-/// S29: compares a final block with the file of epochs. Errors: conflict.
+/// S29: compares a final block with the file of epochs and the accepted plans. Errors:
+/// conflict.
 result<void> check_trusted(const context& node, const epoch_state& epoch,
                            const sealed_block& x);
 /// S16.4: this node never signs with its present vote keys again. Errors: storage.

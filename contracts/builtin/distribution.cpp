@@ -103,6 +103,17 @@ static checked<std::int64_t> next_number(transaction& tx, const std::string& nod
   return number;
 }
 
+checked<void> skip_numbers(transaction& tx) {
+  constexpr std::int64_t step = 1'000'000'000'000;
+  for (const auto& node : tx.rules().mesh().nodes) {
+    TALLYMESH_TRY(const auto inbox, tx.get("distribution.inboxes", {node.name}));
+    const auto last = ((inbox ? number_in(*inbox, "last") : 0) / step + 1) * step;
+    TALLYMESH_CHECK(
+        tx.put("distribution.inboxes", make_row({{"node", node.name}, {"last", last}})));
+  }
+  return {};
+}
+
 namespace {
 
 /// The distributed row.

@@ -37,6 +37,10 @@ checked<void> distribute_for(transaction& tx, const table& from, const value_lis
 checked<void> distribute_by_operation(transaction& tx, const contracts::contract& of,
                                       const value_map& given);
 
+/// After a recovery, subscribers may know numbers that the chain has lost. So each inbox
+/// continues at the next multiple of 10^12.
+checked<void> skip_numbers(transaction& tx);
+
 /// Neither handed over nor superseded.
 bool is_open(const value_map& delivery);
 /// Whether the account may fetch this delivery: it must be addressed to the account or its

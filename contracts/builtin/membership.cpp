@@ -1,6 +1,7 @@
 #include "contracts/builtin/membership.hpp"
 
 #include "contracts/builtin/accounts.hpp"
+#include "contracts/builtin/distribution.hpp"
 #include "contracts/builtin/lifecycle.hpp"
 #include "contracts/builtin/settlement_book.hpp"
 
@@ -51,22 +52,6 @@ checked<void> seal(transaction& tx) {
 }
 
 // --- checks
-
-/// What configs::endpoint reads: "host:port" or "[IPv6]:port".
-bool is_address(std::string_view text) {
-  const auto colon = text.rfind(':');
-  if (colon == text.npos || colon == 0) return false;
-  std::uint16_t port = 0;
-  const auto* end = text.data() + text.size();
-  if (std::from_chars(text.data() + colon + 1, end, port).ptr != end || port == 0) return false;
-  const auto host = text.substr(0, colon);
-  if (host.starts_with('['))
-    return host.ends_with(']') && host.find(':') != host.npos
-           && host.find_first_not_of("0123456789abcdefABCDEF:.", 1) == host.size() - 1;
-  return host.find_first_not_of(
-             "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-")
-         == host.npos;
-}
 
 checked<public_key> unused_key(const mesh_facts& mesh, const value_map& given,
                                std::string_view field) {
@@ -376,6 +361,38 @@ checked<void> perform(transaction& tx, std::string_view action, const value_map&
   if (action == "ready") return ready(tx, *self, given);
   if (action == "started") return started(tx, *self);
   return refuse(outcome::unknown_action, action);
+}
+
+checked<void> recover(transaction& tx, const roster& next) {
+  auto mesh = tx.rules().mesh();
+  if (mesh.newest.epoch == next.epoch)
+    TALLYMESH_CHECK(tx.remove(epochs_table, {std::int64_t{next.epoch}}));
+  for (node_index i = 0; i < mesh.nodes.size(); ++i) {
+    auto& node = mesh.nodes[i];
+    TALLYMESH_CHECK(clear_offer(tx, node));
+    if (const auto* voter = next.find(i); voter && voter->link_key == node.link_key)
+      if (const auto row = row_of(tx, node.name); row && find(*row, "rekeyed"))
+        TALLYMESH_CHECK(set_field(tx, node.name, "rekeyed", {}));
+  }
+  mesh.recover(next);
+  TALLYMESH_CHECK(distribution::skip_numbers(tx));
+  return set_mesh(tx, std::move(mesh));
+}
+
+bool is_address(std::string_view text) {
+  constexpr std::size_t max_address_bytes = 260; // as in lifecycle.lua
+  const auto colon = text.rfind(':');
+  if (colon == text.npos || colon == 0 || text.size() > max_address_bytes) return false;
+  std::uint16_t port = 0;
+  const auto* end = text.data() + text.size();
+  if (std::from_chars(text.data() + colon + 1, end, port).ptr != end || port == 0) return false;
+  const auto host = text.substr(0, colon);
+  if (host.starts_with('['))
+    return host.ends_with(']') && host.find(':') != host.npos
+           && host.find_first_not_of("0123456789abcdefABCDEF:.", 1) == host.size() - 1;
+  return host.find_first_not_of(
+             "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-")
+         == host.npos;
 }
 
 value_map offer(const mesh_facts& mesh, std::string_view node, block_height height,

@@ -15,6 +15,12 @@ constexpr std::int64_t most_blocks_behind = 1000;
 
 checked<void> perform(transaction& tx, std::string_view action, const value_map& given);
 
+/// S30.6: what a recovery block does. `next` replaces a roster that is only sealed.
+checked<void> recover(transaction& tx, const roster& next);
+
+/// What configs::endpoint reads: "host:port" or "[IPv6]:port".
+bool is_address(std::string_view text);
+
 /// The arguments of `ready`, for a node that has executed `height`.
 value_map offer(const mesh_facts& mesh, std::string_view node, block_height height,
                 const signing_key& vote_key, const signing_key& link_key);

@@ -128,8 +128,8 @@ checked<void> set_mesh(transaction& tx, mesh_facts next) {
   for (node_index i = 0; i < next.nodes.size(); ++i)
     if (i >= now.nodes.size() || state_of(now.nodes[i]) != state_of(next.nodes[i]))
       TALLYMESH_CHECK(store_member(tx, i, next.nodes[i]));
-  if (next.newest.epoch != now.newest.epoch) {
-    TALLYMESH_CHECK(store_roster(tx, now.newest, 0));
+  if (next.newest != now.newest) {
+    if (next.newest.epoch != now.newest.epoch) TALLYMESH_CHECK(store_roster(tx, now.newest, 0));
     TALLYMESH_CHECK(store_roster(tx, next.newest, tx.facts().height));
   }
   if (next.next_vm != now.next_vm) {

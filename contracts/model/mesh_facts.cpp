@@ -31,8 +31,9 @@ bool mesh_facts::seal_if_ready() {
     next.lanes = std::max<std::uint16_t>(next.lanes, i + 1);
   }
   const auto size = next.voters.size();
-  const bool stays_alone = size == 1 && voters() == 1;
-  if ((size < 4 && !stays_alone) || size > limits::max_nodes) return false;
+  // S19.3: after a recovery, two or three voters can stay as many, or grow one by one.
+  const bool may_be_few = voters() == 1 ? size == 1 : size >= voters();
+  if ((size < 4 && !may_be_few) || size > limits::max_nodes) return false;
   if (absent > std::min(faulty(), (size - 1) / 3)) return false; // S21.3
   for (node_index i = 0; i < nodes.size(); ++i) {
     auto& x = nodes[i];
@@ -46,6 +47,26 @@ bool mesh_facts::seal_if_ready() {
   newest = std::move(next);
   next_vm.reset();
   return true;
+}
+
+void mesh_facts::recover(const roster& next) {
+  for (node_index i = 0; i < nodes.size(); ++i) {
+    auto& x = nodes[i];
+    const auto* voter = next.find(i);
+    x.offered.reset();
+    if (voter && !voter->address.empty()) x.address = voter->address;
+    if (voter && x.role == node_role::retired) { // by a sealing that is void now
+      x.role = node_role::leaving;
+    } else if (!voter && x.role == node_role::leaving) {
+      x.role = node_role::retired;
+      x.last_epoch = next.epoch - 1;
+    } else if (!voter && x.role == node_role::voter) {
+      x.role = node_role::candidate;
+    }
+  }
+  if (!next_vm) next_vm = newest.vm;
+  if (next_vm == next.vm) next_vm.reset();
+  newest = next;
 }
 
 std::optional<node_index> mesh_facts::index_of(std::string_view node_name) const {

@@ -80,6 +80,8 @@ struct mesh_facts {
   /// S21: if enough nodes have offered keys, replaces `newest` and updates the nodes. Call it
   /// only while `newest` is in force.
   bool seal_if_ready();
+  /// S30.6: replaces `newest`. Voters that are not in `next` become candidates.
+  void recover(const roster& next);
 
   /// The default for a node that is not known yet.
   std::uint64_t bytes_per_day(node_index number) const {

@@ -98,4 +98,12 @@ digest hash(digest_kind kind, std::initializer_list<bytes_view> parts) {
   return out;
 }
 
+std::string digest::fingerprint() const {
+  const auto digits = hex();
+  auto out = digits.substr(0, 4);
+  for (std::size_t at = 4; at < 32; at += 4)
+    out += "-" + digits.substr(at, 4);
+  return out;
+}
+
 } // namespace tallymesh

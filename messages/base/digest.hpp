@@ -16,6 +16,8 @@ struct digest {
   bool is_zero() const;
   std::string hex() const { return to_hex(raw); }
   std::string short_hex() const { return hex().substr(0, 12); }
+  /// 128 bits in groups of four digits, for people to compare.
+  std::string fingerprint() const;
   template <class Archive>
   void serialize(Archive& a) {
     a(raw);

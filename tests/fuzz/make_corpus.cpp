@@ -1,6 +1,7 @@
 // Writes the first inputs for the fuzz targets of messages/: valid encodings, which the fuzzer
 // then mutates. Usage: make_corpus DIRECTORY; writes DIRECTORY/<target>/<number>.
 #include "messages/introspection.hpp"
+#include "messages/statement.hpp"
 #include "tests/unit/messages/messages_samples.hpp"
 
 #include <filesystem>
@@ -39,7 +40,8 @@ void write_all(const std::filesystem::path& directory) {
   sampler random(1);
   corpus wire(directory, "fuzz_wire"), batches(directory, "fuzz_batch"),
       blocks(directory, "fuzz_block"), values(directory, "fuzz_values"),
-      stored(directory, "fuzz_stored"), shell(directory, "fuzz_introspection");
+      stored(directory, "fuzz_stored"), shell(directory, "fuzz_introspection"),
+      statements(directory, "fuzz_statement");
   for (int i = 0; i < 10; ++i) {
     for (std::size_t kind = 0; kind < std::variant_size_v<wire_message>; ++kind)
       wire.add(make_frame(random.some_message(kind)));
@@ -64,6 +66,9 @@ void write_all(const std::filesystem::path& directory) {
     stored.add(4, encode(random.some_item()));
     stored.add(7, encode(handover{{2, {}, 1, {{}}},
                                   {{random.some_sealed_block()}, random.some_certificate()}}));
+    statements.add(encode(statement{.epoch = 1,
+                                    .pending = {random.some_sealed_block()},
+                                    .certificates = {random.some_certificate()}}));
     stored.add(5, encode(random.some_evidence()));
     stored.add(6, encode(random.some_erasure()));
   }

@@ -123,6 +123,7 @@ add_executable(tally
   commands/map.cpp
   commands/query.cpp
   commands/reconcile.cpp
+  commands/recover.cpp
   commands/settle.cpp
   commands/settle_queries.cpp
   commands/status.cpp
@@ -132,9 +133,12 @@ add_executable(tally
   commands/usage.cpp
   commands/xml.cpp
   commands/webhook.cpp
+  recovery/stopped_node.cpp
 )
+# They use the namespace `node`, which other commands hide with a type of this name.
+set_source_files_properties(commands/recover.cpp recovery/stopped_node.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 tallymesh_cold_target(tally)
 tallymesh_link_first(tally messages contracts tally_rows)
 target_compile_definitions(tally PRIVATE TALLYMESH_VERSION="${PROJECT_VERSION}")
 target_link_libraries(tally PRIVATE tallymesh_tally tallymesh_shell tallymesh_contracts tallymesh_gateway_xml
-  tallymesh_storage PkgConfig::sodium)
+  tallymesh_runtime PkgConfig::sodium)

@@ -90,6 +90,7 @@ exit_code report_absence(const error& failure);
 void add_init(command& program);
 void add_processes(command& program); ///< up, down
 void add_backup(command& program);    ///< backup, restore
+void add_recover(command& program);   ///< recover ...
 void add_status(command& program);
 void add_usage(command& program);
 void add_compare(command& program);

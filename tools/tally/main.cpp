@@ -60,6 +60,7 @@ int main(int argc, char** argv) {
     tally::add_node(program);
     tally::add_upgrade(program);
     tally::add_backup(program);
+    tally::add_recover(program);
     tally::add_status(program);
     tally::add_usage(program);
     tally::add_compare(program);

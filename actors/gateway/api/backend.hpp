@@ -98,6 +98,9 @@ struct backend {
   /// The addresses in the genesis file, by index.
   std::vector<std::string> first_addresses = {};
 
+  /// Those of the genesis file. Heights after the base of each were used again (S30).
+  std::vector<recovery_plan> recoveries = {};
+
   /// XML messages of other systems.
   std::vector<configs::xml_config> xml = {};
 

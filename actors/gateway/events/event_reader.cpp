@@ -20,17 +20,51 @@ constexpr std::string_view kinds[] = {"change", "erase", "delivery", "receipt", 
 
 } // namespace
 
-std::string event_place::to_text() const {
-  return std::to_string(height) + "-" + std::to_string(number);
+static event_place start_of(const recovery_plan& plan) {
+  return {plan.block->content.height, 0};
 }
 
-std::optional<event_place> event_place::from_text(std::string_view text) {
+static std::string id_suffix(const recovery_plan& plan) {
+  return "-" + plan.block->id.hex().substr(0, 8);
+}
+
+std::string event_place::to_text(std::span<const recovery_plan> recoveries) const {
+  std::string suffix;
+  for (const auto& each : recoveries)
+    if (*this > start_of(each)) suffix = id_suffix(each);
+  return std::to_string(height) + "-" + std::to_string(number) + suffix;
+}
+
+/// The subscriber has seen the chain up to the recovery after the one that its id names.
+static error lost_event(std::string_view suffix, const event_place& place,
+                        std::span<const recovery_plan> recoveries) {
+  const auto named = std::ranges::find(recoveries, suffix, id_suffix);
+  const auto next = named == recoveries.end() ? recoveries.begin() : named + 1;
+  const auto common =
+      next == recoveries.end() ? event_place() : std::min(place, start_of(*next));
+  return make_error(errc::conflict, "this event is not on the chain, because a recovery has "
+                                    "used its height again. Treat the events after "
+                                        + common.to_text(recoveries)
+                                        + " as lost, and continue with this id");
+}
+
+result<event_place> event_place::from_text(std::string_view text,
+                                           std::span<const recovery_plan> recoveries) {
+  const auto malformed = [&] {
+    return make_error(errc::malformed, "'" + std::string(text.substr(0, 64))
+                                           + "' is not the id of an event, such as 57-1; "
+                                             "0-0 is before the first");
+  };
   event_place out;
   const auto* end = text.data() + text.size();
   const auto height = std::from_chars(text.data(), end, out.height);
-  if (height.ec != std::errc() || height.ptr == end || *height.ptr != '-') return std::nullopt;
+  if (height.ec != std::errc() || height.ptr == end || *height.ptr != '-') return malformed();
   const auto number = std::from_chars(height.ptr + 1, end, out.number);
-  if (number.ec != std::errc() || number.ptr != end) return std::nullopt;
+  const std::string_view suffix(number.ptr, end);
+  if (number.ec != std::errc() || !(suffix.empty() || (suffix.size() == 9 && suffix[0] == '-')))
+    return malformed();
+  if (out.to_text(recoveries) != out.to_text({}) + std::string(suffix))
+    return lost_event(suffix, out, recoveries);
   return out;
 }
 

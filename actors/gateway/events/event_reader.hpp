@@ -17,8 +17,11 @@ struct event_place {
   block_height height = 0;
   std::uint32_t number = 0;
 
-  std::string to_text() const; ///< "4711-3"
-  static std::optional<event_place> from_text(std::string_view text);
+  /// "4711-3"; after a recovery with the first digits of its fingerprint: "4711-3-3f2a81c0".
+  std::string to_text(std::span<const recovery_plan> recoveries) const;
+  /// Errors: malformed; conflict (the event is not on this chain).
+  static result<event_place> from_text(std::string_view text,
+                                       std::span<const recovery_plan> recoveries);
   auto operator<=>(const event_place&) const = default;
   template <class Archive>
   void serialize(Archive& a) {

@@ -82,12 +82,8 @@ result<event_place> event_source::begin(const std::string& after) const {
     TALLYMESH_TRY(const auto head, node_.ledger.head());
     return event_place{head.height + 1, 0};
   }
-  const auto place = event_place::from_text(after);
-  if (!place)
-    return make_error(errc::malformed, "'" + after.substr(0, 64)
-                                           + "' is not the id of an event, such as 57-1; "
-                                             "0-0 is before the first");
-  return event_place{std::max<block_height>(place->height, 1), place->number};
+  TALLYMESH_TRY(const auto place, event_place::from_text(after, node_.recoveries));
+  return event_place{std::max<block_height>(place.height, 1), place.number};
 }
 
 result<std::vector<chain_event>> event_source::read(const std::string& account,

@@ -28,7 +28,7 @@ public:
   block_height newest() const;
 
   /// Where a subscriber begins: behind the event with this id, or with the next block if it is
-  /// empty. Errors: malformed; those of the ledger.
+  /// empty. Errors: malformed, conflict; those of the ledger.
   result<event_place> begin(const std::string& after) const;
   /// Reads events behind `at`, and moves `at`. Ends after about `most_bytes` or 200 blocks, so
   /// the list can be empty although there are more. Then `at` has moved. Errors: forbidden, if

@@ -11,10 +11,12 @@ constexpr block_height far_behind = 100;
 constexpr std::chrono::milliseconds try_again{100};
 
 /// An id without data: the client continues there after an interruption.
-std::string mark(event_place at) { return "id: " + at.to_text() + "\n\n"; }
+std::string mark(event_place at, const backend& node) {
+  return "id: " + at.to_text(node.recoveries) + "\n\n";
+}
 
-void append(std::string& out, const chain_event& x) {
-  out.append("id: ").append(x.at.to_text()).append("\nevent: ").append(x.kind);
+void append(std::string& out, const chain_event& x, const backend& node) {
+  out.append("id: ").append(x.at.to_text(node.recoveries)).append("\nevent: ").append(x.kind);
   out.append("\ndata: ").append(x.data).append("\n\n");
 }
 
@@ -43,7 +45,7 @@ response event_streams::open(const reading_call& from, const std::string& token,
   out.content_type = "text/event-stream";
   out.headers.emplace_back("X-Accel-Buffering", "no"); // nginx would hold events back
   out.body = "retry: 1000\n: " + node_.node + " is at height " + std::to_string(head->height)
-             + "\n" + mark(*start);
+             + "\n" + mark(*start, node_);
   out.more = [self = shared_from_this(), who](take_function take) {
     who->take = std::move(take);
     who->sent = std::chrono::steady_clock::now();
@@ -64,8 +66,8 @@ result<std::string> event_streams::read(subscriber& of) {
   TALLYMESH_TRY(const auto events,
                 source_.read(of.account, of.filter, of.at, settings_.part_bytes));
   for (const auto& each : events)
-    append(out, each);
-  if (out.empty() && of.at.height <= head.height) out = mark(of.at);
+    append(out, each, node_);
+  if (out.empty() && of.at.height <= head.height) out = mark(of.at, node_);
   return out;
 }
 
@@ -151,7 +153,7 @@ void event_streams::expire(time_point now) {
     }
   }
   for (const auto& who : due)
-    std::exchange(who->take, nullptr)(mark(who->at));
+    std::exchange(who->take, nullptr)(mark(who->at, node_));
   if (next) hooks_.wake_at(*next);
   serve_waiting(); // if there was no room for the task
 }

@@ -44,9 +44,10 @@ std::string public_text(const webhook_key& x) {
 }
 
 webhook_message make_message(const webhook& to, std::string_view source, const chain_event& x,
-                             std::int64_t now_ms) {
+                             std::int64_t now_ms, std::span<const recovery_plan> recoveries) {
   // A test is no event of the chain.
-  const auto id = x.at.height == 0 ? "test-" + std::to_string(x.time_ms) : x.at.to_text();
+  const auto id =
+      x.at.height == 0 ? "test-" + std::to_string(x.time_ms) : x.at.to_text(recoveries);
   webhook_message out{id, std::to_string(now_ms / 1000), {}, cloud_event(id, source, x)};
   const auto signed_text = out.id + "." + out.timestamp + "." + out.body;
   for (const auto& key : to.keys) {

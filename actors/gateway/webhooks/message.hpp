@@ -20,6 +20,7 @@ std::string secret_text(const webhook_key& x);
 
 /// `source`: a URI that names mesh and node.
 webhook_message make_message(const webhook& to, std::string_view source, const chain_event& x,
-                             std::int64_t now_ms);
+                             std::int64_t now_ms,
+                             std::span<const recovery_plan> recoveries = {});
 
 } // namespace tallymesh::gateway

@@ -25,7 +25,8 @@ void write_webhook(json_out& out, const reading_call& from, const webhook& x,
   out.end_array();
   out.field("state", !x.disabled.empty() ? "disabled" : problem.empty() ? "active" : "failing");
   out.field("problem", x.disabled.empty() ? problem : x.disabled);
-  out.field("after", x.at.to_text()).field("oldest_undelivered_ms", x.oldest_ms);
+  out.field("after", x.at.to_text(from.node.recoveries))
+      .field("oldest_undelivered_ms", x.oldest_ms);
   out.key("public_keys").begin_array();
   for (const auto& each : x.keys)
     if (&each == &x.keys.front() || unix_ms() < x.former_key_until_ms)
@@ -46,9 +47,9 @@ response as_response(const reading_call& from, const webhook& x, const std::stri
 }
 
 /// The place before an event, so that it is sent again.
-std::optional<event_place> before(const std::string& id) {
-  auto place = event_place::from_text(id);
-  if (!place) return std::nullopt;
+result<event_place> before(const std::string& id, const backend& node) {
+  auto place = event_place::from_text(id, node.recoveries);
+  if (!place) return place;
   place->height = std::max<block_height>(place->height, 1);
   if (place->number > 0) --place->number;
   return place;
@@ -161,12 +162,10 @@ response webhooks::replay(const reading_call& from, const entry_ptr& which) {
         refuse_as(errc::forbidden, why
                                        + "; only this account can continue the webhook. Remove "
                                          "it, and add your own after event "
-                                       + changed.at.to_text()));
+                                       + changed.at.to_text(from.node.recoveries)));
   if (const auto* first = from.what.find("from")) {
-    const auto place = before(*first);
-    if (!place)
-      return problem(
-          refuse_as(errc::malformed, "from must be the id of an event, such as 57-1"));
+    const auto place = before(*first, node_);
+    if (!place) return problem(place.error());
     changed.at = *place;
   }
   changed.retries = {};

@@ -126,7 +126,7 @@ bool webhooks::has_erased_since(block_height erased_through) const {
 void webhooks::send(const entry_ptr& on) {
   if (!on->sender) on->sender.emplace(tools_, *webhook_target::from_url(on->kept.url));
   on->sender->send(
-      make_message(on->kept, source_uri(), on->ready[on->next], unix_ms()),
+      make_message(on->kept, source_uri(), on->ready[on->next], unix_ms(), node_.recoveries),
       [this, turn = on->turn, weak = std::weak_ptr(on)](const webhook_answer& answer) {
         const auto still = weak.lock();
         if (!still) return; // it was removed

@@ -70,7 +70,12 @@ machine::machine(settings chosen, recovered from_storage)
   executions_[executed_.block->content.height] = executed_.execution;
   frontier_ = finalized_view_ + 1;
   for (const auto& each : from_storage.records)
-    restore(each);
+    if (!settings_.recovery || std::holds_alternative<kept_block>(each)) restore(each);
+  if (settings_.recovery) { // S30.5
+    observe_only_ = true;
+    hold(settings_.recovery->block);
+    add_certificate(settings_.recovery->as_handover().proof.finalization, true);
+  }
   // S16.1: the frontier follows from the certificates, not from the last vote.
   while (advance_frontier()) {
   }
@@ -164,7 +169,8 @@ void machine::on(const received& x) {
   if (settings_.retired && !std::holds_alternative<fetch_range>(x.message))
     return read_other_epoch(x);
   if (!is_about_history(x.message)) {
-    if (x.epoch != epoch) return read_other_epoch(x); // S26.1
+    if (settings_.recovery) return read_other_epoch(x); // S30.5
+    if (x.epoch != epoch) return read_other_epoch(x);   // S26.1
     if (!settings_.nodes.votes(x.from) && !std::holds_alternative<status>(x.message)) return;
   }
   std::visit([&](const auto& message) { read(x.from, message); }, x.message);
@@ -390,13 +396,12 @@ void machine::read(node_index from, const fetched_range& x) {
       || last.content.height <= final_height())
     return;
   // S17.2: verify the certificate, then the parent digests backwards, then the leaders.
-  if (!note_signature(from,
-                      verify(x.finalization, settings_.nodes, settings_.keys).has_value()))
-    return;
+  if (!proves_final(from, x)) return;
   for (std::size_t i = x.blocks.size(); i-- > 1;)
     if (!follows(x.blocks[i]->content, *x.blocks[i - 1])) return;
   for (const auto& each : x.blocks)
-    if (each->content.height > final_height() && !note_signature(from, is_by_its_leader(*each)))
+    if (each->content.height > final_height() && !is_planned(*each)
+        && !note_signature(from, is_by_its_leader(*each)))
       return;
   for (const auto& each : x.blocks)
     if (each->content.height > final_height()) hold(each);
@@ -419,6 +424,21 @@ void machine::read(node_index from, const attestation& x) {
     return compare_attestation(x.item.signer, x.item.position, x.item.what);
   peer.early.emplace(x.item.position, x.item.what);
   if (peer.early.size() > early_attestations) peer.early.erase(peer.early.begin());
+}
+
+bool machine::is_planned(const sealed_block& block) const {
+  return settings_.recovery && settings_.recovery->block->id == block.id;
+}
+
+/// S17.2. An old copy can have genuine finalizations of blocks that a plan has given up
+/// (S30.5).
+bool machine::proves_final(node_index from, const fetched_range& range) {
+  const auto& last = *range.blocks.back();
+  if (is_planned(last)) return true; // S30.4
+  if (settings_.recovery && last.content.height > settings_.recovery->terms.final_height)
+    return false;
+  return note_signature(
+      from, verify(range.finalization, settings_.nodes, settings_.keys).has_value());
 }
 
 /// S3.2: counts bad signatures. Honest nodes forward only what they have verified, so a link

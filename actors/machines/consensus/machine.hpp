@@ -5,8 +5,8 @@
 #pragma once
 
 #include "actors/machines/events.hpp"
+#include "messages/epoch.hpp"
 #include "messages/vote_record.hpp"
-#include "messages/wire.hpp"
 
 #include <deque>
 #include <map>
@@ -28,6 +28,8 @@ struct settings {
   std::size_t undelivered_blocks = 64;      ///< passed to the executor, not yet executed
   bool trusts_every_vote = false;           ///< ignores S16.4; for attackers in the simulator
   bool retired = false; ///< this node has left the mesh, so it asks for no more blocks (S28)
+  /// The accepted plan that ends this epoch. The node only catches up to its block (S30.5).
+  std::optional<recovery_plan> recovery = {};
 
   /// A node that collects operations only briefly does not wait long for batches either.
   void follow_batch_delay(std::int64_t delay_ms) {
@@ -271,6 +273,8 @@ private:
   void plan_resume();
   bool must_close(const parent_choice& parent) const;
   digest last_to_deliver(const digest& final_block);
+  bool is_planned(const sealed_block& block) const;
+  bool proves_final(node_index from, const fetched_range& range);
   bool is_source(node_index peer) const;
 
   // evidence (S18)

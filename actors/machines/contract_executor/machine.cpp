@@ -1,6 +1,7 @@
 #include "actors/machines/contract_executor/machine.hpp"
 
 #include "actors/machines/contract_executor/receipt_set.hpp"
+#include "contracts/builtin/membership.hpp"
 #include "contracts/builtin/zero_sum.hpp"
 #include "messages/prefetch.hpp"
 
@@ -42,7 +43,7 @@ public:
     made_.time_ms = block.content.time_ms;
     made_.previous = previous;
     on_.newer.begin_block(made_.height);
-    std::size_t operations = 0;
+    std::size_t operations = block.content.is_recovery() ? 1 : 0;
     for (const auto& each : in_order)
       operations += each->content.operations.size();
     if (on_.scheduler != nullptr) {
@@ -94,6 +95,35 @@ public:
       on_.scheduler->remove(*next, answer.gas);
       keep(std::move(answer));
     }
+  }
+
+  /// S30.6. Every change has a receipt, so this counts as an operation of the plan's source.
+  void recover(const sealed_block& block) {
+    const auto plan = recovery_plan::open(block.body);
+    if (!plan || on_.purse != nullptr) return; // the ledger refuses it; a trial needs no roster
+    const auto source = plan->terms.source;
+    receipt answer{.height = made_.height,
+                   .lane = source,
+                   .author = {std::string(contracts::node_account), source},
+                   .request = block.id,
+                   .detail = "recovery"};
+    std::copy_n(block.id.raw.begin(), answer.id.raw.size(), answer.id.raw.begin());
+    const auto& node = in_force_->mesh().nodes.at(source);
+    contracts::transaction work(*in_force_, on_.newer, on_.below,
+                                {.who = {contracts::node_account, node.name, node.at},
+                                 .caller = {},
+                                 .operation = answer.id,
+                                 .lane = source,
+                                 .position = position_++,
+                                 .height = made_.height,
+                                 .time_ms = made_.time_ms,
+                                 .epoch = epoch_},
+                                INT64_MAX);
+    const auto done = contracts::membership::recover(work, plan->terms.next);
+    TALLYMESH_INVARIANT(done.has_value());
+    answer.changes = work.changes();
+    in_force_ = work.new_rules();
+    keep(std::move(answer));
   }
 
   executed_block finish() {
@@ -284,6 +314,7 @@ executed_block machine::execute(const sealed_block& block,
   block_run run(*this, block, previous, on, in_order);
   for (const auto& each : in_order)
     run.run(*each);
+  if (block.content.is_recovery()) run.recover(block);
   return run.finish();
 }
 

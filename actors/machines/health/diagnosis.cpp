@@ -49,6 +49,7 @@ public:
     for (const auto& each : nodes_)
       each.is_voter ? look_at(each) : look_at_observer(each);
     look_at_usage();
+    look_at_fences();
     look_at_links();
     look_at_tables();
     look_at_heights();
@@ -293,6 +294,21 @@ private:
     }
   }
 
+  /// S30.9. A faulty peer can name any plan, so this stops nothing by itself.
+  void look_at_fences() {
+    std::set<std::string> old_copies;
+    for (const auto& each : nodes_)
+      for (const auto* link : maps_at(each.links, "peers")) {
+        const auto peer = text_at(*link, "peer"), plan = text_at(*link, "unknown_plan");
+        if (!plan.empty())
+          add(weight::harms, each.name, "unknown_plan", {{"peer", peer}, {"plan", plan}});
+        if (flag_at(*link, "old_copy") && old_copies.insert(peer).second)
+          add(weight::harms, peer, "old_copy", {{"witness", each.name}});
+        if (!plan.empty() || flag_at(*link, "old_copy"))
+          fenced_.insert(std::minmax(each.name, peer));
+      }
+  }
+
   void look_at_links() {
     std::set<std::string> running;
     for (const auto& each : nodes_)
@@ -301,7 +317,7 @@ private:
       running.insert(name);
     for (const auto& name : twins_) // their links come and go, whatever the network does
       running.erase(name);
-    std::set<std::pair<std::string, std::string>> reported; // report each link once
+    std::set<std::pair<std::string, std::string>> reported = fenced_; // report each link once
     for (const auto& each : nodes_)
       for (const auto* link : maps_at(each.links, "peers")) {
         const auto peer = text_at(*link, "peer");
@@ -389,8 +405,14 @@ private:
   void judge() {
     const std::size_t n = std::ranges::count_if(nodes_, &node_facts::is_voter);
     const auto quorum = n - (n - 1) / 3;
-    if (quorum + std::ranges::count(out_.findings, "observing", &finding::code) > n)
+    const auto count = [&](std::string_view code) -> std::size_t {
+      return std::ranges::count(out_.findings, code, &finding::code);
+    };
+    const auto gone = count("not_running") + count("crashed") + count("unreachable");
+    if (quorum + count("observing") > n)
       add(weight::stops, "", "quorum_lost");
+    else if (quorum + count("observing") + gone > n && gone < n && !moved_)
+      add(weight::note, "", "may_need_recovery");
     std::set<std::string> missing;
     for (const auto& [node, why] : lost_)
       missing.insert(node);
@@ -458,6 +480,7 @@ private:
       lost_; ///< node, and why it does not participate
   std::vector<std::pair<std::string, std::string>> unasked_; ///< may participate or not
   std::map<std::string, std::set<std::string>> cut_;
+  std::set<std::pair<std::string, std::string>> fenced_;
   std::set<std::string> accused_, twins_;
   diagnosis out_;
 };

@@ -99,6 +99,8 @@ void machine::take_over(machine&& old) {
   submitted_ = std::move(old.submitted_);
   courier_ = std::move(old.courier_);
   courier_.epoch_began();
+  // S30.6: no voter had a lane, so each could wait for another one to carry its parcel.
+  if (settings_.follows_recovery) courier_.give_up();
   // Resealed batches can have other numbers. If a client repeats one of their operations, it is
   // ordered twice and executed once.
   submitted_.finalize(UINT64_MAX);

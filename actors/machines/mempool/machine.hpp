@@ -34,7 +34,8 @@ struct settings {
   std::int64_t announce_ms = 1000;     ///< between repeated `have` messages
   std::int64_t fetch_retry_ms = 300;   ///< an unanswered request goes to another peer
   std::function<signature(bytes_view)> sign_voucher = {}; ///< with the link key (S31)
-  bool retired = false; ///< this node has left the mesh and accepts no operations
+  bool retired = false;          ///< this node has left the mesh and accepts no operations
+  bool follows_recovery = false; ///< this epoch began with a recovery block (S30)
   /// S25.2: a thief may have signed this lane's batches of earlier epochs.
   std::uint32_t first_own_epoch = 0;
 };

@@ -96,7 +96,7 @@ BOOST_AUTO_TEST_CASE(repeated_operations_leave_gaps_in_a_block) {
   event_place place;
   event_reader({node, *contracts, {}, who, 4096}, changes).read(block, place, found, 4096);
   BOOST_TEST_REQUIRE(found.events.size() == 2u);
-  BOOST_TEST(found.events[1].at.to_text() == "1-3");
+  BOOST_TEST(found.events[1].at.to_text({}) == "1-3");
   BOOST_TEST(found.events[1].data.find(block.receipts[1].id.hex()) != std::string::npos);
 }
 

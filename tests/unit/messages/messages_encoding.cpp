@@ -169,7 +169,7 @@ BOOST_AUTO_TEST_CASE(kinds_that_do_not_exist_are_refused) {
   auto receipt_bytes = encode(some);
   for (int kind = 0; kind < 256; ++kind) {
     item[0] = static_cast<std::uint8_t>(kind);
-    BOOST_TEST(decode<signed_item>(item).has_value() == (kind >= 1 && kind <= 9));
+    BOOST_TEST(decode<signed_item>(item).has_value() == (kind >= 1 && kind <= 8));
     receipt_bytes[16 + 8 + 4 + 2 + 8 + (4 + 5 + 2) + 32] = static_cast<std::uint8_t>(kind);
     BOOST_TEST(decode<receipt>(receipt_bytes).has_value()
                == (kind <= static_cast<int>(last_outcome)));
@@ -313,7 +313,7 @@ BOOST_AUTO_TEST_CASE(the_encoding_of_a_block_is_fixed) {
                        "01000000",                                  // evidence
                        "04 0200 0700000000000000", repeated("00", 32), repeated("66", 64),
                        "05 0200 0700000000000000", repeated("77", 32), repeated("88", 64), "01",
-                       repeated("99", 32), repeated("aa", 32)));
+                       repeated("99", 32), repeated("aa", 32), "00000000"));
 }
 
 BOOST_AUTO_TEST_CASE(the_encoding_of_a_vote_and_its_frame_is_fixed) {
@@ -331,7 +331,7 @@ BOOST_AUTO_TEST_CASE(the_encoding_of_a_certificate_is_fixed) {
                       {{0, signature_of(0x22)}, {2, signature_of(0x33)}}};
   BOOST_TEST(to_hex(encode(x))
              == packed("05 0900000000000000", repeated("11", 32), "02000000", "0000",
-                       repeated("22", 64), "0200", repeated("33", 64), "00000000"));
+                       repeated("22", 64), "0200", repeated("33", 64)));
 }
 
 BOOST_AUTO_TEST_CASE(the_encoding_of_an_execution_is_fixed) {

@@ -55,10 +55,11 @@ private:
     const auto epochs = configs::load_epochs(node_.config.epochs_file(), mesh);
     const auto last = epochs && !epochs->empty() ? epochs->back().next : mesh.first_roster();
     if (last.voters.size() == 1 && last.voters.front().name == from_.node)
-      return " is the only voter, so it will serve reads but cannot write: backups have no "
-             "votes, and no other voter can accept a new vote key.";
+      return " is the only voter, and backups have no votes. It will serve reads; to write "
+             "again, run `tally recover prepare` and `tally recover accept`.";
     return " will catch up and serve clients. A voter gets a new vote key by itself, within an "
-           "hour.";
+           "hour, if the others have a quorum. If a third of the voters or more were restored "
+           "or lost, use `tally recover`.";
   }
 
   /// As the node will see it: files that exist take precedence.

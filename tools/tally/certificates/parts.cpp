@@ -71,6 +71,8 @@ static result<std::vector<std::string>> confirm_handovers(const std::vector<hand
                                        ? "genesis"
                                        : "genesis, and " + anchor.epochs_file + " up to epoch "
                                              + std::to_string(own.back().next.epoch)};
+  for (const auto& each : anchor.mesh.recoveries)
+    trusted.push_back("the recovery " + each.fingerprint() + " in genesis");
   for (std::size_t i = 0; i < claimed.size(); ++i) {
     const auto epoch = std::to_string(claimed[i].next.epoch);
     if (i < own.size()) {
@@ -79,6 +81,7 @@ static result<std::vector<std::string>> confirm_handovers(const std::vector<hand
                                             + " contradicts " + anchor.epochs_file
                                             + "; old keys have signed another history");
     }
+    if (claimed[i].proof.blocks[0]->content.is_recovery()) continue; // it is in genesis
     const auto before = i == 0 ? anchor.mesh.first_roster() : claimed[i - 1].next;
     std::vector<std::string> signers;
     for (const auto number : claimed[i].proof.finalization.signers())
@@ -152,6 +155,10 @@ result<void> signer_list::check(signer& x, const verifier& matches) const {
 result<proof_basis> signer_list::basis(const std::vector<signer>& checked, block_height height,
                                        std::int64_t time_ms) const {
   const auto name = "epoch " + std::to_string(epoch);
+  if (last_block && last_block->content.is_recovery() && height >= last_block->content.height)
+    return make_error(errc::conflict, "void certificate: the recovery "
+                                          + last_block->id.fingerprint()
+                                          + " has given up its height");
   if (last_block
       && (height > last_block->content.height || time_ms > last_block->content.time_ms))
     return make_error(errc::conflict, "invalid certificate: the voters of " + name
@@ -200,7 +207,8 @@ static result<signer_list> parse_signers(const std::string& text,
 result<signer_lists> read_signers(const json::value& members, const trust_anchor& anchor) {
   const auto& mesh = anchor.mesh;
   std::vector<roster> rosters{mesh.first_roster()};
-  const auto handovers = read_handovers(text_at(members, "handovers"), rosters[0], mesh.chain);
+  const auto handovers =
+      read_handovers(text_at(members, "handovers"), rosters[0], mesh.chain, mesh.recoveries);
   if (!handovers)
     return make_error(handovers.error().code,
                       "invalid certificate: handovers, " + handovers.error().context);
@@ -219,6 +227,8 @@ result<signer_lists> read_signers(const json::value& members, const trust_anchor
     const auto index = static_cast<std::size_t>(epoch - mesh.epoch);
     TALLYMESH_TRY(auto list, parse_signers(text, std::span(rosters).subspan(index)));
     if (index < ended.size()) list.last_block = ended[index].proof.blocks[0];
+    if (const auto* plan = find_plan(mesh.recoveries, list.epoch))
+      list.last_block = plan->block;
     list.trusted = trusted;
     const auto id = contracts::signers_digest(epoch, text);
     list.domain = contracts::certificate_domain(mesh.chain, id);

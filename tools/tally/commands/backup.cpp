@@ -95,7 +95,8 @@ void add_backup(command& program) {
 
   auto& restore = program.add("restore",
                               "Restore a node from a backup.\n"
-                              "The node then catches up, and votes with a new key. Nothing is "
+                              "The node then catches up, and votes with a new key if the "
+                              "others have a quorum; otherwise see `tally recover`. Nothing is "
                               "overwritten: its data directory must be missing or empty.",
                               {"tally restore hq-monday --check",
                                "tally restore /srv/backup/hq-monday --mesh /etc/tallymesh"});

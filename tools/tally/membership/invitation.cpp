@@ -35,11 +35,7 @@ result<void> invitation::check() const {
 std::string invitation::fingerprint() const { return fingerprint_of(signed_text(*this)); }
 
 std::string fingerprint_of(std::string_view text) {
-  const auto digits = hash(digest_kind::record, as_bytes(text)).hex();
-  auto out = digits.substr(0, 4);
-  for (std::size_t at = 4; at < 32; at += 4)
-    out += "-" + digits.substr(at, 4);
-  return out;
+  return hash(digest_kind::record, as_bytes(text)).fingerprint();
 }
 
 result<invitation> read_invitation(const fs::path& file) {
@@ -166,7 +162,8 @@ result<void> join(const fs::path& mesh, const json::value& welcome) {
                       std::to_string(before ? before->self : number_at(welcome, "number", -1)));
   if (is_new) text = with_setting(text, "link", "listen", toml_quoted(sent.address));
   TALLYMESH_TRY(const auto config, configs::parse_node(text, file));
-  if (const auto proven = read_handovers(epochs, config.mesh.first_roster(), config.mesh.chain);
+  if (const auto proven = read_handovers(epochs, config.mesh.first_roster(), config.mesh.chain,
+                                         config.mesh.recoveries);
       !proven)
     return make_error(proven.error().code,
                       "the epochs in the welcome file do not follow from genesis: "

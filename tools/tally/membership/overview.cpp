@@ -147,7 +147,8 @@ static result<bool> verify_epochs(const place& where, http_client& client,
       configs::load_genesis(std::filesystem::path(where.mesh) / "genesis.toml");
   if (!genesis || genesis->chain.hex() != text_at(now.answer, "chain")) return false;
   TALLYMESH_TRY(const auto text, read_epochs(client));
-  const auto all = read_handovers(text, genesis->first_roster(), genesis->chain);
+  const auto all =
+      read_handovers(text, genesis->first_roster(), genesis->chain, genesis->recoveries);
   const auto wrong = client.target().url() + " reports voters that do not follow from genesis";
   if (!all) return make_error(all.error().code, wrong + ": " + all.error().context);
   const auto epoch = number_at(now.answer, "epoch");
@@ -244,8 +245,8 @@ result<exit_code> list_nodes(const place& where, const invocation& args) {
     std::cout << "Runs twice: " << printable(joined(now.twins()))
               << ". Stop one of the two processes.\n";
   else if (now.alive() < quorum)
-    std::cout
-        << "\nThis node sees no quorum. Start the missing nodes, or repair the network.\n";
+    std::cout << "\nThis node sees no quorum. Start the missing nodes, or repair the network.\n"
+                 "Only if they or their votes are lost for good, see `tally recover --help`.\n";
   if (is_stuck)
     std::cout << "Operations are waiting, but no block becomes final; `tally shell --all -c "
                  "why` names the cause.\n";

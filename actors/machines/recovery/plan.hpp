@@ -1,0 +1,37 @@
+// Computes the plan of a recovery from the statements of its participants (S30.2, S30.3). The
+// statements are hostile input, and their order does not matter. Pure; any thread.
+#pragma once
+
+#include "messages/statement.hpp"
+
+namespace tallymesh::recovery {
+
+/// The epoch that the plan ends.
+struct last_epoch {
+  roster members;
+  block_ptr start; ///< genesis, or the block that closed the epoch before
+  credentials keys;
+  digest previous_recovery; ///< the last recovery block up to `start`; zero if there is none
+};
+
+/// The longest list of handovers, verified from genesis. Errors: those of verify(handover);
+/// conflict (another mesh, or two histories). Each names the author of the statement.
+result<std::vector<handover>> longest_history(std::span<const statement> statements,
+                                              const roster& first, const digest& chain,
+                                              std::span<const recovery_plan> accepted);
+
+struct computed_plan {
+  recovery_plan plan;
+  std::vector<block_ptr> executed; ///< by the source, as in its statement
+  std::vector<block_ptr> pending;  ///< from there to the base; no participant has executed them
+  std::vector<batch_ptr> batches;  ///< that `pending` adds
+
+  /// S30.7: false if a ledger that ends with this block of the last epoch would have to go
+  /// back.
+  bool continues(const sealed_block& head) const;
+};
+
+/// Errors: forbidden (no voter, or too few), conflict, malformed, bad_signature.
+result<computed_plan> make_plan(std::span<const statement> statements, const last_epoch& epoch);
+
+} // namespace tallymesh::recovery

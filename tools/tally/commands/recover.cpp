@@ -1,0 +1,305 @@
+// tally recover prepare, tally recover accept.
+#include "contracts/builtin/membership.hpp"
+#include "tools/tally/backup/backup.hpp"
+#include "tools/tally/membership/directory.hpp"
+#include "tools/tally/recovery/stopped_node.hpp"
+
+#include <iostream>
+#include <sys/stat.h>
+#include <unistd.h>
+
+namespace tallymesh::tally {
+
+namespace {
+
+struct recover_options {
+  std::string mesh = "./mesh", data, address, fingerprint;
+  std::vector<std::string> nodes, statements;
+  bool yes = false, dry_run = false;
+
+  void declare(command& to) {
+    to.option("--mesh", mesh, "Mesh directory", "TALLYMESH_MESH");
+    to.option("--node", nodes, "Only this node of the mesh directory; can be repeated");
+    to.option("--data", data, "Data directory, as for `tally restore`");
+  }
+};
+
+result<std::vector<stopped_node>> open_stopped_nodes(const recover_options& given) {
+  TALLYMESH_TRY(const auto here, nodes_here(given.mesh));
+  const auto& names = given.nodes.empty() ? here : given.nodes;
+  if (names.size() > 1 && !(given.data.empty() && given.address.empty()))
+    return make_error(errc::bad_config, "choose one node with --node: " + joined(names));
+  const backup::locations at{{},
+                             backup::normalized(given.mesh),
+                             given.data.empty() ? "" : backup::normalized(given.data)};
+  std::vector<stopped_node> opened;
+  for (const auto& name : names) {
+    if (std::ranges::count(here, name) == 0)
+      return make_error(errc::not_found, "--node: expected one of " + joined(here));
+    TALLYMESH_TRY(auto files, backup::files_of(at, name, configs::read_file));
+    files.config.data_directory = files.data;
+    TALLYMESH_TRY(auto node, stopped_node::open(std::move(files.config)));
+    opened.push_back(std::move(node));
+  }
+  return opened;
+}
+
+json::value statement_json(const statement& given) {
+  return {{"node", given.author.name},
+          {"epoch", given.epoch},
+          {"height", given.height},
+          {"intact", given.is_intact}};
+}
+
+const char* votes_text(const statement& given) { return given.is_intact ? "intact" : "lost"; }
+
+result<exit_code> prepare_recovery(const invocation& args, const recover_options& given) {
+  const auto address = configs::endpoint::from_text(given.address);
+  if (!given.address.empty() && !address)
+    return make_error(errc::bad_config, "--address: expected host:port");
+  TALLYMESH_TRY(auto nodes, open_stopped_nodes(given));
+  json::array written;
+  for (auto& node : nodes) {
+    if (address)
+      TALLYMESH_CHECK(membership::listen_at(node.config().file.parent_path(), *address));
+    TALLYMESH_TRY(const auto made, node.prepare(address ? address->to_text() : ""));
+    written.emplace_back(statement_json(made)).as_object()["file"] =
+        node.statement_file().string();
+    if (!args.json())
+      std::cout << "Wrote " << node.statement_file().string() << ": epoch " << made.epoch
+                << ", height " << grouped(made.height) << ", votes " << votes_text(made)
+                << ". The old vote key is destroyed.\n";
+  }
+  if (args.json())
+    print_json({{"statements", written}});
+  else
+    std::cout << "Send each statement to all operators; it can contain recent operations. Then "
+                 "everybody runs:\n  tally recover accept STATEMENT...\n";
+  return exit_code::ok;
+}
+
+/// The plan that follows from the statements, and what the operator must know about it.
+class recovery_proposal {
+public:
+  result<void> compute(const std::vector<std::string>& files, const configs::genesis& mesh) {
+    if (files.size() > limits::max_nodes)
+      return make_error(errc::too_large, "expected at most 128 statements");
+    for (const auto& file : files)
+      TALLYMESH_CHECK(read(file));
+    std::ranges::sort(statements_, {}, [](const auto& each) { return each.author.number; });
+    TALLYMESH_TRY(history, recovery::longest_history(statements_, mesh.first_roster(),
+                                                     mesh.chain, mesh.recoveries));
+    recovery::last_epoch last{mesh.first_roster(), genesis_block(mesh.domain()), {}, {}};
+    for (const auto& each : history) {
+      last.members = each.next;
+      last.start = each.proof.blocks[0];
+      if (last.start->content.is_recovery()) last.previous_recovery = last.start->id;
+    }
+    last.keys = last.members.verifier(mesh.chain);
+    TALLYMESH_TRY(computed, recovery::make_plan(statements_, last));
+    history.push_back(plan().as_handover());
+    for (const auto& each : last.members.voters)
+      (plan().terms.next.find(each.number) ? voters_ : absent_).push_back(each.name);
+    return check_time();
+  }
+
+  const recovery_plan& plan() const { return computed.plan; }
+
+  json::object to_json() const {
+    json::array statements;
+    for (const auto& each : statements_)
+      statements.push_back(statement_json(each));
+    const auto all = warnings();
+    return {{"fingerprint", plan().fingerprint()},
+            {"epoch", plan().terms.next.epoch},
+            {"base_height", plan().base_height()},
+            {"base_time_ms", plan().block->content.time_ms},
+            {"lossless", plan().terms.is_lossless},
+            {"statements", std::move(statements)},
+            {"absent", json::array(absent_.begin(), absent_.end())},
+            {"warnings", json::array(all.begin(), all.end())}};
+  }
+
+  void print() const {
+    std::vector<std::vector<cell>> lines;
+    for (const auto& each : statements_) {
+      const auto& address = plan().terms.next.find(each.author.number)->address;
+      lines.push_back({each.author.name, std::to_string(each.epoch), grouped(each.height),
+                       votes_text(each), address.empty() ? "as in genesis" : address});
+    }
+    print_table(std::cout,
+                {{"node"}, {"epoch", true}, {"height", true}, {"votes"}, {"address"}}, lines);
+    std::cout << "\nEpoch " << plan().terms.next.epoch << " continues after height "
+              << grouped(plan().base_height()) << ". Voters: " << joined(voters_) << ".\n";
+    for (const auto& each : warnings())
+      std::cout << each << '\n';
+    std::cout << "\nFingerprint: " << plan().fingerprint() << '\n';
+  }
+
+  recovery::computed_plan computed;
+  std::vector<handover> history; ///< from genesis, with that of the plan
+
+private:
+  result<void> read(const std::string& file) {
+    TALLYMESH_TRY(const auto content, configs::read_bounded(file, max_statement_bytes));
+    auto opened = open_statement(as_bytes(content));
+    if (!opened) return make_error(opened.error().code, file + ": " + opened.error().context);
+    const auto& [number, name, address, link_key, vote_key] = opened->author;
+    if (!is_name(name) || !(address.empty() || contracts::membership::is_address(address)))
+      return make_error(errc::malformed, file + ": has an invalid name or address");
+    statements_.push_back(std::move(*opened));
+    return {};
+  }
+
+  /// Block time never goes back, and a faulty source could have made up its last blocks.
+  result<void> check_time() const {
+    using namespace std::chrono;
+    const auto latest = system_clock::now().time_since_epoch() + minutes(1);
+    if (plan().block->content.time_ms <= latest / milliseconds(1)) return {};
+    return make_error(errc::conflict, "the last block of " + source()
+                                          + " is from the future; check the clock of this "
+                                            "host, or leave that statement out");
+  }
+
+  const std::string& source() const {
+    return plan().terms.next.find(plan().terms.source)->name;
+  }
+
+  std::vector<std::string> warnings() const {
+    const auto& terms = plan().terms;
+    std::vector<std::string> out;
+    if (terms.is_lossless)
+      out.push_back("No operation with a receipt is lost, unless a node with intact votes is "
+                    "faulty or was set back by a machine snapshot.");
+    else
+      out.push_back("Everything after height " + grouped(plan().base_height()) + ", time "
+                    + time_text(plan().block->content.time_ms)
+                    + ", may be lost. Repeat the erasures, the removals and new keys of nodes, "
+                      "and the changes of accounts and contracts since then. Clients can send "
+                      "their operations again, with the same ids.");
+    if (!std::ranges::all_of(statements_, &statement::is_intact))
+      out.push_back("A restored node has the access tokens of its backup: revoke again those "
+                    "that were revoked since.");
+    if (terms.shared_height < plan().base_height() && voters_.size() > 3)
+      out.push_back("If operations after height " + grouped(terms.shared_height)
+                    + " were erased, the others take their results from " + source()
+                    + " alone.");
+    if (!absent_.empty())
+      out.push_back("Absent: " + joined(absent_)
+                    + ". Their accounts have no rights until these nodes accept the plan and "
+                      "return, or get new keys with `tally node rekey`.");
+    if (absent_.size() >= voters_.size())
+      out.push_back("The voters are no majority. Make sure that the absent ones do not recover "
+                    "by themselves: two plans split the mesh.");
+    if (voters_.size() < 4 && !absent_.empty())
+      out.push_back("With fewer than 4 voters, none may fail.");
+    return out;
+  }
+
+  std::vector<statement> statements_;
+  std::vector<std::string> voters_, absent_;
+};
+
+/// S30.4: only the operator can give it.
+result<bool> has_consent(const invocation& args, const recover_options& given,
+                         const recovery_plan& plan) {
+  if (!given.fingerprint.empty() && given.fingerprint != plan.fingerprint())
+    return make_error(errc::conflict, "these statements give a plan with another fingerprint; "
+                                      "all operators need the same files");
+  if (given.dry_run) return false;
+  if (given.yes || !given.fingerprint.empty()) return true;
+  if (args.json() || ::isatty(STDIN_FILENO) != 1) return false;
+  std::cout << "Call the other operators. Do all have this fingerprint? Type yes to accept: "
+            << std::flush;
+  std::string answer;
+  return std::getline(std::cin, answer) && answer == "yes";
+}
+
+result<exit_code> accept_recovery(const invocation& args, const recover_options& given) {
+  const auto genesis_file = std::filesystem::path(given.mesh) / "genesis.toml";
+  TALLYMESH_TRY(const auto mesh, configs::load_genesis(genesis_file));
+  // An auditor has only genesis.
+  const bool has_nodes = !given.nodes.empty() || nodes_here(given.mesh);
+  TALLYMESH_TRY(auto nodes,
+                has_nodes ? open_stopped_nodes(given) : std::vector<stopped_node>());
+  recovery_proposal proposed;
+  TALLYMESH_CHECK(proposed.compute(given.statements, mesh));
+  const auto& plan = proposed.plan();
+  if (!args.json()) proposed.print();
+  if (mesh.has_accepted(plan) && mesh.accepted_plans.back() != plan.block->id)
+    return make_error(errc::conflict, genesis_file.string()
+                                          + " already has this plan and a later one; use the "
+                                            "statements of the last recovery");
+  for (const auto& node : nodes)
+    TALLYMESH_CHECK(node.check(proposed.computed, proposed.history));
+  TALLYMESH_TRY(const bool is_accepted, has_consent(args, given, plan));
+  if (is_accepted) {
+    for (auto& node : nodes)
+      TALLYMESH_CHECK(node.install(proposed.computed, proposed.history));
+    TALLYMESH_CHECK(configs::add_recovery(genesis_file, plan));
+    for (const auto& node : nodes) {
+      TALLYMESH_CHECK(configs::add_recovery(node.config().genesis_file, plan));
+      TALLYMESH_CHECK(node.finish());
+    }
+  }
+  if (args.json()) {
+    auto out = proposed.to_json();
+    out["accepted"] = is_accepted;
+    print_json(out);
+  } else if (is_accepted) {
+    std::cout << "Accepted in " << genesis_file.string()
+              << (has_nodes ? ". Switch off all old copies of the nodes, start this one, and "
+                              "take a new backup.\n"
+                            : ".\n");
+  } else {
+    std::cout << "Not accepted. When all operators have this fingerprint, repeat the command "
+                 "with --fingerprint.\n";
+  }
+  return is_accepted || given.dry_run ? exit_code::ok : exit_code::differs;
+}
+
+} // namespace
+
+void add_recover(command& program) {
+  const auto given = std::make_shared<recover_options>();
+  const auto running = [given](auto step) {
+    return [given, step](const invocation& args) {
+      ::umask(077);
+      const auto done = step(args, *given);
+      return done ? *done : report(done.error());
+    };
+  };
+  auto& recover = program.add(
+      "recover",
+      "Continue a mesh that has lost its quorum for good.\n"
+      "For a third of the voters or more that are gone, or restored from backups. Never use it "
+      "for a network failure. Each operator stops the node, runs both commands, and starts it.",
+      {"tally recover prepare", "tally recover accept hq.statement coop.statement"});
+
+  auto& prepare = recover.add(
+      "prepare",
+      "Destroy the node's vote key, and write its statement for the other operators.\n"
+      "More than a third of the voters must do this. It can be repeated.",
+      {"tally recover prepare --node hq",
+       "tally recover prepare --mesh /etc/tallymesh --address hq2.example:7400"});
+  given->declare(prepare);
+  prepare.option("--address", given->address, "The node's new host:port, if it has moved");
+  prepare.on_run(running(prepare_recovery));
+
+  auto& accept = recover.add(
+      "accept",
+      "Show the plan that follows from the statements, and add it to genesis.toml.\n"
+      "All operators need the same statements, also those of observers and absent voters. It "
+      "asks you to compare the plan's fingerprint with them, and can be repeated.",
+      {"tally recover accept hq.statement coop.statement",
+       "tally recover accept *.statement --fingerprint 3f2a-..."});
+  accept.arguments("statement", given->statements, "The statement of each participating voter");
+  given->declare(accept);
+  accept.option("--fingerprint", given->fingerprint,
+                "Accept without asking if the plan has this fingerprint");
+  accept.flag("--yes", given->yes, "Accept without asking, whatever the fingerprint is");
+  accept.flag("--dry-run", given->dry_run, "Only show the plan");
+  accept.on_run(running(accept_recovery));
+}
+
+} // namespace tallymesh::tally
