@@ -135,6 +135,7 @@ fault_scripts(
   simulator_only/signer_never_returns
   simulator_only/slow_and_narrow
   simulator_only/slower_than_patience
+  simulator_only/two_lost_and_recovered
   simulator_only/work_while_its_lane_comes_back
   slow_disks
   strangers_and_slow_readers

@@ -134,6 +134,8 @@ void director::apply(const act& x) {
     return stage_->decide(sim::change_kind::remove, whom.front());
   case verb::rekey:
     return stage_->decide(sim::change_kind::rekey, whom.front());
+  case verb::recover:
+    return stage_->recover(whom);
   case verb::live:
     return expect_live(x.by);
   case verb::converged:

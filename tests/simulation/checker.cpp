@@ -28,8 +28,22 @@ void checker::follow(checker& first) {
 /// S10.6: the only rule that holds with more than f faulty nodes.
 static constexpr std::string_view halts_at_a_contradiction = "halts at a contradiction";
 
+void checker::end_by(const recovery_plan& plan) {
+  is_ended_ = true;
+  decided_.erase(decided_.upper_bound(plan.terms.final_height), decided_.end());
+  decided_[plan.block->content.height].block = plan.block->id;
+}
+
+static bool holds_after_a_plan(std::string_view rule) {
+  return rule == "agreement" || rule == "same input, same output" || rule == "never halted"
+         || rule == "heights are consecutive" || rule == "delivered with its batches"
+         || rule == "observe only" || rule == "quiet when idle"
+         || rule == "participants do not rewind";
+}
+
 void checker::report(int node, std::string rule, std::string text) {
   if (treason_ && rule != halts_at_a_contradiction) return;
+  if (is_ended_ && node >= 0 && !holds_after_a_plan(rule)) return;
   first_->found_.push_back({now_ms_, node, std::move(rule), std::move(text)});
 }
 

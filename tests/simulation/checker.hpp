@@ -23,6 +23,11 @@ public:
   /// `first` collects the violations of all epochs.
   void follow(checker& first);
 
+  /// S30: the nodes may lose what they had, so only the way to the plan's block is checked from
+  /// now on.
+  void end_by(const recovery_plan& plan);
+  bool is_ended() const { return is_ended_; }
+
   void set_honest(node_index node) { honest_[node] = true; }
   /// Limits of a block (S2).
   void set_limits(std::size_t batches, std::size_t payload_bytes) {
@@ -161,6 +166,7 @@ private:
   std::unordered_map<digest, block_ptr, digest_hash> blocks_;
   std::unordered_map<digest, full_cut, digest_hash> cuts_;
   std::optional<digest> sealed_; ///< the next roster, as honest nodes have computed it
+  bool is_ended_ = false;
   checker* first_ = this;
   std::vector<violation> found_;
   std::uint64_t halts_at_contradictions_ = 0;

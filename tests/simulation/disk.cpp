@@ -97,6 +97,8 @@ std::optional<std::int64_t> ledger_entry::resume_after_ms() const {
 result<digest> model_disk::execute(const consensus::deliver& what) {
   const auto& block = what.block;
   const auto& closes = block->content.closes;
+  if (block->content.is_recovery())
+    members_.facts.recover(recovery_plan::open(block->body)->terms.next);
   if (block->content.epoch != voters_.epoch || (closes && closes->next != sealed()))
     return make_error(errc::conflict, "a block of another epoch, or with another roster");
   const auto& before = ledger_.back();
@@ -183,6 +185,35 @@ void model_disk::destroy_old_keys(node_index self) {
 
 void model_disk::enter_epoch() {
   if (std::exchange(epoch_of_records_, voters_.epoch) != voters_.epoch) records_.clear();
+}
+
+statement model_disk::statement_of(node_index self) const {
+  const auto& head = ledger_.back();
+  statement out{.author = {.number = self},
+                .is_intact = has_key(self),
+                .epoch = voters_.epoch,
+                .height = head.block->content.height,
+                .cut = head.cut};
+  for (auto each = ledger_.rbegin(); each + 1 != ledger_.rend() && !each->proof; ++each) {
+    out.executed.insert(out.executed.begin(), each->block);
+    if (!each->finalization) continue;
+    out.certificates.push_back(*each->finalization);
+    break;
+  }
+  for (const auto& record : records_) {
+    if (epoch_of_records_ != voters_.epoch || view_of(record) <= head.block->content.view)
+      continue;
+    if (const auto* own = std::get_if<own_proposal>(&record)) out.pending.push_back(own->block);
+    if (const auto* kept = std::get_if<kept_block>(&record)) out.pending.push_back(kept->block);
+    if (const auto* held = std::get_if<certificate>(&record);
+        held && held->kind != item_kind::nullify)
+      out.certificates.push_back(*held);
+  }
+  for (const auto& each : batches_)
+    if (each->content.epoch == voters_.epoch
+        && each->content.seq > head.cut[each->content.lane].seq)
+      out.batches.push_back(each);
+  return out;
 }
 
 consensus::recovered model_disk::recover_agreement(node_index self) const {

@@ -4,6 +4,7 @@
 
 #include "actors/machines/consensus/machine.hpp"
 #include "actors/machines/mempool/machine.hpp"
+#include "messages/statement.hpp"
 #include "tests/simulation/members.hpp"
 
 #include <set>
@@ -58,6 +59,10 @@ public:
   void destroy_old_keys(node_index self);
   /// From now on, the vote log is that of the ledger's epoch.
   void enter_epoch();
+
+  void destroy_all_keys() { keys_.clear(); }
+  /// S30.1, without handovers and the new key.
+  statement statement_of(node_index self) const;
 
   consensus::recovered recover_agreement(node_index self) const;
   mempool::recovered recover_lanes(mempool::lane_trust own_lane) const;

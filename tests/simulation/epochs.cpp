@@ -5,9 +5,10 @@
 namespace tallymesh::simulation {
 
 world::era::era(world& home, const model_disk& at)
-    : voters(at.voters()), checks(home.options_, voters.validators(home.domain_.chain),
-                                  quick_credentials(0, {}, voters, home.domain_.chain),
-                                  epoch_ms, at.ledger().back(), home.size_),
+    : voters(at.voters()), start(at.ledger().back().block),
+      checks(home.options_, voters.validators(home.domain_.chain),
+             quick_credentials(0, {}, voters, home.domain_.chain), epoch_ms, at.ledger().back(),
+             home.size_),
       enemy(home.surroundings_of_adversary(at),
             random_source(mix(home.seed() ^ 0x6576696C) + voters.epoch - home.domain_.epoch)) {}
 
@@ -37,6 +38,10 @@ surroundings world::surroundings_of_adversary(const model_disk& at) {
 }
 
 void world::block_stored(const model_disk& at) {
+  if (const auto& stored = at.ledger().back().block;
+      stored->content.epoch == eras_.back().voters.epoch && !eras_.back().checks.is_ended()
+      && (!last_final_ || stored->content.height > last_final_->content.height))
+    last_final_ = stored;
   if (at.voters().epoch > eras_.back().voters.epoch) return begin_era(at);
   if (!at.sealed() || std::exchange(era_of(at.voters().epoch).is_sealed, true)) return;
   if (!(options_.strategies & strategy::epochs)) return;
@@ -104,7 +109,8 @@ void world::begin_era(const model_disk& at) {
           quick_credentials(i, is ? is->vote_key : public_key{}, now.voters, domain_.chain);
       if (!is) keys.sign = before.enemy.keys_of(i).sign; // it has kept its last key
       now.enemy.enlist(i, adversary_.strategies_of(i), std::move(keys));
-    } else if (was && !is && !options_.directed && plan_.chance(500)) {
+    } else if (was && !is && !before.checks.is_ended() && !options_.directed
+               && plan_.chance(500)) {
       after(0, [this, i] { switch_off_when_safe(*by_node_[i].front()); });
     }
   }

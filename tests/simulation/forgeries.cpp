@@ -35,7 +35,8 @@ constexpr strategy_name strategy_names[] = {{strategy::all, "all"},
                                             {strategy::treason, "treason"},
                                             {strategy::accuse, "accuse"},
                                             {strategy::shares, "shares"},
-                                            {strategy::epochs, "epochs"}};
+                                            {strategy::epochs, "epochs"},
+                                            {strategy::recovery, "recovery"}};
 
 template <class Sealed>
 std::shared_ptr<const Sealed> with_forged_signature(const Sealed& x) {

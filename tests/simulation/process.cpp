@@ -136,6 +136,28 @@ void process::put_back(const model_disk& copy, bool with_votes) {
       if (!operation.carried) promised_.insert(operation.id);
 }
 
+statement process::prepare_recovery() {
+  auto made = disk_.statement_of(node_);
+  disk_.destroy_all_keys();
+  ++losses_;
+  made.author.vote_key = quick_vote_key(node_, next_key());
+  return made;
+}
+
+void process::accept_recovery(const recovery::computed_plan& computed) {
+  const auto& terms = computed.plan.terms;
+  accepted_plans_.push_back(computed.plan);
+  disk_.destroy_all_keys();
+  if (const auto* own = terms.next.find(node_)) disk_.add_key(terms.next.epoch, own->vote_key);
+  ++losses_;
+  std::erase_if(accepted_, [this](const auto& id) { return !promised_.contains(id); });
+  if (node_ != terms.source) return;
+  disk_.enter_epoch();
+  disk_.commit(computed.batches);
+  for (const auto& each : computed.pending)
+    disk_.commit({consensus::record(kept_block{each})});
+}
+
 void process::lose_vote_log() {
   disk_.lose_vote_log();
   ++losses_;
@@ -181,6 +203,8 @@ void process::enter_epoch(Settings& chosen) {
 
 void process::make_agreement() {
   enter_epoch(agreement_settings_);
+  const auto* plan = find_plan(accepted_plans_, disk_.voters().epoch);
+  agreement_settings_.recovery = plan ? std::optional(*plan) : std::nullopt;
   disk_.enter_epoch();
   if (honest_) checks().started(node_, disk_);
   agreement_.emplace(agreement_settings_, disk_.recover_agreement(node_));
@@ -189,6 +213,7 @@ void process::make_agreement() {
 void process::make_lanes() {
   using mempool::lane_trust;
   enter_epoch(lanes_settings_);
+  lanes_settings_.follows_recovery = find_plan(accepted_plans_, disk_.voters().epoch - 1);
   if (honest_ && lanes_ && knows_fork()) home_.count(situation::fork_at_closing);
   auto from = disk_.recover_lanes(disk_.has_key(node_) ? lane_trust::unsure : lane_trust::lost);
   replace(mempool::replace_void_batches(
@@ -248,6 +273,8 @@ void process::switch_machine(part which) {
 
 bool process::must_offer() const {
   const auto& all = disk_.members();
+  // The key that it would offer is that of the plan.
+  if (find_plan(accepted_plans_, disk_.voters().epoch)) return false;
   return all.facts.newest.epoch == disk_.voters().epoch && all.may_offer(node_)
          && (all.facts.needs_epoch() || !disk_.has_key(node_) || all.rekeyed.contains(node_))
          && (all.rekeyed.contains(node_)

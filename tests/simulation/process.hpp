@@ -4,6 +4,7 @@
 
 #include "actors/machines/consensus/machine.hpp"
 #include "actors/machines/mempool/machine.hpp"
+#include "actors/machines/recovery/plan.hpp"
 #include "tests/simulation/disk.hpp"
 #include "tests/simulation/parcel.hpp"
 #include "tests/simulation/random.hpp"
@@ -94,6 +95,9 @@ public:
   void repair_disk() { failing_stores_.reset(); }
   /// Replaces the disk by an older copy. Only while it does not run.
   void put_back(const model_disk& copy, bool with_votes);
+  /// S30. Only while it does not run.
+  statement prepare_recovery();
+  void accept_recovery(const recovery::computed_plan& computed);
   void arm_crash_at_send(int sends) { crash_after_sends_ = sends; }
 
 private:
@@ -163,6 +167,7 @@ private:
   bool executing_ = false, offering_ = false;
   std::uint32_t losses_ = 0; ///< of the vote log; later keys differ from the lost ones
   std::uint32_t voted_epoch_ = 0;
+  std::vector<recovery_plan> accepted_plans_;
   std::set<node_index> linked_;
   std::int64_t last_activity_us_ = 0, talk_ = 0;
   std::string last_deed_;

@@ -100,7 +100,8 @@ BOOST_AUTO_TEST_CASE(changing_voters_cause_no_violation_in_any_situation) {
   const auto all = run_seeds(4, 200, 1, with_epochs);
   BOOST_TEST(all.violations == 0, (all.first_failure ? describe(*all.first_failure) : ""));
   BOOST_TEST(all.situations[static_cast<std::size_t>(situation::epoch)] > 2 * all.seeds);
-  for (auto i = static_cast<std::size_t>(fault::early_closing); i < fault_count; ++i)
+  for (auto i = static_cast<std::size_t>(fault::early_closing);
+       i < static_cast<std::size_t>(fault::recovery); ++i)
     BOOST_TEST(all.by_fault[i] > 0, to_string(static_cast<fault>(i)) << " never happened");
   for (std::size_t i = 0; i < situation_count; ++i)
     BOOST_TEST(all.situations[i] > 0, to_string(static_cast<situation>(i))
@@ -108,6 +109,15 @@ BOOST_AUTO_TEST_CASE(changing_voters_cause_no_violation_in_any_situation) {
   check_seeds(4, 40, 1, forgers | strategy::epochs);
   check_seeds(7, 50, 1, with_epochs);
   check_seeds(10, 10, 1, with_epochs);
+}
+
+BOOST_AUTO_TEST_CASE(a_recovery_at_any_moment_causes_no_violation) {
+  constexpr std::uint32_t with_recovery = strategy::all | strategy::recovery;
+  const auto all = run_seeds(4, 300, 1, with_recovery);
+  BOOST_TEST(all.violations == 0, (all.first_failure ? describe(*all.first_failure) : ""));
+  BOOST_TEST(all.by_fault[static_cast<std::size_t>(fault::recovery)] > all.seeds / 2);
+  check_seeds(1, 50, 1, with_recovery);
+  check_seeds(7, 60, 1, with_recovery);
 }
 
 // All runs of a seed are equal up to the crash, so the loop leaves out no commit.

@@ -50,8 +50,9 @@ enum class fault : std::uint8_t {
   false_readiness,
   bad_carrier,
   handover_crash,
+  recovery,
 };
-constexpr std::size_t fault_count = static_cast<std::size_t>(fault::handover_crash) + 1;
+constexpr std::size_t fault_count = static_cast<std::size_t>(fault::recovery) + 1;
 std::string_view to_string(fault x);
 
 /// Situations around epochs. They are counted to show that the seeds reach them.
@@ -101,6 +102,7 @@ enum bit : std::uint32_t {
   accuse = 1 << 16, ///< true evidence of forks in its own lane, forged evidence against others
   epochs = 1 << 17, ///< the voters change, and Byzantine nodes attack the handovers
   shares = 1 << 18, ///< windows are small, and blocks leave backlogs and use up budgets
+  recovery = 1 << 19, ///< the operators end the first epoch (S30); not together with `epochs`
 };
 /// The default strategies from which a seed selects. Newer ones are not included, so that old
 /// seeds still give the same runs.

@@ -59,6 +59,8 @@ public:
   void jump_clock(node_index node, std::int64_t by_ms);
   /// Decisions are executed in order. A new node starts when it is admitted.
   void decide(change_kind what, node_index node) { home_.decide({what, node}); }
+  /// All honest nodes stop and accept the plan; the participants start again.
+  void recover(const std::vector<node_index>& participants) { home_.recover(participants); }
   bool has_left(node_index node) const { return first(node)->has_left(); }
   void become(node_index node, std::uint32_t strategies);
   /// Of the highest current view of an honest node; none if no node runs.

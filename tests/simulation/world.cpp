@@ -52,7 +52,8 @@ std::string_view to_string(fault x) {
                                                "retired_signer",
                                                "false_readiness",
                                                "bad_carrier",
-                                               "handover_crash"};
+                                               "handover_crash",
+                                               "recovery"};
   static_assert(std::size(names) == fault_count);
   return names[static_cast<std::size_t>(x)];
 }
@@ -170,7 +171,8 @@ void world::choose_members() {
     auto chosen = static_cast<std::uint32_t>(plan_.next()) & options_.strategies;
     if (plan_.chance(500)) chosen &= habits; // only a few of them
     if (plan_.chance(900)) chosen &= ~static_cast<std::uint32_t>(strategy::mute);
-    if (!treason && chosen & strategy::amnesia && plan_.chance(200)) {
+    if (!treason && !(options_.strategies & strategy::recovery) && chosen & strategy::amnesia
+        && plan_.chance(200)) {
       amnesiacs_.insert(node);
       continue;
     }
@@ -303,6 +305,7 @@ outcome world::run() {
     plan_work(work_.between(1, 40), heal_us_ * 9 / 10);
     if (options_.benign_faults) plan_faults();
     if (options_.strategies & strategy::epochs) plan_changes();
+    if (options_.strategies & strategy::recovery) plan_recovery();
   }
   adversary_.start();
   at(heal_us_, nullptr, action{[this] { heal(); }});

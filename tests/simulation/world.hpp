@@ -105,6 +105,7 @@ private:
   struct era {
     era(world& home, const model_disk& at);
     roster voters;
+    block_ptr start;
     checker checks;
     adversary enemy;
     bool is_sealed = false;
@@ -132,6 +133,10 @@ private:
   std::vector<node_index> reliable_voters() const;
   void lose_vote_log(process& who);
   std::string why_members_change() const;
+
+  // recovery (recovery.cpp)
+  void plan_recovery();
+  void recover(const std::vector<node_index>& participants);
 
   // setting up (world.cpp)
   void choose_members();
@@ -206,6 +211,7 @@ private:
   std::int64_t changes_left_ = 0;
   std::deque<member_change> decisions_; ///< not executed yet
   std::uint32_t decided_ = 0;
+  block_ptr last_final_; ///< the highest block with receipts, since the last recovery
   std::int64_t commits_until_crash_ = 0; ///< of all nodes together; 0: no crash is planned
   process* sleeper_ = nullptr;           ///< stays down for two epochs, or until healing
   bool healed_ = false, over_ = false, clock_is_off_ = false;

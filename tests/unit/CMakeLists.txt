@@ -20,7 +20,7 @@ tallymesh_test(unit_storage LABEL unit SANITIZE TIMEOUT_S 600 LINK tallymesh_sto
 
 # Compiled once, for the machines of a node and for mutants of them (tests/simulation/mutants).
 add_library(tallymesh_machine_tests OBJECT actors/consensus_rules.cpp actors/mempool_cuts.cpp
-  actors/mempool_lanes.cpp actors/mempool_own_lane.cpp actors/mempool_shares.cpp)
+  actors/mempool_lanes.cpp actors/mempool_own_lane.cpp actors/mempool_shares.cpp actors/recovery_plan.cpp)
 tallymesh_test_code(tallymesh_machine_tests)
 target_link_libraries(tallymesh_machine_tests PUBLIC tallymesh_messages PRIVATE tallymesh_test_main)
 tallymesh_test(unit_machines LABEL unit SANITIZE SOURCES $<TARGET_OBJECTS:tallymesh_machine_tests>

@@ -241,15 +241,15 @@ act parser::read_act(words& from) {
       verb::start,     verb::stop,          verb::resume,     verb::disk,     verb::clock,
       verb::flood,     verb::lose_vote_log, verb::kill_actor, verb::crash_at, verb::power_loss,
       verb::live,      verb::converged,     verb::quiet,      verb::restore,  verb::add,
-      verb::remove,    verb::rekey};
+      verb::remove,    verb::rekey,         verb::recover};
   constexpr std::size_t others = std::size(verbs);
   const auto which = from.one_of(
       "what happens",
-      {"partition", "one",    "cut",       "link",  "kill",     "start",      "stop",
-       "continue",  "disk",   "clock",     "flood", "lose",     "kill_actor", "crash",
-       "power",     "live",   "converged", "quiet", "restore",  "add",        "remove",
-       "rekey",     "twin",   "rogue",     "liar",  "withhold", "equivocate", "fork",
-       "babble",    "replay", "hoard",     "mute"});
+      {"partition", "one",     "cut",       "link",  "kill",    "start",      "stop",
+       "continue",  "disk",    "clock",     "flood", "lose",    "kill_actor", "crash",
+       "power",     "live",    "converged", "quiet", "restore", "add",        "remove",
+       "rekey",     "recover", "twin",      "rogue", "liar",    "withhold",   "equivocate",
+       "fork",      "babble",  "replay",    "hoard", "mute"});
   if (from.failed()) return x;
   if (which >= others) {
     x.what = verb::byzantine;
@@ -333,6 +333,9 @@ void parser::read_act_about(words& from, act& x) {
     x.sets.push_back(from.set());
     if (x.sets[0].size() != 1 || x.sets[0][0].what != node_selector::who::node)
       from.fail_here("a decision is about one node: write n5");
+    return;
+  case verb::recover:
+    x.sets.push_back(from.set());
     return;
   default: // kill, start, stop, continue
     x.sets.push_back(from.set());

@@ -15,10 +15,10 @@ std::string_view to_string(check x) {
 
 std::string_view to_string(verb x) {
   static constexpr std::string_view names[] = {
-      "partition",     "one way",  "cut",        "link",  "kill",       "start",
-      "stop",          "continue", "disk",       "clock", "flood",      "byzantine",
-      "lose vote log", "restore",  "kill_actor", "crash", "power loss", "add",
-      "remove",        "rekey",    "heal",       "live",  "converged",  "quiet"};
+      "partition",  "one way", "cut",        "link",  "kill",      "start",         "stop",
+      "continue",   "disk",    "clock",      "flood", "byzantine", "lose vote log", "restore",
+      "kill_actor", "crash",   "power loss", "add",   "remove",    "rekey",         "recover",
+      "heal",       "live",    "converged",  "quiet"};
   return names[static_cast<std::size_t>(x)];
 }
 
@@ -303,6 +303,8 @@ static std::string in_words(const act& x) {
     return first + ": removed from the mesh";
   case verb::rekey:
     return first + ": gets new keys";
+  case verb::recover:
+    return first + ": their operators recover the mesh, and the others accept the plan";
   case verb::live:
     return "an operation submitted from now on is acknowledged within " + duration_text(x.by);
   case verb::converged:

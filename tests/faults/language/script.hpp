@@ -71,6 +71,7 @@ enum class verb : std::uint8_t {
   add,
   remove,
   rekey,
+  recover,
   heal,
   // Checks before healing.
   live,

@@ -413,6 +413,7 @@ void real_run::apply(const act& x) {
     return expect_live(x.by);
   case verb::converged:
   case verb::quiet:
+  case verb::recover:
     return; // refused by simulation_only()
   case verb::byzantine:
     for (const auto each : whom)
@@ -931,6 +932,8 @@ std::vector<std::string> simulation_only(const script& what) {
     if (each.does.what == verb::converged || each.does.what == verb::quiet)
       refuse_word(each, to_string(each.does.what),
                   "on real processes this is checked only after healing: delete this line");
+    if (each.does.what == verb::recover)
+      refuse_word(each, "recover", "on real processes, tests/end_to_end/recover does this");
     if (changes_members(each.does.what) && !what.byzantine().empty())
       refuse_word(each, to_string(each.does.what),
                   "on real processes, Byzantine nodes need fixed keys: delete this line");

@@ -19,6 +19,7 @@ mutate(mempool_courier mempool/courier.cpp)
 mutate(mempool_fetcher mempool/fetcher.cpp)
 mutate(mempool_lane mempool/lane.cpp)
 mutate(mempool_submissions mempool/submissions.cpp)
+mutate(recovery recovery/plan.cpp)
 
 add_library(tallymesh_mutant_machines STATIC
   ${CMAKE_CURRENT_BINARY_DIR}/consensus_mutated.cpp
@@ -27,7 +28,10 @@ add_library(tallymesh_mutant_machines STATIC
   ${CMAKE_CURRENT_BINARY_DIR}/mempool_fetcher_mutated.cpp
   ${CMAKE_CURRENT_BINARY_DIR}/mempool_lane_mutated.cpp
   ${CMAKE_CURRENT_BINARY_DIR}/mempool_submissions_mutated.cpp
+  ${CMAKE_CURRENT_BINARY_DIR}/recovery_mutated.cpp
   ${CMAKE_SOURCE_DIR}/actors/machines/consensus/describe.cpp
+  ${CMAKE_SOURCE_DIR}/actors/machines/mempool/quotas.cpp
+  ${CMAKE_SOURCE_DIR}/actors/machines/shares/budget.cpp
   rules.cpp
 )
 tallymesh_target(tallymesh_mutant_machines)

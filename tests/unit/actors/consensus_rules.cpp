@@ -80,6 +80,7 @@ struct subject {
   std::vector<effect> last; ///< effects of the last event
   std::size_t verified = 0; ///< signatures
   std::optional<digest> sealed;
+  std::optional<recovery_plan> recovery;
   std::optional<machine> it;
   const block_ptr genesis = genesis_block(domain);
 
@@ -98,6 +99,7 @@ struct subject {
   void boot(bool observe_only = false) {
     settings chosen;
     chosen.nodes = nodes;
+    chosen.recovery = recovery;
     chosen.keys = keyed(self);
     chosen.keys.verify = [this, by = chosen.keys.verify](node_index who, bytes_view what,
                                                          const signature& x) {
@@ -1304,6 +1306,35 @@ BOOST_AUTO_TEST_CASE(s26_4_a_peer_that_enters_the_epoch_is_greeted_once) {
   BOOST_TEST(!greets(1));
   BOOST_TEST(greets(2));
   BOOST_TEST(!greets(2));
+}
+
+static recovery_plan plan_after(const block_ptr& base) {
+  return recovery_plan::make(*base, {.next = {.epoch = 2, .lanes = 4, .voters = {{0}, {1}}}});
+}
+
+BOOST_AUTO_TEST_CASE(s30_4_no_message_replaces_the_consent_of_the_operator) {
+  subject node(not_first_leader);
+  const auto base = block_after(node.genesis, 1, {});
+  const auto plan = plan_after(base);
+  const fetched_range range{{base, plan.block}, plan.as_handover().proof.finalization};
+  node.hear(node.other(), range.finalization).hear(node.other(), range);
+  BOOST_TEST(node.it->look().finalized_height == 0u);
+  node.recovery = plan;
+  node.boot();
+  node.hear(node.other(), range);
+  BOOST_TEST_REQUIRE(node.effects<deliver>().size() == 2u);
+  BOOST_TEST(node.effects<deliver>()[1].proof.has_value());
+}
+
+BOOST_AUTO_TEST_CASE(s30_5_finalizations_of_the_lost_part_are_ignored) {
+  subject node(not_first_leader);
+  node.recovery = plan_after(block_after(node.genesis, 1, {}));
+  node.boot();
+  const auto lost = block_after(node.genesis, 5, {});
+  const auto finalization = certified(item_kind::finalize, 5, lost->id);
+  node.hear(node.other(), finalization).hear(node.other(), fetched_range{{lost}, finalization});
+  BOOST_TEST(node.it->look().finalized_height == 0u);
+  BOOST_TEST(!node.it->look().halted);
 }
 
 BOOST_AUTO_TEST_CASE(s25_4_evidence_of_another_epoch_is_not_kept) {

@@ -355,6 +355,36 @@ BOOST_AUTO_TEST_CASE(s20_two_of_four_voters_change_neither_members_nor_contracts
   BOOST_TEST(rules->find_contract("coup"));
 }
 
+BOOST_AUTO_TEST_CASE(s30_6_a_recovery_replaces_a_sealed_roster_and_keeps_its_decisions) {
+  auto next = mesh().newest;
+  add(e);
+  ready({e});
+  remove(b);
+  ready({a, c});
+  BOOST_TEST_REQUIRE(role(b) == "retired");
+  ++next.epoch;
+  next.voters.resize(2);
+  next.voters[a].address = "moved:1";
+  const auto plan = recovery_plan::make({now}, {.next = next});
+  const auto made = executor.execute(
+      *plan.block, {}, {}, {newer, stored, [](auto&, auto&) { return false; }, runs, rules});
+  stored.apply(++now.height, made.result.changes, made.indexes);
+  newer.stored(now.height);
+  rules = made.rules;
+  check_restart();
+  BOOST_TEST((mesh().newest == next));
+  BOOST_TEST(mesh().nodes[a].address == "moved:1");
+  BOOST_TEST(role(b) == "leaving");
+  for (const auto absent : {c, d, e})
+    BOOST_TEST(role(absent) == "candidate");
+  for (const auto& inbox : rows("distribution.inboxes"))
+    BOOST_TEST(number_in(inbox, "last") == 1'000'000'000'000);
+  ++now.epoch;
+  next_epoch({c, a});
+  BOOST_TEST(role(c) == "voter");
+  BOOST_TEST(role(b) == "retired");
+}
+
 BOOST_AUTO_TEST_CASE(s31_only_a_valid_voucher_of_a_member_gets_a_receipt) {
   const auto carry = [&](node_index node, const char* key) {
     auto what = store_item();
