@@ -6,9 +6,7 @@ namespace tallymesh::mempool {
 
 namespace {
 
-// In one answer to fetch_batches: always fits into a frame.
-constexpr std::size_t served_bytes = 2 * 1024 * 1024;
-constexpr std::size_t served_batches = 64;
+constexpr std::size_t served_batches = 64; ///< in one answer to fetch_batches
 
 struct actor_state : node::machine_state<machine, effect, persist> {
   static inline const char* name = "mempool";
@@ -62,9 +60,9 @@ recovered load(const node::context& context, const settings& chosen, bool has_ke
 
 void serve(self_ptr self, const serve_batches& x) {
   const auto& state = self->state;
-  auto found =
-      state.context->batches->descend(x.request.tip, x.request.after_seq, served_bytes,
-                                      served_batches, storage::batch_store::contents::sealed);
+  auto found = state.context->batches->descend(x.request.tip, x.request.after_seq,
+                                               limits::max_served_bytes, served_batches,
+                                               storage::batch_store::contents::sealed);
   if (found) return state.peers.send(self, x.to, fetched_batches{std::move(*found)});
   if (found.error().code != errc::not_found) node::end_process(found.error(), "batch store");
 }

@@ -5,12 +5,16 @@
 
 #include "actors/machines/events.hpp"
 #include "actors/runtime/context.hpp"
+#include "actors/runtime/frame_pacer.hpp"
 #include "actors/runtime/wiring.hpp"
 #include "messages/base/overload.hpp"
 
 #include "actors/runtime/log.hpp"
 
 namespace tallymesh::node {
+
+/// From an actor to itself, delayed: (paced_atom, peer): frames of the peer can be read again.
+using paced_atom = caf::atom_constant<caf::atom("paced")>;
 
 template <class Machine, class Effect, class Persist>
 struct machine_state {
@@ -19,6 +23,7 @@ struct machine_state {
   epoch_ptr epoch;                ///< of the machine
   std::optional<Machine> machine; ///< none until the actor is wired
   peer_handles peers;
+  std::map<node_index, frame_pacer> pacers;
   class alarm alarm;
   std::vector<Effect> effects; ///< not carried out yet
   bool flush_due = false;
@@ -78,6 +83,42 @@ void report_peer(Self* self, node_index peer) {
                             || (role == retired && !self->state.epoch->nodes.votes(peer))});
 }
 
+/// S3.3: handles the waiting frames of the peer, as far as its time allows.
+template <class Self>
+void read_frames(Self* self, node_index peer) {
+  auto& pacer = self->state.pacers.at(peer);
+  const auto now_us = [] { return now().monotonic_ms * 1000; };
+  while (const auto frame = pacer.take(now_us())) {
+    const auto began_us = processor_us();
+    if (auto message = open_frame(*frame))
+      apply(self, machines::received{peer, std::move(*message), epoch_of(*frame)});
+    else
+      spdlog::debug("{}: dropped a frame of node {}: {}", self->name(), peer,
+                    message.error().context);
+    pacer.charge(processor_us() - began_us, now_us());
+  }
+  const auto wait_us = pacer.wait_us(now_us());
+  pacer.has_timer = wait_us.has_value();
+  if (wait_us)
+    self->delayed_send(self, std::chrono::milliseconds(*wait_us / 1000 + 1), paced_atom::value,
+                       peer);
+}
+
+template <class Self>
+void receive_frame(Self* self, node_index peer, const shared_frame& frame) {
+  constexpr std::int64_t voter_percent = 25, observer_percent = 5;
+  auto& state = self->state;
+  if (!state.machine) return; // peers repeat what matters
+  const auto share = [&] {
+    return state.context->role_of(peer) == contracts::node_role::observer ? observer_percent
+                                                                          : voter_percent;
+  };
+  auto pacer = state.pacers.find(peer);
+  if (pacer == state.pacers.end()) pacer = state.pacers.emplace(peer, share()).first;
+  pacer->second.add(frame);
+  if (!pacer->second.has_timer) read_frames(self, peer);
+}
+
 /// Handles the messages that both actors get. `make_machine` creates the machine from what is
 /// stored.
 template <class Self, class MakeMachine, class Flush>
@@ -101,19 +142,17 @@ caf::message_handler common_messages(Self* self, MakeMachine make_machine, Flush
         start();
       },
       [=](frame_atom, node_index from, const shared_frame& frame) {
-        auto message = open_frame(*frame);
-        if (message)
-          apply(self, machines::received{from, std::move(*message), epoch_of(*frame)});
-        else
-          spdlog::debug("{}: dropped a frame of node {}: {}", self->name(), from,
-                        message.error().context);
+        receive_frame(self, from, frame);
       },
+      [=](paced_atom, node_index peer) { read_frames(self, peer); },
       [=](up_atom, node_index peer, const caf::actor& handle) {
         self->state.peers.up(peer, handle);
         report_peer(self, peer);
       },
       [=](down_atom, node_index peer) {
         self->state.peers.down(peer);
+        if (const auto at = self->state.pacers.find(peer); at != self->state.pacers.end())
+          at->second.drop_waiting();
         apply(self, machines::peer_down{peer});
       },
       [=](alarm_atom, std::int64_t at_ms) {

@@ -73,6 +73,14 @@ const caf::actor& reader_of(const core_actors& core, const bytes& frame) {
              : core.consensus;
 }
 
+/// Each batch of an answer can have max_decoded_values, so its size bounds the time to decode
+/// it.
+bool is_oversized(const bytes& frame) {
+  static const auto answer_kind = wire_message(fetched_batches()).index();
+  // Signatures, lengths, and the digests of erased arguments come on top.
+  return frame.size() > limits::max_served_bytes * 3 / 2 && frame.front() == answer_kind;
+}
+
 template <class... Ts>
 void tell_all(self_ptr self, const Ts&... xs) {
   const auto& core = self->state.core;
@@ -95,6 +103,7 @@ caf::behavior behaviour(self_ptr self, context_ptr context) {
       [=](frame_atom, node_index from, const shared_frame& frame) {
         const auto& to = reader_of(self->state.core, *frame);
         const auto& node = *self->state.context;
+        if (is_oversized(*frame)) return;
         if (to && (node.epoch()->nodes.votes(from) || may_decode(node.role_of(from), *frame)))
           self->send(to, frame_atom::value, from, frame);
       },

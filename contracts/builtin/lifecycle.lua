@@ -105,6 +105,7 @@ return {
                  offered = optional(digest),  -- its vote key for the next epoch
                  rekeyed = optional(bool),    -- its vote key is older than its link key
                  rekeyed_ms = optional(int64), -- its votes up to this time do not count
+                 rekeyed_epoch = optional(epoch), -- nor its deferred operations up to this epoch
                  asked_ms = optional(int64),  -- when its offer alone last caused an epoch
                  bytes_per_day = optional(budget), -- none: the default
                  last_epoch = optional(epoch) },

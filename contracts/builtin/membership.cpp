@@ -171,6 +171,7 @@ checked<void> rekey_node(transaction& tx, mesh_facts mesh, const value_map& give
   if (find(given, "address")) x->address = text_in(given, "address");
   x->offered.reset(); // it may be a thief's
   const bool has_vote_key = x->votes();
+  x->rekeyed_epoch = mesh.newest.epoch;
   TALLYMESH_CHECK(set_mesh(tx, std::move(mesh)));
   const auto& name = text_in(given, "name");
   if (!has_vote_key) return {};

@@ -94,6 +94,7 @@ static checked<void> store_member(transaction& tx, node_index number,
                 {"role", std::string(to_string(x.role))},
                 {"tier", std::string(to_string(x.at))}});
   put(row, "offered", x.offered ? raw_value(*x.offered) : value()); // null removes it
+  if (x.rekeyed_epoch > 0) put(row, "rekeyed_epoch", std::int64_t{x.rekeyed_epoch});
   put(row, "bytes_per_day",
       x.bytes_per_day == default_bytes_per_day
           ? value()
@@ -158,6 +159,7 @@ static void read_member(mesh_facts& mesh, const value_map& row) {
   x.link_key = raw_in<public_key>(row, "link_key");
   if (find(row, "offered")) x.offered = raw_in<public_key>(row, "offered");
   x.last_epoch = static_cast<std::uint32_t>(number_in(row, "last_epoch"));
+  x.rekeyed_epoch = static_cast<std::uint32_t>(number_in(row, "rekeyed_epoch"));
   if (find(row, "bytes_per_day")) x.bytes_per_day = number_in(row, "bytes_per_day");
 }
 

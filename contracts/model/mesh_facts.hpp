@@ -58,7 +58,8 @@ struct mesh_facts {
     std::string address = {};
     public_key link_key = {};
     std::optional<public_key> offered = {}; ///< its vote key for the next roster (S21)
-    std::uint32_t last_epoch = 0; ///< in which a retired node voted; 0 if it never did
+    std::uint32_t last_epoch = 0;    ///< in which a retired node voted; 0 if it never did
+    std::uint32_t rekeyed_epoch = 0; ///< the last one in which a thief may have had its lane
     std::uint64_t bytes_per_day = default_bytes_per_day;
 
     bool votes() const { return role == node_role::voter || role == node_role::leaving; }

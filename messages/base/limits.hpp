@@ -14,6 +14,8 @@ constexpr std::size_t max_address_bytes = 260;
 constexpr std::size_t max_operation_bytes = 256 * 1024;
 constexpr std::size_t max_batch_bytes = 2 * 1024 * 1024;
 constexpr std::size_t max_batch_operations = 16 * 1024;
+/// All batches in one answer to a peer.
+constexpr std::size_t max_served_bytes = max_batch_bytes;
 /// For all new batches of a block together.
 constexpr std::size_t max_block_batches = 256;
 constexpr std::size_t max_block_payload_bytes = 16 * 1024 * 1024;

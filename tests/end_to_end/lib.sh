@@ -83,6 +83,9 @@ link_address_of() { grep -A 3 "^name = \"$1\"" "$mesh/genesis.toml" | sed -n 's/
 status_of() { "$tally" status --url "$(url_of "$1")" --token "$(token_of "$1")" -o json 2> /dev/null || [ $? -eq 1 ]; }
 status_has() { status_of "$1" | grep -qF -e "$2"; }
 
+# roster_at [MESH_DIRECTORY]: the fingerprint of the present roster.
+roster_at() { { "$tally" node list --mesh "${1:-$mesh}" -o json || true; } | jq -r .roster; }
+
 # has_new_vote_key NODE: since it has lost its votes.
 has_new_vote_key() { sed -n '/only observes/,$p' "$(log_of "$1")" | grep 'this node votes' > /dev/null; }
 

@@ -69,9 +69,9 @@ public:
       auto answer =
           blank_receipt(what, std::move(author), position, sealed.tip(), sealed.request_of(i));
       if (on_.scheduler == nullptr) {
-        perform(what, answer, gas_of_one());
+        perform(what, answer);
       } else if (in_force_->mesh().find_account(answer.author.home, what.author) == nullptr) {
-        perform(what, answer, gas_of_one());
+        perform(what, answer);
         unpaid += shares::receipt_bytes;
       } else {
         const shares::ordered_operation ordered{sealed, i};
@@ -89,8 +89,13 @@ public:
     while (const auto* next = on_.scheduler->next()) {
       const auto what = decode<operation>(next->encoded);
       TALLYMESH_INVARIANT(what.has_value()); // it was decoded as a part of its batch
+      if (!is_still_authentic(*what, *next)) {
+        on_.scheduler->remove(*next, 0);
+        continue;
+      }
       auto answer = blank_receipt(*what, next->author, position_++, next->batch, next->request);
-      if (!run_metered(*what, answer, {contracts::default_operation_gas, next->is_reserved}, 0))
+      if (!run_metered(*what, answer, {contracts::default_operation_gas, next->is_reserved},
+                       next->size_bytes))
         return;
       on_.scheduler->remove(*next, answer.gas);
       keep(std::move(answer));
@@ -165,33 +170,45 @@ private:
   bool run_or_defer(const shares::ordered_operation& ordered, receipt& answer,
                     std::uint64_t size_bytes) {
     const auto granted = on_.scheduler->grant_for(answer.author, ordered.what());
-    if (granted.gas > 0 && run_metered(ordered.what(), answer, granted, size_bytes))
-      return true;
+    const bool has_run =
+        granted.gas > 0 && run_metered(ordered.what(), answer, granted, ordered.size_bytes());
+    // Afterwards, so that its rows are paid from the budget that has allowed it to run.
     on_.scheduler->charge_bytes(answer.author, size_bytes);
-    on_.scheduler->defer(answer.author, ordered, granted.is_reserved);
-    return false;
+    if (!has_run) on_.scheduler->defer(answer.author, ordered, granted.is_reserved);
+    return has_run;
   }
 
   /// False if the operation has changed nothing, and can succeed with more gas or in an emptier
-  /// block. Otherwise its author pays `size_bytes`, and what it has written.
+  /// block. `size_bytes`: of the operation.
   bool run_metered(const operation& what, receipt& answer, shares::grant granted,
                    std::uint64_t size_bytes) {
+    const bool is_limited = granted.gas < contracts::default_operation_gas;
     const auto bytes_before = on_.newer.change_bytes();
-    perform(what, answer, granted.gas);
-    on_.scheduler->charge_gas(answer.author, answer.gas, granted.is_reserved);
-    if ((answer.result == outcome::out_of_gas && granted.gas < contracts::default_operation_gas)
+    const auto written = [&] { return on_.newer.change_bytes() - bytes_before; };
+    perform(what, answer, granted.gas, [&](std::uint64_t gas) {
+      return !is_limited || gas + shares::storing_gas(written(), size_bytes) <= granted.gas;
+    });
+    on_.scheduler->charge_gas(answer.author, answer.gas,
+                              shares::storing_gas(written(), size_bytes), granted.is_reserved);
+    if ((answer.result == outcome::out_of_gas && is_limited)
         || (answer.result == outcome::block_full
             && bytes_before > limits::max_block_change_bytes / 8))
       return false;
-    on_.scheduler->charge_bytes(answer.author,
-                                size_bytes + shares::receipt_bytes
-                                    + answer.changes * shares::change_overhead_bytes
-                                    + on_.newer.change_bytes() - bytes_before);
+    on_.scheduler->charge_bytes(
+        answer.author,
+        shares::receipt_bytes + answer.changes * shares::change_overhead_bytes + written());
     return true;
   }
 
-  /// A refused operation only leaves a receipt.
-  void perform(const operation& what, receipt& answer, std::uint64_t gas_limit) {
+  void perform(const operation& what, receipt& answer) {
+    perform(what, answer, gas_of_one(), [](std::uint64_t) { return true; });
+  }
+
+  /// A refused operation only leaves a receipt. `is_affordable` gets the gas of a successful
+  /// one.
+  template <class Predicate>
+  void perform(const operation& what, receipt& answer, std::uint64_t gas_limit,
+               Predicate is_affordable) {
     const auto refused = [&](const contracts::refusal& why) {
       answer.result = why.why;
       answer.detail = why.detail;
@@ -213,7 +230,10 @@ private:
     auto verdict = work.charge(contracts::prices.operation);
     if (verdict) {
       const auto done = on_.runs.perform(work, what.contract, what.action, what.arguments);
-      if (!done) verdict = done.error();
+      if (!done)
+        verdict = done.error();
+      else if (!is_affordable(work.gas_used()))
+        verdict = refuse(outcome::out_of_gas, "");
     }
     if (!verdict) {
       work.rewind();
@@ -274,6 +294,14 @@ private:
     if (what.carried && !is_vouched(what)) return false; // S31.3
     const auto origin = origin_of(what, lane);
     return home == origin || may_forward(origin, home, what);
+  }
+
+  /// S33.6: a thief must not leave operations behind that run after the keys are replaced.
+  bool is_still_authentic(const operation& what,
+                          const shares::deferred_operation& deferred) const {
+    const auto lane = deferred.batch.lane;
+    return is_authentic(what, deferred.author.home, lane)
+           && (what.carried || deferred.epoch > in_force_->mesh().nodes.at(lane).rekeyed_epoch);
   }
 
   bool is_vouched(const operation& what) const {

@@ -110,9 +110,11 @@ void scheduler::enqueue(node_state& node, const account_id& author,
                         const ordered_operation& ordered, bool is_reserved) {
   const auto& what = ordered.what();
   (is_reserved ? node.reserved : node.queues[author.name])
-      .push_back({encode(what), what.id, author, ordered.batch.tip(), ordered.index,
-                  ordered.size_bytes(), ordered.batch.request_of(ordered.index),
-                  what.valid_until_ms, ++arrivals_, is_reserved});
+      .push_back({encode(what), what.id, author, ordered.batch.tip(),
+                  ordered.batch.content.epoch, ordered.index, ordered.size_bytes(),
+                  static_cast<std::uint32_t>(what.signatures()),
+                  ordered.batch.request_of(ordered.index), what.valid_until_ms, ++arrivals_,
+                  is_reserved});
   ids_.emplace(what.id, author);
   waiting_.insert(author.home);
 }
@@ -191,7 +193,8 @@ void scheduler::remove(const deferred_operation& done, std::uint64_t gas) {
   const auto [name, home] = done.author;
   auto& node = active(home);
   // Otherwise cheap operations would keep their node first, and use the gas of each block.
-  use_credit(node, std::min(gas, base_gas) + handling_gas + queue_gas * node.queues.size());
+  use_credit(node, std::min(gas, base_gas) + handling_gas + queue_gas * node.queues.size()
+                       + contracts::prices.signature * done.signatures);
   ids_.erase({done.id, done.author});
   auto& account = node.accounts.at(name);
   --account.deferred;
@@ -230,9 +233,11 @@ void scheduler::use_credit(node_state& node, std::uint64_t gas) { // S33.3
                         + static_cast<std::int64_t>(gas * 1'000'000 / rate);
 }
 
-void scheduler::charge_gas(const account_id& author, std::uint64_t gas, bool is_reserved) {
+void scheduler::charge_gas(const account_id& author, std::uint64_t gas, std::uint64_t storing,
+                           bool is_reserved) {
   auto& node = active(author.home);
   account_of(node, author.name).gas += gas;
+  gas += storing;
   if (is_reserved) {
     // A quorum has asked for an activation, so the last voter does not pay for it.
     gas = std::min(gas, contracts::default_operation_gas);

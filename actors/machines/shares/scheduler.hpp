@@ -14,6 +14,12 @@ namespace tallymesh::shares {
 
 /// Every operation can use this much gas at once. Windows of lanes bound the sum (S32).
 constexpr std::uint64_t base_gas = 16'000;
+/// S33.2: storing a row takes longer than its gas says. Returns the gas for what an operation
+/// has written beyond the bytes that the window of its lane bounds.
+constexpr std::uint64_t storing_gas(std::uint64_t written_bytes,
+                                    std::uint64_t operation_bytes) {
+  return 12 * (written_bytes - std::min(written_bytes, 2 * operation_bytes + 512));
+}
 /// When a block has used this much beyond `base_gas`, it starts nothing that needs more.
 constexpr std::uint64_t block_gas = 40'000'000;
 /// Gas beyond `base_gas` for all nodes together, and for an account that is alone on the mesh.
@@ -35,7 +41,7 @@ struct deferred_operation {
   operation_id id;
   account_id author;
   lane_tip batch;
-  std::uint32_t index = 0, size_bytes = 0;
+  std::uint32_t epoch = 0, index = 0, size_bytes = 0, signatures = 0;
   digest request;
   std::int64_t valid_until_ms = 0;
   std::uint64_t arrival = 0; ///< grows with each one
@@ -78,7 +84,9 @@ public:
   /// Removes what `next` has returned.
   void remove(const deferred_operation& done, std::uint64_t gas);
 
-  void charge_gas(const account_id& author, std::uint64_t gas, bool is_reserved);
+  /// `storing`: see `storing_gas`.
+  void charge_gas(const account_id& author, std::uint64_t gas, std::uint64_t storing,
+                  bool is_reserved);
   /// An empty name stands for the node itself.
   void charge_bytes(const account_id& author, std::uint64_t bytes);
 

@@ -14,7 +14,7 @@ using namespace tallymesh::contract_executor;
 namespace {
 
 constexpr char source[] = R"(return { contract = "work", version = 1,
-  tables = { notes = { key = {"id"}, fields = { id = int64, text = text{max=200000} }, store = {"anyone"} } },
+  tables = { notes = { key = {"id"}, fields = { id = int64, text = text{max=200000}, count = optional(int64) }, store = {"anyone"} } },
   actions = {
     spin = { may = {"anyone"}, params = { rounds = int64 }, run = function(ctx, p)
       for i = 1, p.rounds do end end },
@@ -77,9 +77,9 @@ struct chain {
     const auto has_receipt = [&](const account_id& author, const operation_id& id) {
       return ids.contains({author, id});
     };
-    auto made = executor.execute(
-        block, ordered, last_digest,
-        {newer, stored, has_receipt, engine, executor.base(), nullptr, &scheduler});
+    auto made =
+        executor.execute(block, ordered, last_digest,
+                         {newer, stored, has_receipt, engine, rules, nullptr, &scheduler});
     stored.apply(height, made.result.changes, made.indexes);
     newer.stored(height);
     for (const auto& each : made.result.receipts)
@@ -104,6 +104,7 @@ struct chain {
   }
 
   machine executor;
+  contracts::contract_set_ptr rules = executor.base();
   contracts::memory_source stored;
   contracts::overlay newer;
   contracts::engine engine;
@@ -291,6 +292,30 @@ BOOST_AUTO_TEST_CASE(s33_a_deferred_operation_counts_once_and_with_its_whole_siz
   const auto& last = mesh.usage.at(0).backlog.at(1);
   BOOST_TEST(last.operations == 1u);
   BOOST_TEST(last.size_bytes > 100'000u);
+}
+
+BOOST_AUTO_TEST_CASE(s33_short_operations_that_rewrite_long_rows_need_credit) {
+  chain mesh;
+  const auto store = [&](value_map row) {
+    return mesh.call(0, "store", {{"row", std::move(row)}, {"table", "notes"}});
+  };
+  mesh.run({{0, {store({{"id", std::int64_t{1}}, {"text", std::string(4000, 'x')}})}}});
+  std::vector<operation> updates;
+  for (std::int64_t i = 0; i < 4000; ++i)
+    updates.push_back(store({{"count", i}, {"id", std::int64_t{1}}}));
+  const auto block = mesh.run({{0, updates}});
+  BOOST_TEST(block.receipts.at(0).gas < shares::base_gas);
+  BOOST_TEST(block.changes.size() < 1000u);
+}
+
+BOOST_AUTO_TEST_CASE(s33_deferred_operations_end_with_the_keys_of_their_node) {
+  chain mesh;
+  mesh.run({{0, mesh.spins(5)}});
+  auto facts = mesh.rules->mesh();
+  facts.nodes[0].rekeyed_epoch = 1;
+  mesh.rules = mesh.rules->with_mesh(std::move(facts));
+  while (mesh.resume_after_ms)
+    BOOST_TEST(mesh.resume().receipts.empty());
 }
 
 BOOST_AUTO_TEST_CASE(s34_the_lane_pays_for_what_no_account_answers_for) {

@@ -366,16 +366,16 @@ BOOST_AUTO_TEST_CASE(the_encoding_of_an_execution_is_fixed) {
                        "06000000 0700000000000000 08000000", // position, previous
                        "0500000000000000 01000000",          // created
                        "00", "01 04000000 00000000",         // before, after
-                       repeated("22", 32)));
+                       repeated("22", 32), "00000000 00"));  // no usage, nothing deferred
   BOOST_TEST(execution_digest(x).hex()
-             == "2fe803fc8031a8185ffb2fd27e87c9bb8b559c4b3744a7d2f72bace685078e52");
+             == "207da51e2443ecb1b70fb14870b97bbe2fbb4e54db60d2a3a1038cff82526a29");
   BOOST_TEST(erase_rows(x.changes[0]));
   BOOST_TEST(to_hex(encode(x.changes[0]))
              == packed("0d000000 6f72646572732e6f7264657273 01000000 ab",
                        "06000000 0700000000000000 08000000 0500000000000000 01000000", "00 02",
                        row_digest(bytes{0, 0, 0, 0}).hex()));
   BOOST_TEST(execution_digest(x).hex()
-             == "2fe803fc8031a8185ffb2fd27e87c9bb8b559c4b3744a7d2f72bace685078e52");
+             == "207da51e2443ecb1b70fb14870b97bbe2fbb4e54db60d2a3a1038cff82526a29");
 }
 
 BOOST_AUTO_TEST_CASE(the_bytes_that_are_signed_are_fixed) {

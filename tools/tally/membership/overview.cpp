@@ -140,12 +140,13 @@ json::value tolerance_json(std::int64_t voters, std::int64_t alive) {
           {"may_fail", alive - quorum}};
 }
 
-/// False if there is no genesis file to start from. Errors: those of read_handovers; conflict.
-static result<bool> verify_epochs(const place& where, http_client& client,
-                                  const overview& now) {
+/// Returns the fingerprint of the roster; empty if there is no genesis file to start from.
+/// Errors: those of read_handovers; conflict.
+static result<std::string> verify_epochs(const place& where, http_client& client,
+                                         const overview& now) {
   const auto genesis =
       configs::load_genesis(std::filesystem::path(where.mesh) / "genesis.toml");
-  if (!genesis || genesis->chain.hex() != text_at(now.answer, "chain")) return false;
+  if (!genesis || genesis->chain.hex() != text_at(now.answer, "chain")) return std::string();
   TALLYMESH_TRY(const auto text, read_epochs(client));
   const auto all =
       read_handovers(text, genesis->first_roster(), genesis->chain, genesis->recoveries);
@@ -159,7 +160,8 @@ static result<bool> verify_epochs(const place& where, http_client& client,
                     && std::ranges::all_of(proven.voters, [&](const auto& x) {
                          return is_voter(now.node(x.name));
                        });
-  if (proven.epoch == epoch && (same || flag_at(now.answer, "sealed"))) return true;
+  if (proven.epoch == epoch && (same || flag_at(now.answer, "sealed")))
+    return proven.id().fingerprint();
   return make_error(errc::conflict, wrong + "; ask another node");
 }
 
@@ -209,7 +211,9 @@ result<exit_code> list_nodes(const place& where, const invocation& args) {
   TALLYMESH_TRY(auto now, read_overview(client));
   TALLYMESH_TRY(const auto status, get_json(client, "/v1/status"));
   const bool has_tables = text_at(status, "state") != "catching_up";
-  TALLYMESH_TRY(const bool verified, has_tables ? verify_epochs(where, client, now) : false);
+  TALLYMESH_TRY(const auto roster,
+                has_tables ? verify_epochs(where, client, now) : std::string());
+  const bool verified = !roster.empty();
   TALLYMESH_TRY(const auto votes, has_tables ? open_votes(client, now) : json::array());
   const auto quorum = number_at(now.answer, "quorum");
   const bool is_stuck = text_at(now.answer, "verdict") == "no_progress";
@@ -220,6 +224,7 @@ result<exit_code> list_nodes(const place& where, const invocation& args) {
     auto& out = now.answer.as_object();
     out["tolerance"] = tolerance_json(now.voters(), now.alive());
     out["verified"] = verified;
+    if (verified) out["roster"] = roster;
     out["open_votes"] = votes;
     print_json(now.answer);
     return code;
@@ -232,6 +237,7 @@ result<exit_code> list_nodes(const place& where, const invocation& args) {
             << (flag_at(now.answer, "sealed") ? ". The roles are those of the next one" : "")
             << ".\nAs " << printable(gateways.front().node)
             << " sees it: " << tolerance_text(now.voters(), now.alive()) << ".\n";
+  if (verified) std::cout << "Roster: " << roster << '\n';
   for (const auto& each : votes) {
     std::vector<std::string> by;
     for (const auto& name : list_at(each, "nodes"))
