@@ -49,12 +49,12 @@ std::vector<usage_report> usage_board::report(const contracts::mesh_facts& mesh,
     for (const auto& [name, sum] : node.accounts) {
       const auto now = sum.at(now_ms);
       const auto& listed = node.newest.accounts;
-      const auto newest = std::ranges::find(listed, name, &account_usage::name);
+      const auto newest = std::ranges::lower_bound(listed, name, {}, &account_usage::name);
       const usage_report::account account{
           name,
           {static_cast<std::uint64_t>(now.gas / usage_window_seconds),
            static_cast<std::uint64_t>(now.bytes / usage_window_seconds)},
-          newest == listed.end() ? 0 : newest->deferred};
+          newest == listed.end() || newest->name != name ? 0 : newest->deferred};
       out.recent.gas_per_second += account.recent.gas_per_second;
       out.recent.bytes_per_second += account.recent.bytes_per_second;
       out.deferred += account.deferred;

@@ -1135,13 +1135,13 @@ bool machine::must_close(const parent_choice& choice) const {
 /// The clocks differ, so the wait ends at the earlier of two times: by the time of the block,
 /// and from now.
 void machine::plan_resume() {
-  constexpr std::int64_t max_credit_wait_ms = 2000;
+  constexpr std::int64_t max_credit_wait_ms = 2000, usual_skew_ms = 200;
   if (!resume_after_ms_ || settings_.retired) return;
   const auto age_ms = now_.wall_ms - executed_.block->content.time_ms;
   auto wait_ms =
       *std::exchange(resume_after_ms_, std::nullopt) - std::max<std::int64_t>(age_ms, 0);
   // S33.3: after a block from the future, only more blocks bring credit back.
-  if (wait_ms < max_credit_wait_ms && age_ms < -max_credit_wait_ms)
+  if (wait_ms < max_credit_wait_ms && age_ms < -usual_skew_ms)
     wait_ms = std::min(wait_ms, settings_.gather_ms / 2);
   resume_ms_ = now_.monotonic_ms + wait_ms;
 }

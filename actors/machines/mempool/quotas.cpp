@@ -6,10 +6,11 @@ namespace tallymesh::mempool {
 
 namespace {
 
-/// While an account has deferred operations: how many may be deferred or in the lane, how large
-/// the deferred ones may be, and how many may be queued behind them.
-constexpr std::size_t max_deferred_of_account = 1024, max_deferred_bytes_of_account = 4 << 20,
-                      max_queued_behind_deferred = 1024;
+/// From so many deferred operations or bytes on, a sender adds no more. A node whose operations
+/// are carried has more, and lets no account add to its backlog beyond a quarter of that.
+constexpr std::size_t max_deferred_of_account = 1024, max_deferred_bytes_of_account = 4 << 20;
+constexpr std::size_t max_deferred_of_node = 4096, max_deferred_bytes_of_node = 8 << 20;
+constexpr std::size_t max_queued_behind_deferred = 1024;
 /// In the lane, for a sender that should get only its most urgent operations through.
 constexpr std::size_t few_operations = 8;
 
@@ -139,12 +140,18 @@ std::size_t quotas::max_in_lane(const sender& source) const {
   const auto payer = balance_of(home);
   const auto used = usage_of(source.account);
   if (lane.reaches(3) || balance_of(self_).budget_left() == 0
-      || used.deferred_bytes >= max_deferred_bytes_of_account
+      || used.deferred_bytes
+             >= (name.empty() ? max_deferred_bytes_of_node : max_deferred_bytes_of_account)
       || !(name.empty() ? payer.allows_reserved() : payer.allows(used)))
     return 0;
-  if (lane.reaches(home == self_ ? 2 : 1)) return used.deferred > 0 ? 0 : few_operations;
-  // Another node limits each of its accounts itself.
-  const auto limit = (name.empty() ? 4 : 1) * max_deferred_of_account;
+  const auto own = usage_.find(self_);
+  const bool is_carried = own != usage_.end() && !own->second.backlog.empty()
+                          && own->second.backlog.back().tip.lane != self_;
+  const auto all = is_carried ? usage_of({{}, self_}) : account_usage();
+  if (lane.reaches(home == self_ ? 2 : 1) || all.deferred >= max_deferred_of_node / 4
+      || all.deferred_bytes >= max_deferred_bytes_of_node / 4)
+    return used.deferred > 0 ? 0 : few_operations;
+  const auto limit = name.empty() ? max_deferred_of_node : max_deferred_of_account;
   const auto allowed =
       used.deferred == 0 ? SIZE_MAX : limit - std::min<std::size_t>(limit, used.deferred);
   return payer.budget_left() == 0 ? std::min(allowed, few_operations) : allowed;

@@ -8,8 +8,9 @@ namespace tallymesh::shares {
 
 namespace {
 
-/// A faulty leader can stop block time for 30 s (S7.6), so each block counts as some time, too.
-constexpr std::int64_t block_us = 2'000;
+/// A faulty leader can stop block time for 30 s (S7.6), so each block counts as some time, too;
+/// and as more for a node that waits while the time stands still.
+constexpr std::int64_t block_us = 2'000, stalled_block_us = 23'000;
 /// The credit that an idle node saves up.
 constexpr std::int64_t burst_us = 100'000;
 /// An account is alone if no other one has run an operation for this long.
@@ -65,6 +66,10 @@ void scheduler::begin_block(block_height height, std::int64_t time_ms,
     if (node.usage.busy_until_us > clock_us_ - burst_us) busy_.insert(number);
     if (node.usage.active_ms > time_ms - recent_ms) recent_.insert(number);
   }
+  for (const auto number : waiting_)
+    if (const auto& usage = nodes_.at(number).usage;
+        usage.time_ms == time_ms && usage.busy_until_us > clock_us_)
+      active(number).usage.busy_until_us -= stalled_block_us;
 }
 
 /// Brings the record to the time of this block.
@@ -146,9 +151,11 @@ void scheduler::defer(const account_id& author, const ordered_operation& ordered
 std::int64_t scheduler::bytes_wait_ms(const node_state& node, const balance& bytes,
                                       const deferred_operation& first) const {
   const auto& [name, home] = first.author;
-  if (!mesh_->find_account(home, name)->is_active
-      || mesh_->nodes[home].role == contracts::node_role::retired
-      || first.valid_until_ms < time_ms_
+  const auto* author = mesh_->find_account(home, name); // null if this block has added it
+  const bool is_disabled =
+      author
+      && (!author->is_active || mesh_->nodes[home].role == contracts::node_role::retired);
+  if (is_disabled || first.valid_until_ms < time_ms_
       || first.valid_until_ms > time_ms_ + limits::max_validity_ms)
     return 0;
   return std::min(first.valid_until_ms + 1 - time_ms_,

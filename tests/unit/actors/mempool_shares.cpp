@@ -217,7 +217,7 @@ BOOST_AUTO_TEST_CASE(what_a_voter_carries_cannot_close_its_lane) {
     subject node(4);
     auto usage = with_backlog(1, 20);
     usage.backlog[0].tip.lane = 0;
-    usage.accounts[0].deferred_bytes = usage.backlog[0].size_bytes = 5 * mebibyte;
+    usage.accounts[0].deferred_bytes = usage.backlog[0].size_bytes = 9 * mebibyte;
     learn(node, usage);
     auto carried = operation_of(1);
     carried.contract = "mesh";
@@ -228,6 +228,16 @@ BOOST_AUTO_TEST_CASE(what_a_voter_carries_cannot_close_its_lane) {
     BOOST_TEST((verdict_on(node, operation_of(2)) == admission::accepted));
     BOOST_TEST(batched(node, "node") == 0u);
   }
+}
+
+BOOST_AUTO_TEST_CASE(one_account_does_not_use_up_what_voters_carry_for_its_node) {
+  quotas limits(0);
+  auto usage = with_backlog(0, 20);
+  usage.backlog[0].tip.lane = 1;
+  usage.accounts[0].deferred_bytes = 3 * mebibyte;
+  limits.update(facts(), {usage}, true);
+  BOOST_TEST(limits.max_in_lane({{"clerk", 0}}) == 0u);
+  BOOST_TEST(limits.max_in_lane({{"colleague", 0}}) > 0u);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -80,6 +80,7 @@ struct chain {
     auto made =
         executor.execute(block, ordered, last_digest,
                          {newer, stored, has_receipt, engine, rules, nullptr, &scheduler});
+    rules = made.rules;
     stored.apply(height, made.result.changes, made.indexes);
     newer.stored(height);
     for (const auto& each : made.result.receipts)
@@ -212,7 +213,7 @@ BOOST_AUTO_TEST_CASE(s33_operations_are_executed_while_a_leader_has_stopped_bloc
   mesh.run({{0, mesh.spins(3)}});
   while (mesh.resume_after_ms) {
     mesh.run();
-    BOOST_TEST_REQUIRE(mesh.height < 100u);
+    BOOST_TEST_REQUIRE(mesh.height < 20u);
   }
 }
 
@@ -318,6 +319,21 @@ BOOST_AUTO_TEST_CASE(s33_deferred_operations_end_with_the_keys_of_their_node) {
     BOOST_TEST(mesh.resume().receipts.empty());
 }
 
+BOOST_AUTO_TEST_CASE(s33_an_operation_of_an_account_that_its_block_adds_can_be_deferred) {
+  chain mesh;
+  mesh.run({{0,
+             {mesh.call(1, "change_account",
+                        {{"bytes_per_day", std::int64_t{1}}, {"name", "user2"}}, "mesh")}}});
+  mesh.time_ms += 1000;
+  mesh.run(
+      {{0, {mesh.spin(2, 1), mesh.spin(2, 1)}}}); // a backlog, although the node has credit
+  const auto add = mesh.call(1, "add_account", {{"name", "user77"}}, "mesh");
+  const auto first = mesh.spin(77, medium);
+  mesh.time_ms += 1000;
+  const auto block = mesh.run({{0, {add, first}}});
+  BOOST_TEST(has_done(block, first));
+}
+
 BOOST_AUTO_TEST_CASE(s34_the_lane_pays_for_what_no_account_answers_for) {
   chain mesh;
   auto forged = mesh.call(0, "spin", {{"rounds", std::string(100'000, 'x')}}), unknown = forged;
@@ -344,6 +360,16 @@ BOOST_AUTO_TEST_CASE(s33_a_node_that_restarts_after_each_block_computes_the_same
             : kind < 4
                 ? steady.call(user, "approve", {{"proposal", std::string(32, '0')}}, "mesh")
                 : steady.spin(user, kind < 15 ? 1 : random() % 400'000));
+      }
+      if (const node_index node = random() % 12; i < 60 && node < 3) {
+        const auto name = "user" + std::to_string(2 + random() % 2);
+        lanes[node].insert(lanes[node].begin(),
+                           steady.call(1, "change_account",
+                                       {{"active", random() % 3 > 0},
+                                        {"bytes_per_day", std::int64_t(random() % 2 * 5000)},
+                                        {"name", name}},
+                                       "mesh"));
+        ++ordered;
       }
       restarted.time_ms = steady.time_ms += i < 60 ? random() % 5 : *steady.resume_after_ms;
       steady.run(lanes);
