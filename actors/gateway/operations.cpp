@@ -245,7 +245,7 @@ void service::hand_in(const waiting_ptr& who, submission what) {
           if (verdicts[i] == admission::accepted || verdicts[i] == admission::known)
             self->recent_.add(who->author, ids[i], who->lines[lines[i]].request);
         if (!self->room_.admitted(who, lines, verdicts)) return;
-        const auto done = [self, who] { self->finish(*who, ending::complete); };
+        const auto done = [self, who] { self->finish_by_size(who, ending::complete); };
         if (!self->hooks_.run(workload::quick, {}, done)) done();
       };
   node_.submit(std::move(what.operations), verdicts_came);
@@ -322,7 +322,7 @@ void service::resolve_fresh() {
     }
     for (const auto& block : fresh)
       for (const auto& who : room_.executed(block->receipts))
-        finish(*who, ending::complete);
+        finish_by_size(who, ending::complete);
   }
 }
 
@@ -343,6 +343,13 @@ void service::name_wrong_clock(waiting_request& who) const {
   const auto clock = node_.status().clock;
   for (auto& line : who.lines)
     if (expired(line)) line.executed->detail = clock;
+}
+
+void service::finish_by_size(const waiting_ptr& waiting, ending how) {
+  const auto task = [self = shared_from_this(), waiting, how] { self->finish(*waiting, how); };
+  if (waiting->lines.size() <= max_quick_lines
+      || !hooks_.run(workload::bulk, waiting->account, task))
+    task();
 }
 
 void service::finish(waiting_request& who, ending how) {

@@ -64,6 +64,7 @@ server::state::state(const settings& how, backend node)
                                              2 * how.front.requests_in_flight + 16)),
       front(how.front, {[this](const request& head) { return core->screen(head); },
                         [this](unsigned status) { core->count_answer(status); },
+                        std::bind_front(&worker_pools::add, workers, workload::bulk),
                         [this] { workers->wake(); }}) {
   service_settings limits;
   limits.waiting_operations = how.waiting_operations;

@@ -132,7 +132,7 @@ screened service::admit(const std::string& token, const request& head,
   const bool imports = found->what == resource::bulk_import;
   admitted asked{std::move(*found), std::move(who), imports ? begin_import() : nullptr, token};
   // Before the request counts as in flight, so that a flood of refused ones takes no room.
-  if (!reserve(asked, workload_of(asked.what, 0))) return {too_busy(), {}, {}, {}};
+  if (!reserve(asked, workload_of(asked.what, {}))) return {too_busy(), {}, {}, {}};
   return {std::nullopt, std::move(name), 0,
           [self = shared_from_this(), what = std::move(asked)](request from,
                                                                answer_function answer) {
@@ -179,12 +179,24 @@ void service::schedule(admitted asked, request received, const answer_function& 
   const auto& routed = asked.what;
   const bool loads_contract = routed.what == resource::soap
                               && published_.must_load(routed.path[0], routed.find("digest"));
-  const auto kind = loads_contract ? workload::page : workload_of(routed, received.body.size());
+  const auto kind = loads_contract ? workload::page : workload_of(routed, received.body);
   if (!reserve(asked, kind)) return answer(too_busy());
   const auto name = asked.who.full_name();
-  auto task = std::bind_front(&service::perform, shared_from_this(), std::move(asked),
-                              std::move(received), answer);
+  const bool compresses = kind == workload::quick && accepts(received.accept_encoding, "gzip");
+  auto task =
+      std::bind_front(&service::perform, shared_from_this(), std::move(asked),
+                      std::move(received), compresses ? in_bulk_if_long(name, answer) : answer);
   if (!hooks_.run(kind, name, std::move(task))) answer(too_busy());
+}
+
+answer_function service::in_bulk_if_long(const std::string& account, answer_function answer) {
+  return [run = hooks_.run, account, answer = std::move(answer)](response result) {
+    if (result.body.size() <= max_quick_bytes) return answer(std::move(result));
+    const auto send = [answer, held = std::make_shared<response>(std::move(result))] {
+      answer(std::move(*held));
+    };
+    if (!run(workload::bulk, account, send)) send();
+  };
 }
 
 void service::perform(const admitted& what, const request& from,
@@ -362,7 +374,7 @@ void service::count_answer(unsigned status) {
 
 void service::expire(std::chrono::steady_clock::time_point now) {
   for (const auto& who : room_.expire(now))
-    finish(*who, ending::timed_out);
+    finish_by_size(who, ending::timed_out);
   for (const auto& who : deliveries_.expire(now))
     if (!hooks_.run(workload::page, who->who.full_name(),
                     [self = shared_from_this(), who] { self->end_waiting(who); }))

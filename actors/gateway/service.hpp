@@ -105,6 +105,8 @@ private:
   bool reserve(admitted& asked, workload kind);
   /// Calls `perform` on a thread of the request's workload.
   void schedule(admitted asked, request received, const answer_function& answer);
+  /// Passes long responses to `answer` on a bulk thread.
+  answer_function in_bulk_if_long(const std::string& account, answer_function answer);
   void perform(const admitted& what, const request& from, const answer_function& answer);
   void perform_soap(const admitted& what, const request& from, const answer_function& answer);
   response read(const admitted& what);
@@ -127,6 +129,8 @@ private:
   void resolve_fresh();
   enum class ending : std::uint8_t { complete, timed_out, stopping };
   void finish(waiting_request& who, ending how);
+  /// Calls `finish`: at once for a few lines, otherwise on a bulk thread.
+  void finish_by_size(const waiting_ptr& waiting, ending how);
   void name_wrong_clock(waiting_request& who) const;
   void name_wrong_clock(refusal& why) const;
   response answer_one(const waiting_request& who, ending how) const;

@@ -60,8 +60,9 @@ public:
   using time_point = std::chrono::steady_clock::time_point;
 
   /// `max_event_bytes`: of a request with many lines. Each operation can have 16 KiB of events.
+  /// A ten-thousandth of `max_operations` is guaranteed to each account.
   waiting_room(std::size_t max_operations, std::size_t max_event_bytes)
-      : max_event_bytes_(max_event_bytes), places_(max_operations) {}
+      : max_event_bytes_(max_event_bytes), places_(max_operations, max_operations / 10'000) {}
   ~waiting_room() { expire_all(); }
 
   /// False if there is no room for its open lines. Sets `earliest` if no other request has an

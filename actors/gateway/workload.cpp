@@ -1,10 +1,12 @@
 #include "actors/gateway/workload.hpp"
 
+#include <algorithm>
+#include <utility>
+
 namespace tallymesh::gateway {
 
-workload workload_of(const call& routed, std::size_t body_bytes) {
-  constexpr std::size_t max_quick_body_bytes = 64 * 1024;
-  const auto by_length = body_bytes > max_quick_body_bytes ? workload::bulk : workload::quick;
+workload workload_of(const call& routed, std::string_view body) {
+  const auto by_length = body.size() > max_quick_bytes ? workload::bulk : workload::quick;
   switch (routed.what) { // no default, so that each new resource must be classified
   case resource::live:
   case resource::ready:
@@ -25,7 +27,11 @@ workload workload_of(const call& routed, std::size_t body_bytes) {
   case resource::row: // the past is found through the row's history
     return routed.find("at") ? workload::page : workload::quick;
   case resource::operations:
-    return routed.find("trial") ? workload::scan : by_length;
+    if (routed.find("trial")) return workload::scan;
+    return by_length == workload::quick
+                   && std::cmp_less(std::ranges::count(body, '\n'), max_quick_lines)
+               ? workload::quick
+               : workload::bulk;
   case resource::acknowledgement:
   case resource::xml:
   case resource::soap: // classified again after its translation

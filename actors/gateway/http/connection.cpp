@@ -176,9 +176,26 @@ private:
     parse();
   }
 
+  /// A few bytes of gzip can become megabytes, so another thread parses them. Meanwhile, this
+  /// one does not use the buffer or the parser.
   void parse() {
+    if (!parser_->has_gzip_body() || buffer_.size() == 0) {
+      feed_parser();
+      return on_parsed();
+    }
+    const auto decompress = [self = shared_from_this()] {
+      self->feed_parser();
+      self->post([raw = self.get()] { raw->on_parsed(); });
+    };
+    // Clients whose token is in the body take turns as one account.
+    if (!parts_->hooks.run_bulk(account_.empty() ? "(unknown)" : account_, decompress))
+      refuse(busy("too many requests wait for decompression; try again"));
+  }
+  void feed_parser() {
     const auto held = buffer_.data();
     buffer_.consume(parser_->take({static_cast<const char*>(held.data()), held.size()}));
+  }
+  void on_parsed() {
     if (const auto& why = parser_->failed())
       return refuse(
           problem(why->status, why->status == 400 ? "malformed" : "too_large", why->detail));
@@ -224,6 +241,8 @@ private:
     if (!parts_->in_flight.take(in_flight_place_, account_, 1))
       return refuse(busy("too many requests at once; try again")), false;
     parts_->open.busy(this, account_);
+    // Beyond the limit, the connection can be closed for a new one, so there is always room.
+    if (parts_->in_flight.is_exceeded()) parts_->open.idle(this);
     return true;
   }
   void on_continued(error_code failure, std::size_t) {
@@ -299,6 +318,7 @@ private:
   /// closed for a new connection.
   bool become_stream() {
     if (!parts_->streams.take(stream_place_, account_, 1)) return false;
+    parts_->open.busy(this, account_);
     in_flight_place_ = {};
     if (buffer_.size() == 0) buffer_ = beast::flat_buffer();
     return true;

@@ -17,10 +17,15 @@ namespace tallymesh::gateway {
 struct shared_parts {
   shared_parts(front_settings how, front_hooks with)
       : settings(std::move(how)), hooks(std::move(with)), open(settings.connections),
-        buffered(std::max(settings.buffered_bytes, 4 * settings.request_bytes)),
+        buffered(std::max(settings.buffered_bytes, 4 * settings.request_bytes),
+                 guaranteed_body_bytes),
         unread(settings.unread_bytes),
         // Together fewer than all connections: an idle one can always be closed for a new one.
-        in_flight(settings.max_in_flight()), streams(settings.connections / 2) {}
+        in_flight(settings.max_in_flight(),
+                  std::clamp<std::size_t>(settings.max_in_flight() / 24, 1, 4)),
+        streams(settings.connections / 2) {}
+
+  static constexpr std::size_t guaranteed_body_bytes = 16 * 1024;
 
   const front_settings settings;
   const front_hooks hooks;

@@ -1,8 +1,9 @@
 // A limited resource that accounts share, such as memory. An account may hold as much as is
-// still free: one alone gets half of it, the next half of the rest, so there is always room for
-// another. Any thread; must outlive its shares.
+// still free: one alone gets half of it, the next half of the rest. Enough accounts can use it
+// up, so a small amount can be guaranteed to each. Any thread; must outlive its shares.
 #pragma once
 
+#include <algorithm>
 #include <mutex>
 #include <string>
 #include <unordered_map>
@@ -35,7 +36,9 @@ public:
     std::size_t amount_ = 0;
   };
 
-  explicit fair_quota(std::size_t limit) : limit_(limit) {}
+  /// Each account can always hold `guaranteed`, even if the total then exceeds `limit`.
+  explicit fair_quota(std::size_t limit, std::size_t guaranteed = 0)
+      : limit_(limit), guaranteed_(guaranteed) {}
 
   /// Adds `amount` to `into`, which must belong to `account` or be new. False if there is not
   /// enough.
@@ -45,7 +48,7 @@ public:
       const std::lock_guard lock(mutex_);
       const auto found = held_.find(account);
       const auto own = found == held_.end() ? 0 : found->second;
-      if (own + amount > limit_ - used_) return false;
+      if (own + amount > std::max(guaranteed_, limit_ - std::min(used_, limit_))) return false;
       held_[account] += amount;
       used_ += amount;
     }
@@ -53,6 +56,10 @@ public:
     into.account_ = account;
     into.amount_ += amount;
     return true;
+  }
+  bool is_exceeded() const {
+    const std::lock_guard lock(mutex_);
+    return used_ > limit_;
   }
 
 private:
@@ -63,8 +70,8 @@ private:
     if ((found->second -= amount) == 0) held_.erase(found);
   }
 
-  const std::size_t limit_;
-  std::mutex mutex_; // guards the two below
+  const std::size_t limit_, guaranteed_;
+  mutable std::mutex mutex_; // guards the two below
   std::size_t used_ = 0;
   std::unordered_map<std::string, std::size_t> held_;
 };

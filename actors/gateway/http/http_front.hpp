@@ -29,7 +29,8 @@ struct front_settings {
   std::size_t buffered_bytes = 64 * 1024 * 1024;
   /// All long responses that clients have not read yet.
   std::size_t unread_bytes = 256 * 1024 * 1024;
-  /// Requests with a valid token. Always fewer than `connections`.
+  /// Requests with a valid token. Always fewer than `connections`. Beyond it, each account can
+  /// still have a few.
   std::size_t requests_in_flight = 512;
   std::chrono::milliseconds idle_timeout{30'000}; ///< from the last response to the next header
   std::chrono::milliseconds body_timeout{60'000}; ///< for a whole body
@@ -46,6 +47,8 @@ struct front_hooks {
   /// Called before the body is read, so that clients without a token cannot use memory.
   std::function<screened(const request& head)> screen;
   std::function<void(unsigned status)> answered; ///< for the metrics
+  /// Runs a long task of an account on another thread. False if too many are waiting.
+  std::function<bool(const std::string& account, std::function<void()>)> run_bulk;
   /// Called on the network thread when it has handled the events that were ready.
   std::function<void()> after_events = [] {};
 };

@@ -37,6 +37,8 @@ public:
   }
 
   bool has_head() const { return is_header_done(); }
+  /// True if `take` decompresses its input, which can take milliseconds.
+  bool has_gzip_body() const { return has_head() && unzip_; }
   using basic_parser::is_done;
   using basic_parser::keep_alive; ///< once `has_head()`
   /// Set if the request is invalid: send this and close the connection.

@@ -93,6 +93,7 @@ public:
       const auto level1 = contracts::tier::level1;
       if (token == operator_token) return account{"operator", "hq", 0, level1, {}, true};
       if (token == reader_token) return account{"reader", "hq", 0, level1};
+      if (token.starts_with("guest-")) return account{std::string(token), "hq", 0, level1};
       return std::nullopt;
     };
     out.submit = [this](std::vector<operation> operations,

@@ -129,14 +129,54 @@ std::string get(std::string_view target, std::string_view more = "") {
          + operator_token + "\r\n" + std::string(more) + "\r\n";
 }
 std::string post(std::string_view target, std::string_view body,
-                 std::string_view type = "application/json") {
+                 std::string_view type = "application/json", std::string_view more = "") {
   return "POST " + std::string(target) + " HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer "
-         + operator_token + "\r\nContent-Type: " + std::string(type) + "\r\nContent-Length: "
-         + std::to_string(body.size()) + "\r\n\r\n" + std::string(body);
+         + operator_token + "\r\nContent-Type: " + std::string(type)
+         + "\r\nContent-Length: " + std::to_string(body.size()) + "\r\n" + std::string(more)
+         + "\r\n" + std::string(body);
 }
 bool is(const std::string& answer, int status) {
   return answer.starts_with("HTTP/1.1 " + std::to_string(status) + " ");
 }
+
+/// Has one thread for each workload, and the city 4301.
+struct narrow_gateway : running_gateway {
+  narrow_gateway() : running_gateway({.front = {}, .threads_per_pool = 1}) {
+    store(store_city("4301", "a", "43"));
+  }
+  void store(const std::string& operation) {
+    client writer(gateway.bound_port());
+    writer.send(post("/v1/operations", operation));
+    BOOST_TEST_REQUIRE(is(writer.receive(), 202));
+    gateway.executed(node.make_block());
+  }
+  /// Blocks the bulk thread and calls `trigger`. `slow` must get its response only when that
+  /// thread continues; reading a row must not wait.
+  void check_waits_for_bulk_thread(client& slow, int status,
+                                   const std::function<void()>& trigger) {
+    std::promise<void> blocked, released;
+    node.on_submit = [&blocked, resume = released.get_future().share()] {
+      blocked.set_value();
+      resume.wait();
+    };
+    client blocker(gateway.bound_port()), reader(gateway.bound_port());
+    blocker.send(
+        post("/v1/operations", store_city("4302", "b", "43") + std::string(70'000, ' ')));
+    blocked.get_future().wait();
+    trigger();
+    reader.send(get("/v1/tables/divisions.cities/rows/4301"));
+    BOOST_TEST(is(reader.receive(), 200));
+    const auto early = slow.receive(100ms);
+    BOOST_TEST(early.empty());
+    released.set_value();
+    BOOST_TEST(is(blocker.receive(), 202));
+    if (early.empty()) BOOST_TEST(is(slow.receive(), status));
+  }
+  void check_waits_for_bulk_thread(const std::string& request, int status) {
+    client slow(gateway.bound_port());
+    check_waits_for_bulk_thread(slow, status, [&] { slow.send(request); });
+  }
+};
 
 server::settings short_timeouts() {
   server::settings how;
@@ -575,6 +615,83 @@ BOOST_AUTO_TEST_CASE(requests_beyond_the_limit_in_flight_get_503) {
   BOOST_TEST(is(first.receive(), 200));
   second.send(get("/v1/status"));
   BOOST_TEST(is(second.receive(), 200));
+}
+
+BOOST_AUTO_TEST_CASE(gzip_bodies_are_decompressed_by_bulk_threads) {
+  for (const auto* target : {"/v1/operations", "/v1/import"})
+    narrow_gateway().check_waits_for_bulk_thread(
+        post(target, "not gzip", test_gateway::ndjson, "Content-Encoding: gzip\r\n"), 400);
+}
+
+BOOST_AUTO_TEST_CASE(many_short_lines_are_read_by_bulk_threads) {
+  std::string lines;
+  for (int i = 0; i < 1000; ++i)
+    lines += "x\n";
+  narrow_gateway().check_waits_for_bulk_thread(
+      post("/v1/operations", lines, test_gateway::ndjson), 200);
+}
+
+BOOST_AUTO_TEST_CASE(long_answers_are_compressed_by_bulk_threads) {
+  narrow_gateway at;
+  at.store(R"({"contract":"divisions","action":"copy","arguments":{"times":1,"words":")"
+           + std::string(200'000, 'w') + R"("}})");
+  at.check_waits_for_bulk_thread(
+      get("/v1/tables/divisions.papers/rows/c1", "Accept-Encoding: gzip\r\n"), 200);
+}
+
+BOOST_AUTO_TEST_CASE(results_of_many_operations_are_written_by_bulk_threads) {
+  for (const bool times_out : {false, true}) {
+    narrow_gateway at;
+    std::string lines;
+    for (int i = 0; i < 100; ++i)
+      lines += store_city(std::to_string(1000 + i), "a", "43") + '\n';
+    client slow(at.gateway.bound_port()), next(at.gateway.bound_port());
+    at.watch_submissions();
+    slow.send(post("/v1/operations?wait=finalized", lines, test_gateway::ndjson));
+    at.wait_for_operations(100);
+    next.send(
+        post("/v1/operations", std::string(70'000, ' '))); // the bulk thread is free again
+    BOOST_TEST(is(next.receive(), 400));
+    at.check_waits_for_bulk_thread(slow, 200, [&] {
+      if (times_out) return at.gateway.mempool_restarted();
+      at.gateway.executed(at.node.make_block());
+    });
+  }
+}
+
+BOOST_AUTO_TEST_CASE(waiting_requests_of_many_accounts_do_not_keep_others_out) {
+  server::settings how;
+  how.front.connections = 32;
+  how.front.request_bytes = 64 * 1024;
+  how.front.buffered_bytes = 0; // four requests
+  how.drain_timeout = 0ms;
+  running_gateway at(how);
+  at.watch_submissions();
+  const auto port = at.gateway.bound_port();
+  std::vector<std::unique_ptr<client>> waiting;
+  for (int i = 0; i < 60; ++i) {
+    const auto head = " HTTP/1.1\r\nAuthorization: Bearer guest-" + std::to_string(i) + "\r\n";
+    auto& guest = *waiting.emplace_back(std::make_unique<client>(port));
+    if (i % 2 == 0) {
+      guest.send("GET /v1/operations/" + std::string(32, 'a') + "?wait=finalized" + head
+                 + "\r\n");
+      continue;
+    }
+    guest.send("POST /v1/operations" + head
+               + "Content-Length: 65000\r\nExpect: 100-continue\r\n\r\n");
+    guest.receive();
+    guest.send(std::string(std::max(64'000 >> (i / 6), 1), ' '));
+  }
+  client administrator(port);
+  administrator.send(post("/v1/operations?wait=finalized",
+                          store_city("4301", "a", "43") + std::string(4000, ' ')));
+  at.wait_for_operations(1);
+  at.gateway.executed(at.node.make_block());
+  BOOST_TEST(is(administrator.receive(), 200));
+  client reader(port);
+  reader.send("GET /v1/tables/divisions.cities/rows/4301 HTTP/1.1\r\nAuthorization: Bearer "
+              + reader_token + "\r\n\r\n");
+  BOOST_TEST(is(reader.receive(), 200));
 }
 
 BOOST_AUTO_TEST_CASE(invalid_http_is_refused_and_does_no_harm) {
