@@ -37,7 +37,8 @@ class block_run {
 public:
   block_run(const machine& rules, const sealed_block& block, const digest& previous,
             const tables& on, const std::vector<batch_ptr>& in_order)
-      : rules_(rules), on_(on), epoch_(block.content.epoch), in_force_(on.rules) {
+      : rules_(rules), on_(on), epoch_(block.content.epoch),
+        closes_epoch_(block.content.closes.has_value()), in_force_(on.rules) {
     made_.height = block.content.height;
     made_.block = block.id;
     made_.time_ms = block.content.time_ms;
@@ -133,7 +134,7 @@ public:
 
   executed_block finish() {
     if (on_.scheduler != nullptr) {
-      run_deferred();
+      if (!closes_epoch_) run_deferred();
       on_.scheduler->end_block(made_, in_force_->mesh());
     }
     auto written = on_.newer.end_block();
@@ -188,8 +189,11 @@ private:
     perform(what, answer, granted.gas, [&](std::uint64_t gas) {
       return !is_limited || gas + shares::storing_gas(written(), size_bytes) <= granted.gas;
     });
-    on_.scheduler->charge_gas(answer.author, answer.gas,
-                              shares::storing_gas(written(), size_bytes), granted.is_reserved);
+    // A quorum has asked for an activation, so the last voter does not pay for all of it.
+    const auto paced_gas =
+        std::min(answer.gas + shares::storing_gas(written(), size_bytes),
+                 what.contract == "mesh" ? contracts::default_operation_gas : UINT64_MAX);
+    on_.scheduler->charge_gas(answer.author, paced_gas, granted.is_reserved);
     if ((answer.result == outcome::out_of_gas && is_limited)
         || (answer.result == outcome::block_full
             && bytes_before > limits::max_block_change_bytes / 8))
@@ -330,6 +334,8 @@ private:
   const machine& rules_;
   const tables& on_;
   const std::uint32_t epoch_;
+  /// Then the signature of the block is public, and cannot salt a certificate.
+  const bool closes_epoch_;
   contracts::contract_set_ptr in_force_;
   execution made_;
   std::uint32_t position_ = 0;

@@ -10,7 +10,11 @@ namespace tallymesh::mempool {
 
 class courier {
 public:
-  static constexpr std::size_t most_operations = 1024; ///< in a parcel; each is signed
+  /// In a parcel. A faulty node can send one to each voter at once, so they are small; most of
+  /// all those of a voter, which has its own lane unless it has lost its key.
+  static std::size_t max_operations(const validator_set& nodes, node_index sender) {
+    return nodes.votes(sender) ? 32 : 256;
+  }
   static constexpr std::int64_t first_retry_ms = 1000, patience_ms = 30'000;
 
   /// Nodes start at different voters.

@@ -234,8 +234,9 @@ void machine::read(node_index from, const carry_request& x) {
   const bool are_its_own = std::ranges::all_of(x.operations, [&](const operation& each) {
     return each.carried && each.carried->node == from;
   });
-  if (!has_lane() || !are_its_own || x.operations.size() > courier::most_operations
-      || !submitted_.carry(x.operations, in_own_lane(), quotas_, now_ms_))
+  const auto parcel_operations = courier::max_operations(settings_.nodes, from);
+  if (!has_lane() || !are_its_own || x.operations.size() > parcel_operations
+      || !submitted_.carry(x.operations, parcel_operations, in_own_lane(), quotas_, now_ms_))
     ++dropped_;
 }
 
@@ -254,7 +255,8 @@ void machine::send_parcels() {
   while (!has_lane() && !courier_.is_busy() && submitted_.has_ready()) {
     answer(submitted_.take_answers());
     auto parcel =
-        submitted_.next_parcel({courier::most_operations, limits::max_operation_bytes / 2});
+        submitted_.next_parcel({courier::max_operations(settings_.nodes, settings_.keys.self),
+                                limits::max_operation_bytes / 2});
     const auto& keys = settings_.keys;
     for (auto& each : parcel)
       each.carried = {keys.self, settings_.sign_voucher(

@@ -139,7 +139,7 @@ std::size_t quotas::max_in_lane(const sender& source) const {
   const auto lane = backlog_in(self_);
   const auto payer = balance_of(home);
   const auto used = usage_of(source.account);
-  if (lane.reaches(3) || balance_of(self_).budget_left() == 0
+  if (lane.reaches(home == self_ ? 3 : 2) || balance_of(self_).budget_left() == 0
       || used.deferred_bytes
              >= (name.empty() ? max_deferred_bytes_of_node : max_deferred_bytes_of_account)
       || !(name.empty() ? payer.allows_reserved() : payer.allows(used)))

@@ -26,15 +26,14 @@ void submissions::submit(operations_submitted x, const amount& in_lane, quotas& 
   if (request.open == 0) answer(x.ticket);
 }
 
-bool submissions::carry(std::vector<operation> all, const amount& in_lane, quotas& limits,
-                        std::int64_t now_ms) {
+bool submissions::carry(std::vector<operation> all, std::size_t parcel_operations,
+                        const amount& in_lane, quotas& limits, std::int64_t now_ms) {
   if (all.empty()) return true;
   // Room for two parcels: the sender may learn before this node that the first one is final.
   auto used = account_of({{{}, all.front().carried->node}}).pending;
   for (const auto& each : all)
     used += {1, encode(each).size()};
-  if (used.operations > 2 * courier::most_operations
-      || used.bytes > 4 * limits::max_operation_bytes)
+  if (used.operations > 2 * parcel_operations || used.bytes > 4 * limits::max_operation_bytes)
     return false;
   // Most of the room stays free for this node's own clients. The offer of a key always fits.
   const bool is_crowded = queued_.operations + in_lane.operations > most_.operations / 4

@@ -49,8 +49,8 @@ public:
               std::int64_t now_ms);
   /// S31: queues another node's operations, which take turns as one account. False if there was
   /// no room for the last ones.
-  bool carry(std::vector<operation> all, const amount& in_lane, quotas& limits,
-             std::int64_t now_ms);
+  bool carry(std::vector<operation> all, std::size_t parcel_operations, const amount& in_lane,
+             quotas& limits, std::int64_t now_ms);
   /// Takes operations out of the queue, to be carried by a voter.
   std::vector<operation> next_parcel(amount most);
   /// Fills `empty` with operations and seals it. `max_weight`: see `weight_of`. Something must

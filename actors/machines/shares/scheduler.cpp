@@ -240,15 +240,10 @@ void scheduler::use_credit(node_state& node, std::uint64_t gas) { // S33.3
                         + static_cast<std::int64_t>(gas * 1'000'000 / rate);
 }
 
-void scheduler::charge_gas(const account_id& author, std::uint64_t gas, std::uint64_t storing,
-                           bool is_reserved) {
+void scheduler::charge_gas(const account_id& author, std::uint64_t gas, bool is_reserved) {
   auto& node = active(author.home);
   account_of(node, author.name).gas += gas;
-  gas += storing;
-  if (is_reserved) {
-    // A quorum has asked for an activation, so the last voter does not pay for it.
-    gas = std::min(gas, contracts::default_operation_gas);
-  } else {
+  if (!is_reserved) {
     auto& usage = node.usage;
     if (usage.last_author != author.name) {
       usage.last_author = author.name;

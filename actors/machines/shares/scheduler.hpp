@@ -84,9 +84,7 @@ public:
   /// Removes what `next` has returned.
   void remove(const deferred_operation& done, std::uint64_t gas);
 
-  /// `storing`: see `storing_gas`.
-  void charge_gas(const account_id& author, std::uint64_t gas, std::uint64_t storing,
-                  bool is_reserved);
+  void charge_gas(const account_id& author, std::uint64_t gas, bool is_reserved);
   /// An empty name stands for the node itself.
   void charge_bytes(const account_id& author, std::uint64_t bytes);
 

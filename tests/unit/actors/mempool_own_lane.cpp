@@ -482,15 +482,16 @@ BOOST_AUTO_TEST_CASE(s31_one_observer_cannot_fill_the_queue_of_a_voter) {
     what.carried = {8, {}};
     voter.hear(8, carry_request{{what}});
   }
-  BOOST_TEST(voter.here->look().queued_operations == 2 * courier::most_operations);
+  BOOST_TEST(voter.here->look().queued_operations
+             == 2 * courier::max_operations(voter.chosen.nodes, 8));
 }
 
 BOOST_AUTO_TEST_CASE(s28_5_parcels_fit_into_the_frames_of_an_observer) {
   subject node(4);
   node.handle(own_lane_doubted{});
   std::vector<operation> all;
-  for (std::size_t i = 1; i <= courier::most_operations; ++i)
-    put(all.emplace_back(operation_of(i)).arguments, "words", std::string(1000, 'x'));
+  for (std::size_t i = 1; i <= 256; ++i)
+    put(all.emplace_back(operation_of(i)).arguments, "words", std::string(50'000, 'x'));
   const auto parcel = sent<carry_request>(node.submit(all)).at(0).second;
   BOOST_TEST(make_frame(parcel).size() <= observer_frame_bytes(carry_kind));
 }
