@@ -2,6 +2,7 @@
 
 #include "contracts/builtin/accounts.hpp"
 #include "contracts/builtin/membership.hpp"
+#include "contracts/builtin/row_id.hpp"
 #include "contracts/builtin/sources.hpp"
 #include "contracts/execution/activation.hpp"
 #include "contracts/execution/builtin_rows.hpp"
@@ -164,8 +165,9 @@ checked<void> open_proposal(transaction& tx, std::string_view kind, std::string_
   TALLYMESH_CHECK(refuse_if_too_many(tx, kind, contract));
   constexpr std::int64_t day_ms = 86'400'000;
   const auto& facts = tx.facts();
-  // Operation ids are unique only within an account.
-  TALLYMESH_TRY(const auto taken, row_of(tx, "mesh.proposals", facts.operation.hex()));
+  const auto id = row_id(full_name(facts.who), facts.operation);
+  // A contract can propose twice in one operation.
+  TALLYMESH_TRY(const auto taken, row_of(tx, "mesh.proposals", id));
   if (taken) return refuse(outcome::not_unique, "id");
   const bool verified = kind == "install" || kind == "rollback";
   if (verified) {
@@ -178,7 +180,7 @@ checked<void> open_proposal(transaction& tx, std::string_view kind, std::string_
   if (!brought_by.is_null()) put(row, "base_proposal", std::move(brought_by));
   put(row, "contract", std::string(contract));
   put(row, "height", signed_height(tx));
-  put(row, "id", facts.operation.hex());
+  put(row, "id", id);
   put(row, "kind", std::string(kind));
   put(row, "node", std::string(facts.who.node));
   put(row, "position", std::int64_t{facts.position});
@@ -190,7 +192,7 @@ checked<void> open_proposal(transaction& tx, std::string_view kind, std::string_
   TALLYMESH_CHECK(tx.put("mesh.proposals", row));
   return tx.emit("proposed", make_row({{"contract", std::string(contract)},
                                        {"kind", std::string(kind)},
-                                       {"proposal", facts.operation.hex()}}));
+                                       {"proposal", id}}));
 }
 
 checked<void> store_source(transaction& tx, const digest& of, std::string_view source) {

@@ -1,5 +1,6 @@
 #include "contracts/builtin/reconciliation.hpp"
 
+#include "contracts/builtin/row_id.hpp"
 #include "contracts/builtin/sources.hpp"
 #include "contracts/execution/members.hpp"
 
@@ -19,7 +20,7 @@ checked<void> store(transaction& tx, value_map row) {
 
 checked<void> open(transaction& tx, const value_map& given) {
   const auto& facts = tx.facts();
-  const std::string from(facts.who.node), id = facts.operation.hex();
+  const std::string from(facts.who.node), id = row_id(full_name(facts.who), facts.operation);
   if (text_in(given, "to") == from || !is_present(tx.rules().mesh(), text_in(given, "to")))
     return refused("unknown_node");
   if (static_cast<block_height>(number_in(given, "height")) > facts.height)
@@ -35,7 +36,8 @@ checked<void> open(transaction& tx, const value_map& given) {
   put(row, "opened_ms", facts.time_ms);
   put(row, "state", "open");
   put(row, "agreed", "nobody");
-  return store(tx, std::move(row));
+  TALLYMESH_CHECK(store(tx, std::move(row)));
+  return tx.emit("opened", make_row({{"discrepancy", id}}));
 }
 
 /// The discrepancy, if the author's node is one of its two nodes and it has not ended.
@@ -159,10 +161,11 @@ checked<void> certify(transaction& tx, const value_map& given) {
       reached_hourly_limit(tx, {certificates_table, by_node, "ordered_ms"},
                            max_orders_per_hour + (is_admin ? reserved_orders_per_hour : 0)));
   if (limited) return refused("too_often");
-  const auto id = facts.operation.hex();
+  const auto id = row_id(full_name(facts.who), facts.operation);
   TALLYMESH_TRY(const auto same, tx.get(certificates_table, {id}));
   if (same) return refused("id_taken");
   TALLYMESH_TRY(const auto signers, record_signers(tx));
+  TALLYMESH_CHECK(tx.emit("ordered", make_row({{"certificate", id}})));
   return tx.put(certificates_table, make_row({{"id", id},
                                               {"signers", raw_value(signers)},
                                               {"subject", name},

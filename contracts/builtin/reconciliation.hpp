@@ -29,6 +29,9 @@ value attached_row(bytes_view row_key);
 /// Discrepancies that one node may have open.
 constexpr std::size_t most_open = 1000;
 
+/// The events `opened` and `ordered` have the id of a new discrepancy or certificate
+/// (row_id.hpp).
+///
 /// Its actions refuse with forbidden (it is for the other node to do this), not_found,
 /// wrong_state (it has ended), and refused_by_contract with one of these codes:
 ///
@@ -36,7 +39,7 @@ constexpr std::size_t most_open = 1000;
 /// |--------------|--------------------------------------------|
 /// | unknown_node | there is no such node, or it is one's own  |
 /// | too_many     | the node has most_open open discrepancies  |
-/// | id_taken     | another account has used this operation id |
+/// | id_taken     | this operation has already opened one      |
 /// | not_answered | `link` and `close` need an answer          |
 /// | busy         | a quorum has not signed this account's last certificate yet |
 /// | too_often    | the node has ordered max_orders_per_hour certificates |

@@ -2,6 +2,7 @@
 """Tests of the console with four nodes and a real browser. Times are reported, not checked."""
 import argparse
 import csv
+import hashlib
 import json
 import os
 import re
@@ -23,7 +24,15 @@ HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 WEB = ROOT / "actors/gateway/console/web"
 NODES = ["hq", "coop", "platform", "service"]
-ASKED, RECOUNTED = "a" * 32, "b" * 32  # ids of operations
+
+def discrepancy_id(operation):
+    """Of the discrepancy that admin@coop opens with this operation."""
+    parts = b"".join(len(x).to_bytes(4, "little") + x for x in (b"admin@coop", bytes.fromhex(operation)))
+    return hashlib.sha256(b"r\x01" + parts).hexdigest()[:32]
+
+
+ASKING, RECOUNTED = "a" * 32, "b" * 32  # ids of operations
+ASKED = discrepancy_id(ASKING)
 
 # Each screen, and something that it must show in both languages.
 SCREENS = {
@@ -60,7 +69,7 @@ def fill_mesh():
     mesh.call("settlement.transfer", *({"to": "coop", "amount": "1.25", "reference": f"R-{i:03}"} for i in range(500)),
               {"to": "platform", "amount": "7.50"}, {"to": "service", "amount": "3"})
     mesh.call("settlement.close_period", {"period": "2026-11"})
-    ask_hq(ASKED)
+    ask_hq(ASKING)
     wait_for(lambda: len(mesh.get("/v1/lateness")["deliveries"]) == 3)
 
 
@@ -288,7 +297,7 @@ class Screens(unittest.TestCase):
         browser.find("button", "Answer").click()
         browser.find("label", "The data of hq is wrong").click()
         self.submit()
-        mesh.call("reconciliation.close", {"id": "d" * 32}, node="coop")
+        mesh.call("reconciliation.close", {"id": discrepancy_id("d" * 32)}, node="coop")
         browser.find("button", "Agree to close").click()
         self.submit()
         browser.find(".badge", "Closed")
@@ -298,17 +307,17 @@ class Screens(unittest.TestCase):
         height = mesh.get("/v1/status")["height"]
         mesh.call("reconciliation.open", {"subject": "shop.items", "height": height, "cause": "different",
                                           "rows": 1, "keys": "V", "fields": "count", "to": "hq"}, node="coop", id="f" * 32)
-        mesh.call("reconciliation.attach", {"id": "f" * 32, "subject": "shop.items", "row_key": "5600",
+        mesh.call("reconciliation.attach", {"id": discrepancy_id("f" * 32), "subject": "shop.items", "row_key": "5600",
                                             "values": '{"count": "40"}'}, node="coop")
         mesh.store("items", {"id": "V", "count": 42})
-        browser.go("discrepancy/" + "f" * 32)
+        browser.go("discrepancy/" + discrepancy_id("f" * 32))
         for count in "40", "41", "42":
             browser.find("td", count)
 
     def test_a_correction_is_linked_to_a_discrepancy(self):
         ask_hq("e" * 32)
-        mesh.call("reconciliation.answer", {"id": "e" * 32, "answer": "ours_is_wrong"})
-        browser.go("discrepancy/" + "e" * 32)
+        mesh.call("reconciliation.answer", {"id": discrepancy_id("e" * 32), "answer": "ours_is_wrong"})
+        browser.go("discrepancy/" + discrepancy_id("e" * 32))
         browser.find("button", "Link a correction").click()
         browser.fill("dialog input", RECOUNTED)
         self.submit()

@@ -75,7 +75,7 @@ mesh_test(discrepancies 300)
 mesh_test(mixed 300 6000) # operations; 200000 by hand
 mesh_test(erasure 240)
 mesh_test(many_erasures 240)
-foreach(scenario old_keys lying_node guessing public_salts)
+foreach(scenario old_keys lying_node shared_operation_ids guessing public_salts)
   add_test(NAME end_to_end_certificates_${scenario} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/certificates
     $<TARGET_FILE_DIR:tallyd> ${CMAKE_CURRENT_SOURCE_DIR}/erasure.lua ${scenario})
   set_tests_properties(end_to_end_certificates_${scenario} PROPERTIES LABELS end_to_end TIMEOUT 240)

@@ -39,6 +39,13 @@ result<contracts::contract> contract_in_force(http_client& client, const std::st
 
 bool is_done(const json::value& receipt) { return flag_at(receipt, "ok"); }
 
+std::string event_text(const json::value& receipt, std::string_view field) {
+  for (const auto& event : list_at(receipt, "events"))
+    if (const auto* fields = member(event, "what"); fields && member(*fields, field))
+      return text_at(*fields, field);
+  return {};
+}
+
 std::string reason_of(const json::value& receipt) {
   auto text = text_at(receipt, "result", text_at(receipt, "status"));
   if (const auto detail = text_at(receipt, "detail"); !detail.empty())

@@ -21,6 +21,8 @@ result<contracts::contract> contract_in_force(http_client& client, const std::st
 
 /// Whether the operation succeeded.
 bool is_done(const json::value& receipt);
+/// A text in the receipt's events, such as the id of a new "proposal"; empty if there is none.
+std::string event_text(const json::value& receipt, std::string_view field);
 /// "refused_by_contract (not_open): the contract refused it"
 std::string reason_of(const json::value& receipt);
 

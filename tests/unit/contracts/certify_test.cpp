@@ -2,6 +2,7 @@
 #include "tests/unit/contracts/settlement_fixture.hpp"
 
 #include "contracts/builtin/reconciliation.hpp"
+#include "contracts/builtin/row_id.hpp"
 
 namespace certify_tests {
 
@@ -28,7 +29,7 @@ struct certifying : mesh_in_memory {
   }
   outcome attest(std::string_view node, std::string_view account = "node") {
     return act("reconciliation", node, "attest",
-               {{"id", last_id().hex()},
+               {{"id", row_id("clerk@hq", last_id())},
                 {"records", n(1)},
                 {"content", bytes(32)},
                 {"signature", bytes(64)}},

@@ -325,7 +325,7 @@ BOOST_AUTO_TEST_CASE(only_contracts_in_force_are_kept_compiled) {
                                     {"source", source},
                                     {"version", std::int64_t{declared.version}}}));
     BOOST_TEST(outcome_text(asked) == "done");
-    const auto id = asked.id.hex();
+    const auto id = *find(asked.events.at(0).what, "proposal")->as<std::string>();
     const auto verdict = [&] {
       return map_of({{"differing", std::int64_t{0}},
                      {"good", true},

@@ -1,5 +1,6 @@
 // The life of a contract on the chain: proposed, verified, voted on, in force or refused.
 #include "contracts/builtin/lifecycle.hpp"
+#include "contracts/builtin/row_id.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/execution/engine.hpp"
 #include "contracts/execution/rules_in_force.hpp"
@@ -46,6 +47,8 @@ struct mesh_fixture {
   std::uint8_t operations = 0;
   engine code;
 
+  std::string last_author;
+
   mesh_fixture() { newer.begin_block(height); }
 
   operation_id next_id() {
@@ -70,6 +73,7 @@ struct mesh_fixture {
   template <class F>
   std::string run(std::string_view account, std::string_view node, F what) {
     std::string came = "done";
+    last_author = std::string(account) + "@" + std::string(node);
     {
       transaction tx(*rules, newer, stored, facts(account, node));
       tx.set_code_runner(&code);
@@ -123,7 +127,7 @@ struct mesh_fixture {
   std::string last_id() const {
     operation_id id;
     id.raw[0] = operations;
-    return id.hex();
+    return row_id(last_author, id);
   }
   std::string verdict(std::string_view node, const std::string& proposal, bool good,
                       value findings = {}) {
@@ -193,12 +197,14 @@ BOOST_AUTO_TEST_CASE(a_version_is_in_force_once_enough_nodes_have_verified_and_a
   BOOST_TEST(vote("west", proposal) == "not_open");
 }
 
-BOOST_AUTO_TEST_CASE(a_proposal_cannot_replace_another_one_with_the_same_operation_id) {
+BOOST_AUTO_TEST_CASE(proposals_of_different_authors_can_have_the_same_operation_id) {
   const auto proposal = propose(second);
-  all_good(proposal);
   operations = 0; // `propose` had the first id
-  BOOST_TEST(offer("east", narrow) == "not_unique");
+  const auto other = propose(narrow, "east");
   BOOST_TEST((*find(row("mesh.proposals", {proposal}), "digest") == digest_of(second)));
+  BOOST_TEST((*find(row("mesh.proposals", {other}), "digest") == digest_of(narrow)));
+  operations = 0;
+  BOOST_TEST(act("east", "propose_freeze", {{"contract", "shop"}}) == "not_unique");
 }
 
 BOOST_AUTO_TEST_CASE(the_contracts_in_force_can_be_read_from_the_tables) {
@@ -563,10 +569,9 @@ BOOST_AUTO_TEST_CASE(a_roll_back_is_possible_only_to_a_version_that_was_in_force
              == "unknown_contract");
   BOOST_TEST(act("hq", "roll_back", {{"contract", "shop"}, {"digest", digest_of(first)}})
              == "done");
-  operation_id back;
-  back.raw[0] = operations;
-  all_good(back.hex());
-  all_approve(back.hex());
+  const auto back = last_id();
+  all_good(back);
+  all_approve(back);
   BOOST_TEST(version() == 1u);
   BOOST_TEST(rules_in_force(base, stored).value()->find_entry("shop")->source == first);
 }
@@ -576,10 +581,9 @@ BOOST_AUTO_TEST_CASE(a_contract_stays_frozen_until_the_nodes_approve_unfreezing_
   BOOST_TEST(act("hq", "propose_freeze", {{"contract", "mesh"}}) == "unknown_contract");
   BOOST_TEST(act("hq", "propose_freeze", {{"contract", "shop"}, {"reason", "audit"}})
              == "done");
-  operation_id freeze;
-  freeze.raw[0] = operations;
-  BOOST_TEST(state(freeze.hex()) == "voting"); // there is nothing to verify
-  all_approve(freeze.hex());
+  const auto freeze = last_id();
+  BOOST_TEST(state(freeze) == "voting"); // there is nothing to verify
+  all_approve(freeze);
   BOOST_TEST(rules->is_frozen("shop"));
   BOOST_TEST(rules_in_force(base, stored).value()->is_frozen("shop"));
   const auto proposal = propose(second);
@@ -588,9 +592,8 @@ BOOST_AUTO_TEST_CASE(a_contract_stays_frozen_until_the_nodes_approve_unfreezing_
   BOOST_TEST(version() == 2u);
   BOOST_TEST(rules->is_frozen("shop"));
   BOOST_TEST(act("hq", "propose_unfreeze", {{"contract", "shop"}}) == "done");
-  operation_id go_on;
-  go_on.raw[0] = operations;
-  all_approve(go_on.hex());
+  const auto go_on = last_id();
+  all_approve(go_on);
   BOOST_TEST(!rules_in_force(base, stored).value()->is_frozen("shop"));
 }
 
@@ -613,9 +616,8 @@ BOOST_AUTO_TEST_CASE(the_rules_for_proposals_are_changed_by_a_proposal) {
   BOOST_TEST(ask(2, "node@hq, node@coop") == "unknown_party"); // these accounts have no token
   BOOST_TEST(ask(3, "hq, level2") == "bad_threshold");         // only two nodes may approve
   BOOST_TEST(ask(2, "hq, level2") == "done");
-  operation_id proposal;
-  proposal.raw[0] = operations;
-  all_approve(proposal.hex());
+  const auto proposal = last_id();
+  all_approve(proposal);
   BOOST_TEST(offer("east", second) == "forbidden");
   const auto next = propose(second, "coop");
   BOOST_TEST(verdict("east", next, true) == "done");

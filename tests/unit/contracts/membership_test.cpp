@@ -413,12 +413,12 @@ BOOST_AUTO_TEST_CASE(s20_approval_rules_count_voters_and_must_remain_possible) {
        {"approve", "a, b, c, e"},
        {"approvals", std::int64_t{4}},
        {"verdicts", std::int64_t{0}}});
-  const auto id = last.id.hex();
+  const auto id = text_in(last.events.at(0).what, "proposal");
   BOOST_TEST(act(f, "approve", {{"proposal", id}}) == "forbidden");
   BOOST_TEST(decide("approve", {{"proposal", id}}) == "done");
   BOOST_TEST(remove(e) == "approval_rules");
   act(d, "propose_freeze", {{"contract", "shop"}});
-  const auto of_retired = last.id.hex();
+  const auto of_retired = text_in(last.events.at(0).what, "proposal");
   BOOST_TEST(remove(d) == "done");
   next_epoch({a, b, c});
   BOOST_TEST(act(a, "approve", {{"proposal", of_retired}}) == "done");
@@ -428,7 +428,7 @@ BOOST_AUTO_TEST_CASE(s20_approval_rules_count_voters_and_must_remain_possible) {
 BOOST_AUTO_TEST_CASE(the_approval_of_a_retired_voter_no_longer_counts) {
   add_voter();
   act(a, "propose_freeze", {{"contract", "shop"}});
-  const auto id = last.id.hex();
+  const auto id = text_in(last.events.at(0).what, "proposal");
   act(e, "approve", {{"proposal", id}});
   remove(e);
   next_epoch({a, b, c});

@@ -73,9 +73,14 @@ value_map verdict_on(const std::string& proposal) {
                    {"differing", n(0)}});
 }
 
+/// The id of the proposal, discrepancy or certificate that the operation has created.
+std::string created_id(const receipt& receipt) {
+  return *receipt.events.at(0).what.back().second.as<std::string>();
+}
+
 /// Proposes, and lets all vote except the first node, whose vote will decide.
 std::string nearly_accepted(priced_mesh& mesh, const std::string& action, fields arguments) {
-  const auto id = mesh.act(1, action, arguments).hex();
+  const auto id = created_id(mesh.apply(1, mesh.make(action, make_row(arguments))));
   const auto quorum = mesh.rules().mesh().quorum();
   for (std::size_t i = 1; i <= quorum; ++i)
     mesh.apply(i, mesh.make("mesh.verdict", verdict_on(id), "node"));
@@ -110,7 +115,7 @@ void add_lifecycle(priced_mesh& mesh, examples& all) {
   const auto install = nearly_accepted(
       mesh, "mesh.propose", {{"contract", "shop"}, {"version", n(3)}, {"source", indexed}});
   const auto freeze = nearly_accepted(mesh, "mesh.propose_freeze", {{"contract", "shop"}});
-  const auto own = mesh.apply(0, mesh.make("mesh.propose_rules", rules("other"))).id.hex();
+  const auto own = created_id(mesh.apply(0, mesh.make("mesh.propose_rules", rules("other"))));
   add(all, "mesh.propose",
       {{"contract", "shop"}, {"version", n(4)}, {"source", shop_source(4)}});
   add(all, "mesh.roll_back", {{"contract", "shop"}, {"digest", raw_value(first)}});
@@ -247,7 +252,8 @@ value_map attachment(const priced_mesh& mesh, const std::string& discrepancy,
 
 void add_reconciliation(priced_mesh& mesh, examples& all) {
   const auto open = [&](std::size_t node, std::size_t asked) {
-    return mesh.apply(node, mesh.make("reconciliation.open", discrepancy_with(asked))).id.hex();
+    return created_id(
+        mesh.apply(node, mesh.make("reconciliation.open", discrepancy_with(asked))));
   };
   for (int i = 0; i < 100; ++i)
     open(0, 1);
@@ -255,7 +261,8 @@ void add_reconciliation(priced_mesh& mesh, examples& all) {
   mesh.act(1, "reconciliation.answer", {{"id", own}, {"answer", "explained"}});
   mesh.apply(1, mesh.make("reconciliation.attach", attachment(mesh, asked, 1)));
   const auto order =
-      mesh.act(0, "reconciliation.certify", {{"table", "*.*"}, {"salt", bytes(32)}}).hex();
+      created_id(mesh.apply(0, mesh.make("reconciliation.certify",
+                                         make_row({{"table", "*.*"}, {"salt", bytes(32)}}))));
   const auto attestation = make_row(
       {{"id", order}, {"records", n(1)}, {"content", bytes(32)}, {"signature", bytes(64)}});
   for (std::size_t i = 1; i + 1 < mesh.rules().mesh().nodes.size(); ++i)
@@ -497,7 +504,8 @@ BOOST_AUTO_TEST_CASE(attached_values_cannot_make_an_erasure_run_out_of_gas) {
   constexpr std::size_t items = 700;
   priced_mesh mesh;
   store_items(mesh, items);
-  const auto id = mesh.apply(1, mesh.make("reconciliation.open", discrepancy_with(0))).id.hex();
+  const auto id =
+      created_id(mesh.apply(1, mesh.make("reconciliation.open", discrepancy_with(0))));
   for (std::size_t item = 1; item <= items; ++item)
     mesh.apply(1, mesh.make("reconciliation.attach", attachment(mesh, id, item)));
   const auto erased = check_price(

@@ -1,4 +1,5 @@
 // `tally certificate`: proves to anyone that the nodes had the same table.
+#include "contracts/builtin/row_id.hpp"
 #include "messages/base/keys.hpp"
 #include "tools/tally/certificates/consistency.hpp"
 #include "tools/tally/loader.hpp"
@@ -27,23 +28,29 @@ std::string new_salt() {
   return to_hex(salt);
 }
 
-result<void> order(http_client& client, const certificate_options& options,
-                   const std::string& id) {
+/// Returns the id of the order. It is computed here, because the node could name an older one.
+result<std::string> order(http_client& client, const certificate_options& options) {
+  TALLYMESH_TRY(const auto session, get_json(client, "/v1/session"));
+  const auto operation = new_operation_id();
   json::object given{{"table", options.table}, {"salt", new_salt()}};
   if (options.height > 0) given["height"] = options.height;
-  TALLYMESH_TRY(const auto receipt,
-                perform(client, "reconciliation", "certify", std::move(given), id));
+  TALLYMESH_TRY(const auto receipt, perform(client, "reconciliation", "certify",
+                                            std::move(given), operation.hex()));
   if (!is_done(receipt))
     return make_error(errc::conflict, "no certificate: " + reason_of(receipt));
-  return {};
+  return contracts::row_id(text_at(session, "account"), operation);
 }
 
 result<certified_table> ordered_table(http_client& client, const std::string& id,
                                       const json::value& row) {
   certified_table out;
   out.order = id;
-  TALLYMESH_TRY(const auto receipt, get_json(client, "/v1/operations/" + url_encoded(id)));
-  out.order_height = static_cast<block_height>(number_at(receipt, "height"));
+  // The row of an order never changes.
+  TALLYMESH_TRY(const auto stored,
+                get_json(client, "/v1/tables/" + std::string(certificates_table) + "/rows/"
+                                     + url_encoded(id)));
+  if (const auto* change = member(stored, "last_change"))
+    out.order_height = static_cast<block_height>(number_at(*change, "height"));
   out.table = text_at(row, "subject");
   out.height = static_cast<block_height>(number_at(row, "height"));
   TALLYMESH_TRY(const auto block, get_json(client, "/v1/blocks/" + std::to_string(out.height)));
@@ -159,8 +166,10 @@ result<proven_consistency> make(const certificate_options& options,
                                 const trust_anchor& anchor) {
   TALLYMESH_TRY(const auto at, find_gateway(options.where));
   http_client client(at.target);
-  const auto id = options.id.empty() ? new_operation_id().hex() : options.id;
-  if (options.id.empty()) TALLYMESH_CHECK(order(client, options, id));
+  auto id = options.id;
+  if (id.empty()) {
+    TALLYMESH_TRY(id, order(client, options));
+  }
   TALLYMESH_TRY(const auto text, collect_certificate(client, id, options.within_s, anchor));
   if (!list_at(*parse_json(text), "missing").empty())
     std::cerr << "other nodes can still sign it within an hour: tally certificate --id " << id

@@ -205,7 +205,7 @@ private:
     TALLYMESH_TRY(const auto receipt, perform(client_, "reconciliation", "certify",
                                               {{"table", contracts::reconciliation::all_tables},
                                                {"salt", digest().hex()}}));
-    if (is_done(receipt)) return text_at(receipt, "id");
+    if (is_done(receipt)) return event_text(receipt, "certificate");
     if (text_at(receipt, "detail") == "busy")
       return make_error(errc::overloaded,
                         "the nodes are still working on this account's last order");

@@ -63,7 +63,7 @@ exit_code act(const contract_options& options, const invocation& args, std::stri
   if (!is_done(*receipt)) return refused(std::string(action), *receipt);
   std::cout << done << " at height " << number_at(*receipt, "height") << '\n';
   if (action.starts_with("propose") || action == "roll_back") {
-    const auto id = text_at(*receipt, "id");
+    const auto id = printable(event_text(*receipt, "proposal"));
     std::cout << "proposal " << id << "\nnext: tally contract status " << id
               << "\n      tally contract approve " << id << "   (one vote for each node)\n";
   }

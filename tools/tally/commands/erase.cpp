@@ -41,16 +41,30 @@ exit_code run_order(const erase_options& options, const invocation& args) {
 
 // --- certificate
 
+/// Another account can erase under the same operation id. So if this account has orders with
+/// that id, only these count.
+result<std::vector<json::value>> orders_with_id(http_client& client, const std::string& id) {
+  TALLYMESH_TRY(const auto session, get_json(client, "/v1/session"));
+  TALLYMESH_TRY(auto own,
+                list_table(client, "erasure.erasures",
+                           where_text({{"id", id}, {"node", text_at(session, "home")}})));
+  std::erase_if(own, [&](const json::value& order) {
+    return text_at(order, "author") != text_at(session, "name");
+  });
+  if (!own.empty()) return own;
+  return list_table(client, "erasure.erasures", where_text({{"id", id}}));
+}
+
 result<json::value> certificate_from(http_client& client, const erase_options& options,
                                      const trust_anchor& anchor) {
-  const auto of_it = where_text({{"id", options.certificate}});
-  TALLYMESH_TRY(const auto orders, list_table(client, "erasure.erasures", of_it));
+  TALLYMESH_TRY(const auto orders, orders_with_id(client, options.certificate));
   if (std::any_of(orders.begin(), orders.end(),
                   [](const json::value& x) { return member(x, "row_key") == nullptr; }))
     return make_error(errc::forbidden,
                       "this account cannot see which row was erased; use the account that "
                       "ordered it, or one that can read the table");
-  const auto attestations = list_table(client, "erasure.attestations", of_it);
+  const auto attestations =
+      list_table(client, "erasure.attestations", where_text({{"id", options.certificate}}));
   if (!attestations) return attestations.error();
   TALLYMESH_TRY(const auto members, fetch_signers(client, orders, anchor.mesh));
   return certificate_of(anchor, members, orders, *attestations);

@@ -147,8 +147,8 @@ result<void> open_discrepancies(const gateway& own_node, const reconcile_result&
                                               open_arguments(compared, each, options.days)));
     if (!is_done(receipt))
       return make_error(errc::conflict, each.node + " is not asked: " + reason_of(receipt));
-    const auto id = text_at(receipt, "id");
-    std::cerr << "asked " << printable(each.node) << ", discrepancy " << id << ": "
+    const auto id = event_text(receipt, "discrepancy");
+    std::cerr << "asked " << printable(each.node) << ", discrepancy " << printable(id) << ": "
               << printable(each.cause) << " (" << rows_text(each.rows.size()) << ")\n";
     if (options.attaches_values) {
       TALLYMESH_CHECK(attach_values(own_node, compared.table, each, id));
