@@ -237,6 +237,95 @@ private:
   result<void> (erasure_round::*step_)() = &erasure_round::collect_orders;
 };
 
+/// Goes once through the open orders, in pages. Nodes take turns, and so do the accounts of a
+/// node. The orders of one account come oldest first, so a flood delays only later orders of
+/// the same account.
+class open_orders {
+public:
+  /// The keys of the next orders up to this height. Empty if there are none.
+  result<std::vector<bytes>> next_page(const node::context& context, block_height through,
+                                       std::size_t limit) {
+    TALLYMESH_TRY(auto accounts, accounts_with_orders(context, through));
+    std::ranges::sort(accounts, {}, [](const account_orders& each) {
+      return std::pair(*each.node_turn, each.progress->last_turn);
+    });
+    std::vector<bytes> page;
+    for (const auto& each : accounts) {
+      if (page.size() == limit) break;
+      const auto start = each.progress->next_key;
+      const auto take = [&](bytes_view index_key, bytes_view key) {
+        page.emplace_back(key.begin(), key.end());
+        each.progress->next_key.assign(index_key.begin(), index_key.end());
+        each.progress->next_key.push_back(0);
+        *each.node_turn = each.progress->last_turn = ++turn_;
+        return page.size() < limit;
+      };
+      TALLYMESH_CHECK(context.ledger->walk_entries(chain::orders_table, chain::by_state,
+                                                   {start, each.end_key}, take));
+    }
+    return page;
+  }
+
+private:
+  struct account_progress {
+    bytes next_key; ///< in the index
+    std::uint64_t last_turn = 0;
+  };
+  struct account_orders {
+    std::uint64_t* node_turn;
+    account_progress* progress;
+    bytes end_key;
+  };
+
+  static result<std::optional<erasure>> first_order(const storage::ledger& ledger,
+                                                    const contracts::key_range& range) {
+    bytes first;
+    TALLYMESH_CHECK(ledger.walk_entries(chain::orders_table, chain::by_state,
+                                        {range.from, range.to},
+                                        [&](bytes_view, bytes_view key) {
+                                          first.assign(key.begin(), key.end());
+                                          return false;
+                                        }));
+    if (first.empty()) return std::optional<erasure>();
+    TALLYMESH_TRY(const auto held, ledger.row(chain::orders_table, first));
+    TALLYMESH_INVARIANT(held.row.has_value()); // orders are never taken away
+    return std::optional(chain::order_of(contracts::stored_row(*held.row)));
+  }
+
+  /// Reads one order of each account, however many it has.
+  result<std::vector<account_orders>> accounts_with_orders(const node::context& context,
+                                                           block_height through) {
+    const auto rules = context.in_force.look();
+    const auto& table = *rules->find_table(chain::orders_table);
+    const auto index_key = [&](const value_list& values) {
+      return contracts::encode_key(table, table.indexes[chain::by_state], values);
+    };
+    std::vector<account_orders> found;
+    for (auto rest = contracts::keys_with(index_key({"ordered"}));;) {
+      TALLYMESH_TRY(const auto order, first_order(*context.ledger, rest));
+      if (!order) return found;
+      auto own = contracts::keys_with(index_key({"ordered", order->node, order->author}));
+      rest.from = std::move(own.to);
+      auto& progress = progress_[{order->node, order->author}];
+      if (progress.next_key.empty()) progress.next_key = std::move(own.from);
+      found.push_back({&node_turns_[order->node], &progress,
+                       index_key({"ordered", order->node, order->author,
+                                  static_cast<std::int64_t>(through + 1)})});
+    }
+  }
+
+  std::map<std::string, std::uint64_t> node_turns_; ///< the last one of each node
+  std::map<std::pair<std::string, std::string>, account_progress> progress_; ///< by node, name
+  std::uint64_t turn_ = 0;
+};
+
+/// If not 0, this node finishes the orders that wait only for these nodes.
+std::ptrdiff_t removed_nodes(const contracts::mesh_facts& mesh, const std::string& self) {
+  if (!contracts::is_voter(mesh, self)) return 0;
+  return std::ranges::count(mesh.nodes, contracts::node_role::retired,
+                            &contracts::mesh_facts::node::role);
+}
+
 /// Finds the operations that are due for a page of the open orders.
 class confirmer {
 public:
@@ -245,26 +334,17 @@ public:
         self_(context.config.node), orders_(*rules_->find_table(chain::orders_table)),
         attestations_(*rules_->find_table(chain::attestations_table)) {}
 
-  /// For erasures up to `cleared_through` that this node has not confirmed yet, and those that
-  /// wait only for removed nodes. If there are none, moves `cursor` to the next page, or
-  /// resets it after the last one.
-  result<std::vector<owed>> unattested(block_height cleared_through,
-                                       std::optional<bytes>& cursor, std::size_t limit) {
-    const auto& mesh = rules_->mesh();
-    const bool may_finish = contracts::is_voter(mesh, self_)
-                            && std::ranges::count(mesh.nodes, contracts::node_role::retired,
-                                                  &contracts::mesh_facts::node::role)
-                                   > 0;
-    const value ordered("ordered");
-    const auto prefix = contracts::encode_key(orders_, orders_.indexes[chain::by_state],
-                                              std::span(&ordered, 1));
-    TALLYMESH_TRY(auto page, ledger_.index_scan(orders_.full_name, chain::by_state, prefix,
-                                                *cursor, limit));
+  /// For the orders that this node has not confirmed yet, and those that wait only for removed
+  /// nodes.
+  result<std::vector<owed>> unattested(const std::vector<bytes>& page) {
+    const bool may_finish = removed_nodes(rules_->mesh(), self_) > 0;
     std::vector<owed> found;
-    for (const auto& each : page.entries) {
-      order x{contracts::stored_row(each.row), {}};
+    for (const auto& key : page) {
+      TALLYMESH_TRY(const auto held, ledger_.row(orders_.full_name, key));
+      TALLYMESH_INVARIANT(held.row.has_value()); // orders are never taken away
+      order x{contracts::stored_row(*held.row), {}};
+      if (contracts::text_in(x.row, "state") != "ordered") continue;
       x.what = chain::order_of(x.row);
-      if (x.what.height > cleared_through) continue;
       TALLYMESH_TRY(const auto mine, has_attested(x, self_));
       if (!mine) {
         TALLYMESH_TRY(auto attestation, attestation_of(x));
@@ -275,7 +355,6 @@ public:
         if (complete) found.push_back(operation_on(x, "finish"));
       }
     }
-    if (found.empty()) cursor = page.next.empty() ? std::nullopt : std::optional(page.next);
     return found;
   }
 
@@ -428,29 +507,38 @@ private:
 
   /// True until all open orders were checked since the last rewrite or change of nodes.
   bool is_searching(const node::context& context) const {
-    return cursor_ || searched_ != std::pair(cleared_through_, context.in_force.look());
+    return searched_through_ != cleared_through_
+           || removed_nodes_
+                  != removed_nodes(context.in_force.look()->mesh(), context.config.node);
   }
 
   result<std::vector<owed>> confirm(const node::context& context, std::size_t limit) {
     if (!context.ledger->holds_erased() && !context.batches->holds_erased()) {
       TALLYMESH_TRY(cleared_through_, context.ledger->erased_through());
     }
-    if (const auto now = std::pair(cleared_through_, context.in_force.look());
-        !cursor_ && searched_ != now) {
-      searched_ = now;
-      cursor_.emplace();
+    if (const auto removed =
+            removed_nodes(context.in_force.look()->mesh(), context.config.node);
+        std::exchange(removed_nodes_, removed) != removed) {
+      open_ = {};
+      searched_through_.reset();
     }
-    if (limit == 0 || !cursor_) return std::vector<owed>{};
+    if (limit == 0 || !is_searching(context)) return std::vector<owed>{};
+    TALLYMESH_TRY(auto due, confirmer(context).unattested(page_));
+    if (!due.empty()) return due;
     // All duties share the limit of operations that are under way.
-    return confirmer(context).unattested(cleared_through_, cursor_, limit / 2);
+    TALLYMESH_TRY(page_, open_.next_page(context, cleared_through_, limit / 2));
+    if (page_.empty()) searched_through_ = cleared_through_;
+    return confirmer(context).unattested(page_);
   }
 
   std::optional<erasure_round> round_;
   std::int64_t rest_until_ms_ = 0, rewrite_at_ms_ = 0; ///< monotonic
   std::optional<std::int64_t> resume_at_ms_;
   block_height cleared_through_ = 0; ///< no file contains what was ordered up to this height
-  std::optional<bytes> cursor_;      ///< of the search through the open orders
-  std::pair<block_height, contracts::contract_set_ptr> searched_; ///< when `cursor_` started
+  open_orders open_;
+  std::vector<bytes> page_;                      ///< the orders that are being confirmed
+  std::optional<block_height> searched_through_; ///< `open_` has no more up to this height
+  std::ptrdiff_t removed_nodes_ = 0;             ///< when `open_` began
 };
 
 } // namespace

@@ -17,7 +17,8 @@ return {
                  reason = text{max=1000, min=1}, height = number, position = number,
                  ordered_ms = number, state = one_of{"ordered", "done"},
                  signers = bytes{max=32, min=32} }, -- a row of mesh.signers
-      index = { {"state"}, {"height"}, {"id"}, {"table"} },
+      index = { {"state", "node", "author", "height", "position", "number"},
+                {"height"}, {"id"}, {"table"} },
       read = everyone,
       hide = { row_key = { "author" } }, -- also for who may read the table: a gateway knows
     },
