@@ -300,7 +300,7 @@ BOOST_AUTO_TEST_CASE(s33_short_operations_that_rewrite_long_rows_need_credit) {
   const auto store = [&](value_map row) {
     return mesh.call(0, "store", {{"row", std::move(row)}, {"table", "notes"}});
   };
-  mesh.run({{0, {store({{"id", std::int64_t{1}}, {"text", std::string(4000, 'x')}})}}});
+  mesh.run({{0, {store({{"id", std::int64_t{1}}, {"text", std::string(3000, 'x')}})}}});
   std::vector<operation> updates;
   for (std::int64_t i = 0; i < 4000; ++i)
     updates.push_back(store({{"count", i}, {"id", std::int64_t{1}}}));

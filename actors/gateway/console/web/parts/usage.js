@@ -5,7 +5,8 @@ import { useLoad } from '../live.js';
 import { html } from '../ui.js';
 import { Badge, Card, Loaded, Table } from './basics.js';
 
-const accountsOf = (node) => node.accounts.slice(0, 3).map((each) => each.account).join(', ');
+// Without the account of the node's own software.
+const accountsOf = (node) => node.accounts.map((each) => each.account).filter((name) => !name.startsWith('node@')).slice(0, 3).join(', ');
 
 function leftOf(node) {
   const left = t('usage.left_of', { left: size(node.budget_left_bytes), all: size(node.bytes_per_day) });

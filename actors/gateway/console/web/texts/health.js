@@ -18,11 +18,11 @@ export default {
 
   usage: ['Who uses the mesh', '网络使用情况'],
   'usage.node': ['Node, busiest accounts', '节点及最活跃的账户'],
-  'usage.gas': ['Gas a second', '每秒 gas'],
+  'usage.gas': ['Gas a second', '每秒计算量'],
   'usage.bytes': ['Written a second', '每秒写入'],
   'usage.deferred': ['Waiting operations', '等待中的操作'],
   'usage.left': ['Daily budget left', '每日额度剩余'],
-  'usage.left_of': ['{left} of {all}', '{left} / {all}'],
+  'usage.left_of': ['{left} of {all}', '{left}，共 {all}'],
 
   'state.ok': ['Healthy', '正常'],
   'state.disconnected': ['Not connected', '连接中断'],
