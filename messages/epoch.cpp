@@ -62,7 +62,9 @@ result<recovery_plan> recovery_plan::open(bytes body) {
     return make_error(errc::malformed, "not a recovery block");
   TALLYMESH_TRY(auto terms, decode<recovery_terms>(content.closes->recovery));
   if (!can_follow(terms.next, {.epoch = content.epoch}) || !terms.next.find(terms.source)
-      || terms.next.id() != content.closes->next || terms.final_height >= content.height)
+      || terms.next.id() != content.closes->next || terms.final_height >= content.height
+      || terms.prepared_ms < 0 || terms.prepared_ms > max_prepared_ms
+      || std::ranges::any_of(terms.excluded, [&](node_index x) { return terms.next.find(x); }))
     return make_error(errc::malformed, "a recovery block with impossible terms");
   return recovery_plan{std::move(block), std::move(terms)};
 }

@@ -65,6 +65,9 @@ struct handover {
   }
 };
 
+/// Numbers of deliveries follow from the time of a statement, and must be exact in JSON.
+constexpr std::int64_t max_prepared_ms = 8'000'000'000'000;
+
 /// What the operators agree on in a recovery (S30).
 struct recovery_terms {
   digest previous;       ///< the last recovery block on this chain; zero if there is none
@@ -72,12 +75,18 @@ struct recovery_terms {
   node_index source = 0; ///< the participant whose ledger leads to the base
   /// Up to here the chain has a finalization. Above, the plan alone says what is final.
   block_height final_height = 0;
-  block_height shared_height = 0; ///< more than f of `next` have executed it
-  bool is_lossless = false;       ///< S30.8
+  /// Up to here a quorum has certified the chain. The blocks above rest on the source alone.
+  block_height certified_height = 0;
+  /// S30.5: above it, the source alone gives the results of blocks with erased arguments.
+  std::optional<block_height> shared_height = {};
+  bool is_lossless = false;              ///< S30.8
+  std::int64_t prepared_ms = 0;          ///< of the newest statement
+  std::vector<node_index> excluded = {}; ///< retire (S30.6); ascending
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(previous, next, source, final_height, shared_height, is_lossless);
+    a(previous, next, source, final_height, certified_height, shared_height, is_lossless,
+      prepared_ms, excluded);
   }
 };
 
@@ -92,6 +101,7 @@ struct recovery_plan {
 
   block_height base_height() const { return block->content.height - 1; }
   std::string fingerprint() const { return block->id.fingerprint(); }
+  const std::string& source_name() const { return terms.next.find(terms.source)->name; }
   /// Its finalization has no votes.
   handover as_handover() const;
 };

@@ -24,11 +24,12 @@ struct statement {
   std::vector<block_ptr> pending; ///< from its vote log
   std::vector<batch_ptr> batches; ///< that `pending` adds
   std::vector<certificate> certificates;
+  std::int64_t prepared_ms = 0; ///< when it made its new vote key
 
   template <class Archive>
   void serialize(Archive& a) {
     a(chain, author, is_intact, handovers, epoch, height, cut, executed, pending, batches,
-      certificates);
+      certificates, prepared_ms);
   }
 };
 

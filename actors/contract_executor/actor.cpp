@@ -124,13 +124,13 @@ void choose_witnesses(actor_state& state, std::optional<node_index> only) {
   state.fetch.emplace(only ? 1 : (state.epoch->newest.voters.size() - 1) / 3 + 1);
 }
 
-/// S30.5: the source of a recovery, if too few other participants can have executed this
-/// height.
+/// S30.5: the source of a recovery, if the plan makes it the only witness of this height.
 std::optional<node_index> only_witness_of(const actor_state& state, block_height height) {
   const auto* plan =
       find_plan(state.context->genesis().recoveries, state.epoch->newest.epoch - 1);
   if (!plan || !plan->terms.next.find(state.context->self())
-      || plan->terms.source == state.context->self() || height <= plan->terms.shared_height
+      || plan->terms.source == state.context->self()
+      || height <= plan->terms.shared_height.value_or(height)
       || height > plan->block->content.height)
     return std::nullopt;
   return plan->terms.source;

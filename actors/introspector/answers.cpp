@@ -102,6 +102,8 @@ value_map hello(const node::context& context, const configs::node_operator& who)
   }
   put(out, "height", number(context.board.look().height));
   put(out, "nodes", std::move(nodes));
+  if (const auto& plans = context.genesis().recoveries; !plans.empty())
+    put(out, "recovery", plans.back().fingerprint());
   return out;
 }
 
@@ -153,6 +155,14 @@ value_map tree(const node::context& context) {
       board.consensus.observing && context.epoch()->nodes.votes(context.self()));
   put(out, "bootstrapping", context.is_bootstrapping.load());
   put(out, "observing_why", board.observing);
+  if (const auto& plans = context.genesis().recoveries;
+      !plans.empty() && context.epoch()->members.epoch < plans.back().terms.next.epoch) {
+    value_map awaited;
+    put(awaited, "plan", plans.back().fingerprint());
+    put(awaited, "height", number(plans.back().base_height()));
+    put(awaited, "source", plans.back().source_name());
+    put(out, "awaited_recovery", std::move(awaited));
+  }
   put(out, "clock", board.clock);
   put(out, "expiring", expiring(context));
   put(out, "usage", usage(context));

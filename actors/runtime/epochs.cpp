@@ -11,16 +11,34 @@ using contracts::node_role;
 
 static constexpr std::uint32_t retired_link_epochs = 8; // S28.3
 
+/// S30.1: a node that votes again has outlived its statement, which can contain erased data.
+static result<void> forget_statement(const context& node) {
+  std::error_code failed;
+  for (const auto& file : {node.keys.intact_file(), node.keys.prepared_key_file()})
+    if (std::filesystem::remove(file, failed); failed)
+      return make_error(errc::storage,
+                        "cannot remove " + file.string() + ": " + failed.message());
+  const auto file = statement_file(node.config);
+  if (exists(file, failed) && !std::filesystem::remove(file, failed))
+    spdlog::warn("remove {}, which is no longer used: {}", file.string(), failed.message());
+  return {};
+}
+
 /// S27.
 static result<void> take_key(epoch_state& x, context& node) {
   const auto& recoveries = node.genesis().recoveries;
   const bool is_ended = // S30.5
       !recoveries.empty() && x.members.epoch < recoveries.back().terms.next.epoch;
+  if (is_ended)
+    spdlog::warn("waits for the blocks up to height {} of the recovery {}; their source is {}",
+                 recoveries.back().base_height(), recoveries.back().fingerprint(),
+                 recoveries.back().source_name());
   const auto* own = is_ended ? nullptr : x.members.find(node.self());
   TALLYMESH_TRY(
       const auto key,
       node.keys.keep_only(own ? std::optional(own->vote_key) : std::nullopt, x.members.epoch));
   x.has_key = key.has_value();
+  if (key) TALLYMESH_CHECK(forget_statement(node));
   if (key) x.keys.sign = [secret = *key](bytes_view message) { return secret.sign(message); };
   const auto& config = node.config;
   const auto& founders = config.mesh.nodes;

@@ -57,6 +57,15 @@ result<void> vote_keys::destroy_all() {
   return {};
 }
 
+bool vote_keys::has(std::uint32_t epoch, const public_key& named) const {
+  const auto key = signing_key::load(file_of(epoch));
+  return key && key->public_part() == named;
+}
+
+std::filesystem::path statement_file(const configs::node_config& config) {
+  return config.file.parent_path() / (config.node + ".statement");
+}
+
 /// None if the node has never started.
 static std::optional<std::uint64_t> starts_of(const configs::node_config& config) {
   std::ifstream file(config.starts_file());

@@ -22,12 +22,19 @@ public:
                                                std::uint32_t epoch);
   /// S16: votes are lost.
   result<void> destroy_all();
+  bool has(std::uint32_t epoch, const public_key& named) const;
+
+  // Of `tally recover prepare` (S30.1). They are here to be lost together with the votes.
+  std::filesystem::path prepared_key_file() const { return directory_ / "prepared"; }
+  std::filesystem::path intact_file() const { return directory_ / "intact"; }
 
 private:
   std::filesystem::path file_of(std::uint32_t epoch) const;
   const std::filesystem::path directory_;
   std::mutex lock_;
 };
+
+std::filesystem::path statement_file(const configs::node_config& config);
 
 struct opened_votes {
   std::unique_ptr<storage::vote_log> log;

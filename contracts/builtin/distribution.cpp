@@ -103,11 +103,12 @@ static checked<std::int64_t> next_number(transaction& tx, const std::string& nod
   return number;
 }
 
-checked<void> skip_numbers(transaction& tx) {
-  constexpr std::int64_t step = 1'000'000'000'000;
+checked<void> skip_numbers(transaction& tx, std::int64_t recovered_ms) {
+  constexpr std::int64_t min_gap = 1'000'000; // if clocks have gone back
   for (const auto& node : tx.rules().mesh().nodes) {
     TALLYMESH_TRY(const auto inbox, tx.get("distribution.inboxes", {node.name}));
-    const auto last = ((inbox ? number_in(*inbox, "last") : 0) / step + 1) * step;
+    const auto last =
+        std::max((inbox ? number_in(*inbox, "last") : 0) + min_gap, recovered_ms * 1000);
     TALLYMESH_CHECK(
         tx.put("distribution.inboxes", make_row({{"node", node.name}, {"last", last}})));
   }

@@ -38,8 +38,8 @@ checked<void> distribute_by_operation(transaction& tx, const contracts::contract
                                       const value_map& given);
 
 /// After a recovery, subscribers may know numbers that the chain has lost. So each inbox
-/// continues at the next multiple of 10^12.
-checked<void> skip_numbers(transaction& tx);
+/// continues at its time in microseconds, which no earlier recovery can have reached.
+checked<void> skip_numbers(transaction& tx, std::int64_t recovered_ms);
 
 /// Neither handed over nor superseded.
 bool is_open(const value_map& delivery);

@@ -364,19 +364,22 @@ checked<void> perform(transaction& tx, std::string_view action, const value_map&
   return refuse(outcome::unknown_action, action);
 }
 
-checked<void> recover(transaction& tx, const roster& next) {
+checked<void> recover(transaction& tx, const recovery_terms& terms) {
+  const auto& next = terms.next;
   auto mesh = tx.rules().mesh();
   if (mesh.newest.epoch == next.epoch)
     TALLYMESH_CHECK(tx.remove(epochs_table, {std::int64_t{next.epoch}}));
   for (node_index i = 0; i < mesh.nodes.size(); ++i) {
     auto& node = mesh.nodes[i];
     TALLYMESH_CHECK(clear_offer(tx, node));
+    if (std::ranges::count(terms.excluded, i) > 0 && node.role != node_role::retired)
+      node.role = node_role::leaving;
     if (const auto* voter = next.find(i); voter && voter->link_key == node.link_key)
       if (const auto row = row_of(tx, node.name); row && find(*row, "rekeyed"))
         TALLYMESH_CHECK(set_field(tx, node.name, "rekeyed", {}));
   }
   mesh.recover(next);
-  TALLYMESH_CHECK(distribution::skip_numbers(tx));
+  TALLYMESH_CHECK(distribution::skip_numbers(tx, terms.prepared_ms));
   return set_mesh(tx, std::move(mesh));
 }
 

@@ -15,8 +15,8 @@ constexpr std::int64_t most_blocks_behind = 1000;
 
 checked<void> perform(transaction& tx, std::string_view action, const value_map& given);
 
-/// S30.6: what a recovery block does. `next` replaces a roster that is only sealed.
-checked<void> recover(transaction& tx, const roster& next);
+/// S30.6: what a recovery block does. It replaces a roster that is only sealed.
+checked<void> recover(transaction& tx, const recovery_terms& terms);
 
 /// What configs::endpoint reads: "host:port" or "[IPv6]:port".
 bool is_address(std::string_view text);

@@ -88,7 +88,7 @@ foreach(scenario under_load refusals organisations observer no_founders lost_dat
     $<TARGET_FILE_DIR:tallyd> ${CMAKE_CURRENT_SOURCE_DIR}/nodes.lua ${scenario})
   set_tests_properties(end_to_end_nodes_${scenario} PROPERTIES LABELS end_to_end TIMEOUT 300)
 endforeach()
-foreach(scenario all_restored two_lost single under_load)
+foreach(scenario all_restored two_lost single excluded under_load)
   add_test(NAME end_to_end_recover_${scenario} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/recover
     $<TARGET_FILE_DIR:tallyd> ${CMAKE_CURRENT_SOURCE_DIR}/recover.lua ${scenario})
   set_tests_properties(end_to_end_recover_${scenario} PROPERTIES LABELS end_to_end TIMEOUT 300)

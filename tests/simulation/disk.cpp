@@ -201,7 +201,9 @@ statement model_disk::statement_of(node_index self) const {
     break;
   }
   for (const auto& record : records_) {
-    if (epoch_of_records_ != voters_.epoch || view_of(record) <= head.block->content.view)
+    const bool is_certificate = std::holds_alternative<certificate>(record);
+    if (epoch_of_records_ != voters_.epoch
+        || view_of(record) < head.block->content.view + (is_certificate ? 0 : 1))
       continue;
     if (const auto* own = std::get_if<own_proposal>(&record)) out.pending.push_back(own->block);
     if (const auto* kept = std::get_if<kept_block>(&record)) out.pending.push_back(kept->block);

@@ -38,8 +38,10 @@ void world::recover(const std::vector<node_index>& participants) {
   std::vector<statement> statements;
   for (const auto& each : processes_)
     if (each->honest()) each->crash();
-  for (const auto each : participants)
+  for (const auto each : participants) {
     statements.push_back(by_node_[each].front()->prepare_recovery());
+    statements.back().prepared_ms = last.start->content.time_ms;
+  }
   const auto computed = recovery::make_plan(
       statements,
       {last.voters, last.start, quick_credentials(0, {}, last.voters, domain_.chain), {}});
@@ -54,9 +56,13 @@ void world::recover(const std::vector<node_index>& participants) {
   if (plan.terms.is_lossless && last_final_ && !continues(*last_final_))
     return checker_.report(-1, "a lossless recovery keeps all receipts",
                            describe(last_final_->content) + " is lost");
-  const std::size_t intact = std::ranges::count_if(statements, &statement::is_intact);
+  const std::size_t intact = std::ranges::count_if(statements, [&](const statement& each) {
+    return each.is_intact && each.epoch == last.voters.epoch;
+  });
   if (!plan.terms.is_lossless && 3 * intact > last.voters.voters.size() - 1 && !last.is_sealed)
     return checker_.report(-1, "more than f intact voters lose nothing", "the plan may lose");
+  if (plan.terms.is_lossless && plan.terms.certified_height != plan.base_height())
+    return checker_.report(-1, "a lossless plan is certified", "its base has no certificate");
   last.checks.end_by(plan);
   last_final_ = nullptr;
 

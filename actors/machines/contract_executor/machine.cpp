@@ -125,7 +125,7 @@ public:
                                  .time_ms = made_.time_ms,
                                  .epoch = epoch_},
                                 INT64_MAX);
-    const auto done = contracts::membership::recover(work, plan->terms.next);
+    const auto done = contracts::membership::recover(work, plan->terms);
     TALLYMESH_INVARIANT(done.has_value());
     answer.changes = work.changes();
     in_force_ = work.new_rules();

@@ -94,9 +94,16 @@ private:
   void look_at(const node_facts& x) {
     if (!x.reachable) return look_at_absent(x);
     const auto halted = text_at(x.tree, "halted");
+    const auto& awaited = map_at(x.tree, "awaited_recovery");
     if (!halted.empty()) {
       lost_.push_back({x.name, "halted"});
       add(weight::stops, x.name, "halted", {{"reason", halted}});
+    } else if (!awaited.empty()) {
+      lost_.push_back({x.name, "waits for a recovery"});
+      add(weight::stops, x.name, "awaits_recovery",
+          {{"height", number_at(awaited, "height")},
+           {"plan", text_at(awaited, "plan")},
+           {"source", text_at(awaited, "source")}});
     } else if (flag_at(x.tree, "observing")) {
       lost_.push_back({x.name, "only observes"});
       add(weight::stops, x.name, "observing", {{"reason", text_at(x.tree, "observing_why")}});
@@ -106,7 +113,8 @@ private:
     } else if (const auto why = stuck_core(x); !why.empty()) {
       lost_.push_back({x.name, why});
     }
-    if (flag_at(x.tree, "bootstrapping")) add(weight::harms, x.name, "bootstrapping");
+    if (awaited.empty() && flag_at(x.tree, "bootstrapping"))
+      add(weight::harms, x.name, "bootstrapping");
     look_at_actors(x);
     look_at_disk(x);
     look_at_mempool(x);
@@ -409,9 +417,10 @@ private:
       return std::ranges::count(out_.findings, code, &finding::code);
     };
     const auto gone = count("not_running") + count("crashed") + count("unreachable");
-    if (quorum + count("observing") > n)
+    const bool is_recovering = count("awaits_recovery") > 0;
+    if (!is_recovering && quorum + count("observing") > n)
       add(weight::stops, "", "quorum_lost");
-    else if (quorum + count("observing") + gone > n && gone < n && !moved_)
+    else if (!is_recovering && quorum + count("observing") + gone > n && gone < n && !moved_)
       add(weight::note, "", "may_need_recovery");
     std::set<std::string> missing;
     for (const auto& [node, why] : lost_)

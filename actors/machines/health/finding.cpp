@@ -31,6 +31,8 @@ constexpr wording wordings[] = {
      "it gets a new vote key within an hour if the mesh has a quorum"},
     {"bootstrapping", "is new or has lost data, and answers its clients with 503",
      "it serves them when more than a third of the voters confirm that it has caught up"},
+    {"awaits_recovery", "waits for the blocks up to height {height} of the recovery {plan}",
+     "they come from {source}; check that it has accepted the plan, runs and can be reached"},
     {"quorum_lost", "too many nodes have lost their votes, so it cannot continue by itself",
      "the operators must agree to continue it; see `tally recover --help`"},
     {"wrong_clock", "{reason}, so operations expire and its blocks get no votes",
@@ -91,7 +93,8 @@ constexpr wording wordings[] = {
     {"may_need_recovery", "cannot continue without the missing voters",
      "only if they are lost for good, see `tally recover --help`"},
     {"old_copy", "is refused by {witness}: a process with its key lacks the last recovery",
-     "switch it off if it is an old copy; otherwise run `tally recover accept` there"},
+     "switch it off if it is an old copy; otherwise call the other operators, and run `tally "
+     "recover accept` there only if you have agreed on that plan"},
     {"unknown_plan", "is refused by {peer}, which has accepted the recovery {plan}",
      "ask the other operators; then switch this copy off, or run `tally recover accept`"},
     {"link_cut",

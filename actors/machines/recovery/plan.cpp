@@ -8,6 +8,9 @@ namespace tallymesh::recovery {
 
 namespace {
 
+/// S30.3: weeks of failed views. A made-up block must not use up the numbers of views.
+constexpr view_number max_uncertified_views = 1 << 20;
+
 error refusal_of(const statement& given, errc code, const std::string& problem) {
   return make_error(code, "the statement of " + given.author.name + " " + problem);
 }
@@ -29,11 +32,21 @@ struct candidate {
 class planner {
 public:
   explicit planner(const last_epoch& epoch)
-      : epoch_(epoch), nodes_(epoch.members.validators(epoch.keys.domain.chain)) {}
+      : epoch_(epoch), nodes_(epoch.members.validators(epoch.keys.domain.chain)) {
+    for (const auto rosters : {std::span(epoch.earlier), std::span(&epoch.members, 1)})
+      for (const auto& members : rosters)
+        for (const auto& each : members.voters) {
+          used_keys_.insert(each.vote_key);
+          numbers_[each.name] = each.number;
+        }
+  }
 
-  result<computed_plan> run(std::span<const statement> statements) {
+  result<computed_plan> run(std::span<const statement> statements,
+                            std::span<const std::string> excluded) {
     for (const auto& each : statements)
       TALLYMESH_CHECK(add_participant(each));
+    for (const auto& each : excluded)
+      TALLYMESH_CHECK(exclude(each));
     if (participants_.size() <= nodes_.faulty()) // S30.2
       return make_error(errc::forbidden, "a recovery of epoch " + std::to_string(nodes_.epoch)
                                              + " needs the statements of at least "
@@ -58,13 +71,26 @@ private:
                             + std::to_string(nodes_.epoch) + "; leave it out");
     if (!participants_.emplace(author.number, &given).second)
       return refusal_of(given, errc::conflict, "is there twice; use only its newest one");
-    const auto has_same_key = [&](const roster::voter& other) {
-      return other.vote_key == author.vote_key;
-    };
-    if (std::ranges::any_of(epoch_.members.voters, has_same_key)
-        || !new_keys_.insert(author.vote_key).second)
+    if (given.prepared_ms < 0 || given.prepared_ms > max_prepared_ms)
+      return refusal_of(given, errc::malformed, "has an impossible time");
+    const bool is_stale = // S30.2
+        given.epoch < nodes_.epoch && given.prepared_ms < epoch_.start->content.time_ms;
+    if (is_stale || !used_keys_.insert(author.vote_key).second)
       return refusal_of(given, errc::conflict,
-                        "has a vote key that is not new, or not its own");
+                        (is_stale ? "is older than epoch " + std::to_string(nodes_.epoch)
+                                  : "has a vote key that is not new, or not its own")
+                            + "; leave it out, or run `tally recover prepare --again` there");
+    prepared_ms_ = std::max(prepared_ms_, given.prepared_ms);
+    return {};
+  }
+
+  result<void> exclude(const std::string& name) {
+    const auto found = numbers_.find(name);
+    if (found == numbers_.end())
+      return make_error(errc::not_found, "cannot exclude " + name + ", which has never voted");
+    if (participants_.contains(found->second))
+      return make_error(errc::conflict, "to exclude " + name + ", leave its statement out");
+    excluded_.insert(found->second);
     return {};
   }
 
@@ -100,8 +126,13 @@ private:
       if (each->erased == 0) batches_.emplace(each->id, each);
     }
     if (!has_valid_ledger(given))
-      return refusal_of(given, errc::malformed, "has a ledger whose blocks do not link");
+      return refusal_of(given, errc::malformed,
+                        "has a ledger whose blocks do not link; leave it out");
     return {};
+  }
+
+  static bool certified_by(const statement& given, const sealed_block& block) {
+    return std::ranges::count(given.certificates, block.id, &certificate::block) > 0;
   }
 
   bool has_valid_ledger(const statement& given) const {
@@ -109,6 +140,9 @@ private:
     for (const auto& each : given.executed) {
       const bool is_anchor = &each == given.executed.data() && finalized_.contains(each->id);
       if (each->content.closes || (!is_anchor && !is_child(*each, *parent))) return false;
+      if (!certified_by(given, *each)
+          && each->content.view - parent->content.view > max_uncertified_views)
+        return false;
       parent = each.get();
     }
     return parent->content.height == given.height;
@@ -139,11 +173,26 @@ private:
     return added;
   }
 
-  /// S30.3: the highest view wins, then the longest ledger.
+  /// S30.8: then the certified blocks of the statements include all final ones.
+  bool has_enough_intact() const {
+    const auto intact = std::ranges::count_if(participants_, [&](const auto& each) {
+      return each.second->is_intact && each.second->epoch == nodes_.epoch;
+    });
+    return intact > nodes_.faulty();
+  }
+
+  /// S30.3: a backup can end with blocks whose finalization was only in the vote log. But so
+  /// can a lie, so they count only if final blocks can be missing otherwise.
+  const block_ptr& base_of(const candidate& x) const {
+    return x.pending.empty() && !has_enough_intact() ? head_of(*x.source) : x.block;
+  }
+
+  /// S30.3: the highest view wins, then the longest ledger that does not go beyond the base.
   void consider(candidate next) {
     if (next.block != epoch_.start && !certified_.contains(next.block->id)) return;
-    const auto rank = [](const candidate& x) {
-      return std::pair(x.block->content.view, x.source->height);
+    const auto rank = [&](const candidate& x) {
+      return std::tuple(x.block->content.view, x.source->height <= base_of(x)->content.height,
+                        x.source->height);
     };
     if (!best_.source || rank(next) > rank(best_)) best_ = std::move(next);
   }
@@ -169,13 +218,11 @@ private:
 
   /// S30.8.
   bool is_lossless(const sealed_block& base) const {
-    const auto intact = std::ranges::count_if(
-        participants_, [](const auto& each) { return each.second->is_intact; });
     const auto closes = [](const auto& each) {
       return each.second->content.closes.has_value();
     };
     const auto is_left_out = [&](const auto& each) { return each.second > base.content.view; };
-    return intact > nodes_.faulty() && std::ranges::none_of(pending_, closes)
+    return has_enough_intact() && std::ranges::none_of(pending_, closes)
            && std::ranges::none_of(finalized_, is_left_out);
   }
 
@@ -190,12 +237,16 @@ private:
     return next;
   }
 
-  block_height shared_height() const {
+  /// S30.5: what more than f of the next voters have executed, if only the source can vouch for
+  /// more. Intact voters have stored the arguments of what they have not executed.
+  std::optional<block_height> shared_height() const {
     std::vector<block_height> heights;
     for (const auto& [number, given] : participants_)
       heights.push_back(given->height);
     std::ranges::sort(heights, std::greater());
-    return heights[(heights.size() - 1) / 3];
+    const auto shared = heights[(heights.size() - 1) / 3];
+    if (has_enough_intact() || shared >= best_.source->height) return std::nullopt;
+    return shared;
   }
 
   computed_plan conclude() const {
@@ -205,23 +256,30 @@ private:
       const auto added = *added_by(*out.pending[i], source, std::span(out.pending).first(i));
       out.batches.insert(out.batches.end(), added.begin(), added.end());
     }
-    // A backup can end with blocks whose finalization was only in the vote log.
-    const auto& base = out.pending.empty() ? *head_of(source) : *best_.block;
+    const auto& base = *base_of(best_);
+    std::erase_if(out.executed,
+                  [&](const auto& each) { return each->content.height > base.content.height; });
     const bool has_anchor = !out.executed.empty() && finalized_.contains(out.executed[0]->id);
     out.plan = recovery_plan::make(
         base, {.previous = epoch_.previous_recovery,
                .next = next_roster(),
                .source = source.author.number,
                .final_height = (has_anchor ? out.executed[0] : epoch_.start)->content.height,
+               .certified_height = best_.block->content.height,
                .shared_height = shared_height(),
-               .is_lossless = is_lossless(base)});
+               .is_lossless = is_lossless(base),
+               .prepared_ms = prepared_ms_,
+               .excluded = {excluded_.begin(), excluded_.end()}});
     return out;
   }
 
   const last_epoch& epoch_;
   const validator_set nodes_;
   std::map<node_index, const statement*> participants_;
-  std::set<public_key> new_keys_;
+  std::map<std::string, node_index> numbers_; ///< of the voters of all epochs
+  std::set<node_index> excluded_;
+  std::set<public_key> used_keys_;
+  std::int64_t prepared_ms_ = 0;
   std::set<digest> certified_;
   std::map<digest, view_number> finalized_;
   std::map<std::pair<view_number, digest>, block_ptr> pending_;
@@ -261,9 +319,9 @@ bool computed_plan::continues(const sealed_block& head) const {
          || std::ranges::any_of(executed, is_head) || std::ranges::any_of(pending, is_head);
 }
 
-result<computed_plan> make_plan(std::span<const statement> statements,
-                                const last_epoch& epoch) {
-  return planner(epoch).run(statements);
+result<computed_plan> make_plan(std::span<const statement> statements, const last_epoch& epoch,
+                                std::span<const std::string> excluded) {
+  return planner(epoch).run(statements, excluded);
 }
 
 } // namespace tallymesh::recovery

@@ -12,6 +12,7 @@ struct last_epoch {
   block_ptr start; ///< genesis, or the block that closed the epoch before
   credentials keys;
   digest previous_recovery; ///< the last recovery block up to `start`; zero if there is none
+  std::vector<roster> earlier = {}; ///< of all epochs before
 };
 
 /// The longest list of handovers, verified from genesis. Errors: those of verify(handover);
@@ -22,7 +23,7 @@ result<std::vector<handover>> longest_history(std::span<const statement> stateme
 
 struct computed_plan {
   recovery_plan plan;
-  std::vector<block_ptr> executed; ///< by the source, as in its statement
+  std::vector<block_ptr> executed; ///< by the source, up to the base
   std::vector<block_ptr> pending;  ///< from there to the base; no participant has executed them
   std::vector<batch_ptr> batches;  ///< that `pending` adds
 
@@ -31,7 +32,9 @@ struct computed_plan {
   bool continues(const sealed_block& head) const;
 };
 
-/// Errors: forbidden (no voter, or too few), conflict, malformed, bad_signature.
-result<computed_plan> make_plan(std::span<const statement> statements, const last_epoch& epoch);
+/// `excluded`: the names of absent voters that must not return. Errors: forbidden (no voter, or
+/// too few), conflict, malformed, bad_signature, not_found.
+result<computed_plan> make_plan(std::span<const statement> statements, const last_epoch& epoch,
+                                std::span<const std::string> excluded = {});
 
 } // namespace tallymesh::recovery

@@ -104,10 +104,67 @@ BOOST_AUTO_TEST_CASE(s30_3_forged_certificates_and_blocks_are_refused) {
 BOOST_AUTO_TEST_CASE(s30_3_a_ledger_without_a_certificate_cannot_displace_a_notarized_block) {
   given[0].executed = {block_after(genesis, {{0, 1, genesis->id}})};
   given[0].height = 1;
+  given[0].is_intact = false;
   BOOST_TEST((plan().block->content.parent == given[0].executed[0]->id));
+  BOOST_TEST(plan().terms.certified_height == 0u);
+  BOOST_TEST(!plan().terms.is_lossless);
   add_notarized(given[1], block_after(genesis));
   BOOST_TEST((plan().block->content.parent == given[1].pending[0]->id));
   BOOST_TEST(!compute().value().continues(*given[0].executed[0]));
+}
+
+BOOST_AUTO_TEST_CASE(s30_3_intact_voters_take_no_block_and_no_result_from_one_node) {
+  const auto one = block_after(genesis), made_up = block_after(one);
+  add_notarized(given[1], one);
+  given[0].executed = {one, made_up};
+  given[0].height = 2;
+  BOOST_TEST(plan().base_height() == 1u);
+  BOOST_TEST(plan().terms.source == 1u);
+  BOOST_TEST(plan().terms.is_lossless);
+  BOOST_TEST(!compute().value().continues(*made_up));
+  given[0].pending = {block_after(made_up, {}, closing{genesis->id, {}})};
+  BOOST_TEST(plan().base_height() == 1u, "also if it makes the plan look lossy");
+}
+
+BOOST_AUTO_TEST_CASE(s30_3_a_block_without_a_certificate_cannot_use_up_the_views) {
+  auto content = block_after(genesis)->content;
+  content.view = UINT64_MAX - 8;
+  given[0].executed = {
+      seal(keys_of(first.validators(domain.chain).leader(content.view)), content)};
+  given[0].height = 1;
+  given[0].is_intact = false;
+  BOOST_TEST(!compute());
+}
+
+BOOST_AUTO_TEST_CASE(s30_5_a_single_witness_needs_a_plan_that_may_lose) {
+  for (node_index i = 2; i < 4; ++i) {
+    given.push_back({domain.chain, first.voters[i], false, {}, 1});
+    given[i].author.vote_key = signing_key::generate().public_part();
+  }
+  given[0].executed = {block_after(genesis)};
+  given[0].certificates = {certified(item_kind::finalize, given[0].executed[0])};
+  given[0].height = 1;
+  BOOST_TEST(!plan().terms.shared_height);
+  given[1].is_intact = false;
+  BOOST_TEST((plan().terms.shared_height == 0u));
+}
+
+BOOST_AUTO_TEST_CASE(s30_2_statements_from_before_the_last_epoch_are_refused) {
+  auto second = first;
+  second.epoch = 2;
+  auto closed = *genesis;
+  closed.content.time_ms = 1000;
+  recovery::last_epoch last{second,
+                            std::make_shared<sealed_block>(closed),
+                            second.verifier(domain.chain),
+                            {},
+                            {first}};
+  given[0].epoch = 2;
+  BOOST_TEST(!recovery::make_plan(given, last));
+  given[1].prepared_ms = 1000;
+  BOOST_TEST(!recovery::make_plan(given, last).value().plan.terms.is_lossless);
+  last.earlier[0].voters[1].vote_key = given[1].author.vote_key;
+  BOOST_TEST(!recovery::make_plan(given, last));
 }
 
 BOOST_AUTO_TEST_CASE(s30_4_a_handover_by_a_recovery_needs_the_accepted_plan) {

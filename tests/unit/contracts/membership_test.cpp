@@ -365,7 +365,7 @@ BOOST_AUTO_TEST_CASE(s30_6_a_recovery_replaces_a_sealed_roster_and_keeps_its_dec
   ++next.epoch;
   next.voters.resize(2);
   next.voters[a].address = "moved:1";
-  const auto plan = recovery_plan::make({now}, {.next = next});
+  const auto plan = recovery_plan::make({now}, {.next = next, .prepared_ms = 1'000'000'000});
   const auto made = executor.execute(
       *plan.block, {}, {}, {newer, stored, [](auto&, auto&) { return false; }, runs, rules});
   stored.apply(++now.height, made.result.changes, made.indexes);

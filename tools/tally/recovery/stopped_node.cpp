@@ -6,13 +6,13 @@
 #include "tools/tally/output.hpp"
 #include "tools/tally/processes.hpp"
 
+#include <sys/stat.h>
+
 namespace tallymesh::tally {
 
 stopped_node::stopped_node(configs::node_config config, signing_key link_key)
     : config_(std::move(config)), link_key_(std::move(link_key)),
-      // With the votes, so that they are lost together.
-      prepared_key_file_(config_.data_directory / "votes" / "prepared"),
-      intact_file_(config_.data_directory / "votes" / "intact") {}
+      prepared_key_file_(node::vote_keys(config_).prepared_key_file()) {}
 
 result<stopped_node> stopped_node::open(configs::node_config config) {
   if (node_process::find(config.file.parent_path()))
@@ -31,12 +31,22 @@ result<stopped_node> stopped_node::open(configs::node_config config) {
   return out;
 }
 
-std::uint32_t stopped_node::epoch() const {
-  return handovers_.empty() ? config_.mesh.epoch : handovers_.back().next.epoch;
+roster stopped_node::members() const {
+  return handovers_.empty() ? config_.mesh.first_roster() : handovers_.back().next;
 }
 
-std::filesystem::path stopped_node::statement_file() const {
-  return config_.file.parent_path() / (config_.node + ".statement");
+bool stopped_node::has_key_for(const recovery_plan& plan) const {
+  const auto& next = plan.terms.next;
+  const auto* own = next.find(config_.self);
+  return !own || epoch() > next.epoch
+         || node::vote_keys(config_).has(next.epoch, own->vote_key);
+}
+
+const recovery_plan* stopped_node::awaited_plan() const {
+  if (config_.mesh.recoveries.empty()) return nullptr;
+  const auto& plan = config_.mesh.recoveries.back();
+  const auto& next = plan.terms.next;
+  return epoch() < next.epoch && next.find(config_.self) && has_key_for(plan) ? &plan : nullptr;
 }
 
 result<std::unique_ptr<storage::vote_log>> stopped_node::open_vote_log() const {
@@ -49,16 +59,16 @@ result<std::unique_ptr<storage::vote_log>> stopped_node::open_vote_log() const {
 
 /// True if the node had the vote key of its epoch, now or when it first prepared in this epoch.
 result<bool> stopped_node::give_up_vote_keys() const {
-  const auto members =
-      handovers_.empty() ? config_.mesh.first_roster() : handovers_.back().next;
-  const auto* own = members.find(config_.self);
+  const auto voters = members();
+  const auto* own = voters.find(config_.self);
   node::vote_keys keys(config_);
   TALLYMESH_TRY(const auto key,
                 keys.keep_only(own ? std::optional(own->vote_key) : std::nullopt, epoch()));
   const auto note = "The votes of epoch " + std::to_string(epoch()) + " are complete.\n";
+  // The note first: a node that starts with its key removes it.
+  if (key) TALLYMESH_CHECK(configs::replace_file(keys.intact_file(), note));
   TALLYMESH_CHECK(keys.destroy_all());
-  if (key) TALLYMESH_CHECK(configs::replace_file(intact_file_, note));
-  const auto noted = configs::read_bounded(intact_file_);
+  const auto noted = configs::read_bounded(keys.intact_file());
   return noted && *noted == note;
 }
 
@@ -87,7 +97,9 @@ result<void> stopped_node::add_ledger(statement& out) const {
 result<void> stopped_node::add_votes(statement& out, const storage::vote_log& votes) const {
   TALLYMESH_TRY(const auto records, votes.load());
   for (const auto& record : records) {
-    if (storage::view_of(record) <= head_.view) continue;
+    // The ledger may lack the certificate of its last block.
+    const bool is_certificate = std::holds_alternative<certificate>(record);
+    if (storage::view_of(record) < head_.view + (is_certificate ? 0 : 1)) continue;
     std::visit(overload{[](const vote&) {},
                         [&](const certificate& each) {
                           // Without votes: that of an earlier plan.
@@ -114,7 +126,7 @@ result<void> stopped_node::add_votes(statement& out, const storage::vote_log& vo
   return {};
 }
 
-result<statement> stopped_node::prepare(const std::string& address) {
+result<statement> stopped_node::prepare(const std::string& address, bool renews_key) {
   TALLYMESH_TRY(const auto votes, open_vote_log());
   statement out{.chain = config_.mesh.chain,
                 .author = {config_.self, config_.node, address, link_key_.public_part(), {}},
@@ -123,11 +135,15 @@ result<statement> stopped_node::prepare(const std::string& address) {
                 .height = head_.height,
                 .cut = head_.full_cut};
   TALLYMESH_TRY(out.is_intact, give_up_vote_keys());
-  if (!exists(prepared_key_file_))
+  if (renews_key || !exists(prepared_key_file_))
     TALLYMESH_CHECK(configs::replace_file(prepared_key_file_,
                                           to_hex(signing_key::generate().seed()) + "\n"));
   TALLYMESH_TRY(const auto key, signing_key::load(prepared_key_file_));
   out.author.vote_key = key.public_part();
+  struct stat key_file {};
+  if (::stat(prepared_key_file_.c_str(), &key_file) != 0)
+    return make_error(errc::storage, "cannot read the time of " + prepared_key_file_.string());
+  out.prepared_ms = key_file.st_mtim.tv_sec * 1000 + key_file.st_mtim.tv_nsec / 1'000'000;
   if (address.empty()) {
     TALLYMESH_TRY(out.author.address, address_in_tables());
   }
@@ -138,7 +154,7 @@ result<statement> stopped_node::prepare(const std::string& address) {
     return make_error(readable.error().code,
                       config_.node + " would write " + readable.error().context
                           + "; let it run until it has executed its blocks, and try again");
-  TALLYMESH_CHECK(configs::replace_file(statement_file(), as_text(file)));
+  TALLYMESH_CHECK(configs::replace_file(node::statement_file(config_), as_text(file)));
   return out;
 }
 
@@ -169,8 +185,9 @@ result<std::string> stopped_node::describe_loss(block_height first) const {
   std::vector<std::string> tables;
   for (const auto& [table, count] : changes)
     tables.push_back(table + " " + grouped(count));
-  return "heights " + grouped(first) + " to " + grouped(head_.height) + " with "
-         + grouped(operations) + " operations"
+  return (first == head_.height ? "height " : "heights " + grouped(first) + " to ")
+         + grouped(head_.height) + " with " + grouped(operations)
+         + (operations == 1 ? " operation" : " operations")
          + (tables.empty() ? "" : " (changed rows: " + joined(tables) + ")");
 }
 
@@ -189,11 +206,16 @@ result<void> stopped_node::check(const recovery::computed_plan& computed,
   if (must_rewind) { // S30.7
     TALLYMESH_TRY(const auto loss,
                   describe_loss(std::min(plan.block->content.height, head_.height)));
+    const std::string to_keep =
+        is_voter() ? "run `tally recover prepare` here"
+                   : "copy `ledger` and `batches` from its data directory to a stopped voter, "
+                     "run `tally recover prepare --again` there";
     return make_error(
         errc::conflict,
         config_.node + " has blocks that this plan would lose: " + loss
-            + ". To keep them, run `tally recover prepare` here, and let all "
-              "operators accept a plan with this statement. To give them up, move "
+            + ". They can be kept only while no voter has started with the plan: " + to_keep
+            + ", and let all operators accept a plan with that statement. To give "
+              "them up, move "
             + config_.data_directory.string() + " away and accept again");
   }
   if (plan.terms.next.find(config_.self) && !prepared_key_in(plan)

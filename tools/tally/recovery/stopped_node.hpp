@@ -16,10 +16,18 @@ public:
 
   const configs::node_config& config() const { return config_; }
 
-  /// S30.1: destroys the vote keys, then writes the statement. Can be repeated. `address`: a
-  /// new one, or empty. Errors: too_large; those of the stores.
-  result<statement> prepare(const std::string& address);
-  std::filesystem::path statement_file() const;
+  /// As far as its ledger knows.
+  bool is_voter() const { return members().find(config_.self) != nullptr; }
+  /// The accepted plan whose vote key the node has and could not use yet. Null if there is
+  /// none.
+  const recovery_plan* awaited_plan() const;
+  /// False if the node should vote in the epoch of this installed plan, and cannot.
+  bool has_key_for(const recovery_plan& plan) const;
+
+  /// S30.1: destroys the vote keys, then writes the statement. Can be repeated, with the same
+  /// new key unless `renews_key`. `address`: a new one, or empty. Errors: too_large; those of
+  /// the stores.
+  result<statement> prepare(const std::string& address, bool renews_key);
 
   /// Changes nothing. `history`: the handovers of the plan, with its own. Errors: conflict
   /// (S30.7, or this node has not prepared the statement in the plan).
@@ -33,7 +41,8 @@ public:
 
 private:
   stopped_node(configs::node_config config, signing_key link_key);
-  std::uint32_t epoch() const;
+  roster members() const;
+  std::uint32_t epoch() const { return members().epoch; }
   result<std::unique_ptr<storage::vote_log>> open_vote_log() const;
   result<bool> give_up_vote_keys() const;
   result<std::string> address_in_tables() const;
@@ -45,7 +54,7 @@ private:
 
   configs::node_config config_;
   signing_key link_key_;
-  std::filesystem::path prepared_key_file_, intact_file_;
+  std::filesystem::path prepared_key_file_;
   std::unique_ptr<storage::ledger> ledger_;
   std::unique_ptr<storage::batch_store> batches_;
   storage::ledger_head head_;

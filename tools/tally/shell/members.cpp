@@ -40,13 +40,18 @@ void shell_members::read_files(const std::filesystem::path& directory) {
 bool shell_members::ask_nodes(mesh_client& client, const std::string& wanted) {
   const auto answers = client.ask_all(everyone(), introspection::topic::hello);
   std::vector<const value_map*> listed;
-  std::pair<std::ptrdiff_t, std::int64_t> best;
+  std::tuple<bool, std::ptrdiff_t, std::int64_t> best;
   for (const auto& each : answers) {
     if (!each) continue;
     const auto agrees = [&](const auto& x) {
       return x && list_at(*x, "nodes") == list_at(*each, "nodes");
     };
-    const std::pair support{std::ranges::count_if(answers, agrees), number_at(*each, "height")};
+    // S30.4: the voters of a plan count only where it is accepted.
+    const bool has_same_plan =
+        text_at(*each, "recovery")
+        == (mesh.recoveries.empty() ? "" : mesh.recoveries.back().fingerprint());
+    const std::tuple support{has_same_plan, std::ranges::count_if(answers, agrees),
+                             number_at(*each, "height")};
     const auto all = maps_at(*each, "nodes");
     const auto is_valid = [](const value_map* x) {
       return is_name(text_at(*x, "name")) && public_key::from_hex(text_at(*x, "link_key"));
