@@ -192,6 +192,9 @@ result<xml_element> parse_xml(std::string_view document, std::string_view charse
                       "the XML has more than " + std::to_string(limits.bytes) + " bytes");
   std::string held;
   TALLYMESH_TRY(const auto converted, to_utf8(document, charset, held));
+  // After these bytes, expat would read UTF-16 itself, and it accepts unpaired surrogates.
+  if (converted.substr(0, 2).find_first_of(std::string_view("\0\xFE\xFF", 3)) != converted.npos)
+    return make_error(errc::malformed, "the XML is not in the encoding that it names");
   return tree_builder(limits).parse(converted);
 }
 
