@@ -120,8 +120,7 @@ std::string process::why_not_quiet(std::int64_t now_us, std::int64_t for_us) con
   if (lanes_->look().queued_operations > 0) return "has operations that wait for a batch";
   if (!tickets_.empty()) return "has not answered a client";
   // A budget is refilled by the time of blocks, which can be 30 s ahead.
-  if (std::ranges::any_of(lanes_->look().lanes, &mempool::lane_snapshot::throttled))
-    for_us += 45'000'000;
+  if (disk_.has_shares) for_us += 45'000'000;
   if (now_us - last_activity_us_ < for_us) return "still " + last_deed_;
   return {};
 }

@@ -69,6 +69,7 @@ BOOST_AUTO_TEST_CASE(backlogs_and_budgets_only_delay_operations) {
   check_seeds(4, 300, 1, strategy::all | strategy::shares);
   check_seeds(7, 40, 1, forgers | strategy::shares);
   check_seeds(4, 40, 1, with_epochs | strategy::shares);
+  check_seeds(4, 1, 1037, with_epochs | strategy::shares | strategy::flood); // a late refill
 }
 BOOST_AUTO_TEST_CASE(a_mesh_of_seven_has_no_violation) { check_seeds(7, 600); }
 BOOST_AUTO_TEST_CASE(a_mesh_of_five_has_no_violation) { check_seeds(5, 100); }
