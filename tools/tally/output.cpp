@@ -89,12 +89,6 @@ int terminal_filter::overflow(int byte) {
   return byte == EOF || xsputn(&text, 1) == 1 ? 0 : EOF;
 }
 
-std::ostream& unfiltered(std::ostream& stream) {
-  if (const auto* filter = dynamic_cast<terminal_filter*>(stream.rdbuf()))
-    stream.rdbuf(filter->target_);
-  return stream;
-}
-
 std::string harmless_json(std::string_view text) {
   std::string out;
   out.reserve(text.size());

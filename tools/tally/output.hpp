@@ -31,7 +31,6 @@ public:
   ~terminal_filter() override;
 
 private:
-  friend std::ostream& unfiltered(std::ostream& stream);
   std::streamsize xsputn(const char* data, std::streamsize size) override;
   int overflow(int byte) override;
   int sync() override { return target_->pubsync(); }
@@ -39,8 +38,6 @@ private:
   std::ostream& stream_;
   std::streambuf* const target_;
 };
-/// Removes the stream's filter, for output that must stay unchanged.
-std::ostream& unfiltered(std::ostream& stream);
 
 /// Width in terminal columns; a Chinese character takes two.
 std::size_t display_width(std::string_view text);

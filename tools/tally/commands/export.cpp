@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <fstream>
 #include <iostream>
+#include <unistd.h>
 
 namespace tallymesh::tally {
 
@@ -54,7 +55,7 @@ std::string csv_line(const value_map& row, const std::vector<std::string>& colum
     if (&name != columns.data()) out += ',';
     if (held != nullptr) out += csv_cell(held->to_text());
   }
-  return out + "\r";
+  return out;
 }
 
 /// Sets `options.height`, so that further tables are read at the same height.
@@ -89,13 +90,15 @@ exit_code export_table(export_options& options, const std::string& full_name) {
     file.open(path, std::ios::binary);
     if (!file) return report(make_error(errc::storage, "cannot write " + path));
   }
-  std::ostream& out = file.is_open() ? file : unfiltered(std::cout);
+  std::ostream& out = file.is_open() ? file : std::cout;
+  const bool is_csv_file = csv && (file.is_open() || ::isatty(STDOUT_FILENO) != 1);
+  const auto* line_end = is_csv_file ? "\r\n" : "\n";
   const auto unwritable = "cannot write " + (file.is_open() ? path : "to standard output");
   if (csv) {
-    out << "\xEF\xBB\xBF"; // spreadsheets then read Chinese text
+    if (is_csv_file) out << "\xEF\xBB\xBF"; // spreadsheets then read Chinese text
     for (const auto& each : columns)
       out << (&each == columns.data() ? "" : ",") << each;
-    out << "\r\n";
+    out << line_end;
   }
   std::uint64_t count = 0;
   const auto height = read_snapshot(
@@ -104,7 +107,7 @@ exit_code export_table(export_options& options, const std::string& full_name) {
       [&](const table_page& page) -> result<void> {
         for (const auto& each : page.rows) {
           TALLYMESH_TRY(const auto row, decode<value_map>(each.row));
-          out << (csv ? csv_line(row, columns) : json_line(row, columns)) << '\n';
+          out << (csv ? csv_line(row, columns) : json_line(row, columns)) << line_end;
           ++count;
         }
         if (!out.flush()) return make_error(errc::storage, unwritable);
