@@ -63,6 +63,6 @@ tallymesh_target(tallymesh_contracts)
 target_link_libraries(tallymesh_contracts PUBLIC tallymesh_messages PRIVATE lua::cxx)
 
 # What clients may read, and their operations and rows in JSON.
-add_library(tallymesh_json STATIC access/principal.cpp access/read_rights.cpp json/json_in.cpp)
+add_library(tallymesh_json STATIC access/key_ranges.cpp access/principal.cpp access/read_rights.cpp json/json_in.cpp)
 tallymesh_target(tallymesh_json)
 target_link_libraries(tallymesh_json PUBLIC tallymesh_contracts tallymesh_text PRIVATE Boost::json)

@@ -18,10 +18,13 @@ struct certified_table {
   std::string order; ///< the id of the operation that has ordered the certificate
   block_height order_height = 0;
   digest salt_digest; ///< identifies the secret in `content`
+  /// The first values of the keys of the certified rows, separated by commas. Empty: all rows.
+  std::string prefix = {};
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(table, height, block, time_ms, records, content, order, order_height, salt_digest);
+    a(table, height, block, time_ms, records, content, order, order_height, salt_digest,
+      prefix);
   }
   bool operator==(const certified_table&) const = default;
 };

@@ -1,5 +1,6 @@
 #include "messages/operation.hpp"
 
+#include "messages/base/limits.hpp"
 #include "messages/encoding_archive.hpp"
 
 namespace tallymesh {
@@ -10,6 +11,36 @@ std::optional<operation_id> operation_id::from_hex(std::string_view text) {
   if (!raw || raw->size() != id.raw.size()) return std::nullopt;
   std::copy(raw->begin(), raw->end(), id.raw.begin());
   return id;
+}
+
+value make_step(std::string contract, std::string action, value_map arguments) {
+  value_list step(3);
+  step[0] = std::move(contract);
+  step[1] = std::move(action);
+  step[2] = std::move(arguments);
+  return step;
+}
+
+std::vector<operation_step> transaction_steps(const value_map& arguments) {
+  const bool has_steps = arguments.size() == 1 && arguments[0].first == "steps";
+  const auto* list = has_steps ? arguments[0].second.as<value_list>() : nullptr;
+  if (list == nullptr || list->size() > limits::max_transaction_steps) return {};
+  std::vector<operation_step> steps;
+  for (const auto& each : *list) {
+    const auto* parts = each.as<value_list>();
+    if (parts == nullptr || parts->size() != 3) return {};
+    const auto *contract = (*parts)[0].as<std::string>(),
+               *action = (*parts)[1].as<std::string>();
+    const auto* given = (*parts)[2].as<value_map>();
+    if (contract == nullptr || action == nullptr || given == nullptr) return {};
+    steps.push_back({*contract, *action, *given});
+  }
+  return steps;
+}
+
+std::vector<operation_step> steps_of(const operation& operation) {
+  if (is_transaction(operation)) return transaction_steps(operation.arguments);
+  return {{operation.contract, operation.action, operation.arguments}};
 }
 
 static erased_arguments size_and_digest(bytes_view encoded_arguments) {

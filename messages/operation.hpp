@@ -52,7 +52,8 @@ struct operation {
   std::string contract;
   std::string
       action; ///< an action of the contract, or "store", "delete", "erase", "distribute"
-  /// store: {"table": text, "row": map}; delete: {"table": text, "key": list of values}
+  /// store: {"table": text, "row": map}; delete: {"table": text, "key": list of values};
+  /// both can have "expect": a map, "absent" or "present"
   value_map arguments;
   std::string author;              ///< an account, without its node
   std::int64_t valid_until_ms = 0; ///< last valid block time, milliseconds since 1970
@@ -72,6 +73,26 @@ struct operation {
       erasable<value_map, erased_arguments>{arguments, erased});
   }
 };
+
+/// A transaction is an operation with this action and without a contract. Its only argument,
+/// "steps", is a list in which each step is a list of contract, action and arguments.
+inline constexpr std::string_view transaction_action = "transaction";
+
+inline bool is_transaction(const operation& operation) {
+  return operation.contract.empty() && operation.action == transaction_action;
+}
+
+/// Refers to the operation that it is part of.
+struct operation_step {
+  std::string_view contract, action;
+  const value_map& arguments;
+};
+
+value make_step(std::string contract, std::string action, value_map arguments);
+/// The steps in the arguments of a transaction. None if they are malformed or too many.
+std::vector<operation_step> transaction_steps(const value_map& arguments);
+/// The same for any operation: one that is no transaction is its own only step.
+std::vector<operation_step> steps_of(const operation& operation);
 
 /// The node at which an operation in this lane was submitted.
 inline node_index origin_of(const operation& operation, node_index lane) {

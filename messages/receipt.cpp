@@ -44,6 +44,7 @@ static constexpr outcome_text outcome_texts[] = {
     {"wrong_state", "the current state does not allow this"},
     {"frozen", "the contract is frozen; its tables can still be read"},
     {"valid_too_long", "valid_until is more than a day after the time of the block"},
+    {"conflict", "the row is not as expected; someone may have changed it"},
 };
 static_assert(std::size(outcome_texts) == static_cast<std::size_t>(last_outcome) + 1);
 
@@ -53,6 +54,11 @@ static outcome_text text_of(outcome x) {
 }
 std::string_view to_string(outcome x) { return text_of(x).name; }
 std::string_view describe(outcome x) { return text_of(x).description; }
+
+std::string detail_with_step(const receipt& x) {
+  if (x.step == 0) return x.detail;
+  return "step " + std::to_string(x.step) + (x.detail.empty() ? "" : ": " + x.detail);
+}
 
 void prefetch_after(std::span<const receipt> all, std::size_t index) {
   if (index + 4 < all.size()) prefetch(all.subspan(index + 4, 1));
@@ -113,7 +119,7 @@ std::uint32_t erased_parts(const execution& x) {
 /// Writes what the execution digest covers: the receipt with a digest in place of the events.
 static void write_covered(encoding_writer& out, const receipt& x) {
   out(x.id, x.height, x.position, x.lane, x.seq, x.author, x.request,
-      static_cast<std::uint8_t>(x.result), x.detail, x.changes, x.gas, x.effects);
+      static_cast<std::uint8_t>(x.result), x.detail, x.step, x.changes, x.gas, x.effects);
   const bool had_events = x.events_erased || !x.events.empty();
   out(had_events);
   if (had_events) out(x.events_erased ? *x.events_erased : events_digest(x.events));

@@ -43,8 +43,9 @@ enum class outcome : std::uint8_t {
   wrong_state,    ///< the subject in `detail` is in a state that does not allow this
   frozen,         ///< the contract in `detail` is frozen
   valid_too_long, ///< valid_until_ms is too far after the block's time
+  conflict, ///< `expect` does not hold for the field, or the row of the table, in `detail`
 };
-constexpr outcome last_outcome = outcome::valid_too_long;
+constexpr outcome last_outcome = outcome::conflict;
 constexpr bool known(outcome x) { return x <= last_outcome; }
 /// The name as in the enum, for JSON and tables.
 std::string_view to_string(outcome x);
@@ -89,14 +90,18 @@ struct receipt {
   effect_counts effects;
   std::vector<event> events;
   std::optional<digest> events_erased; ///< digest of the events, if they were erased
+  std::uint16_t step = 0; ///< of a transaction: the one that was refused, from 1; 0: none
 
   bool ok() const { return result == outcome::done || result == outcome::no_change; }
   template <class Archive>
   void serialize(Archive& a) {
-    a(id, height, position, lane, seq, author, request, closed(result), detail, changes, gas,
-      effects, erasable<std::vector<event>, digest>{events, events_erased});
+    a(id, height, position, lane, seq, author, request, closed(result), detail, step, changes,
+      gas, effects, erasable<std::vector<event>, digest>{events, events_erased});
   }
 };
+
+/// For people: "step 2: amount", or only the detail.
+std::string detail_with_step(const receipt& x);
 
 /// Identifies a change on the chain: `index` counts a block's changes from 0. Height 0: none.
 struct change_place {

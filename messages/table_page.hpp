@@ -7,6 +7,10 @@
 
 namespace tallymesh {
 
+/// When and by whom a row was last changed, if a client asks for it. No field can have such a
+/// name.
+inline constexpr char changed_at_field[] = "#changed_at", changed_by_field[] = "#changed_by";
+
 struct keyed_row {
   bytes key; ///< ordered encoding of the key's values
   bytes row; ///< encoded value_map, without the fields that the reader may not see

@@ -5,6 +5,6 @@
 
 namespace tallymesh::storage {
 
-constexpr std::uint32_t store_format = 13;
+constexpr std::uint32_t store_format = 14;
 
 } // namespace tallymesh::storage

@@ -288,9 +288,10 @@ public:
   result<ledger_sums> table_digest(std::string_view table) const;
   result<ledger_sums> digests() const;
   /// Adds the next rows, of about `max_bytes`, to the digest of a table as it was after the
-  /// block at `height`. Start with an empty `sum`, and call it until `sum.done`.
+  /// block at `height`. Start with an empty `sum`, and call it until `sum.done`. Only rows
+  /// `within` an ascending range.
   result<void> add_rows_at(std::string_view table, block_height height, table_sum_at& sum,
-                           std::size_t max_bytes) const;
+                           std::size_t max_bytes, const walk_range& within = {}) const;
 
 private:
   ledger(std::unique_ptr<environment> env, const signing_domain& domain);

@@ -664,13 +664,13 @@ result<ledger_sums> ledger::table_digest(std::string_view table) const {
 }
 
 result<void> ledger::add_rows_at(std::string_view table, block_height height, table_sum_at& sum,
-                                 std::size_t max_bytes) const {
+                                 std::size_t max_bytes, const walk_range& within) const {
   return env_->read([&](const read_transaction& t) {
     if (sum.last.empty()) sum.content = hash(digest_kind::table, as_bytes(table));
     std::size_t held = 0, steps = 0;
     const auto after = sum.last;
     sum.done = true;
-    walk_rows_of(t, table, {.from = after, .to = {}},
+    walk_rows_of(t, table, {.from = after.empty() ? within.from : after, .to = within.to},
                  [&](bytes_view key, const stored_row& now) {
                    if (!after.empty() && std::ranges::equal(key, after)) return true;
                    if (held + steps * bytes_of_step > max_bytes) return sum.done = false;

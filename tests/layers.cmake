@@ -20,7 +20,7 @@ set(layers
   actors/node
   tools/cli tools/tallyd
   tools/client
-  tools/tally tools/tally/reconcile tools/tally/shell tools/tally/commands
+  tools/tally tools/tally/reconcile tools/tally/storing tools/tally/shell tools/tally/commands
   tools/simulator tools/faults
   tools/tally_lab
 )

@@ -13,6 +13,7 @@ add_library(tallymesh_api STATIC
   queries/cursor.cpp
   queries/deliveries.cpp
   queries/discrepancies.cpp
+  queries/row_scan.cpp
   queries/rows.cpp
   queries/search.cpp
   queries/selection.cpp

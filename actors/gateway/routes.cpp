@@ -50,7 +50,7 @@ constexpr access_rule reading(access_rule rule) {
 
 /// The past of a row is found through its history.
 workload by_height(const call& handled) {
-  return handled.find("at") ? workload::page : workload::quick;
+  return handled.find("at") || handled.find("last_change") ? workload::page : workload::quick;
 }
 
 } // namespace
@@ -93,9 +93,11 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
 
       {"GET", "/v1/tables", {}, readers, quick, get_tables,
        "listTables", "Tables that the account may read or change"},
-      {"GET", "/v1/tables/{table}/rows", {"limit", "after", "at", "*"}, readers, page, get_rows,
+      {"GET", "/v1/tables/{table}/rows", {"limit", "after", "at", "last_change", "*"}, readers,
+       page, get_rows,
        "listRows", "Rows in the order of their keys"},
-      {"GET", "/v1/tables/{table}/rows/{key}", {"at"}, readers, by_height, get_one_row,
+      {"GET", "/v1/tables/{table}/rows/{key}", {"at", "last_change"}, readers, by_height,
+       get_one_row,
        "getRow", "One row"},
       {"GET", "/v1/tables/{table}/rows/{key}/history", {"limit", "before", "calls"}, readers, page,
        get_history,
@@ -107,7 +109,8 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
        "getTableAccess", "Rights of an account on a table"},
       {"GET", "/v1/tables/{table}/rows/{key}/access", {"account"}, readers, page, get_access,
        "getRowAccess", "Rights of an account on a row"},
-      {"GET", "/v1/tables/{table}/snapshot", {"at", "after"}, readers, scan, get_snapshot,
+      {"GET", "/v1/tables/{table}/snapshot", {"at", "after", "last_change"}, readers, scan,
+       get_snapshot,
        "readSnapshot", "All rows as they were after one block"},
       {"POST", "/v1/tables/{table}/comparison", {}, reading(programs), scan, compare_table,
        "compareTable", "How a table differs from the data of the client"},

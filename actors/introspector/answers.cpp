@@ -383,7 +383,7 @@ void add_receipt(operation_report& out, const receipt& x, std::int64_t head_heig
   out.lane = x.lane;
   out.batch = x.seq;
   out.outcome = to_string(x.result);
-  out.detail = x.detail;
+  out.detail = detail_with_step(x);
 }
 
 /// Searches the batches that are not final yet. Limited; `out` says if there were more.

@@ -116,7 +116,9 @@ private:
     bytes salt;
     credentials signer;
     storage::table_sum_at sum;
-    all_table_sums all = {}; ///< if all tables are ordered
+    std::string prefix;
+    contracts::key_range keys; ///< that begin with `prefix`
+    all_table_sums all = {};   ///< if all tables are ordered
   };
 
   static bool is_among(const std::vector<order>& all, const std::string& id) {
@@ -157,6 +159,7 @@ private:
       if (found == 0) from_ms = contracts::number_in(row, "ordered_ms");
       TALLYMESH_TRY(const auto signature, ledger.row(signatures->full_name, *own));
       if (signature.row) continue;
+      const auto* key_prefix = find(row, "key_prefix");
       into.push_back({id,
                       node,
                       contracts::text_in(row, "subject"),
@@ -164,7 +167,9 @@ private:
                       held.created.height,
                       *find(row, "salt")->as<bytes>(),
                       signer_for(context, row),
-                      {}});
+                      {},
+                      contracts::text_in(row, "prefix"),
+                      contracts::keys_with(key_prefix ? *key_prefix->as<bytes>() : bytes())});
       if (++found == max_unsigned_orders) break;
     }
     return {};
@@ -177,7 +182,8 @@ private:
                     next_order.all.advance(*context.ledger, next_order.height));
     } else {
       TALLYMESH_CHECK(context.ledger->add_rows_at(next_order.table, next_order.height,
-                                                  next_order.sum, part_bytes));
+                                                  next_order.sum, part_bytes,
+                                                  {next_order.keys.from, next_order.keys.to}));
     }
     if (!next_order.sum.done) return {};
     TALLYMESH_TRY(const auto block, context.ledger->block(next_order.height));
@@ -201,7 +207,8 @@ private:
         salted_content(secret, next_order.id, next_order.salt, next_order.sum.content),
         next_order.id,
         next_order.order_height,
-        salt_digest};
+        salt_digest,
+        next_order.prefix};
     owed statement{
         .contract = "reconciliation",
         .action = "attest",

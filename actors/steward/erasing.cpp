@@ -53,7 +53,7 @@ struct moment {
 };
 
 /// The operations whose arguments must be erased: those that changed one of the rows, and those
-/// that tried to store one of them or to attach values to it.
+/// with a step that tried to store one of them, to expect values of it or to attach values.
 class operations_to_erase {
 public:
   operations_to_erase(contracts::contract_set_ptr rules, const storage::ledger& ledger,
@@ -105,30 +105,39 @@ private:
     return moment;
   }
 
-  /// The table and key of the row whose values the operation carries.
-  std::optional<std::pair<std::string, bytes>> row_of(const operation& operation) const {
-    const bool attaches =
-        operation.contract == "reconciliation" && operation.action == "attach";
-    if (!attaches && operation.action != "store") return std::nullopt;
-    const auto* name = find(operation.arguments, attaches ? "subject" : "table");
-    const auto* row = find(operation.arguments, attaches ? "row_key" : "row");
-    if (name == nullptr || row == nullptr || name->as<std::string>() == nullptr)
-      return std::nullopt;
-    if (attaches && row->as<bytes>() != nullptr)
-      return std::pair(*name->as<std::string>(), *row->as<bytes>());
-    const auto* table = rules_->find_table(operation.contract + "." + *name->as<std::string>());
-    if (table == nullptr || row->as<value_map>() == nullptr) return std::nullopt;
-    auto key = contracts::key_of(*table, *row->as<value_map>());
+  /// The table and key of the row whose values the step carries.
+  std::optional<std::pair<std::string, bytes>> row_of(const operation_step& step) const {
+    const auto text_named = [&](std::string_view name) {
+      const auto* found = find(step.arguments, name);
+      return found == nullptr ? std::string() : found->to_text();
+    };
+    if (step.contract == "reconciliation" && step.action == "attach") {
+      const auto* key = find(step.arguments, "row_key");
+      if (key == nullptr || key->as<bytes>() == nullptr) return std::nullopt;
+      return std::pair(text_named("subject"), *key->as<bytes>());
+    }
+    const bool expects = step.action == "delete" && find(step.arguments, "expect") != nullptr;
+    if (!expects && step.action != "store") return std::nullopt;
+    const auto* table =
+        rules_->find_table(std::string(step.contract) + "." + text_named("table"));
+    const auto* given = find(step.arguments, expects ? "key" : "row");
+    if (table == nullptr || given == nullptr) return std::nullopt;
+    const auto* row = given->as<value_map>();
+    const auto* values = given->as<value_list>();
+    if (row == nullptr && values == nullptr) return std::nullopt;
+    auto key = row ? contracts::key_of(*table, *row) : contracts::key_of(*table, *values);
     if (!key) return std::nullopt;
     return std::pair(table->full_name, std::move(*key));
   }
 
   bool names_such_a_row(const batch& batch, const operation& operation) const {
-    const auto row = row_of(operation);
-    const auto at = row ? orders_.find(*row) : orders_.end();
-    return at != orders_.end()
-           && moments_.at(at->second.height).is_before(at->second, batch, operation)
-           && !runs_after(at->second, batch, operation);
+    return std::ranges::any_of(steps_of(operation), [&](const operation_step& step) {
+      const auto row = row_of(step);
+      const auto at = row ? orders_.find(*row) : orders_.end();
+      return at != orders_.end()
+             && moments_.at(at->second.height).is_before(at->second, batch, operation)
+             && !runs_after(at->second, batch, operation);
+    });
   }
 
   /// A deferred operation (S33) counts where it is executed. It still needs its arguments.

@@ -287,9 +287,11 @@ public:
 private:
   void compare(const execution& before, const receipt& was, const execution& after,
                const receipt& would, const operation& operation) {
-    if (operation.contract != contract_) return;
+    if (std::ranges::count(steps_of(operation), contract_, &operation_step::contract) == 0)
+      return;
     ++into_.replayed;
-    const bool same_outcome = was.result == would.result && was.detail == would.detail;
+    const bool same_outcome =
+        was.result == would.result && was.detail == would.detail && was.step == would.step;
     if (same_outcome && same_rows(before, after, was.position)) return;
     if (++into_.differing > described_) return;
     // Without the new detail: the proposed contract has chosen it, and could reveal arguments

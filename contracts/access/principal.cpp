@@ -17,6 +17,7 @@ principal principal_named(const mesh_facts& mesh, const std::string& here,
   named.tier = mesh.nodes[*home].at;
   named.key = known->key;
   named.is_admin = known->is_admin;
+  named.roles = known->roles;
   if (!known->is_active)
     named.barred = full_name + " is disabled";
   else if (named.node != here && !mesh.nodes[*home].is_present())

@@ -17,9 +17,10 @@ struct principal {
   bool is_admin = false;   ///< of its own node
   std::string barred = {}; ///< why it may not use this node; empty if it may
   std::array<std::uint8_t, 32> token_hash = {}; ///< of the token that it has shown
+  role_set roles = {};
 
   std::string full_name() const { return name + "@" + node; }
-  contracts::actor actor() const { return {name, node, tier}; }
+  contracts::actor actor() const { return {name, node, tier, {}, &roles, is_admin}; }
   account_id id() const { return {name, home}; }
   bool administers(std::string_view node_name) const { return is_admin && node == node_name; }
 };

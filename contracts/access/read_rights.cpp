@@ -1,5 +1,6 @@
 #include "contracts/access/read_rights.hpp"
 
+#include "contracts/access/key_ranges.hpp"
 #include "contracts/builtin/distribution.hpp"
 #include "contracts/builtin/reconciliation.hpp"
 #include "contracts/execution/builtin_rows.hpp"
@@ -12,32 +13,58 @@
 namespace tallymesh::contracts {
 
 bool read_rights::may_read_some(const table& declared) const {
-  return may_read_all(declared) || author_may_read(declared);
+  return covered_in_part(declared.readers, reader.actor()) || depends_on_author(declared);
 }
 
-bool read_rights::may_read_all(const table& declared) const {
-  return may_read(declared, reader.actor());
+bool read_rights::may_read_all(const table& declared, const value_map& row) const {
+  return may_read(declared, reader.actor(), row);
 }
 
-bool read_rights::may_read_everything(const table& declared) const {
-  return reconciliation::sees_everything(declared, reader.actor());
+bool read_rights::depends_on_author(const table& declared) const {
+  return covers_author(declared.readers, reader.actor()) && !may_read_all(declared);
+}
+
+bool read_rights::may_read_as_node(const table& declared) const {
+  const auto account = reader.actor();
+  const auto has_most = [&](const std::vector<grantee>& list) {
+    return covered(list, account) || std::ranges::all_of(list, [&](grantee each) {
+             if (each.type == grantee::kind::author) return false;
+             if (each.type == grantee::kind::account)
+               return !each.name.ends_with("@" + reader.node);
+             each.role.clear();
+             return !covers(each, account)
+                    && std::ranges::all_of(
+                        own_rows_of(declared, {each}, account),
+                        [&](const auto& row) { return covered(list, account, row); });
+           });
+  };
+  return sees_everything(declared, account)
+         || (declared.owner_fields > 0 && covered_in_part(declared.readers, account)
+             && has_most(declared.readers)
+             && std::ranges::all_of(declared.hidden,
+                                    [&](const auto& each) { return has_most(each.second); }));
 }
 
 bool read_rights::may_see_declaration(const table& declared) const {
-  return may_read_some(declared) || may_store(declared, reader.actor())
-         || may_delete(declared, reader.actor());
+  return may_read_some(declared) || covered_in_part(declared.storers, reader.actor())
+         || covered_in_part(declared.deleters, reader.actor());
 }
 
-bool read_rights::may_select_by(const table& declared, field_number field) const {
-  return !is_hidden(declared, field, reader.actor(), false);
+bool read_rights::may_select_by(const table& declared, field_number field,
+                                const value_map& row) const {
+  return !is_hidden(declared, field, reader.actor(), false, row);
 }
 
-bool read_rights::may_use_index(const table& declared, const field_numbers& index) const {
-  return hidden_field_of(declared, index, reader.actor()) == nullptr;
+bool read_rights::may_use_index(const table& declared, const field_numbers& index,
+                                const value_map& row) const {
+  return hidden_field_of(declared, index, reader.actor(), row) == nullptr;
 }
 
 bool read_rights::may_follow(const table& declared, field_number field) const {
-  return !is_hidden(declared, field, reader.actor(), true);
+  return std::ranges::all_of(declared.hidden, [&](const auto& each) {
+    return each.first != field || covered_in_part(each.second, reader.actor())
+           || covers_author(each.second, reader.actor());
+  });
 }
 
 bool read_rights::may_take(const value_map& delivery) const {
@@ -52,32 +79,45 @@ bool read_rights::may_know_action(const operation& executed, const receipt& resu
   if (entry->native != nullptr) return true;
   // An earlier version may have had other hidden fields.
   return result.height > origins.activation_of(executed.contract).value_or(UINT64_MAX)
-         && std::ranges::all_of(entry->declared.tables,
-                                [&](const table& each) { return may_read_everything(each); });
+         && std::ranges::all_of(entry->declared.tables, [&](const table& each) {
+              return sees_everything(each, reader.actor());
+            });
 }
 
 bool read_rights::may_try(const table& declared, const value_map& row, bool row_exists) const {
   const auto is_given = [&](field_number field) {
     return find(row, declared.fields[field].name) != nullptr;
   };
-  const auto is_unknown = [&](field_number field) { return !may_select_by(declared, field); };
   const auto keeps_unknown_value = [&](field_number field) {
-    return row_exists && is_unknown(field) && !is_given(field);
+    return row_exists && !may_select_by(declared, field, row) && !is_given(field);
+  };
+  // The given values of `fields`, under the names that they have in the table `other`.
+  const auto values_in = [&](const field_numbers& fields, const table& other,
+                             const field_numbers& other_fields) {
+    value_map values;
+    for (std::size_t i = 0; i < fields.size(); ++i)
+      if (const auto* given = find(row, declared.fields[fields[i]].name))
+        put(values, other.fields[other_fields[i]].name, *given);
+    return values;
   };
   using std::ranges::any_of;
-  if (!may_read_all(declared)) return false;
+  if (!may_read_all(declared, row)) return false;
   if (declared.has_check && any_of(declared.hidden, [&](const auto& each) {
         return keeps_unknown_value(each.first);
       }))
     return false;
-  for (const auto index : declared.unique)
-    if (any_of(declared.indexes[index], is_given)
-        && any_of(declared.indexes[index], is_unknown))
+  for (const auto number : declared.unique) {
+    const auto& index = declared.indexes[number];
+    const auto shared = values_in(index, declared, index);
+    if (!shared.empty()
+        && !(may_read_all(declared, shared) && may_use_index(declared, index, shared)))
       return false;
+  }
   return std::ranges::none_of(declared.references, [&](const reference& each) {
+    const auto& other = *rules.find_table(each.table);
     return any_of(each.fields, is_given)
            && (any_of(each.fields, keeps_unknown_value)
-               || !may_read_all(*rules.find_table(each.table)));
+               || !may_read_all(other, values_in(each.fields, other, other.key)));
   });
 }
 
@@ -89,10 +129,11 @@ bool read_rights::is_author(change_place change, const actor& account) const {
 
 visible_rows::visible_rows(const read_rights& rights, const contracts::table& declared)
     : rights_(rights), table_(declared), reader_(rights.reader.actor()),
-      has_all_(rights.may_read_all(declared)), author_matters_(!has_all_) {
+      has_all_(rights.may_read_all(declared)), has_own_(rights.depends_on_author(declared)),
+      author_matters_(has_own_), for_all_keys_{
+                                     {}, {}, has_all_, sees_everything(declared, reader_)} {
   for (const auto& [field, readers] : declared.hidden)
-    if (!rights.may_select_by(declared, field) && rights.may_follow(declared, field))
-      author_matters_ = true;
+    if (!covered(readers, reader_) && covers_author(readers, reader_)) author_matters_ = true;
 }
 
 visible_rows::visible_rows(const read_rights& rights, const contracts::table& declared,
@@ -104,6 +145,27 @@ visible_rows::visible_rows(const read_rights& rights, const contracts::table& de
   has_present_fields_ = activation && height >= *activation;
 }
 
+const visible_rows::key_rights& visible_rows::rights_on(bytes_view key) {
+  if (table_.owner_fields == 0 || for_all_keys_.has_all_fields) return for_all_keys_;
+  if (last_key_ && as_text(key).starts_with(as_text(last_key_->prefix))) return *last_key_;
+  const auto values = decode_key(table_, table_.key, key);
+  if (!values) return for_all_keys_;
+  const auto first = std::span(*values).first(table_.owner_fields);
+  const auto owners = owners_in(table_, first);
+  return last_key_.emplace(key_rights{encode_key(table_, table_.key, first), owners,
+                                      may_read(table_, reader_, owners),
+                                      sees_everything(table_, reader_, owners)});
+}
+
+const visible_rows::key_rights& visible_rows::rights_on(bytes_view key, const value_map& row) {
+  const auto& by_key = rights_on(key);
+  const bool agrees = std::ranges::all_of(by_key.owners, [&](const auto& owner) {
+    const auto* held = find(row, owner.first);
+    return held != nullptr && *held == owner.second;
+  });
+  return agrees || row.empty() ? by_key : for_all_keys_;
+}
+
 bool visible_rows::is_own(change_place created) {
   if (last_own_.first != created) last_own_ = {created, rights_.is_author(created, reader_)};
   return last_own_.second;
@@ -113,6 +175,13 @@ bool visible_rows::concerns_reader(const value_map& row) const {
   const auto& name = table_.full_name;
   if (name == reconciliation::discrepancies_table)
     return text_in(row, "from") == reader_.node || text_in(row, "to") == reader_.node;
+  if (name == reconciliation::signatures_table) {
+    const auto& orders = *rights_.rules.find_table(reconciliation::certificates_table);
+    const auto key = key_of(orders, {text_in(row, "id")});
+    const auto created =
+        key ? rights_.origins.creation_of(orders, *key, UINT64_MAX) : std::nullopt;
+    return created && rights_.is_author(*created, reader_);
+  }
   const bool is_delivery = name == distribution::deliveries_table;
   const bool is_entry = name == "settlement.entries";
   if (!is_delivery && !is_entry && name != "erasure.erasures") return false;
@@ -135,30 +204,37 @@ bool visible_rows::concerns_reader(const value_map& row) const {
   }
   if (subject == nullptr) return false;
   if (rights_.may_read_all(*subject)) return true;
-  if (key == nullptr || !author_may_read(*subject)) return false;
+  if (key == nullptr) return false;
+  if (rights_.may_read_all(*subject, owners_in(*subject, *key->as<bytes>()))) return true;
+  if (!rights_.depends_on_author(*subject)) return false;
   // After an erasure, another account can create a row with the same key.
   const block_height height = is_delivery || is_entry ? UINT64_MAX : number_in(row, "height");
   const auto created = rights_.origins.creation_of(*subject, *key->as<bytes>(), height);
   return created && rights_.is_author(*created, reader_);
 }
 
-bool visible_rows::has(change_place created) {
-  return has_all_ || (author_may_read(table_) && is_own(created));
+bool visible_rows::has(row_identity row) {
+  return has_key(row.key) || (has_own_ && is_own(row.created));
 }
 
 bool visible_rows::has(const change& changed) {
-  return has(changed.created) || fields_if_any(changed.created, changed.after)
-         || fields_if_any(changed.created, changed.before);
+  const row_identity row{changed.key, changed.created};
+  const bool needs_values =
+      !has_all_ && table_.owner_fields > 0 && (changed.after || changed.before);
+  return (!needs_values && has(row)) || fields_if_any(row, changed.after)
+         || fields_if_any(row, changed.before);
 }
 
-std::optional<value_map> visible_rows::fields(change_place created, bytes_view row) {
-  auto visible = stored_row(row);
-  const bool is_owner = author_matters_ && (concerns_reader(visible) || is_own(created));
-  if (!has_all_ && !(is_owner && author_may_read(table_))) return std::nullopt;
+std::optional<value_map> visible_rows::fields(row_identity row, bytes_view content) {
+  if (!may_have(row.key)) return std::nullopt;
+  auto visible = stored_row(content);
+  const bool is_owner = author_matters_ && (concerns_reader(visible) || is_own(row.created));
+  const auto& granted = rights_on(row.key, visible);
+  if (!granted.may_read && !is_owner) return std::nullopt;
   if (!has_present_fields_) // a removed field may have been hidden
     std::erase_if(visible,
                   [&](const auto& each) { return table_.find_field(each.first) == nullptr; });
-  hide_fields(table_, visible, reader_, is_owner);
+  hide_fields(table_, visible, reader_, is_owner, granted.owners);
   if (table_.full_name == reconciliation::discrepancies_table) {
     // Keys can be confidential, too.
     const auto* subject = rights_.rules.find_table(text_in(visible, "subject"));
@@ -168,27 +244,28 @@ std::optional<value_map> visible_rows::fields(change_place created, bytes_view r
   return visible;
 }
 
-std::optional<value_map> visible_rows::fields_if_any(change_place created,
-                                                     const std::optional<shared_bytes>& row) {
-  return row ? fields(created, *row) : std::nullopt;
+std::optional<value_map>
+visible_rows::fields_if_any(row_identity row, const std::optional<shared_bytes>& content) {
+  return content ? fields(row, *content) : std::nullopt;
 }
 
-std::optional<shared_bytes> visible_rows::encoded(change_place created,
-                                                  const shared_bytes& row) {
-  if (has_all_ && table_.hidden.empty() && has_present_fields_) return row;
-  auto visible = fields(created, row);
+std::optional<shared_bytes> visible_rows::encoded(row_identity row,
+                                                  const shared_bytes& content) {
+  if (has_present_fields_ && rights_on(row.key).has_all_fields) return content;
+  auto visible = fields(row, content);
   if (!visible) return std::nullopt;
-  for (const auto& name : hidden_fields(created, row))
+  for (const auto& name : hidden_fields(row, content))
     put(*visible, name, value());
   return shared_bytes(encode(*visible));
 }
 
-std::vector<std::string> visible_rows::hidden_fields(change_place created, bytes_view row) {
+std::vector<std::string> visible_rows::hidden_fields(row_identity row, bytes_view content) {
   const bool is_owner =
-      author_matters_ && (is_own(created) || concerns_reader(stored_row(row)));
+      author_matters_ && (is_own(row.created) || concerns_reader(stored_row(content)));
   std::vector<std::string> names;
   for (const auto& [field, readers] : table_.hidden)
-    if (is_hidden(table_, field, reader_, is_owner)) names.push_back(table_.fields[field].name);
+    if (is_hidden(table_, field, reader_, is_owner, rights_on(row.key).owners))
+      names.push_back(table_.fields[field].name);
   return names;
 }
 

@@ -30,16 +30,22 @@ struct read_rights {
 
   /// False if the reader cannot see any row of the table.
   bool may_read_some(const table& declared) const;
-  /// True even if some fields are hidden. Ranges need it: skipped rows decide whether a page
-  /// has a successor, so bounds could be used to search for their values.
-  bool may_read_all(const table& declared) const;
-  /// All rows with all fields. Needed for summaries, such as the causes of differences.
-  bool may_read_everything(const table& declared) const;
+  /// True even if some fields are hidden. `row`, here and below: the rows in question have
+  /// these values.
+  bool may_read_all(const table& declared, const value_map& row = {}) const;
+  /// Whether the reader sees some rows only as their author. Those can have any key, so a scan
+  /// must read and skip the others.
+  bool depends_on_author(const table& declared) const;
+  /// All rows and fields that any account of the reader's node may read. Needed for summaries
+  /// of the node, such as the causes of differences.
+  bool may_read_as_node(const table& declared) const;
   /// Accounts that may only write also need to know the fields.
   bool may_see_declaration(const table& declared) const;
 
-  bool may_select_by(const table& declared, field_number field) const;
-  bool may_use_index(const table& declared, const field_numbers& index) const;
+  bool may_select_by(const table& declared, field_number field,
+                     const value_map& row = {}) const;
+  bool may_use_index(const table& declared, const field_numbers& index,
+                     const value_map& row = {}) const;
   /// True if the reader sees the field at least in its own rows.
   bool may_follow(const table& declared, field_number field) const;
 
@@ -54,8 +60,13 @@ struct read_rights {
   bool is_author(change_place change, const actor& account) const;
 };
 
-/// The rows and fields of one table that the reader may see. A row is identified by the change
-/// that created it, because an earlier row may have had the same key.
+/// An earlier row may have had the same key, and another author.
+struct row_identity {
+  bytes_view key;
+  change_place created;
+};
+
+/// The rows and fields of one table that the reader may see.
 class visible_rows {
 public:
   visible_rows(const read_rights& rights, const contracts::table& declared);
@@ -66,23 +77,38 @@ public:
   const contracts::table& table() const { return table_; }
   /// True if the reader may see all rows, though perhaps not all fields.
   bool has_all() const { return has_all_; }
-  /// True if the reader may see all rows, or has created this one and may see its own.
-  bool has(change_place created);
+  /// Whether the key gives the right to read, whoever has created the row.
+  bool has_key(bytes_view key) { return rights_on(key).may_read; }
+  /// False if no row with this key can be visible. Ask this before the row is read, so that the
+  /// time of the answer does not reveal it.
+  bool may_have(bytes_view key) { return has_key(key) || has_own_; }
+  /// True if the key gives the right, or the reader has created the row and may see its own.
+  bool has(row_identity row);
   /// Also true for a row that concerns the reader.
   bool has(const change& changed);
 
   /// The visible fields; none if the row is not visible.
-  std::optional<value_map> fields(change_place created, bytes_view row);
+  std::optional<value_map> fields(row_identity row, bytes_view content);
   /// The same for a row that may not exist.
-  std::optional<value_map> fields_if_any(change_place created,
-                                         const std::optional<shared_bytes>& row);
-  /// Like `fields`, in the encoding of rows, and with null for each hidden field. `row` itself
-  /// if the reader may see all of it.
-  std::optional<shared_bytes> encoded(change_place created, const shared_bytes& row);
+  std::optional<value_map> fields_if_any(row_identity row,
+                                         const std::optional<shared_bytes>& content);
+  /// Like `fields`, in the encoding of rows, and with null for each hidden field. `content`
+  /// itself if the reader may see all of it.
+  std::optional<shared_bytes> encoded(row_identity row, const shared_bytes& content);
   /// The fields that the reader may not see in this row, whether it has them or not.
-  std::vector<std::string> hidden_fields(change_place created, bytes_view row);
+  std::vector<std::string> hidden_fields(row_identity row, bytes_view content);
 
 private:
+  /// What the reader may do with all keys that begin with `prefix`.
+  struct key_rights {
+    bytes prefix;
+    value_map owners;
+    bool may_read = false, has_all_fields = false;
+  };
+
+  const key_rights& rights_on(bytes_view key);
+  /// A key of an earlier version can have other fields at its start, so `row` must agree.
+  const key_rights& rights_on(bytes_view key, const value_map& row);
   bool is_own(change_place created);
   /// For rows of built-in contracts that concern certain nodes or a row of another table: true
   /// if the reader is involved, or may read that row.
@@ -91,8 +117,10 @@ private:
   const read_rights rights_;
   const contracts::table& table_;
   const actor reader_;
-  const bool has_all_;
+  const bool has_all_, has_own_;
   bool author_matters_;
+  key_rights for_all_keys_;
+  std::optional<key_rights> last_key_;     ///< cache of rights_on
   bool has_present_fields_ = false;        ///< no row has a field of an earlier version
   std::pair<change_place, bool> last_own_; ///< cache of is_own
 };

@@ -35,6 +35,29 @@ std::optional<public_key> key_in(const value_map& given) {
   return raw_in<public_key>(given, "key");
 }
 
+std::span<const value> list_in(const value_map& given, std::string_view name) {
+  const auto* found = find(given, name);
+  return found == nullptr ? std::span<const value>() : *found->as<value_list>();
+}
+
+result<void, refusal> grant(account& account, std::span<const value> roles) {
+  for (const auto& each : roles) {
+    const auto role = each.to_text();
+    if (!is_name(role) || role == admin_role) return refused("bad_role");
+    account.roles.insert(role);
+  }
+  if (account.roles.size() > max_roles) return refused("too_many_roles");
+  return {};
+}
+
+/// Null if there are none, which removes the former value.
+value names_value(const std::set<std::string, std::less<>>& names) {
+  std::string text;
+  for (const auto& each : names)
+    text += (text.empty() ? "" : ", ") + each;
+  return text.empty() ? value() : value(std::move(text));
+}
+
 bool has_administrator(const account_map& accounts) {
   return std::any_of(accounts.begin(), accounts.end(), [](const auto& each) {
     return each.second.is_admin && each.second.is_active;
@@ -47,17 +70,14 @@ result<void, refusal> store(transaction& tx, node_index home, const std::string&
   auto mesh = tx.rules().mesh();
   auto copied = mesh.nodes[home].accounts->size();
   for (const auto& [other, each] : *mesh.nodes[home].accounts)
-    copied += each.admitted.size();
+    copied += each.admitted.size() + each.roles.size();
   TALLYMESH_CHECK(tx.charge(copying_gas(mesh) + prices.visited * copied));
-  std::string admitted;
-  for (const auto& node : account.admitted)
-    admitted += (admitted.empty() ? "" : ", ") + node;
   auto row = make_row({{"active", account.is_active},
                        {"admin", account.is_admin},
                        {"name", name},
                        {"node", mesh.nodes[home].name}});
-  // Null removes the former value.
-  put(row, "admitted", admitted.empty() ? value() : value(std::move(admitted)));
+  put(row, "admitted", names_value(account.admitted));
+  put(row, "roles", names_value(account.roles));
   put(row, "key",
       account.key ? value(bytes(account.key->raw.begin(), account.key->raw.end())) : value());
   for (const auto& [field, limit] : limit_fields) {
@@ -88,6 +108,7 @@ result<void, refusal> add(transaction& tx, const value_map& given) {
   account account;
   account.key = key_in(given);
   account.is_admin = flag_in(given, "admin").value_or(false);
+  TALLYMESH_CHECK(grant(account, list_in(given, "roles")));
   return store(tx, home, name, std::move(account));
 }
 
@@ -108,6 +129,9 @@ result<void, refusal> change(transaction& tx, const value_map& given) {
     next.admitted.insert(node);
   }
   next.admitted.erase(text_in(given, "dismiss"));
+  for (const auto& each : list_in(given, "revoke"))
+    if (next.roles.erase(each.to_text()) == 0) return refused("no_such_role");
+  TALLYMESH_CHECK(grant(next, list_in(given, "grant")));
   for (const auto& [field, limit] : limit_fields) {
     if (find(given, field) == nullptr) continue;
     next.limits.*limit = number_in(given, field);

@@ -8,6 +8,7 @@ namespace tallymesh::contracts::accounts {
 
 /// Of one node, including disabled ones.
 constexpr std::size_t max_per_node = 4096;
+constexpr std::size_t max_roles = 32; ///< of one account
 
 /// The actions refuse with forbidden (the author is no administrator), not_found (no such
 /// account), and refused_by_contract with one of these codes:
@@ -17,6 +18,9 @@ constexpr std::size_t max_per_node = 4096;
 /// | bad_name           | a name is a lower-case letter, then letters, digits and -        |
 /// | name_taken         | the node has this account, perhaps disabled; names are not reused |
 /// | too_many_accounts  | the node has max_per_node accounts                               |
+/// | bad_role           | a role has the form of a name, and is not `admin`                |
+/// | too_many_roles     | the account would have more than max_roles                       |
+/// | no_such_role       | the account does not have a role that is revoked                 |
 /// | last_administrator | the node would have no active administrator                      |
 /// | unknown_node       | there is no such node, or it is the account's own                |
 /// | no_key             | another node accepts only operations that the account has signed |

@@ -211,7 +211,8 @@ result<void, refusal> distribute_by_operation(transaction& tx,
   if (to == nullptr) return refuse(outcome::malformed_arguments, "to");
   const auto* table = contract.find_table(*name);
   if (table == nullptr) return refuse(outcome::unknown_table, *name);
-  if (!may_distribute(*table, acting(tx.facts())))
+  TALLYMESH_CHECK(tx.charge_rights(table->distributors));
+  if (!may_distribute(*table, acting(tx.facts()), owners_in(*table, *key)))
     return refuse(outcome::forbidden, table->name);
   return distribute_for(tx, *table, *key, *to);
 }
@@ -277,8 +278,10 @@ static result<void, refusal> hand_over(transaction& tx, const value_map& given) 
       [&](const value_map& delivery) -> result<void, refusal> {
         const auto& table = text_in(delivery, "table");
         const auto* declared = tx.rules().find_table(table);
-        if (declared != nullptr)
+        if (declared != nullptr) {
           TALLYMESH_CHECK(tx.charge(prices.comparison * declared->readers.size()));
+          TALLYMESH_CHECK(tx.charge_rights(declared->readers));
+        }
         if (!may_take(declared, delivery, author)) return {};
         if (!of_table.empty() && of_table != table) return {};
         if (!is_selected(only, number_in(delivery, "number") - first)) return {};
@@ -294,7 +297,9 @@ static result<void, refusal> hand_over(transaction& tx, const value_map& given) 
 bool may_take(const table* table, const value_map& delivery, const actor& actor) {
   if (table == nullptr || actor.node != text_in(delivery, "node")) return false;
   const auto& account = text_in(delivery, "account");
-  return (account.empty() || account == actor.account) && may_read(*table, actor);
+  if (!account.empty() && account != actor.account) return false;
+  return may_read(*table, actor)
+         || may_read(*table, actor, owners_in(*table, *find(delivery, "row_key")->as<bytes>()));
 }
 
 static result<void, refusal> perform(transaction& tx, std::string_view action,

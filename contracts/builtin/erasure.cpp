@@ -37,6 +37,7 @@ static result<bytes, refusal> delete_row(transaction& tx, const table& table,
   TALLYMESH_TRY(const auto held, tx.held(table, row_key));
   if (held.last_change.height == 0) return refuse(outcome::not_found, table.name);
   if (held.row) TALLYMESH_CHECK(tx.remove(table, key));
+  tx.note_erased(table, row_key);
   return row_key;
 }
 
@@ -104,7 +105,9 @@ result<void, refusal> perform(transaction& tx, const contracts::contract& contra
   if (name == nullptr) return refuse(outcome::malformed_arguments, "table");
   const auto* table = contract.find_table(*name);
   if (table == nullptr) return refuse(outcome::unknown_table, *name);
-  if (!may_erase(*table, acting(tx.facts()))) return refuse(outcome::forbidden, table->name);
+  TALLYMESH_CHECK(tx.charge_rights(table->erasers));
+  if (!may_erase(*table, acting(tx.facts()), owners_in(*table, *key)))
+    return refuse(outcome::forbidden, table->name);
   return erase(tx, *table, *key, *reason);
 }
 

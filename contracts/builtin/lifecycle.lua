@@ -14,6 +14,7 @@ local voters  = text{max=8448, min=1} -- names, separated by commas
 local proof   = bytes{max=64, min=64}
 local budget  = int64{min=1048576, max=1125899906842624} -- bytes: 1 MiB to 1 PiB
 local limit   = int64{min=0, max=1125899906842624}
+local roles   = list{ name, max=32 }
 local source  = text{max=196608, min=1}
 
 return {
@@ -92,6 +93,7 @@ return {
       key    = { "node", "name" },
       fields = { node = name, name = name, admin = bool, active = bool, key = optional(digest),
                  bytes_per_day = optional(limit), gas_per_second = optional(limit),
+                 roles = optional(text{max=2200}), -- separated by commas
                  admitted = optional(parties) }, -- nodes that also accept its operations
       read   = anyone,
     },
@@ -159,10 +161,11 @@ return {
     started = { may = anyone, doc = "Report that an invited observer has caught up; by nodes only.",
       params = {} },
     add_account = { may = anyone, doc = "Add an account to one's node; for its administrators.",
-      params = { name = name, admin = optional(bool), key = optional(digest) } },
+      params = { name = name, admin = optional(bool), key = optional(digest), roles = optional(roles) } },
     change_account = { may = anyone, doc = "Change an account of one's node; for its administrators.",
       params = { name = name, admin = optional(bool), active = optional(bool),
                  key = optional(digest), admit = optional(name), dismiss = optional(name),
+                 grant = optional(roles), revoke = optional(roles),
                  bytes_per_day = optional(limit), gas_per_second = optional(limit) } }, -- 0: none
     propose = { may = anyone, doc = "Propose a contract, or its next version, with the name and version in the file.",
       params = { contract = name, version = int64{min=1}, source = source, reason = optional(why) } },

@@ -246,8 +246,6 @@ result<vote_count, refusal> count_votes(transaction& tx, const std::vector<value
 
 /// S20.5: a thief can write to the lane of a rekeyed node until the closing block.
 result<void, refusal> check_not_rekeyed(transaction& tx) {
-  TALLYMESH_TRY(const auto vm, gas_table_of(tx));
-  if (vm < gas_table::guarded_votes) return {};
   TALLYMESH_TRY(const auto row, row_of(tx, std::string(tx.facts().author.node)));
   // The sealing clears `rekeyed` a few blocks before the new key is in force.
   if (find(row, is_newest_epoch(tx) ? "rekeyed" : "rekeyed_ms")) return refused("rekeyed");

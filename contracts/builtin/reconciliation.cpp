@@ -65,10 +65,14 @@ result<void, refusal> attach(transaction& tx, const value_map& discrepancy,
   if (subject == nullptr || name != text_in(discrepancy, "subject"))
     return refuse(outcome::unknown_table, name);
   // The outcome says whether the row exists. A store would say that, too.
-  const bool may_know =
-      may_read(*subject, author) || (author_may_read(*subject) && may_store(*subject, author));
-  if (!tx.facts().caller.empty() || !may_know) return refuse(outcome::forbidden, name);
   const auto& key = *find(given, "row_key")->as<bytes>();
+  const auto owners = owners_in(*subject, key);
+  TALLYMESH_CHECK(tx.charge_rights(subject->readers));
+  TALLYMESH_CHECK(tx.charge_rights(subject->storers));
+  const bool may_know =
+      may_read(*subject, author, owners)
+      || (covers_author(subject->readers, author) && may_store(*subject, author, owners));
+  if (!tx.facts().caller.empty() || !may_know) return refuse(outcome::forbidden, name);
   TALLYMESH_TRY(const auto held, tx.held(*subject, key));
   if (!held.row) return refuse(outcome::not_found, subject->name);
   return tx.put(attachments_table, make_row({{"subject", name},
@@ -137,19 +141,38 @@ result<bool, refusal> is_busy(transaction& tx) {
   return signatures.size() < mesh.quorum();
 }
 
+/// Encodes the first values of a key, if the author may read all of the rows that have them.
+result<bytes, refusal> certified_prefix(transaction& tx, const table& table,
+                                        const std::string& text) {
+  const auto parts = text.empty() ? std::vector<std::string>() : key_parts(text);
+  if (parts.size() > table.key.size()) return refuse(outcome::malformed_arguments, "prefix");
+  value_list values;
+  for (const auto& part : parts) {
+    auto typed = value_from_text(table.fields[table.key[values.size()]], part);
+    if (!typed) return refuse(outcome::wrong_type, "prefix");
+    values.push_back(std::move(*typed));
+  }
+  TALLYMESH_CHECK(tx.charge_rights(table.readers));
+  TALLYMESH_CHECK(tx.charge_hiding(table, 1));
+  if (!sees_everything(table, tx.facts().author, owners_in(table, values)))
+    return refuse(outcome::forbidden, table.full_name);
+  return encode_key(table, table.key, values);
+}
+
 result<void, refusal> certify(transaction& tx, const value_map& given) {
   const auto& facts = tx.facts();
   const auto& name = text_in(given, "table");
   if (!facts.caller.empty()) return refuse(outcome::forbidden, name);
+  const auto& prefix = text_in(given, "prefix");
+  bytes key_prefix;
   if (name == all_tables) {
+    if (!prefix.empty()) return refuse(outcome::out_of_range, "prefix");
     // Anyone may: the nodes salt these digests with a secret of the newest block.
     if (find(given, "height")) return refuse(outcome::out_of_range, "height");
   } else {
     const auto* table = tx.rules().find_table(name);
     if (table == nullptr) return refuse(outcome::unknown_table, name);
-    if (!may_read(*table, facts.author)) return refuse(outcome::forbidden, name);
-    TALLYMESH_CHECK(tx.charge_hiding(*table, 1));
-    if (!sees_everything(*table, facts.author)) return refuse(outcome::forbidden, name);
+    TALLYMESH_TRY(key_prefix, certified_prefix(tx, *table, prefix));
   }
   const auto now = static_cast<std::int64_t>(facts.height);
   const auto height = find(given, "height") ? number_in(given, "height") : now;
@@ -167,14 +190,17 @@ result<void, refusal> certify(transaction& tx, const value_map& given) {
   if (same) return refused("id_taken");
   TALLYMESH_TRY(const auto signers, record_signers(tx));
   TALLYMESH_CHECK(tx.emit("ordered", make_row({{"certificate", id}})));
-  return tx.put(certificates_table, make_row({{"id", id},
-                                              {"signers", raw_value(signers)},
-                                              {"subject", name},
-                                              {"height", height},
-                                              {"salt", *find(given, "salt")},
-                                              {"node", std::string(facts.author.node)},
-                                              {"ordered_by", full_name(facts.author)},
-                                              {"ordered_ms", facts.time_ms}}));
+  return tx.put(certificates_table,
+                make_row({{"id", id},
+                          {"signers", raw_value(signers)},
+                          {"subject", name},
+                          {"prefix", prefix.empty() ? value() : prefix},
+                          {"key_prefix", prefix.empty() ? value() : key_prefix},
+                          {"height", height},
+                          {"salt", *find(given, "salt")},
+                          {"node", std::string(facts.author.node)},
+                          {"ordered_by", full_name(facts.author)},
+                          {"ordered_ms", facts.time_ms}}));
 }
 
 /// The signature is verified by whoever checks the certificate.
@@ -202,13 +228,6 @@ result<void, refusal> perform(transaction& tx, std::string_view action,
 }
 
 } // namespace
-
-bool sees_everything(const table& table, const actor& actor) {
-  if (!may_read(table, actor)) return false;
-  return std::none_of(table.hidden.begin(), table.hidden.end(), [&](const auto& each) {
-    return is_hidden(table, each.first, actor, false);
-  });
-}
 
 value attached_row(bytes_view row_key) { return raw_value(hash(digest_kind::row, row_key)); }
 

@@ -20,9 +20,6 @@ constexpr std::int64_t max_order_ms = 3'600'000;
 /// Orders of one node. Its administrators have a reserve that other accounts cannot use up.
 constexpr std::size_t max_orders_per_hour = 300, reserved_orders_per_hour = 60;
 
-/// Whether `actor` may read all rows and all fields.
-bool sees_everything(const table& table, const actor& actor);
-
 /// The field `row` of `attachments_table`, for an encoded key.
 value attached_row(bytes_view row_key);
 

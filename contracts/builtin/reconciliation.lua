@@ -13,6 +13,7 @@ local count = int64{min=0}
 local signature = bytes{max=64, min=64}
 local values = text{max=4000} -- a JSON object of texts and nulls, by field; short, because erasing pays for it
 local digests = optional(text{max=65000}) -- JSON: of the secret salt, and of each table if all were ordered
+local prefix = optional(text{max=600, min=1}) -- the first values of a key, separated by commas
 local anyone = { "anyone" }
 local answer = one_of{"ours_is_wrong", "yours_is_wrong", "explained"} -- said by the answering node
 
@@ -49,6 +50,7 @@ return {
     certificates = {
       key    = { "id" },
       fields = { id = id, subject = text{max=130, min=3}, height = int64{min=1}, salt = hash,
+                 prefix = prefix, key_prefix = optional(bytes{max=255}), -- the same, encoded
                  node = node, ordered_by = party, ordered_ms = int64, signers = hash }, -- a row of mesh.signers
       index  = { {"node", "ordered_ms"}, {"ordered_by", "ordered_ms"} },
       read   = { "author" },
@@ -58,6 +60,8 @@ return {
       fields = { id = id, by = node, records = count, content = hash, signature = signature,
                  signed_ms = int64, digests = digests },
       read   = anyone,
+      -- Who ordered the certificate counts as author. A signature could confirm a guess of `records`.
+      hide   = { records = { "author" }, signature = { "author" } },
     },
   },
   actions = {
@@ -72,7 +76,7 @@ return {
     answer = { may = anyone, doc = "Answer for the asked node.",
       params = { id = id, answer = answer, note = optional(note) } },
     certify = { may = anyone, doc = "Order a certificate of consistency for a table, or for all: *.*",
-      params = { table = text{max=130, min=3}, height = optional(int64{min=1}), salt = hash } },
+      params = { table = text{max=130, min=3}, height = optional(int64{min=1}), salt = hash, prefix = prefix } },
     attest = { may = anyone, doc = "Sign a certificate; by nodes only.",
       params = { id = id, records = count, content = hash, signature = signature, digests = digests } },
     link = { may = anyone, doc = "Name own operations that have corrected the rows.",

@@ -75,9 +75,9 @@ struct settled_row {
 } // namespace
 
 /// Otherwise anybody could lock other parties' rows by settling a cent.
-static bool may_close(transaction& tx, const table& where) {
+static bool may_close(transaction& tx, const table& where, const value_list& key) {
   const auto caller = tx.facts().caller;
-  if (caller.empty()) return may_store(where, tx.facts().author);
+  if (caller.empty()) return may_store(where, tx.facts().author, owners_in(where, key));
   return where.full_name.starts_with(caller) && where.full_name[caller.size()] == '.';
 }
 
@@ -93,7 +93,8 @@ static result<settled_row, refusal> row_to_settle(transaction& tx, const transfe
   if (transfer.table.empty()) return settled_row{};
   const auto* where = tx.rules().find_table(transfer.table);
   if (where == nullptr) return refuse(outcome::unknown_table, transfer.table);
-  if (!where->settles || !may_close(tx, *where))
+  TALLYMESH_CHECK(tx.charge_rights(where->storers));
+  if (!where->settles || !may_close(tx, *where, transfer.key))
     return refuse(outcome::forbidden, transfer.table);
   TALLYMESH_TRY(const auto key, key_of(*where, transfer.key));
   TALLYMESH_TRY(const auto held, tx.get(*where, transfer.key));

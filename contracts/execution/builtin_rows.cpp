@@ -107,7 +107,9 @@ std::optional<actor> party_named(const mesh_facts& mesh, std::string_view accoun
   const auto home = mesh.index_of(account_at_node.substr(at + 1));
   if (!home) return std::nullopt;
   const auto& node = mesh.nodes[*home];
-  return actor{account_at_node.substr(0, at), node.name, node.at};
+  const auto name = account_at_node.substr(0, at);
+  const auto* known = mesh.find_account(*home, name);
+  return known ? node.acting(name, *known) : actor{name, node.name, node.at};
 }
 
 result<std::optional<std::string>, refusal> unknown_name(transaction& tx,

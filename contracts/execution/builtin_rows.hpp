@@ -44,8 +44,8 @@ result<std::optional<std::string>, refusal> unknown_name(transaction& tx,
                                                          std::string_view grantees);
 
 std::string full_name(const actor& actor);
-/// The account with its node's tier; nothing if there is no such node. The result refers to
-/// `mesh` and `account_at_node`.
+/// The account with its roles and its node's tier; nothing if there is no such node. The result
+/// refers to `mesh` and `account_at_node`.
 std::optional<actor> party_named(const mesh_facts& mesh, std::string_view account_at_node);
 
 } // namespace tallymesh::contracts

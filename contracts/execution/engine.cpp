@@ -68,16 +68,20 @@ result<void> engine::prepare(const contract_set& rules) {
 
 namespace {
 
-/// The arguments of native store and delete: the table, and a row or key.
+/// The arguments of native store and delete: the table, a row or key, and perhaps `expect`.
 template <class T>
 struct subject {
-  const table* where;
-  const T* content;
+  const table& where;
+  const T& content;
+  const value* expected;
 };
 
 template <class T>
-result<subject<T>, refusal> subject_of(const contract& contract, const value_map& given,
+result<subject<T>, refusal> subject_of(const contract& contract, const value_map& arguments,
                                        std::string_view first) {
+  const bool has_expect = !arguments.empty() && arguments[0].first == "expect";
+  const std::span<const value_map::value_type> given(arguments.begin() + has_expect,
+                                                     arguments.end());
   if (given.size() != 2 || given[0].first != first || given[1].first != "table")
     return refuse(outcome::malformed_arguments, "");
   const auto* argument = given[0].second.as<T>();
@@ -86,30 +90,75 @@ result<subject<T>, refusal> subject_of(const contract& contract, const value_map
   if (table_name == nullptr) return refuse(outcome::malformed_arguments, "table");
   const auto* found = contract.find_table(*table_name);
   if (found == nullptr) return refuse(outcome::unknown_table, *table_name);
-  return subject<T>{found, argument};
+  return subject<T>{*found, *argument, has_expect ? &arguments[0].second : nullptr};
 }
 
-/// Whether `actor` may read all fields in `row`. Others could find hidden values by trying,
-/// since `no_change` would mean a correct guess.
-bool sees_all(const table& table, const value_map& row, const actor& actor) {
-  return may_read(table, actor)
-         && std::none_of(table.hidden.begin(), table.hidden.end(), [&](const auto& each) {
-              return find(row, table.fields[each.first].name) != nullptr
-                     && is_hidden(table, each.first, actor, false);
-            });
+/// The first of `fields` that `actor` may not see in `row`, or null.
+const field* first_hidden(const table& table, const value_map& fields, const actor& actor,
+                          const value_map& row) {
+  for (const auto& [number, readers] : table.hidden)
+    if (find(fields, table.fields[number].name) != nullptr && !covered(readers, actor, row))
+      return &table.fields[number];
+  return nullptr;
+}
+
+/// The expected values in the form in which they are stored.
+result<value_map, refusal> convert_expected(const table& table, const value_map& given) {
+  value_map converted;
+  for (const auto& [name, expected] : given) {
+    const auto* declared = table.find_field(name);
+    if (declared == nullptr) return refuse(outcome::unknown_field, name);
+    converted.emplace_back(name, value());
+    if (expected.is_null() && declared->optional) continue;
+    TALLYMESH_TRY(converted.back().second, convert(*declared, expected));
+  }
+  return converted;
+}
+
+/// `key`: a row or the values of a key. Reads the row only if the caller may read all that
+/// `expected` names; otherwise the outcome would confirm guesses.
+template <class Key>
+result<void, refusal> check_expected(transaction& tx, const table& table, const value& expected,
+                                     const Key& key, const value_map& owners) {
+  static const value_map no_fields;
+  const auto* word = expected.as<std::string>();
+  const auto* fields = word != nullptr ? &no_fields : expected.as<value_map>();
+  if (fields == nullptr || (word != nullptr && *word != "absent" && *word != "present"))
+    return refuse(outcome::malformed_arguments, "expect");
+  const auto actor = acting(tx.facts());
+  TALLYMESH_CHECK(tx.charge_rights(table.readers));
+  TALLYMESH_CHECK(tx.charge_hiding(table, 1));
+  if (!may_read(table, actor, owners)) return refuse(outcome::forbidden, table.name);
+  if (const auto* hidden = first_hidden(table, *fields, actor, owners))
+    return refuse(outcome::forbidden, hidden->name);
+  TALLYMESH_CHECK(tx.charge_validation(table.fields));
+  TALLYMESH_TRY(const auto values, convert_expected(table, *fields));
+  TALLYMESH_TRY(const auto encoded, key_of(table, key));
+  TALLYMESH_TRY(const auto held, tx.held(table, encoded));
+  const bool must_exist = word == nullptr || *word == "present";
+  if (held.row.has_value() != must_exist) return refuse(outcome::conflict, table.name);
+  if (values.empty()) return {};
+  TALLYMESH_TRY(const auto row, tx.decoded(*held.row));
+  for (const auto& [name, each] : values)
+    if (const auto* stored = find(row, name); stored ? *stored != each : !each.is_null())
+      return refuse(outcome::conflict, name);
+  return {};
 }
 
 result<value, refusal> store_row(transaction& tx, const contract& contract,
                                  const value_map& given) {
   TALLYMESH_TRY(const auto about, subject_of<value_map>(contract, given, "row"));
-  if (!may_store(*about.where, acting(tx.facts())))
-    return refuse(outcome::forbidden, about.where->name);
-  TALLYMESH_CHECK(tx.charge_hiding(*about.where, 1));
-  using same_values = transaction::same_values;
-  const auto then = sees_all(*about.where, *about.content, acting(tx.facts()))
-                        ? same_values::keep
-                        : same_values::write_again;
-  TALLYMESH_TRY(const auto written, tx.put(*about.where, *about.content, then));
+  const auto& [table, row, expected] = about;
+  const auto actor = acting(tx.facts());
+  TALLYMESH_CHECK(tx.charge_rights(table.storers));
+  if (!may_store(table, actor, row)) return refuse(outcome::forbidden, table.name);
+  if (expected != nullptr) TALLYMESH_CHECK(check_expected(tx, table, *expected, row, row));
+  TALLYMESH_CHECK(tx.charge_rights(table.readers));
+  TALLYMESH_CHECK(tx.charge_hiding(table, 1));
+  // Others could find hidden values by trying, since `no_change` would mean a correct guess.
+  const bool sees_all = may_read(table, actor, row) && !first_hidden(table, row, actor, row);
+  using enum transaction::same_values;
+  TALLYMESH_TRY(const auto written, tx.put(table, row, sees_all ? keep : write_again));
   // This is an outcome for an operation, but not a refusal for a calling contract.
   if (!written && tx.facts().caller.empty()) return refuse(outcome::no_change, "");
   return value();
@@ -118,10 +167,31 @@ result<value, refusal> store_row(transaction& tx, const contract& contract,
 result<value, refusal> delete_row(transaction& tx, const contract& contract,
                                   const value_map& given) {
   TALLYMESH_TRY(const auto about, subject_of<value_list>(contract, given, "key"));
-  if (!may_delete(*about.where, acting(tx.facts())))
-    return refuse(outcome::forbidden, about.where->name);
-  TALLYMESH_CHECK(tx.remove(*about.where, *about.content));
+  const auto& [table, key, expected] = about;
+  const auto owners = owners_in(table, key);
+  TALLYMESH_CHECK(tx.charge_rights(table.deleters));
+  if (!may_delete(table, acting(tx.facts()), owners))
+    return refuse(outcome::forbidden, table.name);
+  if (expected != nullptr) TALLYMESH_CHECK(check_expected(tx, table, *expected, key, owners));
+  TALLYMESH_CHECK(tx.remove(table, key));
   return value();
+}
+
+/// For checking the elements and members of a parameter, before that work is done.
+result<void, refusal> charge_nested(transaction& tx, const field& type, const value* given) {
+  if (given == nullptr || !type.is_nested()) return {};
+  if (const auto* list = given->as<value_list>(); list && type.kind == field_kind::list)
+    for (const auto& each : *list) {
+      TALLYMESH_CHECK(tx.charge_validation(type.members));
+      TALLYMESH_CHECK(charge_nested(tx, type.members.front(), &each));
+    }
+  if (const auto* map = given->as<value_map>(); map && type.kind == field_kind::record) {
+    TALLYMESH_CHECK(tx.charge_validation(type.members));
+    for (const auto& member : type.members)
+      if (member.is_nested())
+        TALLYMESH_CHECK(charge_nested(tx, member, find(*map, member.name)));
+  }
+  return {};
 }
 
 using native_function = result<void, refusal> (*)(transaction&, const contract&,
@@ -144,7 +214,44 @@ static refusal refusal_of(run_outcome ended) { return {ended.why, std::move(ende
 result<value, refusal> engine::perform(transaction& tx, std::string_view contract_name,
                                        std::string_view action_name,
                                        const value_map& arguments) {
-  if (tx.facts().caller.empty()) TALLYMESH_CHECK(tx.charge(decoding_gas(arguments)));
+  if (tx.facts().caller.empty()) {
+    TALLYMESH_CHECK(tx.charge(decoding_gas(arguments)));
+    if (contract_name.empty() && action_name == transaction_action)
+      return perform_steps(tx, arguments);
+  }
+  return perform_action(tx, {contract_name, action_name, arguments});
+}
+
+result<value, refusal> engine::perform_steps(transaction& tx, const value_map& arguments) {
+  const auto steps = transaction_steps(arguments);
+  if (steps.empty()) return refuse(outcome::malformed_arguments, "steps");
+  const auto long_work_gas = tx.gas_of_activation();
+  const auto perform_step = [&](const operation_step& step) -> result<value, refusal> {
+    TALLYMESH_CHECK(tx.charge(prices.operation));
+    // Its actions change the accounts and contracts under which the steps were admitted.
+    if (step.contract == "mesh") return refuse(outcome::forbidden, step.contract);
+    // All steps share one budget for long work.
+    tx.limit_activation(long_work_gas - std::min(long_work_gas, tx.gas_used()));
+    return perform_action(tx, step);
+  };
+  std::size_t unchanged = 0;
+  for (std::size_t i = 0; i < steps.size(); ++i) {
+    auto done = perform_step(steps[i]);
+    if (done) continue;
+    if (done.error().why == outcome::no_change) {
+      ++unchanged;
+      continue;
+    }
+    auto refused = std::move(done).error();
+    refused.step = static_cast<std::uint16_t>(i + 1);
+    return refused;
+  }
+  if (unchanged == steps.size()) return refuse(outcome::no_change, "");
+  return value();
+}
+
+result<value, refusal> engine::perform_action(transaction& tx, const operation_step& step) {
+  const auto& [contract_name, action_name, arguments] = step;
   const auto* entry = tx.rules().find_entry(contract_name);
   if (entry == nullptr) return refuse(outcome::unknown_contract, contract_name);
   const auto& contract = entry->declared;
@@ -166,8 +273,12 @@ result<value, refusal> engine::perform(transaction& tx, std::string_view contrac
 
 result<value, refusal> engine::run_declared(transaction& tx, const contract_entry& contract,
                                             const action& action, const value_map& arguments) {
-  if (!may_call(action, acting(tx.facts()))) return refuse(outcome::forbidden, action.name);
+  TALLYMESH_CHECK(tx.charge_rights(action.may));
+  if (!may_call(action, acting(tx.facts()), arguments))
+    return refuse(outcome::forbidden, action.name);
   TALLYMESH_CHECK(tx.charge_validation(action.params));
+  for (const auto& each : action.params)
+    if (each.is_nested()) TALLYMESH_CHECK(charge_nested(tx, each, find(arguments, each.name)));
   TALLYMESH_TRY(const auto params, convert_params(action, arguments));
   if (depth_ == max_call_depth) return refuse(outcome::too_deep, contract.declared.name);
   struct level {

@@ -23,7 +23,8 @@ public:
   std::size_t held() const { return programs_.size(); } ///< compiled programs
 
   /// Performs an action on behalf of `tx.facts()`, and returns what a Lua action returned. If
-  /// it refuses, the caller must rewind the transaction.
+  /// it refuses, the caller must rewind the transaction. With an empty contract and
+  /// transaction_action, it performs all steps.
   result<value, refusal> perform(transaction& tx, std::string_view contract_name,
                                  std::string_view action_name, const value_map& arguments);
 
@@ -33,6 +34,8 @@ public:
   result<void, refusal> migrate(transaction& tx, const contract_entry& to) override;
 
 private:
+  result<value, refusal> perform_steps(transaction& tx, const value_map& arguments);
+  result<value, refusal> perform_action(transaction& tx, const operation_step& step);
   result<value, refusal> run_declared(transaction& tx, const contract_entry& contract,
                                       const action& action, const value_map& arguments);
   result<program*> program_of(const contract_entry& x);

@@ -37,6 +37,8 @@ account account_of(const value_map& row) {
   }
   for (const auto& node : names_in(text_in(row, "admitted")))
     x.admitted.emplace(node);
+  for (const auto& role : names_in(text_in(row, "roles")))
+    x.roles.emplace(role);
   if (find(row, "bytes_per_day")) x.limits.bytes_per_day = number_in(row, "bytes_per_day");
   if (find(row, "gas_per_second")) x.limits.gas_per_second = number_in(row, "gas_per_second");
   return x;

@@ -20,16 +20,10 @@ constexpr std::int64_t default_time_ms = 1'767'225'600'000; // 2026-01-01
 class parties {
 public:
   void add(const contract& x) {
-    for (const auto& each : x.tables) {
-      for (const auto* list :
-           {&each.readers, &each.storers, &each.deleters, &each.erasers, &each.distributors})
-        add(*list);
-      for (const auto& [field, list] : each.hidden)
-        add(list);
-    }
-    for (const auto& each : x.actions)
-      add(each.may);
+    for_each_rights(x,
+                    [&](const std::string&, const std::vector<grantee>& list) { add(list); });
   }
+
   void add_node(std::string_view name, std::optional<tier> at) {
     if (!mesh_.index_of(name)) mesh_.nodes.push_back({std::string(name), at.value_or(tier{})});
   }
@@ -40,6 +34,18 @@ public:
                       {});
     ++accounts_;
   }
+  /// False if the account has these roles already.
+  bool set_roles(std::string_view full, role_set roles) {
+    const auto cut = full.find('@');
+    auto changed = *mesh_.find_account(full);
+    changed.is_admin = roles.erase(std::string(admin_role)) > 0;
+    changed.roles = std::move(roles);
+    if (changed == *mesh_.find_account(full)) return false;
+    mesh_.put_account(*mesh_.index_of(full.substr(cut + 1)), std::string(full.substr(0, cut)),
+                      std::move(changed));
+    return true;
+  }
+
   const mesh_facts& mesh() const { return mesh_; }
   std::size_t count() const { return mesh_.nodes.size() + accounts_; }
   bool has_tier(std::string_view node) const { return tiers_.contains(node); }
@@ -53,6 +59,9 @@ private:
   void add(const std::vector<grantee>& list) {
     for (const auto& each : list) {
       if (each.type == grantee::kind::node) add_node(each.name, {});
+      if (each.nodes)
+        for (const auto& [text, node] : *each.nodes)
+          add_node(node, {});
       if (each.type != grantee::kind::account) continue;
       add_node(std::string_view(each.name).substr(each.name.find('@') + 1), {});
       add_account(each.name);
@@ -79,17 +88,18 @@ public:
       parties_.add(each.declared);
   }
 
-  result<void> start() { return set_author(default_account, tier::level1); }
+  result<void> start() { return set_author(default_account, tier::level1, {}); }
 
   void allow(std::uint64_t gas) override { allowed_ = gas; }
   std::uint64_t take_used() override { return std::exchange(used_, 0); }
 
-  result<void, refusal> act_as(std::string_view account, std::optional<tier> level) override {
+  result<void, refusal> act_as(std::string_view account, std::optional<tier> level,
+                               const std::optional<role_set>& roles) override {
     const auto cut = account.find('@');
     if (cut == account.npos || cut == 0 || cut + 1 == account.size()
         || account.size() > 2 * limits::max_name_bytes)
       return refuse(outcome::unknown_account, account);
-    if (!set_author(account, level)) return refuse(outcome::unknown_account, account);
+    if (!set_author(account, level, roles)) return refuse(outcome::unknown_account, account);
     return {};
   }
 
@@ -112,7 +122,7 @@ public:
                      std::min(allowed_, default_operation_gas));
       tx.limit_activation(allowed_);
       tx.set_code_runner(&code_);
-      auto returned = code_.perform(tx, contract.empty() ? tested_ : contract, action, params);
+      auto returned = code_.perform(tx, contract, action, params);
       if (returned) {
         outcome.returned = std::move(*returned);
         next = tx.new_rules();
@@ -120,6 +130,7 @@ public:
         tx.rewind();
         outcome.why = returned.error().why;
         outcome.detail = returned.error().detail;
+        outcome.step = returned.error().step;
       }
       used_ += tx.gas_used();
     }
@@ -134,6 +145,20 @@ public:
                                                    const value_list& key) override {
     return read([&](host& host) { return host.get(table, key); });
   }
+  result<std::optional<value_map>, refusal> visible(std::string_view name,
+                                                    const value_list& key) override {
+    const auto* table = rules_->find_contract(tested_)->find_table(name);
+    if (table == nullptr) return refuse(outcome::unknown_table, name);
+    TALLYMESH_TRY(const auto stored, get(name, key));
+    const auto reader = facts().author;
+    const auto owners = owners_in(*table, key);
+    used_ += prices.visited * max_grantees * (1 + table->hidden.size());
+    if (!stored || !may_read(*table, reader, owners)) return std::optional<value_map>();
+    auto row = stored_row(*stored);
+    hide_fields(*table, row, reader, false, owners);
+    return std::optional(std::move(row));
+  }
+
   result<std::vector<value_map>, refusal> find(std::string_view table, const value_map& where,
                                                page wanted) override {
     return read([&](host& host) { return host.find(table, where, wanted); });
@@ -155,15 +180,17 @@ private:
 
   /// Sets the author of the next operations. A contract set contains all parties, so a new
   /// party needs a new set.
-  result<void> set_author(std::string_view account, std::optional<tier> level) {
-    account_ = std::string(account.substr(0, account.find('@')));
+  result<void> set_author(std::string_view account, std::optional<tier> level,
+                          const std::optional<role_set>& roles) {
+    author_ = account;
     node_ = std::string(account.substr(account.find('@') + 1));
     const bool new_account = !parties_.mesh().find_account(account);
     parties_.add_node(node_, level);
     parties_.add_account(account);
     const bool new_tier = level && !parties_.has_tier(node_);
     if (new_tier) parties_.set_tier(node_, *level);
-    if (rules_ != nullptr && !new_account && !new_tier) return {};
+    const bool new_roles = roles && parties_.set_roles(account, *roles);
+    if (rules_ != nullptr && !new_account && !new_tier && !new_roles) return {};
     used_ += price_of_rules();
     if (used_ > allowed_) return {}; // the caller ends the test
     TALLYMESH_TRY(auto rules, contract_set::make(parties_.mesh(), entries_));
@@ -191,7 +218,7 @@ private:
     operation_id id;
     for (std::size_t i = 0; i < sizeof height_; ++i)
       id.raw[id.raw.size() - 1 - i] = static_cast<std::uint8_t>(height_ >> (8 * i));
-    return {.author = {account_, node_, at->at},
+    return {.author = *party_named(rules_->mesh(), author_),
             .caller = {},
             .operation = id,
             .lane = static_cast<node_index>(at - nodes.begin()),
@@ -224,7 +251,7 @@ private:
   overlay over_;
   block_height height_ = 0;
   std::int64_t time_ms_ = default_time_ms;
-  std::string account_, node_;
+  std::string author_, node_; ///< "clerk@hq" and "hq"
   std::uint64_t allowed_ = UINT64_MAX, used_ = 0;
 };
 

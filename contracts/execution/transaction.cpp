@@ -30,10 +30,21 @@ result<void, refusal> transaction::charge_validation(const std::vector<field>& f
   return charge(prices.comparison * steps);
 }
 
+/// A role or node_in takes searches in sets and maps.
+static std::size_t search_steps(const std::vector<grantee>& list) {
+  return 32 * std::ranges::count_if(list, [](const grantee& each) {
+           return !each.role.empty() || each.type == grantee::kind::node_in;
+         });
+}
+
+result<void, refusal> transaction::charge_rights(const std::vector<grantee>& list) {
+  return charge(prices.comparison * search_steps(list));
+}
+
 result<void, refusal> transaction::charge_hiding(const table& table, std::size_t rows) {
   std::size_t steps = 0;
   for (const auto& [field, grantees] : table.hidden)
-    steps += table.fields.size() + grantees.size();
+    steps += table.fields.size() + grantees.size() + search_steps(grantees);
   return charge(prices.comparison * steps * rows);
 }
 
@@ -362,6 +373,8 @@ result<bool, refusal> transaction::put(const table& to, const value_map& row,
 
 result<bool, refusal> transaction::put(opened_row at, given_row row, same_values then) {
   const auto& to = *at.definition;
+  if (!erased_.empty() && erased_.contains({&to, at.key}))
+    return refuse(outcome::wrong_state, to.name);
   TALLYMESH_CHECK(charge_validation(to.fields));
   row_merge merged(to);
   TALLYMESH_CHECK(merged.apply(row, at.before.row));

@@ -149,6 +149,9 @@ public:
   result<bool, refusal> put(opened_row at, std::initializer_list<given_field> row) {
     return put(std::move(at), given_row(row.begin(), row.size()));
   }
+  /// Later stores of this row are refused (wrong_state), because the erasure covers all changes
+  /// of this operation.
+  void note_erased(const table& table, bytes key) { erased_.emplace(&table, std::move(key)); }
   /// Refusals: not_found, referenced, and those of the guards.
   result<void, refusal> remove(std::string_view table, std::span<const value> key);
   result<void, refusal> remove(const table& table, std::span<const value> key);
@@ -179,6 +182,8 @@ public:
   }
   /// For checking values against their declarations.
   result<void, refusal> charge_validation(const std::vector<field>& fields);
+  /// For the entries with a role or node_in. The price of an operation includes the others.
+  result<void, refusal> charge_rights(const std::vector<grantee>& list);
   /// For checking which fields of so many rows an account may see.
   result<void, refusal> charge_hiding(const table& table, std::size_t rows);
   std::uint64_t gas_used() const { return gas_used_; }
@@ -256,6 +261,7 @@ private:
   effect_counts effects_;
   std::vector<event> events_;
   std::size_t event_bytes_ = 0;
+  std::set<std::pair<const table*, bytes>> erased_;
   mark_t start_;
 };
 

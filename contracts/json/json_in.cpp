@@ -1,5 +1,6 @@
 #include "contracts/json/json_in.hpp"
 
+#include "contracts/lua/loading/explain_access.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/base/json_keys.hpp"
 #include "messages/encoding.hpp"
@@ -75,16 +76,25 @@ std::optional<std::int64_t> integer_of(const json::value& x) {
   return std::nullopt; // Boost.JSON uses uint64 only for numbers beyond int64
 }
 
+error within(const std::string& place, error failure) {
+  failure.context.insert(0, place + ": ");
+  return failure;
+}
+
+/// The elements of a list have no name.
+std::string name_of(const contracts::field& field) {
+  return field.name.empty() ? "the element" : "field " + in_quotes(field.name);
+}
+
 error wrong(const contracts::field& field, std::string_view got) {
-  return make_refusal(outcome::wrong_type, "field " + in_quotes(field.name) + " must be "
-                                               + field.type_text() + ", not "
-                                               + std::string(got));
+  return make_refusal(outcome::wrong_type, name_of(field) + " must be " + field.type_text()
+                                               + ", not " + std::string(got));
 }
 
 /// For an integer outside the range of an int64 field.
 error beyond_range(const contracts::field& field, bool below) {
   return make_refusal(outcome::out_of_range,
-                      "field " + in_quotes(field.name) + " must be " + field.type_text()
+                      name_of(field) + " must be " + field.type_text()
                           + ", but this number is too "
                           + (below ? "small; the smallest is " + std::to_string(field.min)
                                    : "large; the largest is " + std::to_string(field.max)));
@@ -159,8 +169,8 @@ result<void> typed_json(const contracts::field& field, const json::value& given,
       !fitting && number != nullptr && field.kind == contracts::field_kind::int64)
     return beyond_range(field, *number < field.min);
   if (!fitting)
-    return make_refusal(fitting.error().why, "field " + in_quotes(field.name) + " must be "
-                                                 + field.type_text() + ", not this "
+    return make_refusal(fitting.error().why, name_of(field) + " must be " + field.type_text()
+                                                 + ", not this "
                                                  + std::string(out.type_name()));
   out = std::move(*fitting);
   return {};
@@ -187,105 +197,82 @@ result<void> typed_fields(const contracts::table& table, const json::object& fie
   return {};
 }
 
-/// Reads the members of one operation. Stops at the first error.
-class draft {
+result<void> typed_members(const std::vector<contracts::field>& members,
+                           const std::string& owner, const json::object& given,
+                           bool blank_is_missing, value_map& out);
+
+result<void> typed_param(const contracts::field& type, const json::value& given,
+                         bool blank_is_missing, value& out) {
+  if (type.kind == contracts::field_kind::record && given.is_object())
+    return typed_members(type.members, type.name.empty() ? "the record" : type.name,
+                         given.get_object(), blank_is_missing, out.data.emplace<value_map>());
+  if (type.kind != contracts::field_kind::list || !given.is_array())
+    return typed_json(type, given, blank_is_missing, out);
+  const auto& elements = given.get_array();
+  if (std::ssize(elements) < type.min || std::ssize(elements) > type.max)
+    return make_refusal(outcome::out_of_range,
+                        in_quotes(type.name) + " must have " + std::to_string(type.min) + " to "
+                            + std::to_string(type.max) + " elements, not "
+                            + std::to_string(elements.size()));
+  auto& list = out.data.emplace<value_list>();
+  for (const auto& each : elements) {
+    auto typed = typed_param(type.members.front(), each, blank_is_missing, list.emplace_back());
+    if (!typed)
+      return within(type.name + "[" + std::to_string(list.size()) + "]", typed.error());
+  }
+  return {};
+}
+
+result<void> typed_members(const std::vector<contracts::field>& members,
+                           const std::string& owner, const json::object& given,
+                           bool blank_is_missing, value_map& out) {
+  for (const auto& member : given) {
+    const auto* param = find_field(members, member.key());
+    if (param == nullptr)
+      return make_refusal(outcome::unknown_field,
+                          owner + " has no parameter " + in_quotes(member.key()));
+    value typed;
+    TALLYMESH_CHECK(typed_param(*param, member.value(), blank_is_missing, typed));
+    if (!typed.is_null()) put(out, param->name, std::move(typed));
+  }
+  for (const auto& param : members)
+    if (!param.optional && find(out, param.name) == nullptr)
+      return make_refusal(outcome::missing_field,
+                          owner + " needs the parameter " + in_quotes(param.name));
+  return {};
+}
+
+/// Reads contract, action and arguments of an operation, or of a step of a transaction.
+class step_reader {
 public:
-  draft(const reading_rules& rules, operation& out, std::optional<operation_id>& client_id)
-      : rules_(rules), out_(out), client_id_(client_id) {}
+  step_reader(const reading_rules& rules, operation& out) : rules_(rules), out_(out) {}
 
-  result<void> read(const json::object& object) {
-    TALLYMESH_CHECK(read_id(object));
-    for (const auto& member : object) {
-      TALLYMESH_CHECK(read_member(member.key(), member.value()));
+  /// False if a step has no such member.
+  result<bool> read_member(std::string_view name, const json::value& given) {
+    if (name == "contract" || name == "action") {
+      TALLYMESH_CHECK(read_name(name, given, name == "action" ? out_.action : out_.contract));
+      return true;
     }
-    if (out_.contract.empty()) return missing("contract");
-    if (out_.action.empty()) return missing("action");
-    if (!arguments_) return missing("arguments");
-    out_.author = rules_.author.name;
-    if (is_guest()) out_.home = rules_.author.home;
-    TALLYMESH_CHECK(check_validity());
-    TALLYMESH_CHECK(read_arguments());
-    return check_signature();
-  }
-
-private:
-  static error missing(std::string_view name) {
-    return make_error(errc::malformed, "an operation needs \"" + std::string(name) + "\"");
-  }
-
-  result<void> read_id(const json::object& object) {
-    const auto* given = object.if_contains("id");
-    if (!given || given->is_null()) return {};
-    const auto* text = given->if_string();
-    const auto id = text ? operation_id::from_hex(std::string_view(*text)) : std::nullopt;
-    if (!id)
-      return make_error(errc::malformed,
-                        "\"id\" must have 32 hexadecimal characters (16 bytes)");
-    out_.id = *id;
-    client_id_ = id;
-    return {};
-  }
-
-  result<void> read_member(std::string_view name, const json::value& given) {
-    if (name == "id") return {};
-    if (name == "contract") return read_name(name, given, out_.contract);
-    if (name == "action") return read_name(name, given, out_.action);
-    if (name == "arguments") {
-      arguments_ = given.if_object();
-      if (arguments_) return {};
-      return make_error(errc::malformed,
-                        "\"arguments\" must be an object, not " + std::string(kind_of(given)));
-    }
-    if (name == "valid_until") {
-      const auto number = integer_of(given);
-      if (!number)
-        return make_error(errc::malformed,
-                          "\"valid_until\" must be an integer: milliseconds since 1970");
-      out_.valid_until_ms = *number;
-      given_validity_ = true;
-      return {};
-    }
-    if (name == "signature") {
-      const auto* text = given.if_string();
-      const auto raw = text ? from_hex(std::string_view(*text)) : std::nullopt;
-      if (!raw || raw->size() != sizeof(signature::raw))
-        return make_error(errc::malformed,
-                          "\"signature\" must have 128 hexadecimal characters");
-      std::copy(raw->begin(), raw->end(), out_.author_signature.emplace().raw.begin());
-      return {};
-    }
+    if (name != "arguments") return false;
+    arguments_ = given.if_object();
+    if (arguments_) return true;
     return make_error(errc::malformed,
-                      "an operation has no member " + in_quotes(name)
-                          + "; its members are id, contract, action, arguments, "
-                            "valid_until and signature");
+                      "\"arguments\" must be an object, not " + std::string(kind_of(given)));
   }
 
-  static result<void> read_name(std::string_view name, const json::value& x, std::string& out) {
-    const auto* text = x.if_string();
-    if (!text || text->empty() || text->size() > limits::max_name_bytes)
-      return make_error(errc::malformed,
-                        "\"" + std::string(name) + "\" must be a name of 1 to 64 bytes");
-    out.assign(text->data(), text->size());
-    return {};
+  bool is_empty() const { return out_.contract.empty() && out_.action.empty() && !arguments_; }
+
+  result<void> check_complete() const {
+    const std::string name = out_.contract.empty() ? "contract"
+                             : out_.action.empty() ? "action"
+                             : !arguments_         ? "arguments"
+                                                   : "";
+    if (name.empty()) return {};
+    return make_error(errc::malformed, "an operation needs \"" + name + "\"");
   }
 
-  error wrong_time(outcome reason, const std::string& problem) const {
-    const auto clock = rules_.clock_problem();
-    return make_refusal(reason,
-                        "\"valid_until\" " + problem + (clock.empty() ? "" : "; " + clock));
-  }
-
-  result<void> check_validity() {
-    if (!given_validity_) {
-      out_.valid_until_ms = rules_.now_ms + default_validity_ms;
-      return {};
-    }
-    if (out_.valid_until_ms <= rules_.now_ms)
-      return wrong_time(outcome::expired, "is in the past");
-    if (out_.valid_until_ms - rules_.now_ms > max_validity_ms)
-      return wrong_time(outcome::out_of_range, "is more than 24 hours ahead");
-    return {};
-  }
+  /// After read_arguments.
+  const contracts::contract& contract() const { return *contract_; }
 
   result<void> read_arguments() {
     contract_ = rules_.find_contract(out_.contract);
@@ -303,31 +290,38 @@ private:
                             + "; every contract has store, delete, erase and distribute");
   }
 
-  result<void> read_call(const contracts::action& action) {
-    if (!contracts::may_call(action, acting()))
-      return make_refusal(outcome::forbidden, rules_.author.full_name() + " may not call "
-                                                  + out_.contract + "." + action.name);
-    for (const auto& member : *arguments_) {
-      const std::string_view name = member.key();
-      const auto param = std::find_if(action.params.begin(), action.params.end(),
-                                      [&](const auto& x) { return x.name == name; });
-      if (param == action.params.end())
-        return make_refusal(outcome::unknown_field, out_.contract + "." + action.name
-                                                        + " has no parameter "
-                                                        + in_quotes(name));
-      value typed;
-      TALLYMESH_CHECK(typed_json(*param, member.value(), rules_.blank_is_missing, typed));
-      if (!typed.is_null()) put(out_.arguments, param->name, std::move(typed));
-    }
-    for (const auto& param : action.params)
-      if (!param.optional && find(out_.arguments, param.name) == nullptr)
-        return make_refusal(outcome::missing_field, out_.contract + "." + action.name
-                                                        + " needs the parameter "
-                                                        + in_quotes(param.name));
+private:
+  static result<void> read_name(std::string_view name, const json::value& x, std::string& out) {
+    const auto* text = x.if_string();
+    if (!text || text->empty() || text->size() > limits::max_name_bytes)
+      return make_error(errc::malformed,
+                        "\"" + std::string(name) + "\" must be a name of 1 to 64 bytes");
+    out.assign(text->data(), text->size());
     return {};
   }
 
-  /// Reads the argument "table" and exactly these others.
+  /// Before the values are read, `row` is null.
+  result<void> check_right(const std::vector<grantee>& list, std::string_view verb,
+                           std::string_view name, const value_map* row) const {
+    const auto account = rules_.author.actor();
+    if (row ? covered(list, account, *row) : covered_in_part(list, account)) return {};
+    auto text = rules_.author.full_name() + " may not " + std::string(verb) + " "
+                + out_.contract + "." + std::string(name);
+    if (const auto role = missing_role(list, account, row ? *row : value_map()); !role.empty())
+      text += " without the role " + role;
+    else if (const auto own = own_values_text(list, account); !own.empty())
+      text += ", except where " + own;
+    return make_refusal(outcome::forbidden, std::move(text));
+  }
+
+  result<void> read_call(const contracts::action& action) {
+    TALLYMESH_CHECK(check_right(action.may, "call", action.name, nullptr));
+    TALLYMESH_CHECK(typed_members(action.params, out_.contract + "." + action.name, *arguments_,
+                                  rules_.blank_is_missing, out_.arguments));
+    return check_right(action.may, "call", action.name, &out_.arguments);
+  }
+
+  /// Reads the argument "table", exactly these others, and perhaps "expect".
   result<void>
   read_table(std::initializer_list<std::pair<std::string_view, const json::value**>> others) {
     const auto expected = [&] {
@@ -343,6 +337,8 @@ private:
                                    [&](const auto& x) { return x.first == name; });
       if (name == "table")
         table = &member.value();
+      else if (name == "expect" && (out_.action == "store" || out_.action == "delete"))
+        expect_ = &member.value();
       else if (at != others.end())
         *at->second = &member.value();
       else
@@ -362,13 +358,29 @@ private:
     return {};
   }
 
-  result<void> no_right(std::string_view action) const {
-    return make_refusal(outcome::forbidden, rules_.author.full_name() + " may not "
-                                                + std::string(action) + " "
-                                                + table_->full_name);
+  /// An empty text stays a text, because it must be equal to what is stored.
+  result<void> read_expect(const value_map& row) {
+    if (expect_ == nullptr || expect_->is_null()) return {};
+    TALLYMESH_CHECK(check_right(table_->readers, "use expect, which needs the right to read",
+                                table_->name, &row));
+    if (*expect_ == "absent" || *expect_ == "present") {
+      put(out_.arguments, "expect", std::string(expect_->get_string()));
+      return {};
+    }
+    if (!expect_->is_object())
+      return make_refusal(
+          outcome::malformed_arguments,
+          R"("expect" must be an object with old values, "absent" or "present")");
+    value_map values;
+    if (const auto typed = typed_fields(*table_, expect_->get_object(), false, values); !typed)
+      return within("expect", typed.error());
+    for (const auto& [number, readers] : table_->hidden)
+      if (const auto& name = table_->fields[number].name; find(values, name) != nullptr)
+        TALLYMESH_CHECK(check_right(readers, "expect a value of the hidden field",
+                                    table_->name + "." + name, &row));
+    put(out_.arguments, "expect", std::move(values));
+    return {};
   }
-  contracts::actor acting() const { return rules_.author.actor(); }
-  bool is_guest() const { return rules_.author.home != rules_.lane; }
 
   error bad_key(const contracts::refusal& why) const {
     return make_refusal(why.why, "the key of " + table_->full_name + ": "
@@ -379,7 +391,7 @@ private:
   result<void> read_store() {
     const json::value* given = nullptr;
     TALLYMESH_CHECK(read_table({{"row", &given}}));
-    if (!contracts::may_store(*table_, acting())) return no_right("store into");
+    TALLYMESH_CHECK(check_right(table_->storers, "store into", table_->name, nullptr));
     const auto* fields = given->if_object();
     if (!fields)
       return make_refusal(outcome::malformed_arguments,
@@ -387,6 +399,8 @@ private:
     value_map row;
     TALLYMESH_CHECK(typed_fields(*table_, *fields, rules_.blank_is_missing, row));
     if (auto key = contracts::key_of(*table_, row); !key) return bad_key(key.error());
+    TALLYMESH_CHECK(check_right(table_->storers, "store into", table_->name, &row));
+    TALLYMESH_CHECK(read_expect(row));
     out_.arguments.reserve(2);
     put(out_.arguments, "row", std::move(row));
     put(out_.arguments, "table", table_->name);
@@ -396,15 +410,13 @@ private:
   result<void> read_delete() {
     const json::value* given = nullptr;
     TALLYMESH_CHECK(read_table({{"key", &given}}));
-    if (!contracts::may_delete(*table_, acting())) return no_right("delete from");
-    return read_key(*given);
+    return read_key(*given, table_->deleters, "delete from");
   }
 
   result<void> read_erase() {
     const json::value *given = nullptr, *reason = nullptr;
     TALLYMESH_CHECK(read_table({{"key", &given}, {"reason", &reason}}));
-    if (!contracts::may_erase(*table_, acting())) return no_right("erase from");
-    TALLYMESH_CHECK(read_key(*given));
+    TALLYMESH_CHECK(read_key(*given, table_->erasers, "erase from"));
     const auto* text = reason->if_string();
     if (!text || text->empty())
       return make_refusal(outcome::malformed_arguments,
@@ -417,8 +429,7 @@ private:
   result<void> read_distribute() {
     const json::value *given = nullptr, *to = nullptr;
     TALLYMESH_CHECK(read_table({{"key", &given}, {"to", &to}}));
-    if (!contracts::may_distribute(*table_, acting())) return no_right("distribute rows of");
-    TALLYMESH_CHECK(read_key(*given));
+    TALLYMESH_CHECK(read_key(*given, table_->distributors, "distribute rows of"));
     const auto* recipients = to->if_object();
     if (!recipients)
       return make_refusal(outcome::malformed_arguments,
@@ -459,7 +470,9 @@ private:
     return {};
   }
 
-  result<void> read_key(const json::value& given) {
+  result<void> read_key(const json::value& given, const std::vector<grantee>& entitled,
+                        std::string_view verb) {
+    TALLYMESH_CHECK(check_right(entitled, verb, table_->name, nullptr));
     const auto* parts = given.if_array();
     if (!parts || parts->size() != table_->key.size())
       return make_refusal(outcome::malformed_arguments, "\"key\" must be an array with the "
@@ -472,10 +485,152 @@ private:
       key.push_back(std::move(typed));
     }
     if (auto whole = contracts::key_of(*table_, key); !whole) return bad_key(whole.error());
+    const auto owners = owners_in(*table_, key);
+    TALLYMESH_CHECK(check_right(entitled, verb, table_->name, &owners));
+    TALLYMESH_CHECK(read_expect(owners));
     put(out_.arguments, "key", std::move(key));
     put(out_.arguments, "table", table_->name);
     return {};
   }
+
+  const reading_rules& rules_;
+  operation& out_;
+  const json::object* arguments_ = nullptr;
+  const json::value* expect_ = nullptr;
+  const contracts::contract* contract_ = nullptr;
+  const contracts::table* table_ = nullptr;
+};
+
+/// Reads the members of one operation. Stops at the first error.
+class draft {
+public:
+  draft(const reading_rules& rules, operation& out, std::optional<operation_id>& client_id)
+      : rules_(rules), out_(out), client_id_(client_id) {}
+
+  result<void> read(const json::object& object) {
+    TALLYMESH_CHECK(read_id(object));
+    for (const auto& member : object) {
+      TALLYMESH_CHECK(read_member(member.key(), member.value()));
+    }
+    if (!steps_) TALLYMESH_CHECK(only_step_.check_complete());
+    out_.author = rules_.author.name;
+    if (is_guest()) out_.home = rules_.author.home;
+    TALLYMESH_CHECK(check_validity());
+    TALLYMESH_CHECK(steps_ ? read_steps() : read_arguments(only_step_));
+    return check_signature();
+  }
+
+private:
+  result<void> read_id(const json::object& object) {
+    const auto* given = object.if_contains("id");
+    if (!given || given->is_null()) return {};
+    const auto* text = given->if_string();
+    const auto id = text ? operation_id::from_hex(std::string_view(*text)) : std::nullopt;
+    if (!id)
+      return make_error(errc::malformed,
+                        "\"id\" must have 32 hexadecimal characters (16 bytes)");
+    out_.id = *id;
+    client_id_ = id;
+    return {};
+  }
+
+  result<void> read_member(std::string_view name, const json::value& given) {
+    if (name == "id") return {};
+    TALLYMESH_TRY(const bool is_of_step, only_step_.read_member(name, given));
+    if (is_of_step) return {};
+    if (name == "steps") {
+      steps_ = &given;
+      return {};
+    }
+    if (name == "valid_until") {
+      const auto number = integer_of(given);
+      if (!number)
+        return make_error(errc::malformed,
+                          "\"valid_until\" must be an integer: milliseconds since 1970");
+      out_.valid_until_ms = *number;
+      given_validity_ = true;
+      return {};
+    }
+    if (name == "signature") {
+      const auto* text = given.if_string();
+      const auto raw = text ? from_hex(std::string_view(*text)) : std::nullopt;
+      if (!raw || raw->size() != sizeof(signature::raw))
+        return make_error(errc::malformed,
+                          "\"signature\" must have 128 hexadecimal characters");
+      std::copy(raw->begin(), raw->end(), out_.author_signature.emplace().raw.begin());
+      return {};
+    }
+    return make_error(errc::malformed,
+                      "an operation has no member " + in_quotes(name)
+                          + "; its members are id, contract, action, arguments, steps, "
+                            "valid_until and signature");
+  }
+
+  error wrong_time(outcome reason, const std::string& problem) const {
+    const auto clock = rules_.clock_problem();
+    return make_refusal(reason,
+                        "\"valid_until\" " + problem + (clock.empty() ? "" : "; " + clock));
+  }
+
+  result<void> check_validity() {
+    if (!given_validity_) {
+      out_.valid_until_ms = rules_.now_ms + default_validity_ms;
+      return {};
+    }
+    if (out_.valid_until_ms <= rules_.now_ms)
+      return wrong_time(outcome::expired, "is in the past");
+    if (out_.valid_until_ms - rules_.now_ms > max_validity_ms)
+      return wrong_time(outcome::out_of_range, "is more than 24 hours ahead");
+    return {};
+  }
+
+  result<void> read_step(const json::value& given, value_list& steps) {
+    const auto* members = given.if_object();
+    if (members == nullptr)
+      return make_error(errc::malformed,
+                        "a step must be an object, not " + std::string(kind_of(given)));
+    operation step;
+    step_reader reader(rules_, step);
+    for (const auto& member : *members) {
+      TALLYMESH_TRY(const bool is_known, reader.read_member(member.key(), member.value()));
+      if (!is_known)
+        return make_error(errc::malformed,
+                          "a step has no member " + in_quotes(member.key())
+                              + "; its members are contract, action and arguments");
+    }
+    TALLYMESH_CHECK(reader.check_complete());
+    if (step.contract == "mesh")
+      return make_refusal(outcome::forbidden,
+                          "actions of the contract mesh cannot be part of a transaction");
+    TALLYMESH_CHECK(read_arguments(reader));
+    steps.push_back(
+        make_step(std::move(step.contract), std::move(step.action), std::move(step.arguments)));
+    return {};
+  }
+
+  result<void> read_steps() {
+    const auto* given = steps_->if_array();
+    if (!given || given->empty() || given->size() > limits::max_transaction_steps)
+      return make_error(errc::malformed, "\"steps\" must be an array of 1 to 1000 steps");
+    if (!only_step_.is_empty())
+      return make_error(errc::malformed,
+                        "an operation has either \"steps\", or contract, action and arguments");
+    value_list steps;
+    for (const auto& each : *given)
+      if (const auto read = read_step(each, steps); !read)
+        return within("step " + std::to_string(steps.size() + 1), read.error());
+    out_.action = transaction_action;
+    put(out_.arguments, "steps", std::move(steps));
+    return {};
+  }
+
+  result<void> read_arguments(step_reader& reader) {
+    TALLYMESH_CHECK(reader.read_arguments());
+    if (reader.contract().author_signs) signed_contract_ = &reader.contract();
+    return {};
+  }
+
+  bool is_guest() const { return rules_.author.home != rules_.lane; }
 
   result<void> check_signature() const {
     if (!out_.author_signature) {
@@ -485,9 +640,9 @@ private:
             rules_.author.full_name()
                 + " is an account of another node, so it must sign its operations "
                   "here");
-      if (!contract_->author_signs) return {};
+      if (signed_contract_ == nullptr) return {};
       return make_refusal(outcome::unsigned_operation,
-                          "contract " + in_quotes(out_.contract)
+                          "contract " + in_quotes(signed_contract_->name)
                               + " requires the author's signature");
     }
     if (!client_id_ || !given_validity_)
@@ -506,9 +661,9 @@ private:
   operation& out_;
   std::optional<operation_id>& client_id_;
   bool given_validity_ = false;
-  const json::object* arguments_ = nullptr;
-  const contracts::contract* contract_ = nullptr;
-  const contracts::table* table_ = nullptr;
+  step_reader only_step_{rules_, out_};
+  const json::value* steps_ = nullptr;
+  const contracts::contract* signed_contract_ = nullptr; ///< one that needs a signature
 };
 
 error oversized() {
@@ -591,6 +746,10 @@ checked_operation operation_reader::check(const unchecked_operation& given) cons
 json::object to_json(const unchecked_operation& given) {
   json::object members;
   if (given.id) members["id"] = given.id->hex();
+  if (given.contract.empty()) {
+    members["steps"] = json_of(*find(given.arguments, "steps"));
+    return members;
+  }
   members["contract"] = given.contract;
   members["action"] = given.action;
   members["arguments"] = json_of(given.arguments);

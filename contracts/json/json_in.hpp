@@ -34,7 +34,8 @@ struct reading_rules {
 constexpr std::int64_t default_validity_ms = 3'600'000;
 constexpr std::int64_t max_validity_ms = 86'400'000;
 
-/// An operation whose values are still texts, as XML has them.
+/// An operation whose values are still texts, as XML has them. The arguments of a transaction
+/// have its "steps" as JSON has them: maps with contract, action and arguments.
 struct unchecked_operation {
   std::optional<operation_id> id;
   std::string contract, action;

@@ -3,6 +3,7 @@
 -- are texts, since they can start with a zero.
 
 local everyone = { "level1", "level2", "level3", "service" }
+local maintainers = { role("maintainer", everyone), role("admin", everyone) }
 local name = text{max=64, min=1}
 local province_code = text{max=2, min=2}
 local city_code = text{max=4, min=4}
@@ -15,33 +16,33 @@ return {
     provinces = {
       key    = { "code" },
       fields = { code = province_code, name = name },
-      read = everyone, store = everyone, delete = everyone,
+      read = everyone, store = everyone, delete = maintainers,
     },
     cities = {
       key    = { "code" },
       fields = { code = city_code, name = name, provinceCode = province_code },
       index  = { {"provinceCode"} },
-      read = everyone, store = everyone, delete = everyone,
+      read = everyone, store = everyone, delete = maintainers,
     },
     areas = {
       key    = { "code" },
       fields = { code = area_code, name = name, cityCode = city_code, provinceCode = province_code },
       index  = { {"provinceCode"}, {"cityCode"} },
-      read = everyone, store = everyone, delete = everyone,
+      read = everyone, store = everyone, delete = maintainers,
     },
     streets = {
       key    = { "code" },
       fields = { code = street_code, name = name, areaCode = area_code, cityCode = city_code,
                  provinceCode = province_code },
       index  = { {"provinceCode"} },
-      read = everyone, store = everyone, delete = everyone,
+      read = everyone, store = everyone, delete = maintainers,
     },
     villages = {
       key    = { "code" },
       fields = { code = text{max=12, min=12}, name = name, streetCode = street_code,
                  areaCode = area_code, cityCode = city_code, provinceCode = province_code },
       index  = { {"provinceCode"} },
-      read = everyone, store = everyone, delete = everyone,
+      read = everyone, store = everyone, delete = maintainers,
     },
   },
   tests = {
@@ -52,6 +53,8 @@ return {
       t.equal(t.get("provinces", "37").name, "山东省")
       t.store("provinces", { code = "37", name = "Shandong" })
       t.equal(t.get("provinces", "37").name, "Shandong")
+      t.refused("forbidden", "delete", { table = "provinces", key = { "37" } })
+      t.as("importer@hq", "level1", { "maintainer" })
       t.delete("provinces", "37")
       t.equal(t.get("provinces", "37"), nil)
     end,

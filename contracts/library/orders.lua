@@ -40,17 +40,20 @@ end
 local function all_levels(t)
   t.as("clerk@branch", "level3")
   t.as("clerk@platform", "level2")
-  t.as("clerk@hq", "level1")
+  t.as("clerk@hq", "level1", { "manager" })
 end
 
 return {
   contract = "orders", version = 1,
   tables = {
     orders = {
+      label  = { en = "Orders", zh = "工单" },
       key    = { "order_id" },
       fields = { order_id = order_id, subject = text{max=200, min=1}, province = text{max=2, min=2},
                  quantity = optional(int64{min=1}), state = state, steps = int64{min=0},
                  started_by = text{max=64}, started = datetime },
+      labels = { order_id = { zh = "工单号" }, subject = { zh = "主题" }, province = { zh = "省份" },
+                 quantity = { zh = "数量" }, state = { zh = "状态" }, started = { zh = "发起时间" } },
       index  = { {"state"}, {"province", "state"} },
       read   = everyone,
     },
@@ -112,7 +115,8 @@ return {
         step(ctx, order_for(ctx, "answer", p.order_id), "answer", p.result, p.note)
       end },
     cancel = {
-      doc = "Level 1 cancels an order.", may = { "level1" },
+      doc = "A manager of level 1 cancels an order.",
+      may = { role("manager", "level1"), role("admin", "level1") },
       params = { order_id = order_id, note = note },
       run = function(ctx, p)
         step(ctx, order_for(ctx, "cancel", p.order_id), "cancel", "cancelled", p.note)
@@ -147,6 +151,8 @@ return {
       all_levels(t)
       t.run("start", { order_id = "A-1", subject = "cards", province = "37" })
       t.refused("forbidden", "process", { order_id = "A-1", note = "by level 1" })
+      t.as("new@hq")
+      t.refused("forbidden", "cancel", { order_id = "A-1", note = "without the role" })
       t.as("clerk@platform")
       t.refused("forbidden", "start", { order_id = "A-2", subject = "cards", province = "37" })
       t.refused("forbidden", "receive", { order_id = "A-1" })

@@ -28,9 +28,10 @@ static result<index_choice, refusal> converted(const table& x, const field_numbe
   return choice;
 }
 
-const field* hidden_field_of(const table& x, const field_numbers& index, const actor& actor) {
+const field* hidden_field_of(const table& x, const field_numbers& index, const actor& actor,
+                             const value_map& row) {
   for (const auto number : index)
-    if (is_hidden(x, number, actor, false)) return &x.fields[number];
+    if (is_hidden(x, number, actor, false, row)) return &x.fields[number];
   return nullptr;
 }
 

@@ -72,7 +72,8 @@ public:
 
 /// The first field of the index that is hidden from `actor`, or null. With a hidden field the
 /// index must not be used, since the order of the rows would reveal how its values compare.
-const field* hidden_field_of(const table& x, const field_numbers& index, const actor& actor);
+const field* hidden_field_of(const table& x, const field_numbers& index, const actor& actor,
+                             const value_map& row = {});
 
 /// The index or key whose first fields are the given ones, in any order.
 struct index_choice {
@@ -90,6 +91,7 @@ struct operation_result {
   outcome why = outcome::done;
   std::string detail;
   value returned;
+  std::uint16_t step = 0; ///< of a transaction that was refused, from 1
 };
 
 /// The calls that a contract's test can make (`t` in README.md). It must run actions with
@@ -102,15 +104,20 @@ public:
   /// Called after each call: the gas used, which is charged to the test.
   virtual std::uint64_t take_used() = 0;
   /// Sets the author of the following operations, such as "clerk@hq". The first `level` given
-  /// for a node is its tier.
-  virtual result<void, refusal> act_as(std::string_view account, std::optional<tier> level) = 0;
+  /// for a node is its tier. The account keeps its roles until others are given.
+  virtual result<void, refusal> act_as(std::string_view account, std::optional<tier> level,
+                                       const std::optional<role_set>& roles) = 0;
   virtual result<void, refusal> set_time(std::int64_t time_ms) = 0;
   virtual std::int64_t time_ms() const = 0;
-  /// Performs an operation. An empty `contract` means the tested one.
+  /// Performs an operation. `contract` is empty for a transaction.
   virtual operation_result perform(std::string_view contract, std::string_view action,
                                    const value_map& params) = 0;
+
   virtual result<std::optional<shared_bytes>, refusal> get(std::string_view table,
                                                            const value_list& key) = 0;
+  /// What the author may read of a row of the tested contract. "author" grants nothing here.
+  virtual result<std::optional<value_map>, refusal> visible(std::string_view table,
+                                                            const value_list& key) = 0;
   virtual result<std::vector<value_map>, refusal> find(std::string_view table,
                                                        const value_map& where, page wanted) = 0;
   virtual result<std::vector<value_map>, refusal>

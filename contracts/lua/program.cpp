@@ -265,24 +265,61 @@ run_outcome compiled_program::run_test(std::string_view test_name, test_host& ba
 
 // --- parameters
 
-result<value_map, refusal> convert_params(const action& action, const value_map& given) {
+static result<value_map, refusal> convert_members(const std::vector<field>& members,
+                                                  const value_map& given);
+
+/// The detail of a refusal is the path below the parameter, such as "[3].quantity".
+static result<value, refusal> convert_param(const field& type, const value& given) {
+  const auto* map = given.as<value_map>();
+  if (type.kind == field_kind::record && map != nullptr) {
+    auto members = convert_members(type.members, *map);
+    if (!members) return refuse(members.error().why, "." + members.error().detail);
+    return value(std::move(*members));
+  }
+  if (type.kind != field_kind::list) {
+    auto converted = convert(type, given);
+    return converted ? converted : refuse(converted.error().why, "");
+  }
+  // Lua cannot tell an empty list from an empty map.
+  static const value_list none;
+  const auto* list = map != nullptr && map->empty() ? &none : given.as<value_list>();
+  if (list == nullptr) return refuse(outcome::wrong_type, "");
+  if (std::ssize(*list) < type.min || std::ssize(*list) > type.max)
+    return refuse(outcome::out_of_range, "");
+  value_list elements;
+  for (const auto& each : *list) {
+    auto element = convert_param(type.members.front(), each);
+    if (!element)
+      return refuse(element.error().why,
+                    "[" + std::to_string(elements.size() + 1) + "]" + element.error().detail);
+    elements.push_back(std::move(*element));
+  }
+  return value(std::move(elements));
+}
+
+static result<value_map, refusal> convert_members(const std::vector<field>& members,
+                                                  const value_map& given) {
   for (std::size_t i = 0; i < given.size(); ++i) {
     const auto& name = given[i].first;
     if (i > 0 && given[i - 1].first >= name) return refuse(outcome::malformed_arguments, name);
-    const bool known = std::ranges::binary_search(action.params, name, {}, &field::name);
-    if (!known) return refuse(outcome::unknown_field, name);
+    if (find_field(members, name) == nullptr) return refuse(outcome::unknown_field, name);
   }
   value_map params;
-  for (const auto& each : action.params) {
+  for (const auto& each : members) {
     const auto* found = find(given, each.name);
     if (found == nullptr || found->is_null()) {
       if (!each.optional) return refuse(outcome::missing_field, each.name);
       continue;
     }
-    TALLYMESH_TRY(auto converted, convert(each, *found));
-    params.emplace_back(each.name, std::move(converted));
+    auto converted = convert_param(each, *found);
+    if (!converted) return refuse(converted.error().why, each.name + converted.error().detail);
+    params.emplace_back(each.name, std::move(*converted));
   }
   return params;
+}
+
+result<value_map, refusal> convert_params(const action& action, const value_map& given) {
+  return convert_members(action.params, given);
 }
 
 } // namespace tallymesh::contracts

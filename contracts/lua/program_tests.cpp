@@ -52,7 +52,8 @@ static std::string shown(const value& x) {
 
 static std::string shown(const operation_result& x) {
   std::string text(to_string(x.why));
-  return x.detail.empty() ? text : text + " (" + x.detail + ")";
+  if (!x.detail.empty()) text += " (" + x.detail + ")";
+  return x.step == 0 ? text : text + " in step " + std::to_string(x.step);
 }
 
 // --- author and time
@@ -69,7 +70,15 @@ static int test_as(lua_State* lua) {
     level = tier_named(text_argument(lua, 2));
     if (!level) raise_argument(lua, 2, "level1, level2, level3 or service");
   }
-  ask_host(lua, [&](auto& run) { return run.test_backend->act_as(account, level); });
+  std::optional<role_set> roles;
+  if (!lua_isnoneornil(lua, 3)) {
+    roles.emplace();
+    for (const auto& each : key_argument(lua, 3)) {
+      if (!is_name(each.to_text())) raise_argument(lua, 3, "a list of roles");
+      roles->insert(each.to_text());
+    }
+  }
+  ask_host(lua, [&](auto& run) { return run.test_backend->act_as(account, level, roles); });
   return 0;
 }
 
@@ -87,6 +96,29 @@ static int test_time(lua_State* lua) {
 }
 
 // --- operations
+
+static const std::string& tested(lua_State* lua) { return run_of(lua).declared->name; }
+
+/// The arguments of a transaction, from steps as clients write them. The contract of a step is
+/// optional.
+static value_map steps_argument(lua_State* lua, int number) {
+  static const value none;
+  table_argument(lua, number);
+  value_list steps;
+  for (const auto& each : key_argument(lua, number)) {
+    const auto part = [&](std::string_view name) -> const value& {
+      const auto* found = each.as<value_map>() ? find(*each.as<value_map>(), name) : nullptr;
+      return found == nullptr ? none : *found;
+    };
+    const auto* arguments = part("arguments").as<value_map>();
+    if (arguments == nullptr || part("action").is_null())
+      raise_argument(lua, number, "a list of { action = \"store\", arguments = { … } }");
+    steps.push_back(
+        make_step(part("contract").is_null() ? tested(lua) : part("contract").to_text(),
+                  part("action").to_text(), *arguments));
+  }
+  return {{"steps", std::move(steps)}};
+}
 
 static operation_result perform(lua_State* lua, const std::string& contract,
                                 const std::string& action, const value_map& params) {
@@ -111,7 +143,7 @@ static int expect_done(lua_State* lua, const std::string& contract, const std::s
 static int test_run(lua_State* lua) {
   spend_call(lua);
   const auto action = text_at_place(lua, 1);
-  return expect_done(lua, "", action, map_argument(lua, 2));
+  return expect_done(lua, tested(lua), action, map_argument(lua, 2));
 }
 
 static int test_call(lua_State* lua) {
@@ -120,15 +152,33 @@ static int test_call(lua_State* lua) {
   return expect_done(lua, contract, action, map_argument(lua, 3));
 }
 
-/// t.refused("not_new", "accept", {…}) expects an outcome or the code in its detail.
+static int test_transaction(lua_State* lua) {
+  spend_call(lua);
+  return expect_done(lua, "", std::string(transaction_action), steps_argument(lua, 1));
+}
+
+/// t.refused("not_new", "accept", {…}) expects an outcome or the code in its detail. With a
+/// list of steps instead of the action, it returns the number of the step that was refused.
 static int test_refused(lua_State* lua) {
   spend_call(lua);
-  const auto code = text_at_place(lua, 1), action = text_at_place(lua, 2);
-  const auto actual = perform(lua, "", action, map_argument(lua, 3));
+  const bool has_steps = lua_istable(lua, 2);
+  const auto code = text_at_place(lua, 1);
+  const auto action = has_steps ? std::string(transaction_action) : text_at_place(lua, 2);
+  const auto actual = has_steps ? perform(lua, "", action, steps_argument(lua, 2))
+                                : perform(lua, tested(lua), action, map_argument(lua, 3));
   const bool refused = actual.why != outcome::done && actual.why != outcome::no_change;
   if (!refused || (to_string(actual.why) != code && actual.detail != code))
     raise(lua, "expected " + action + " to be refused as " + code + ", got " + shown(actual));
-  return 0;
+  lua_pushinteger(lua, actual.step);
+  return has_steps ? 1 : 0;
+}
+
+static value_map with_expect(lua_State* lua, value_map arguments) {
+  if (lua_isnoneornil(lua, 3)) return arguments;
+  const auto* table = own_table(lua, text_at_place(lua, 1));
+  put(arguments, "expect",
+      lua_istable(lua, 3) ? value(as_declared(table, map_argument(lua, 3))) : value_at(lua, 3));
+  return arguments;
 }
 
 /// The arguments `table` and `key` of a native operation.
@@ -147,23 +197,23 @@ static int test_store(lua_State* lua) {
   value_map arguments;
   put(arguments, "table", table);
   put(arguments, "row", as_declared(own_table(lua, table), map_argument(lua, 2)));
-  return expect_done(lua, "", "store", arguments);
+  return expect_done(lua, tested(lua), "store", with_expect(lua, std::move(arguments)));
 }
 static int test_delete(lua_State* lua) {
   spend_call(lua);
-  return expect_done(lua, "", "delete", about_row(lua, 2));
+  return expect_done(lua, tested(lua), "delete", with_expect(lua, about_row(lua, 2)));
 }
 static int test_erase(lua_State* lua) {
   spend_call(lua);
   auto arguments = about_row(lua, 2);
   put(arguments, "reason", text_at_place(lua, 3));
-  return expect_done(lua, "", "erase", arguments);
+  return expect_done(lua, tested(lua), "erase", arguments);
 }
 static int test_distribute(lua_State* lua) {
   spend_call(lua);
   auto arguments = about_row(lua, 2);
   put(arguments, "to", map_argument(lua, 3));
-  return expect_done(lua, "", "distribute", arguments);
+  return expect_done(lua, tested(lua), "distribute", arguments);
 }
 
 // --- reads
@@ -176,6 +226,15 @@ static int test_get(lua_State* lua) {
     push_row(lua, row_view(**row));
   else
     lua_pushnil(lua);
+  return 1;
+}
+
+static int test_visible(lua_State* lua) {
+  const auto table = text_at_place(lua, 1);
+  const auto key = as_declared(own_table(lua, table), key_arguments(lua, 2));
+  const auto row =
+      ask_host(lua, [&](auto& run) { return run.test_backend->visible(table, key); });
+  push_value(lua, *row ? value(**row) : value());
   return 1;
 }
 
@@ -229,19 +288,28 @@ static int unknown_in_tests(lua_State* lua) {
   const auto name = lua_type(lua, 2) == LUA_TSTRING ? text_at(lua, 2) : std::string_view("?");
   raise(lua, "t has no " + in_quotes(name)
                  + "; it has as, at, time, run, call, refused, store, delete, erase, "
-                   "distribute, get, find, range, equal and check");
+                   "distribute, transaction, get, visible, find, range, equal and check");
 }
 
 void push_test_tool(lua_State* lua) {
-  static constexpr luaL_Reg functions[] = {
-      {"as", &test_as},       {"at", &test_at},
-      {"time", &test_time},   {"run", &test_run},
-      {"call", &test_call},   {"refused", &test_refused},
-      {"store", &test_store}, {"delete", &test_delete},
-      {"erase", &test_erase}, {"distribute", &test_distribute},
-      {"get", &test_get},     {"find", &test_find},
-      {"range", &test_range}, {"equal", &test_equal},
-      {"check", &test_check}, {nullptr, nullptr}};
+  static constexpr luaL_Reg functions[] = {{"as", &test_as},
+                                           {"at", &test_at},
+                                           {"time", &test_time},
+                                           {"run", &test_run},
+                                           {"call", &test_call},
+                                           {"refused", &test_refused},
+                                           {"store", &test_store},
+                                           {"delete", &test_delete},
+                                           {"erase", &test_erase},
+                                           {"distribute", &test_distribute},
+                                           {"get", &test_get},
+                                           {"find", &test_find},
+                                           {"range", &test_range},
+                                           {"equal", &test_equal},
+                                           {"check", &test_check},
+                                           {"visible", &test_visible},
+                                           {"transaction", &test_transaction},
+                                           {nullptr, nullptr}};
   lua_newtable(lua);
   add_functions(lua, functions);
   lua_createtable(lua, 0, 1);

@@ -8,10 +8,9 @@ namespace tallymesh::contracts {
 
 /// The number of a gas table, named by what it has changed.
 enum class gas_table : std::uint8_t {
-  oldest = 14,
-  priced_nodes = 15,  ///< a change of an account or a node costs gas for each node of the mesh
-  guarded_votes = 16, ///< a rekeyed node cannot vote on nodes while its old vote key is valid
-  newest = guarded_votes,
+  oldest = 17,
+  priced_nodes = 18, ///< a change of an account or a node costs gas for each node of the mesh
+  newest = priced_nodes,
 };
 
 /// The oldest first.

@@ -25,6 +25,18 @@ static const T* find_named(const std::vector<T>& sorted, std::string_view wanted
   return at != sorted.end() && at->name == wanted ? &*at : nullptr;
 }
 
+const field* find_field(const std::vector<field>& fields, std::string_view name) {
+  return find_named(fields, name);
+}
+
+std::vector<const field*> in_declared_order(const std::vector<field>& fields) {
+  std::vector<const field*> ordered;
+  for (const auto& each : fields)
+    ordered.push_back(&each);
+  std::ranges::stable_sort(ordered, {}, &field::place);
+  return ordered;
+}
+
 const field* table::find_field(std::string_view wanted) const {
   return find_named(fields, wanted);
 }
@@ -32,8 +44,25 @@ const table* contract::find_table(std::string_view wanted) const {
   return find_named(tables, wanted);
 }
 
-static bool covers(const grantee& grantee, const actor& actor) {
+static bool has_needed_role(const grantee& grantee, const actor& actor) {
+  return grantee.role.empty() || (actor.contract.empty() && actor.has_role(grantee.role));
+}
+
+static bool names_node(const grantee& grantee, const value_map& row, std::string_view node) {
+  const auto* given = find(row, grantee.name);
+  if (given == nullptr) return false;
+  const auto is_node = [&](std::string_view text) {
+    if (!grantee.nodes) return text == node;
+    const auto mapped = grantee.nodes->find(text);
+    return mapped != grantee.nodes->end() && mapped->second == node;
+  };
+  if (const auto* text = given->as<std::string>()) return is_node(*text);
+  return given->as<std::int64_t>() != nullptr && is_node(given->to_text());
+}
+
+bool covers(const grantee& grantee, const actor& actor, const value_map& row) {
   using kind = grantee::kind;
+  if (!has_needed_role(grantee, actor)) return false;
   if (!actor.contract.empty() && grantee.type != kind::anyone && grantee.type != kind::contract)
     return false;
   switch (grantee.type) {
@@ -47,6 +76,8 @@ static bool covers(const grantee& grantee, const actor& actor) {
     return grantee.at == actor.at;
   case grantee::kind::node:
     return grantee.name == actor.node;
+  case grantee::kind::node_in:
+    return names_node(grantee, row, actor.node);
   case grantee::kind::account: {
     const std::string_view name = grantee.name;
     return name.size() == actor.account.size() + 1 + actor.node.size()
@@ -57,46 +88,100 @@ static bool covers(const grantee& grantee, const actor& actor) {
   return false;
 }
 
-bool covered(const std::vector<grantee>& list, const actor& actor) {
-  return std::any_of(list.begin(), list.end(),
-                     [&](const grantee& x) { return covers(x, actor); });
+bool covered(const std::vector<grantee>& list, const actor& actor, const value_map& row) {
+  return std::ranges::any_of(list, [&](const grantee& x) { return covers(x, actor, row); });
 }
 
-bool may_read(const table& x, const actor& actor) { return covered(x.readers, actor); }
-bool may_store(const table& x, const actor& actor) { return covered(x.storers, actor); }
-bool may_delete(const table& x, const actor& actor) { return covered(x.deleters, actor); }
-bool may_distribute(const table& x, const actor& actor) {
-  return covered(x.distributors, actor);
+std::vector<std::string> own_values(const grantee& grantee, const actor& actor) {
+  if (grantee.type != grantee::kind::node_in || !actor.contract.empty()
+      || !has_needed_role(grantee, actor))
+    return {};
+  if (!grantee.nodes) return {std::string(actor.node)};
+  std::vector<std::string> texts;
+  for (const auto& [text, node] : *grantee.nodes)
+    if (node == actor.node) texts.push_back(text);
+  return texts;
 }
 
-bool may_erase(const table& x, const actor& actor) { return covered(x.erasers, actor); }
-bool may_call(const action& x, const actor& actor) { return covered(x.may, actor); }
-
-static bool names_author(const std::vector<grantee>& list) {
-  return std::any_of(list.begin(), list.end(),
-                     [](const grantee& x) { return x.type == grantee::kind::author; });
+bool covered_in_part(const std::vector<grantee>& list, const actor& actor) {
+  return std::ranges::any_of(list, [&](const grantee& x) {
+    return covers(x, actor) || !own_values(x, actor).empty();
+  });
 }
 
-bool author_may_read(const table& x) { return names_author(x.readers); }
+bool covers_author(const std::vector<grantee>& list, const actor& actor) {
+  return std::ranges::any_of(list, [&](const grantee& x) {
+    return x.type == grantee::kind::author && has_needed_role(x, actor);
+  });
+}
 
-bool is_hidden(const table& x, field_number field, const actor& actor, bool is_author) {
+bool may_read(const table& x, const actor& actor, const value_map& row) {
+  return covered(x.readers, actor, row);
+}
+
+bool may_store(const table& x, const actor& actor, const value_map& row) {
+  return covered(x.storers, actor, row);
+}
+
+bool may_delete(const table& x, const actor& actor, const value_map& row) {
+  return covered(x.deleters, actor, row);
+}
+
+bool may_distribute(const table& x, const actor& actor, const value_map& row) {
+  return covered(x.distributors, actor, row);
+}
+
+bool may_erase(const table& x, const actor& actor, const value_map& row) {
+  return covered(x.erasers, actor, row);
+}
+
+bool may_call(const action& x, const actor& actor, const value_map& arguments) {
+  return covered(x.may, actor, arguments);
+}
+
+bool is_hidden(const table& x, field_number field, const actor& actor, bool is_author,
+               const value_map& row) {
   const auto at = std::find_if(x.hidden.begin(), x.hidden.end(),
                                [&](const auto& each) { return each.first == field; });
   if (at == x.hidden.end()) return false;
-  return !covered(at->second, actor) && !(is_author && names_author(at->second));
+  return !covered(at->second, actor, row) && !(is_author && covers_author(at->second, actor));
 }
 
-void hide_fields(const table& x, value_map& row, const actor& actor, bool is_author) {
+void hide_fields(const table& x, value_map& fields, const actor& actor, bool is_author,
+                 const value_map& row) {
   for (const auto& each : x.hidden) {
-    if (!is_hidden(x, each.first, actor, is_author)) continue;
+    if (!is_hidden(x, each.first, actor, is_author, row)) continue;
     const auto& name = x.fields[each.first].name;
-    std::erase_if(row, [&](const auto& held) { return held.first == name; });
+    std::erase_if(fields, [&](const auto& held) { return held.first == name; });
   }
 }
 
-bool may_read(const contract& x, std::string_view table_name, const actor& actor) {
-  const auto* found = x.find_table(table_name);
-  return found != nullptr && may_read(*found, actor);
+bool sees_everything(const table& x, const actor& actor, const value_map& row) {
+  return may_read(x, actor, row) && std::ranges::all_of(x.hidden, [&](const auto& each) {
+           return covered(each.second, actor, row);
+         });
+}
+
+value_map owners_in(const table& x, std::span<const value> key) {
+  value_map owners;
+  for (std::size_t i = 0; i < std::min<std::size_t>(x.owner_fields, key.size()); ++i)
+    put(owners, x.fields[x.key[i]].name, key[i]);
+  return owners;
+}
+
+void for_each_rights(
+    const contract& x,
+    const std::function<void(const std::string& subject, const std::vector<grantee>&)>& visit) {
+  for (const auto& table : x.tables) {
+    const auto subject = "table " + table.name;
+    for (const auto* list :
+         {&table.readers, &table.storers, &table.deleters, &table.erasers, &table.distributors})
+      visit(subject, *list);
+    for (const auto& [field, list] : table.hidden)
+      visit(subject, list);
+  }
+  for (const auto& action : x.actions)
+    visit("action " + action.name, action.may);
 }
 
 const action* contract::find_action(std::string_view wanted) const {
@@ -123,6 +208,13 @@ static std::string options_text(const field& field) {
     options += (options.empty() ? "" : ", ") + std::string(name) + "=" + text;
   };
   switch (field.kind) {
+  case field_kind::record:
+    for (const auto* member : in_declared_order(field.members))
+      add(member->name, member->type_text());
+    break;
+  case field_kind::list:
+    options = field.members.front().type_text();
+    [[fallthrough]];
   case field_kind::text:
   case field_kind::bytes:
     add("max", std::to_string(field.max));
@@ -152,8 +244,8 @@ static std::string options_text(const field& field) {
 }
 
 std::string field::type_text() const {
-  static constexpr std::string_view names[] = {"text",  "int64",  "decimal", "bool",
-                                               "bytes", "one_of", "date",    "datetime"};
+  static constexpr std::string_view names[] = {"text",   "int64", "decimal",  "bool", "bytes",
+                                               "one_of", "date",  "datetime", "list", "record"};
   const auto text =
       std::string(names[static_cast<std::size_t>(kind)]) + "{" + options_text(*this) + "}";
   return optional ? "optional(" + text + ")" : text;

@@ -8,6 +8,11 @@
 #include "messages/value.hpp"
 
 #include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <set>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -22,6 +27,8 @@ enum class field_kind : std::uint8_t {
   one_of,
   date,     ///< text: 2026-11-05
   datetime, ///< text: 2026-11-05T08:30:00.000Z
+  list,     ///< only for parameters
+  record,   ///< only for parameters
 };
 /// Whether a value can be the same in fields of both kinds, so that one can refer to the other.
 bool are_comparable(field_kind a, field_kind b);
@@ -31,27 +38,56 @@ struct field {
   field_kind kind{};
   bool optional = false;
   std::uint8_t scale = 0; ///< decimals of a decimal
-  /// Limits on an int64, on a decimal in units of its scale, on characters of a text, or on
-  /// bytes.
+  /// Limits on an int64, on a decimal in units of its scale, on characters of a text, on
+  /// bytes, or on the elements of a list.
   std::int64_t min = 0, max = 0;
   std::vector<std::string> choices; ///< of a one_of, in the file's order
+  /// Of a record: ascending by name. Of a list: one, the type of its elements.
+  std::vector<field> members = {};
+  std::uint16_t place = 0; ///< among its siblings in the contract file, from 0
+
+  bool is_nested() const { return kind == field_kind::list || kind == field_kind::record; }
 
   /// As written in a contract file: "text{max=32}", "optional(decimal{scale=2})".
   std::string type_text() const;
 };
+
+/// `fields`: ascending by name. Null if none has this name.
+const field* find_field(const std::vector<field>& fields, std::string_view name);
+/// For people. Results of operations never depend on this order.
+std::vector<const field*> in_declared_order(const std::vector<field>& fields);
+
+/// Texts for people, by language tag such as "en" or "zh-CN".
+using label = std::map<std::string, std::string>;
+/// The labels of a table or an action: its own at "", those of a field at "state", and those of
+/// a value or a member at "state.new".
+using label_map = std::map<std::string, label, std::less<>>;
 
 enum class tier : std::uint8_t { level1, level2, level3, service };
 std::string_view to_string(tier x);
 /// Nothing unless `name` is one of level1, level2, level3, service.
 std::optional<tier> tier_named(std::string_view name);
 
+/// The name of a node for each value of a field, as value::to_text writes it.
+using node_map = std::map<std::string, std::string, std::less<>>;
+
 /// An entry in a list of rights.
 struct grantee {
-  enum class kind : std::uint8_t { anyone, tier, node, account, author, contract };
+  enum class kind : std::uint8_t { anyone, tier, node, account, author, contract, node_in };
+
   kind type{};          ///< author: the account that created the row; only in `read` and `hide`
   contracts::tier at{}; ///< for kind tier
-  std::string name;     ///< "hq" for a node, "importer@hq" for an account, or a contract's name
+  /// "hq" for a node, "importer@hq" for an account, a contract's name, or the field of node_in.
+  std::string name;
+  std::shared_ptr<const node_map> nodes =
+      {};                  ///< of node_in; null: the value is the node's name
+  std::string role = {};   ///< empty: accounts need none
+  std::uint16_t place = 0; ///< in its list in the contract file, from 0
 };
+
+using role_set = std::set<std::string, std::less<>>;
+/// The role that administrators have, and no other account.
+constexpr std::string_view admin_role = "admin";
 
 /// Whose rights are checked: an account's, or a contract's that acts on behalf of the account.
 /// A contract has only the rights given to itself or to anyone.
@@ -60,6 +96,12 @@ struct actor {
   std::string_view node;
   contracts::tier at{};
   std::string_view contract = {}; ///< empty: the account acts directly
+  const role_set* roles = nullptr;
+  bool is_admin = false;
+
+  bool has_role(std::string_view role) const {
+    return role == admin_role ? is_admin : roles != nullptr && roles->contains(role);
+  }
 };
 
 /// Has only the rights given to anyone. What it may read is public.
@@ -91,6 +133,8 @@ struct table {
   std::vector<grantee> readers, storers, deleters, erasers, distributors; ///< empty: no one
   /// Fields that only some of the readers may see; ascending by field.
   std::vector<std::pair<field_number, std::vector<grantee>>> hidden;
+  std::uint8_t owner_fields = 0; ///< the key begins with so many fields that node_in names
+  label_map labels = {};
 
   const field* find_field(std::string_view wanted) const;
 };
@@ -102,6 +146,7 @@ struct action {
   std::string doc;           ///< one line; may be empty
   std::vector<grantee> may;  ///< empty: no one
   std::vector<field> params; ///< ascending by name
+  label_map labels = {};
 };
 
 struct contract {
@@ -120,22 +165,42 @@ struct contract {
   bool has_code() const;
 };
 
-bool may_read(const table& x, const actor& actor);
-bool may_store(const table& x, const actor& actor);
-bool may_delete(const table& x, const actor& actor);
-bool may_distribute(const table& x, const actor& actor);
-bool may_erase(const table& x, const actor& actor);
-bool may_call(const action& x, const actor& actor);
-/// Whether the list gives the right to `actor`. The grantee "author" is ignored.
-bool covered(const std::vector<grantee>& list, const actor& actor);
-/// Whether accounts may read the rows that they have created.
-bool author_may_read(const table& x);
+// `row`: values by the name of their field, or the arguments of an action. Only those that
+// node_in names matter. Without them, a right is given only if it is given for all rows.
+
+/// Whether the entry or the list gives the right to `actor`. The grantee "author" is ignored.
+bool covers(const grantee& grantee, const actor& actor, const value_map& row = {});
+bool covered(const std::vector<grantee>& list, const actor& actor, const value_map& row = {});
+/// The values of the field of a node_in entry for which it covers `actor`, as texts.
+std::vector<std::string> own_values(const grantee& grantee, const actor& actor);
+/// Whether the list gives the right for at least some values.
+bool covered_in_part(const std::vector<grantee>& list, const actor& actor);
+/// Whether the list gives the right for the rows that `actor` has created.
+bool covers_author(const std::vector<grantee>& list, const actor& actor);
+
+bool may_read(const table& x, const actor& actor, const value_map& row = {});
+bool may_store(const table& x, const actor& actor, const value_map& row = {});
+bool may_delete(const table& x, const actor& actor, const value_map& row = {});
+bool may_distribute(const table& x, const actor& actor, const value_map& row = {});
+bool may_erase(const table& x, const actor& actor, const value_map& row = {});
+bool may_call(const action& x, const actor& actor, const value_map& arguments = {});
+
 /// `is_author`: `actor` created the row.
-bool is_hidden(const table& x, field_number field, const actor& actor, bool is_author);
-/// Removes hidden fields from the row.
-void hide_fields(const table& x, value_map& row, const actor& actor, bool is_author);
-/// False if the contract has no such table.
-bool may_read(const contract& x, std::string_view table_name, const actor& actor);
+bool is_hidden(const table& x, field_number field, const actor& actor, bool is_author,
+               const value_map& row = {});
+/// Removes hidden fields from `fields`.
+void hide_fields(const table& x, value_map& fields, const actor& actor, bool is_author,
+                 const value_map& row = {});
+/// Whether `actor` may read such rows with all their fields.
+bool sees_everything(const table& x, const actor& actor, const value_map& row = {});
+
+/// The values that decide rights, from the first values of a key.
+value_map owners_in(const table& x, std::span<const value> key);
+
+/// Calls `visit` with each list of rights, and with what it is about: "table orders".
+void for_each_rights(
+    const contract& x,
+    const std::function<void(const std::string& subject, const std::vector<grantee>&)>& visit);
 
 /// A longer file would not fit into the operation that proposes it.
 constexpr std::size_t max_source_bytes = 192 * 1024;
@@ -161,7 +226,14 @@ constexpr std::size_t max_fields = 256;
 constexpr std::size_t max_indexes = 8;
 constexpr std::size_t max_key_fields = 8;
 constexpr std::size_t max_choices = 256;
-constexpr std::size_t max_choices_in_all = 16 * 1024; ///< of all one_of fields together
+/// Values of one_of, and members of lists and records, of all types together.
+constexpr std::size_t max_choices_in_all = 16 * 1024;
+constexpr std::size_t max_type_depth = 4; ///< lists and records within each other
+constexpr std::size_t max_list_elements = 10'000;
+constexpr std::size_t max_owner_fields = 2;
+/// Entries of the maps of node_in, each time that they are used, and labels.
+constexpr std::size_t max_mapped_texts = 64 * 1024;
+constexpr std::size_t max_label_bytes = 128;
 constexpr std::size_t max_grantees = 256;
 constexpr std::size_t max_actions = 128;
 constexpr std::size_t max_tests = 256;

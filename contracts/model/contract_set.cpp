@@ -4,34 +4,27 @@
 
 namespace tallymesh::contracts {
 
-static bool has_party(const mesh_facts& mesh, const grantee& grantee) {
-  if (grantee.type == grantee::kind::node) return mesh.index_of(grantee.name).has_value();
-  return grantee.type != grantee::kind::account || mesh.find_account(grantee.name) != nullptr;
-}
-
-static result<void> check_grantees(const mesh_facts& mesh, const contract& x,
-                                   const std::string& subject,
-                                   const std::vector<grantee>& list) {
-  for (const auto& grantee : list)
-    if (!has_party(mesh, grantee))
-      return make_error(errc::bad_config, "contract " + x.name + " gives a right on " + subject
-                                              + " to " + grantee.name
-                                              + ", which the mesh does not have");
-  return {};
+/// A node or an account that the entry names and the mesh does not have; otherwise null.
+static const std::string* unknown_party(const mesh_facts& mesh, const grantee& grantee) {
+  if (grantee.nodes)
+    for (const auto& [text, node] : *grantee.nodes)
+      if (!mesh.index_of(node)) return &node;
+  const bool is_unknown =
+      (grantee.type == grantee::kind::node && !mesh.index_of(grantee.name))
+      || (grantee.type == grantee::kind::account && mesh.find_account(grantee.name) == nullptr);
+  return is_unknown ? &grantee.name : nullptr;
 }
 
 static result<void> check_grantees(const mesh_facts& mesh, const contract& x) {
-  for (const auto& table : x.tables) {
-    const auto subject = "table " + table.name;
-    for (const auto* list :
-         {&table.readers, &table.storers, &table.deleters, &table.erasers, &table.distributors})
-      TALLYMESH_CHECK(check_grantees(mesh, x, subject, *list));
-    for (const auto& [field, list] : table.hidden)
-      TALLYMESH_CHECK(check_grantees(mesh, x, subject, list));
-  }
-  for (const auto& action : x.actions)
-    TALLYMESH_CHECK(check_grantees(mesh, x, "action " + action.name, action.may));
-  return {};
+  result<void> checked;
+  for_each_rights(x, [&](const std::string& subject, const std::vector<grantee>& list) {
+    for (const auto& grantee : list)
+      if (const auto* name = checked ? unknown_party(mesh, grantee) : nullptr)
+        checked = make_error(errc::bad_config, "contract " + x.name + " gives a right on "
+                                                   + subject + " to " + *name
+                                                   + ", which the mesh does not have");
+  });
+  return checked;
 }
 
 result<void> contract_set::linked_contracts::link(const table& table) {

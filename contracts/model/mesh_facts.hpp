@@ -31,6 +31,7 @@ struct account {
   bool is_active = true;                       ///< false: it has no rights
   std::set<std::string, std::less<>> admitted; ///< other nodes that accept its operations
   account_limits limits;
+  role_set roles = {}; ///< given by the administrators of its node
   bool operator==(const account&) const = default;
 };
 using account_map = std::map<std::string, account, std::less<>>;
@@ -63,6 +64,10 @@ struct mesh_facts {
     std::uint64_t bytes_per_day = default_bytes_per_day;
 
     bool votes() const { return role == node_role::voter || role == node_role::leaving; }
+    /// Refers to this node and to both arguments.
+    actor acting(std::string_view account_name, const account& known) const {
+      return {account_name, name, at, {}, &known.roles, known.is_admin};
+    }
     /// Its accounts can act, and it confirms deliveries and erasures.
     bool is_present() const { return votes() || role == node_role::observer; }
   };

@@ -144,6 +144,9 @@ static result<void, refusal> check_fit(const field& field, const given_value& gi
   case field_kind::date:
     if (const auto* text = given.as<std::string_view>(); text && is_date(*text)) return {};
     break;
+  case field_kind::list:
+  case field_kind::record:
+    break;
   }
   return refuse(outcome::wrong_type, field.name);
 }
@@ -177,6 +180,8 @@ static std::optional<value> read_text(const field& field, std::string_view text)
   case field_kind::date:
   case field_kind::decimal: // `convert` parses these
   case field_kind::datetime:
+  case field_kind::list: // and refuses these
+  case field_kind::record:
     break;
   }
   return value(std::string(text));
@@ -656,6 +661,9 @@ static std::optional<value> take_value(const field& field, bytes_view& raw) {
     if (const auto content = take_text(raw); content && is_utf8(as_text(*content)))
       return value(std::string(as_text(*content)));
     return std::nullopt;
+  case field_kind::list:
+  case field_kind::record:
+    break;
   }
   return std::nullopt;
 }
@@ -671,6 +679,12 @@ result<value_list> decode_key(const table& x, std::span<const field_number> fiel
   if (!raw.empty())
     return make_error(errc::malformed, "a key of " + x.full_name + " with bytes left over");
   return values;
+}
+
+value_map owners_in(const table& x, bytes_view key) {
+  if (x.owner_fields == 0) return {};
+  const auto values = decode_key(x, x.key, key);
+  return values ? owners_in(x, *values) : value_map();
 }
 
 static std::string names_of(const table& x, std::span<const field_number> fields) {

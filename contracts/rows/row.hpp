@@ -15,7 +15,8 @@ namespace tallymesh::contracts {
 /// Why an operation is refused, as stored in its receipt.
 struct refusal {
   outcome why{};
-  std::string detail; ///< for example the field or table; at most 64 bytes
+  std::string detail;     ///< for example the field or table; at most 64 bytes
+  std::uint16_t step = 0; ///< of a transaction, from 1
 
   bool operator==(const refusal&) const = default;
 };
@@ -105,6 +106,9 @@ bytes index_key(const table& x, std::span<const field_number> index, const row_v
 /// Errors: malformed.
 result<value_list> decode_key(const table& x, std::span<const field_number> fields,
                               bytes_view raw);
+
+/// The values of an encoded key that decide rights. None if it is no key of the table.
+value_map owners_in(const table& x, bytes_view key);
 
 /// Parses a key or a prefix of one from texts in a URL. Errors: malformed.
 result<bytes> key_from_text(const table& x, std::span<const field_number> fields,

@@ -12,6 +12,7 @@ constexpr std::size_t max_observers = 1024;
 constexpr std::size_t max_members = 4096; ///< all nodes that a mesh ever had
 constexpr std::size_t max_address_bytes = 260;
 constexpr std::size_t max_operation_bytes = 256 * 1024;
+constexpr std::size_t max_transaction_steps = 1000;
 constexpr std::size_t max_batch_bytes = 2 * 1024 * 1024;
 constexpr std::size_t max_batch_operations = 16 * 1024;
 /// All batches in one answer to a peer.

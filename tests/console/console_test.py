@@ -326,6 +326,16 @@ class Screens(unittest.TestCase):
         browser.go("discrepancies")
         browser.find(".badge", "Corrected")
 
+    def test_a_correction_does_not_overwrite_what_another_clerk_has_changed(self):
+        mesh.store("items", {"id": "C", "count": 1})
+        browser.go("record/shop.items/C")
+        browser.find("button", "Correct").click()
+        browser.find("dialog")
+        mesh.store("items", {"id": "C", "count": 5})
+        browser.fill("[name=field-count]", "2\n")
+        browser.find("dialog", "Someone has changed this meanwhile")
+        self.assertEqual(mesh.get("/v1/tables/shop.items/rows/C")["row"]["count"], "5")
+
     def test_an_operation_whose_response_was_lost_is_executed_once(self):
         mesh.store("items", {"id": "L", "count": 1})
         browser.go("record/shop.items/L")

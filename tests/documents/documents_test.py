@@ -14,7 +14,7 @@ FENCED_BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```$", re.M | re.S)
 DEADLINE_S = 240
 # What differs from run to run.
 UNSTABLE = re.compile("|".join([
-    r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d",
+    r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d (?:UTC|[+-]\d\d:\d\d)",
     r"\b(?:[0-9a-f]{12}|[0-9a-f]{32})\b",
     r"height(?: |\":)\d+",
     r"\d+ http://127\.0\.0\.1:\d+",  # process id and port

@@ -16,7 +16,9 @@ return { contract = "c", version = 1, tables = {
   t = { key = {"k", "n"},
         fields = { k = text{max=20}, n = int64{}, o = optional(one_of{"x", "y"}), d = optional(decimal{scale=3}),
                    b = optional(bytes{max=8}), f = optional(bool{}), t = optional(date), u = optional(datetime), m = optional(int64{min=-5, max=5}) },
-        index = { {"n"} }, read = all, store = all, delete = all } } })";
+        index = { {"n"} }, read = all, store = all, delete = { node_in("k") } } },
+  actions = { a = { may = all, run = function() end,
+                    params = { l = list{ record{ n = int64, m = optional(list{ date, max=2 }) }, max=3 } } } } })";
 
 const std::vector<contracts::contract>& contract_list() {
   static const std::vector<contracts::contract> all = [] {
@@ -41,7 +43,7 @@ void try_operation(std::string_view text) {
   TALLYMESH_INVARIANT(raw.size() <= limits::max_operation_bytes);
   const auto again = decode<operation>(raw);
   TALLYMESH_INVARIANT(again.has_value() && encode(*again) == raw);
-  TALLYMESH_INVARIANT(op.author == "a" && op.contract == "c");
+  TALLYMESH_INVARIANT(op.author == "a" && steps_of(op).at(0).contract == "c");
   // The answer must be valid JSON.
   std::string body;
   text::json_out(body).typed(op.arguments);

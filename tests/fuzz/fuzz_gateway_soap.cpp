@@ -17,7 +17,8 @@ return { contract = "c", version = 1, tables = {
         fields = { k = text{max=20}, n = int64{}, d = optional(decimal{scale=3}), b = optional(bytes{max=8}),
                    f = optional(bool{}), t = optional(date), u = optional(datetime) },
         index = { {"n"} }, read = all, store = all, delete = all } },
-  actions = { a = { may = all, params = { k = text{max=20}, u = optional(datetime) }, run = function() end } } })";
+  actions = { a = { may = all, params = { k = text{max=20}, u = optional(datetime),
+                                         l = optional(list{ record{ n = int64 }, max=2 }) }, run = function() end } } })";
 
 std::shared_ptr<const std::vector<contracts::contract>> contract_list() {
   static const auto all = [] {

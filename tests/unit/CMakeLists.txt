@@ -47,7 +47,7 @@ tallymesh_test(unit_verification LABEL unit SANITIZE LINK tallymesh_verification
 tallymesh_test(unit_configs LABEL unit SOURCES configs/config_genesis.cpp configs/config_node.cpp LINK tallymesh_configs)
 target_compile_definitions(unit_configs PRIVATE TALLYMESH_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
 
-tallymesh_test(unit_gateway LABEL unit SOURCES gateway/gateway_console.cpp gateway/gateway_deliveries.cpp gateway/gateway_events.cpp gateway/gateway_freshness.cpp gateway/gateway_operations.cpp gateway/gateway_reads.cpp gateway/gateway_soap.cpp gateway/gateway_sockets.cpp gateway/gateway_webhooks.cpp
+tallymesh_test(unit_gateway LABEL unit SOURCES gateway/gateway_console.cpp gateway/gateway_deliveries.cpp gateway/gateway_events.cpp gateway/gateway_freshness.cpp gateway/gateway_operations.cpp gateway/gateway_reads.cpp gateway/gateway_row_rights.cpp gateway/gateway_soap.cpp gateway/gateway_sockets.cpp gateway/gateway_webhooks.cpp
   LINK tallymesh_gateway_actors Boost::json OpenSSL::SSL OpenSSL::Crypto)
 
 tallymesh_test(unit_gateway_xml LABEL unit SANITIZE SOURCES gateway/gateway_xml.cpp LINK tallymesh_xml)
@@ -75,10 +75,12 @@ tallymesh_test(unit_lifecycle LABEL unit SANITIZE LINK tallymesh_contracts SOURC
 tallymesh_test(unit_prices LABEL unit TIMEOUT_S 300 LINK tallymesh_machines SOURCES contracts/prices_test.cpp)
 
 # The tests that the contracts of the library hold themselves, as a person runs them.
-foreach(name divisions orders interconnect)
+foreach(name divisions orders interconnect subscribers)
   add_test(NAME unit_library_${name}
     COMMAND tally contract test ${CMAKE_SOURCE_DIR}/contracts/library/${name}.lua)
   set_tests_properties(unit_library_${name} PROPERTIES LABELS unit TIMEOUT 120
     FAIL_REGULAR_EXPRESSION "holds no tests")
 endforeach()
+add_test(NAME unit_conditions COMMAND tally contract test ${CMAKE_CURRENT_SOURCE_DIR}/contracts/conditions.lua)
+set_tests_properties(unit_conditions PROPERTIES LABELS unit TIMEOUT 120 FAIL_REGULAR_EXPRESSION "holds no tests")
 add_dependencies(tests_unit tally)

@@ -1,6 +1,7 @@
 #include "tools/cli/command.hpp"
 
 #include "configs/document.hpp"
+#include "configs/mapping/times.hpp"
 #include "tools/cli/output.hpp"
 
 #include <CLI/CLI.hpp>
@@ -133,6 +134,23 @@ void command::option(std::string name, std::uint64_t& out, std::string help, std
 
 void command::flag(std::string name, bool& out, std::string help) {
   state_->app->add_flag(name, out, help);
+}
+
+void command::zone_option() {
+  const auto assign = [app = state_->app](const std::string& given) {
+    if (!app->parsed()) return;
+    if (!configs::is_time_zone(given))
+      throw CLI::ValidationError("--zone",
+                                 "expected a name such as Asia/Shanghai or UTC, or an "
+                                 "offset such as +08:00");
+    set_zone(given);
+  };
+  state_->app
+      ->add_option_function<std::string>("--zone", assign,
+                                         "Time zone of the times that are shown, and of those "
+                                         "in filters; default: this machine's")
+      ->envname("TALLYMESH_ZONE")
+      ->option_text("TEXT (or TALLYMESH_ZONE)");
 }
 
 void command::declare_output(const std::vector<std::string>& formats, const std::string& help) {

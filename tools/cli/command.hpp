@@ -58,6 +58,9 @@ public:
               std::uint64_t max);
   void flag(std::string name, bool& out, std::string help);
 
+  /// Declares --zone, for a command that shows times.
+  void zone_option();
+
   void on_run(action handler);
   /// For a command whose result is one table: it can be written as CSV, too.
   void on_listing(action handler);

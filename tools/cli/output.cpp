@@ -1,5 +1,8 @@
 #include "tools/cli/output.hpp"
 
+#include "configs/mapping/times.hpp"
+#include "contracts/rows/dates.hpp"
+#include "messages/base/clock.hpp"
 #include "messages/base/unicode.hpp"
 
 #include <algorithm>
@@ -7,6 +10,8 @@
 #include <cstdio>
 #include <cstdlib>
 #include <ctime>
+#include <filesystem>
+#include <fstream>
 #include <iostream>
 #include <unistd.h>
 
@@ -239,13 +244,49 @@ std::string grouped(std::uint64_t number) {
   return text;
 }
 
-std::string time_text(std::int64_t ms) {
-  const auto seconds = static_cast<std::time_t>(ms / 1000);
+/// By its name if possible, because an offset is wrong for a part of the year.
+static std::string zone_of_machine() {
+  std::error_code ignored;
+  const char* const chosen = std::getenv("TZ");
+  std::string name =
+      chosen ? chosen : std::filesystem::read_symlink("/etc/localtime", ignored).string();
+  constexpr std::string_view folder = "zoneinfo/";
+  if (const auto at = name.find(folder); at != name.npos) name.erase(0, at + folder.size());
+  if (name.starts_with(':')) name.erase(0, 1);
+  if (name.empty() && !chosen) std::ifstream("/etc/timezone") >> name;
+  if (!name.empty() && configs::is_time_zone(name)) return name;
+  const std::time_t now = wall_clock_ms() / 1000;
   std::tm parts{};
-  char text[64];
-  if (ms <= 0 || ::localtime_r(&seconds, &parts) == nullptr) return "-";
-  const auto size = std::strftime(text, sizeof text, "%Y-%m-%d %H:%M:%S", &parts);
-  return std::string(text, size);
+  char offset[8];
+  std::strftime(offset, sizeof offset, "%z", ::localtime_r(&now, &parts));
+  return std::string(offset, 3) + ":" + std::string(offset + 3, 2);
+}
+
+static std::string& chosen_zone() {
+  static auto name = zone_of_machine();
+  return name;
+}
+
+const std::string& zone() { return chosen_zone(); }
+void set_zone(std::string name) { chosen_zone() = std::move(name); }
+
+std::string local_datetime(const std::string& utc) {
+  const auto ms = contracts::datetime_from_text(utc);
+  const int offset_s = ms ? configs::utc_offset_s(zone(), *ms / 1000 - (*ms % 1000 < 0)) : 0;
+  const auto local_ms = ms.value_or(0) + offset_s * std::int64_t{1000};
+  if (offset_s == 0 || offset_s % 60 != 0 || local_ms < contracts::min_datetime_ms
+      || local_ms > contracts::max_datetime_ms)
+    return utc;
+  auto text = contracts::datetime_text(local_ms);
+  text.back() = offset_s < 0 ? '-' : '+';
+  return text + contracts::datetime_text(std::abs(offset_s) * 1000).substr(11, 5);
+}
+
+std::string time_text(std::int64_t ms) {
+  if (ms <= 0 || ms > contracts::max_datetime_ms) return "-";
+  const auto text = local_datetime(contracts::datetime_text(ms));
+  return text.substr(0, 10) + " " + text.substr(11, 8) + " "
+         + (text.ends_with('Z') ? "UTC" : text.substr(23));
 }
 
 progress::progress(std::string label, std::uint64_t total)

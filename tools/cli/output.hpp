@@ -81,8 +81,15 @@ std::string bytes_text(std::int64_t bytes);
 /// Reads a size such as "500MiB", from 1 B to 1 PiB. Errors: malformed.
 result<std::int64_t> bytes_in(std::string_view text);
 using text::duration_text;
-/// Formats milliseconds since 1970 as "2026-11-24 06:05:18" in local time; "-" for 0.
+/// The zone in which times are shown and filters are read: that of --zone, or of this machine.
+const std::string& zone();
+/// Before any thread starts. `name`: see configs::is_time_zone.
+void set_zone(std::string name);
+/// Formats milliseconds since 1970 as "2026-11-24 14:05:18 +08:00"; "-" for 0.
 std::string time_text(std::int64_t ms);
+/// The value of a datetime as "2026-11-24T14:05:18.000+08:00", which is the same value for a
+/// node. It stays in UTC if it has no such form in the zone.
+std::string local_datetime(const std::string& utc);
 
 /// A progress bar on a terminal, otherwise a line every five seconds. Shows nothing during the
 /// first second.

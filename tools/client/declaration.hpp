@@ -2,10 +2,21 @@
 // of contracts/.
 #pragma once
 
+#include "contracts/access/principal.hpp"
 #include "contracts/model/contract.hpp"
 #include "tools/client/connection.hpp"
 
 namespace tallymesh::client {
+
+/// The account of a session, for checking its rights.
+inline contracts::principal principal_of(const session& self) {
+  return {.name = self.name,
+          .node = self.home,
+          .home = self.home_index,
+          .tier = contracts::tier_named(self.tier).value_or(contracts::tier::service),
+          .is_admin = self.is_admin,
+          .roles = {self.roles.begin(), self.roles.end()}};
+}
 
 /// Errors: those of connection and contracts::parse.
 inline result<contracts::contract> contract_in_force(connection& node,

@@ -1,8 +1,10 @@
 #include "tools/client/loader.hpp"
 
+#include "messages/base/limits.hpp"
 #include "tools/client/request_signer.hpp"
 
 #include <algorithm>
+#include <charconv>
 
 namespace tallymesh::client {
 
@@ -22,17 +24,15 @@ bool comes_later(std::string_view code) {
   return code == "overloaded" || code == "unavailable";
 }
 
-/// Like operation::to_json, but the row is not parsed.
-std::string operation_line(const std::string& id, const table_name& table, bool is_call,
-                           std::string_view object) {
-  std::string out = R"({"id":")" + id + R"(","contract":)" + json_quoted(table.contract);
-  if (is_call)
-    out += R"(,"action":)" + json_quoted(table.table) + R"(,"arguments":)";
-  else
-    out +=
-        R"(,"action":"store","arguments":{"table":)" + json_quoted(table.table) + R"(,"row":)";
-  out.append(object).append(is_call ? "}" : "}}");
-  return out;
+/// Removes "step 3: " from the refusal of a transaction, and returns the number; otherwise 0.
+std::size_t take_step(std::string& why) {
+  constexpr std::string_view word = "step ";
+  std::size_t step = 0;
+  if (!why.starts_with(word)) return 0;
+  const auto* end =
+      std::from_chars(why.data() + word.size(), why.data() + why.size(), step).ptr;
+  why.erase(0, end + 2 - why.data());
+  return step;
 }
 
 /// A node can postpone a large row and take the next, smaller one. This finds such rows in the
@@ -97,15 +97,60 @@ void loader::close(lane& which) {
   which.filling_bytes = 0;
 }
 
+/// Like operation::to_json, but the row is not parsed, and the braces are left out.
+void loader::append_step(std::string& text, const input_row& row) const {
+  const auto& table = row.is_line ? settings_.lines_table : table_;
+  text.append(R"("contract":)").append(json_quoted(table.contract));
+  if (settings_.calls && !row.is_line) {
+    text.append(R"(,"action":)").append(json_quoted(table.table));
+    text.append(R"(,"arguments":)").append(row.object);
+    return;
+  }
+  text.append(R"(,"action":"store","arguments":{"table":)").append(json_quoted(table.table));
+  if (!row.expect.empty()) text.append(R"(,"expect":)").append(row.expect);
+  text.append(R"(,"row":)").append(row.object) += '}';
+}
+
 bool loader::add(std::size_t to, input_row row, const std::function<void()>& while_waiting) {
-  auto& mine = *lanes_[to];
+  pending entry{new_operation_id(), {{row.line, row.is_line}}, {}, row.key_hash};
   if (!row.problem.empty()) {
     const std::lock_guard lock(mutex_);
-    refuse({row.line, std::move(row.problem)});
+    refuse(entry, 1, std::move(row.problem));
     return !failure_;
   }
-  pending entry{new_operation_id(), row.line, {}, row.key_hash};
-  entry.text = operation_line(entry.id, table_, settings_.calls, row.object);
+  constexpr std::size_t envelope_bytes = 160;
+  entry.text.reserve(envelope_bytes + row.object.size());
+  entry.text.append(R"({"id":")").append(entry.id).append(R"(",)");
+  append_step(entry.text, row);
+  entry.text += '}';
+  return enqueue(*lanes_[to], std::move(entry), while_waiting);
+}
+
+bool loader::add_transaction(std::size_t to, const std::vector<input_row>& rows,
+                             const std::function<void()>& while_waiting) {
+  pending entry{new_operation_id()};
+  entry.text = R"({"id":")" + entry.id + R"(","steps":[)";
+  for (const auto& row : rows) {
+    entry.text += entry.rows.empty() ? "{" : ",{";
+    append_step(entry.text, row);
+    entry.text += '}';
+    entry.rows.push_back({row.line, row.is_line});
+  }
+  entry.text += "]}";
+  const auto invalid =
+      std::ranges::find_if(rows, [](const auto& x) { return !x.problem.empty(); });
+  if (invalid == rows.end() && rows.size() <= limits::max_transaction_steps
+      && entry.text.size() <= max_request_bytes)
+    return enqueue(*lanes_[to], std::move(entry), while_waiting);
+  const std::lock_guard lock(mutex_);
+  if (invalid != rows.end())
+    refuse(entry, invalid - rows.begin() + 1, invalid->problem);
+  else
+    refuse(entry, 0, "a transaction has at most 1000 rows and 256 KiB");
+  return !failure_;
+}
+
+bool loader::enqueue(lane& mine, pending entry, const std::function<void()>& while_waiting) {
   std::unique_lock lock(mutex_);
   const auto wait_while = [&](const auto& must_wait) {
     while (!failure_ && must_wait()) {
@@ -258,11 +303,44 @@ bool loader::wait_before_resend(lane& mine, std::chrono::milliseconds pause, con
   return !failure_;
 }
 
-void loader::refuse(refused_row row) {
-  ++summary_.refused;
-  const auto line = row.line;
-  refused_.emplace(line, std::move(row));
+void loader::refuse(const pending& entry, std::size_t step, std::string why,
+                    std::string outcome) {
+  const auto& rows = entry.rows;
+  const auto& cause = rows[std::clamp<std::size_t>(step, 1, rows.size()) - 1];
+  summary_.refused += rows.size();
+  if (rows.size() > 1)
+    why += "; so none of the " + std::to_string(rows.size())
+           + " rows of its transaction is stored";
+  refused_.emplace(cause.line,
+                   refused_row{cause.line, std::move(why), std::move(outcome), cause.is_line});
+  // The other rows must not push causes out of a short list.
+  for (const auto& each : rows)
+    if (&each != &cause && settings_.refused_kept == SIZE_MAX)
+      refused_.emplace(each.line, refused_row{each.line,
+                                              "its transaction was refused at line "
+                                                  + std::to_string(cause.line),
+                                              {},
+                                              each.is_line,
+                                              false});
   if (refused_.size() > settings_.refused_kept) refused_.erase(std::prev(refused_.end()));
+}
+
+void loader::count_receipt(const pending& entry, const json::value& receipt) {
+  const auto result = text_at(receipt, "result");
+  if (!flag_at(receipt, "ok")) {
+    auto why = text_at(receipt, "description", result);
+    if (const auto detail = text_at(receipt, "detail"); !detail.empty())
+      why += " (" + detail + ")";
+    return refuse(entry, number_at(receipt, "step"), std::move(why), result);
+  }
+  std::uint64_t stored = result == "no_change" ? 0 : entry.rows.size();
+  if (const auto* effects = text::member(receipt, "effects");
+      effects && stored > 1 && !settings_.calls)
+    stored = std::min<std::uint64_t>(stored, number_at(*effects, "stored"));
+  summary_.stored += stored;
+  summary_.unchanged += entry.rows.size() - stored;
+  if (stored > 0 && summary_.first_stored.size() < max_first_stored)
+    summary_.first_stored.push_back(entry.id);
 }
 
 void loader::account(lane& mine, chunk& rows, std::string_view answer) {
@@ -291,7 +369,9 @@ void loader::account(lane& mine, chunk& rows, std::string_view answer) {
       continue;
     }
     if (status == "refused" && !comes_later(text_at(*parsed, "code"))) {
-      refuse({rows[at].line, text_at(*parsed, "detail", text_at(*parsed, "code"))});
+      auto why = text_at(*parsed, "detail", text_at(*parsed, "code"));
+      const auto step = take_step(why);
+      refuse(rows[at], step, std::move(why));
     } else if (status == "tried") {
       const auto effect = text_at(*parsed, "effect");
       ++(effect == "new"         ? summary_.created
@@ -299,8 +379,6 @@ void loader::account(lane& mine, chunk& rows, std::string_view answer) {
          : effect == "returned"  ? summary_.returned
          : effect == "unchanged" ? summary_.unchanged
                                  : summary_.stored);
-      const auto last = static_cast<std::uint64_t>(number_at(*parsed, "last_change"));
-      if (settings_.exported_at > 0 && last > settings_.exported_at) ++summary_.outdated;
     } else if (status == "skipped") {
       ++summary_.unchanged;
     } else if (status != "finalized") {
@@ -309,17 +387,7 @@ void loader::account(lane& mine, chunk& rows, std::string_view answer) {
       again.push_back(std::move(rows[at]));
       continue;
     } else {
-      const auto result = text_at(*parsed, "result");
-      if (!flag_at(*parsed, "ok")) {
-        auto why = text_at(*parsed, "description", result);
-        if (const auto detail = text_at(*parsed, "detail"); !detail.empty())
-          why += " (" + detail + ")";
-        refuse({rows[at].line, std::move(why), result});
-      } else {
-        ++(result == "no_change" ? summary_.unchanged : summary_.stored);
-        if (result != "no_change" && summary_.first_stored.size() < max_first_stored)
-          summary_.first_stored.push_back(rows[at].id);
-      }
+      count_receipt(rows[at], *parsed);
     }
     summary_.last_height = std::max(
         summary_.last_height,

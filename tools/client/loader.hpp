@@ -5,6 +5,7 @@
 
 #include "tools/client/connection.hpp"
 
+#include <boost/container/small_vector.hpp>
 #include <condition_variable>
 #include <deque>
 #include <map>
@@ -20,12 +21,16 @@ struct input_row {
   std::string problem; ///< why the row is invalid
   /// A hash of its key, or 0. Rows with the same one are executed in their order.
   std::uint64_t key_hash = 0;
+  std::string expect{}; ///< the condition of its store, as JSON; empty: none
+  bool is_line = false; ///< it belongs to load_settings::lines_table
 };
 
 struct refused_row {
   std::size_t line = 0;
   std::string why;
   std::string outcome{}; ///< of its receipt, if it has one
+  bool is_line = false;
+  bool is_cause = true; ///< false: another row of its transaction was refused
 };
 
 struct load_summary {
@@ -33,7 +38,6 @@ struct load_summary {
   /// Of a trial; then `stored` counts the rows that could not be tried. `returned`: the row was
   /// deleted or erased before.
   std::uint64_t created = 0, changed = 0, returned = 0;
-  std::uint64_t outdated = 0; ///< of `changed`: changed on the chain after `exported_at`
   std::vector<refused_row> first_refused; ///< by line; all, or those with the lowest numbers
   std::uint64_t last_height = 0;          ///< highest height of all receipts
   std::uint64_t resent = 0;               ///< repeated requests
@@ -55,7 +59,7 @@ struct load_settings {
   /// key can come twice, rows need a `key_hash`.
   bool skips_unchanged = false;
   bool is_trial = false;         ///< only asks what would happen
-  std::uint64_t exported_at = 0; ///< height that the rows are from; 0: not known
+  table_name lines_table{};      ///< a second table, for rows of transactions
   std::size_t refused_kept = 10; ///< for load_summary::first_refused
   bool blank_is_missing =
       false; ///< for CSV: empty text means that an optional field is missing
@@ -71,16 +75,25 @@ public:
   /// Hands the row to gateway `to`; waits while its queue is full, calling `while_waiting` now
   /// and then. False once a gateway has been given up: the caller stops.
   bool add(std::size_t to, input_row row, const std::function<void()>& while_waiting);
+  /// The same for rows that are stored together or not at all. Transactions have no order.
+  bool add_transaction(std::size_t to, const std::vector<input_row>& rows,
+                       const std::function<void()>& while_waiting);
+
   /// Sends what is left and waits for all receipts. Errors: those of a gateway given up.
   result<load_summary> finish(const std::function<void()>& while_waiting);
   std::uint64_t done() const;
 
 private:
   using clock = std::chrono::steady_clock;
+  struct row_place {
+    std::size_t line = 0;
+    bool is_line = false;
+  };
+
   struct pending {
     std::string id;
-    std::size_t line = 0;
-    std::string text; ///< the operation's line of the request
+    boost::container::small_vector<row_place, 1> rows; ///< one for each step
+    std::string text;                                  ///< the operation's line of the request
     std::uint64_t key_hash = 0;
   };
   using chunk = std::vector<pending>;
@@ -95,13 +108,18 @@ private:
     std::string postponed_because; ///< the last temporary refusal since then
   };
 
+  void append_step(std::string& text, const input_row& row) const;
+  bool enqueue(lane& mine, pending entry, const std::function<void()>& while_waiting);
   void work(lane& mine);
   bool send(lane& mine, connection& node, chunk& rows);
   result<http_response> post(connection& node, const chunk& rows, bool is_first) const;
   /// Keeps in `rows` what must be sent again.
   void account(lane& mine, chunk& rows, std::string_view answer);
   bool wait_before_resend(lane& mine, std::chrono::milliseconds pause, const error& why);
-  void refuse(refused_row row);
+  /// `step`: from 1; 0 if no single row is the cause.
+  void refuse(const pending& entry, std::size_t step, std::string why,
+              std::string outcome = {});
+  void count_receipt(const pending& entry, const json::value& receipt);
   void close(lane& which);
 
   table_name table_;

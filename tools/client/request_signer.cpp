@@ -30,11 +30,10 @@ result<void> request_signer::learn(connection& node, const std::string& contract
   if (!known_) {
     TALLYMESH_TRY(const auto self, node.whoami());
     const auto chain = from_hex(self.chain);
-    const auto tier = contracts::tier_named(self.tier);
-    known_facts facts{{self.name, self.home, self.home_index, tier.value_or(contracts::tier{}),
-                       key_.public_part()}};
-    if (!chain || chain->size() != facts.chain.raw.size() || !tier)
-      return make_error(errc::malformed, "/v1/session has no chain or tier");
+    known_facts facts{principal_of(self)};
+    facts.self.key = key_.public_part();
+    if (!chain || chain->size() != facts.chain.raw.size())
+      return make_error(errc::malformed, "/v1/session has no chain");
     std::copy(chain->begin(), chain->end(), facts.chain.raw.begin());
     known_ = std::make_unique<known_facts>(std::move(facts));
   }
@@ -50,7 +49,10 @@ std::string request_signer::sign(connection& node, std::string plain, bool blank
   const auto read = text::parse_json(plain);
   if (!read) return plain;
   const std::lock_guard guard(mutex_);
-  if (!learn(node, text::text_at(*read, "contract"))) return plain;
+  const auto& steps = text::list_at(*read, "steps");
+  for (const auto& step :
+       steps.empty() ? std::span(&*read, 1) : std::span(steps.data(), steps.size()))
+    if (!learn(node, text::text_at(step, "contract"))) return plain;
   const auto now_ms = wall_clock_ms();
   auto text = with_member(plain, "valid_until", std::to_string(now_ms + valid_for_ms));
   const auto find_contract = [&all = known_->contracts](std::string_view name) {

@@ -31,7 +31,22 @@ operation operation::remove(const table_name& table, const row_key& key) {
           {{"table", table.table}, {"key", json::array(key.begin(), key.end())}}};
 }
 
+operation operation::transaction(const std::vector<operation>& steps) {
+  operation whole;
+  for (const auto& each : steps)
+    whole.steps.push_back(json::object{
+        {"contract", each.contract}, {"action", each.action}, {"arguments", each.arguments}});
+  return whole;
+}
+
+operation operation::expecting(json::value old) const {
+  auto conditional = *this;
+  conditional.arguments["expect"] = std::move(old);
+  return conditional;
+}
+
 std::string operation::to_json() const {
+  if (contract.empty()) return json::serialize(json::object{{"id", id}, {"steps", steps}});
   return json::serialize(json::object{
       {"id", id}, {"contract", contract}, {"action", action}, {"arguments", arguments}});
 }
@@ -46,6 +61,7 @@ std::optional<receipt> receipt::from_json(json::value answer) {
   out.description = text_at(answer, "description");
   out.height = static_cast<std::uint64_t>(number_at(answer, "height"));
   out.gas = static_cast<std::uint64_t>(number_at(answer, "gas"));
+  out.step = static_cast<std::size_t>(number_at(answer, "step"));
   for (const auto& each : list_at(answer, "events"))
     if (const auto* fields = member(each, "what"))
       out.events.push_back({text_at(each, "name"), *fields});
@@ -55,6 +71,7 @@ std::optional<receipt> receipt::from_json(json::value answer) {
 
 std::string receipt::explanation() const {
   return outcome + (detail.empty() ? "" : " (" + detail + ")")
+         + (step == 0 ? "" : " in step " + std::to_string(step))
          + (description.empty() ? "" : ": " + description);
 }
 
@@ -74,9 +91,13 @@ row row::from_json(const json::value& answer) {
 }
 
 session session::from_json(const json::value& answer) {
-  return {text_at(answer, "name"), text_at(answer, "home"), text_at(answer, "tier"),
-          static_cast<std::uint16_t>(number_at(answer, "home_index")),
-          text_at(answer, "chain")};
+  std::vector<std::string> roles;
+  for (const auto& each : list_at(answer, "roles"))
+    if (each.is_string()) roles.emplace_back(each.get_string());
+  return {text_at(answer, "name"),  text_at(answer, "home"),
+          text_at(answer, "tier"),  static_cast<std::uint16_t>(number_at(answer, "home_index")),
+          text_at(answer, "chain"), std::move(roles),
+          flag_at(answer, "admin")};
 }
 
 } // namespace tallymesh::client

@@ -29,9 +29,17 @@ struct operation {
   std::string contract, action;
   json::object arguments{};
   std::string id = new_operation_id();
+  json::array steps{}; ///< of a transaction, which has no contract, action and arguments
 
   static operation store(const table_name& table, json::object fields);
   static operation remove(const table_name& table, const row_key& key);
+  /// Up to 1,000 steps that take effect together or not at all. Their own ids are not used.
+  static operation transaction(const std::vector<operation>& steps);
+
+  /// This store or delete with a condition: an object with the old values of fields, "absent"
+  /// or "present". If it does not hold, the outcome is "conflict".
+  operation expecting(json::value old) const;
+
   std::string to_json() const;
 };
 
@@ -48,6 +56,7 @@ struct receipt {
   std::string detail;      ///< the contract's own code, or the field concerned
   std::string description; ///< of the outcome, for people
   std::uint64_t height = 0, gas = 0;
+  std::size_t step = 0; ///< of a transaction: the one that was refused, from 1; 0: none
   std::vector<event> events;
   json::value document; ///< the node's whole answer
 
@@ -74,6 +83,8 @@ struct session {
   std::string tier;       ///< of its home node
   std::uint16_t home_index = 0;
   std::string chain; ///< identifies the mesh
+  std::vector<std::string> roles{};
+  bool is_admin = false;
 
   static session from_json(const json::value& answer);
   std::string account() const { return name + "@" + home; }

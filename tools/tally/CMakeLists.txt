@@ -43,6 +43,9 @@ add_library(tallymesh_tally STATIC
   reconcile/table_snapshot.cpp
   reconcile/tolerance.cpp
   reconcile/workbook.cpp
+  storing/edited_rows.cpp
+  storing/row_groups.cpp
+  table_view.cpp
   source/cells.cpp
   source/column_form.cpp
   source/json_rows.cpp

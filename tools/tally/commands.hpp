@@ -14,6 +14,7 @@ using cli::cell, cli::colour, cli::column, cli::output_format, cli::painted, cli
 using cli::command, cli::exit_code, cli::invocation, cli::report, cli::report_absence;
 using cli::csv_cell, cli::csv_text, cli::spreadsheet_cell;
 using cli::display_width, cli::harmless_json, cli::printable, cli::printable_lines;
+using cli::local_datetime, cli::zone;
 
 void add_init(command& program);
 void add_processes(command& program);

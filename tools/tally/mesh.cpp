@@ -91,6 +91,7 @@ void place::declare(command& to, bool with_node) {
             "account's own",
             "TALLYMESH_KEY");
   to.option("--ca", ca, "CA certificate file for --url with https");
+  to.zone_option();
   if (!is_about_nodes)
     to.option(
         "--consistency", consistency,

@@ -16,7 +16,8 @@ using client::table_name, client::unless_empty;
 using text::flag_at, text::list_at, text::list_of, text::member, text::number_at,
     text::parse_json, text::text_at;
 
-/// The options --mesh, --node, --url, --as, --token, --sign-with, --ca and --consistency.
+/// The options --mesh, --node, --url, --as, --token, --sign-with, --ca, --zone and
+/// --consistency.
 struct place {
   std::string mesh = "./mesh";
   std::string node, url, token, ca, key_file;

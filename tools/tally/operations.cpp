@@ -17,6 +17,20 @@ result<client::receipt> perform(client::connection& client, const client::operat
   return failure;
 }
 
+result<void> add_assignments(json::object& arguments, const std::vector<std::string>& texts) {
+  for (const auto& each : texts) {
+    const auto equals = each.find('=');
+    if (equals == std::string::npos || equals == 0)
+      return make_error(errc::bad_config, "'" + printable(each.substr(0, 60))
+                                              + "' is not a parameter, expected NAME=VALUE");
+    const auto name = each.substr(0, equals);
+    if (arguments.contains(name))
+      return make_error(errc::bad_config, printable(name) + " is given twice");
+    arguments[name] = each.substr(equals + 1);
+  }
+  return {};
+}
+
 exit_code act(const place& where, std::string_view contract, std::string_view action,
               json::object arguments, const invocation& args) {
   const auto at = find_gateway(where);

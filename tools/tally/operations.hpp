@@ -11,6 +11,9 @@ namespace tallymesh::tally {
 /// out.
 result<client::receipt> perform(client::connection& client, const client::operation& request);
 
+/// Adds a text for each NAME=VALUE. Errors: bad_config.
+result<void> add_assignments(json::object& arguments, const std::vector<std::string>& texts);
+
 /// Calls an action and prints the result.
 exit_code act(const place& where, std::string_view contract, std::string_view action,
               json::object arguments, const invocation& args);

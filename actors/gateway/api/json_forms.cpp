@@ -11,6 +11,7 @@ void write_receipt(json_out& out, const receipt& executed, std::string_view lane
   out.field("lane", lane).field("seq", executed.seq);
   out.field("result", to_string(executed.result)).field("ok", executed.ok());
   out.field("detail", valid_utf8(executed.detail)); // it can be shortened
+  if (executed.step > 0) out.field("step", executed.step);
   out.field("description", describe(executed.result));
   out.field("changes", executed.changes).field("gas", executed.gas);
   const auto& counts = executed.effects;

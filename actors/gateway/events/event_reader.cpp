@@ -220,7 +220,8 @@ void event_reader::read_erasure(const change& changed) {
   const auto order = contracts::erasure::order_of(contracts::stored_row(*changed.after));
   const auto* table = context_.rules->find_table(order.table);
   if (table == nullptr || !is_about(order.table, order.key)) return;
-  const auto seen = visible_in(changed.table)->fields(changed.created, *changed.after);
+  const auto seen =
+      visible_in(changed.table)->fields({changed.key, changed.created}, *changed.after);
   if (!seen || find(*seen, "row_key") == nullptr) return;
   add(erase_event{order.table, key_or_null(*table, order.key), order.reason,
                   order.author + "@" + order.node, order.id},

@@ -30,7 +30,7 @@ public:
       const auto& each = operations[i];
       if (each.id != executed.id || batch->request_of(i) != executed.request) continue;
       if (!context_.rights.may_know_action(each, executed)) break;
-      return valid_utf8(each.contract + "." + each.action);
+      return is_transaction(each) ? each.action : valid_utf8(each.contract + "." + each.action);
     }
     return {};
   }
@@ -130,7 +130,7 @@ bool matches(const change_query& query, contracts::visible_rows& visible,
   if (query.author && entry.receipt.author != *query.author) return false;
   if (!query.field) return true;
   const auto value_in = [&](const std::optional<shared_bytes>& row) {
-    const auto fields = visible.fields_if_any(entry.change.created, row);
+    const auto fields = visible.fields_if_any({entry.change.key, entry.change.created}, row);
     const auto* found = fields ? find(*fields, *query.field) : nullptr;
     return found == nullptr ? value() : *found;
   };
@@ -161,8 +161,8 @@ visible_change visible_part(contracts::visible_rows& visible, const change& chan
           key ? value(std::move(*key)) : value(),
           changed.after || changed.after_erased,
           changed.before_erased || changed.after_erased,
-          visible.fields_if_any(changed.created, changed.before),
-          visible.fields_if_any(changed.created, changed.after)};
+          visible.fields_if_any({changed.key, changed.created}, changed.before),
+          visible.fields_if_any({changed.key, changed.created}, changed.after)};
 }
 
 result<change_page> row_history(const query_context& context, const row_name& name,
@@ -173,6 +173,7 @@ result<change_page> row_history(const query_context& context, const row_name& na
                              context.cursor_binding(*table, "history", key));
   TALLYMESH_TRY(auto next, collector.start());
   contracts::visible_rows visible(context.rights, *table);
+  if (!visible.may_have(key)) return no_such_row(*table);
   std::size_t skipped = 0;
   do {
     const auto read = context.node.ledger.history(name.table, key, next, 1);
@@ -240,7 +241,7 @@ result<operation_trace> trace_operation(const query_context& context, const oper
       const auto* table = context.rules->find_table(each.table);
       if (!table) continue;
       contracts::visible_rows visible(context.rights, *table);
-      if (!visible.has(each.created)) continue;
+      if (!visible.has({each.key, each.created})) continue;
       if (page_bytes > context.page_bytes)
         ++trace.changes_left_out;
       else

@@ -57,7 +57,7 @@ result<open_delivery> with_row(const query_context& context, value_map delivery)
   TALLYMESH_TRY(auto values, contracts::decode_key(*table, table->key, key));
   return open_delivery{std::move(delivery), std::move(values),
                        contracts::visible_rows(context.rights, *table)
-                           .fields_if_any(stored.created, stored.row)};
+                           .fields_if_any({key, stored.created}, stored.row)};
 }
 
 using by_deadline = std::multimap<std::int64_t, storage::index_entry>;
@@ -142,7 +142,8 @@ result<lateness_report> measure_lateness(const query_context& context,
   }
   contracts::visible_rows visible(context.rights, *table);
   for (const auto& [deadline_ms, each] : overdue)
-    report.most_overdue.deliveries.push_back(visible.fields(each.created, each.row));
+    report.most_overdue.deliveries.push_back(
+        visible.fields({each.row_key, each.created}, each.row));
   return report;
 }
 
@@ -158,7 +159,7 @@ result<delivery_list> list_row_deliveries(const query_context& context, const ro
   delivery_list list{{}, found.next.empty()};
   contracts::visible_rows visible(context.rights, *table);
   for (const auto& each : found.entries)
-    list.deliveries.push_back(visible.fields(each.created, each.row));
+    list.deliveries.push_back(visible.fields({each.row_key, each.created}, each.row));
   return list;
 }
 

@@ -38,7 +38,7 @@ result<bytes> collect_discrepancies(std::vector<value_map>& out, const query_con
     TALLYMESH_TRY(auto page, context.node.ledger.index_scan(table.full_name, side, prefix,
                                                             after, limit, context.page_bytes));
     for (const auto& each : page.entries) {
-      auto row = visible.fields(each.created, each.row);
+      auto row = visible.fields({each.row_key, each.created}, each.row);
       if (!row) continue;
       std::erase_if(*row, [](const auto& field) { return field.first == "keys"; });
       page_bytes += text::json_size(out.emplace_back(std::move(*row)));
@@ -77,16 +77,16 @@ public:
     const auto key =
         contracts::key_from_text(subject_, subject_.key, contracts::key_parts(key_text));
     storage::stored_row compared, current;
-    if (key) {
+    if (key && visible_.may_have(*key)) {
       TALLYMESH_TRY(compared, row_at(*key, contracts::number_in(discrepancy_, "height")));
       TALLYMESH_TRY(current, row_at(*key, UINT64_MAX));
+      row.compared = disputed_fields(*key, compared);
+      row.current = disputed_fields(*key, current);
     }
-    row.compared = disputed_fields(compared);
-    row.current = disputed_fields(current);
-    if (!visible_.has_all() && !row.compared && !row.current)
+    if (!(key ? visible_.has_key(*key) : visible_.has_all()) && !row.compared && !row.current)
       return std::optional<disputed_row>();
     if (row.compared) {
-      row.hidden = visible_.hidden_fields(compared.created, *compared.row);
+      row.hidden = visible_.hidden_fields({*key, compared.created}, *compared.row);
       std::erase_if(row.hidden, [&](const auto& name) { return !is_disputed(name); });
       TALLYMESH_TRY(row.attached, attached_values(*key, row.hidden));
     }
@@ -104,8 +104,9 @@ private:
     return stored;
   }
 
-  std::optional<value_map> disputed_fields(const storage::stored_row& stored) {
-    auto row = visible_.fields_if_any(stored.created, stored.row);
+  std::optional<value_map> disputed_fields(const bytes& key,
+                                           const storage::stored_row& stored) {
+    auto row = visible_.fields_if_any({key, stored.created}, stored.row);
     if (row) std::erase_if(*row, [&](const auto& each) { return !is_disputed(each.first); });
     return row;
   }
@@ -155,7 +156,7 @@ result<discrepancy_page> list_discrepancies(const query_context& context, bool e
   page.comparisons = context.node.comparisons();
   std::erase_if(page.comparisons, [&](const node::comparison& each) {
     const auto* compared = context.rules->find_table(each.table);
-    return compared == nullptr || !context.rights.may_read_everything(*compared);
+    return compared == nullptr || !context.rights.may_read_as_node(*compared);
   });
   return page;
 }
@@ -166,8 +167,8 @@ result<discrepancy_details> get_discrepancy(const query_context& context, const 
                 context.readable_table(std::string(reconciliation::discrepancies_table)));
   TALLYMESH_TRY(const auto key, encoded_key(*table, {id}));
   TALLYMESH_TRY(const auto stored, context.node.ledger.row(table->full_name, key));
-  const auto visible =
-      contracts::visible_rows(context.rights, *table).fields_if_any(stored.created, stored.row);
+  const auto visible = contracts::visible_rows(context.rights, *table)
+                           .fields_if_any({key, stored.created}, stored.row);
   if (!visible) return no_such_row(*table);
   const auto whole = contracts::stored_row(*stored.row);
   const auto* subject = context.rules->find_table(contracts::text_in(whole, "subject"));

@@ -31,21 +31,30 @@ struct row_name {
 
 struct table_summary {
   const contracts::table* declared; ///< belongs to the context
-  bool is_readable;
-  std::uint64_t rows;
+  bool is_readable, has_all_rows;   ///< for the reader
+  std::uint64_t rows;               ///< whether the reader may see them or not
 };
 result<std::vector<table_summary>> list_tables(const query_context& context);
+
+struct row_change {
+  change_place place;
+  /// Only if they were asked for, because they take a search in the block.
+  std::int64_t time_ms = 0;
+  std::string author{};
+};
+
+/// Adds time and author.
+result<row_change> attribute(const query_context& context, change_place place);
 
 struct visible_row {
   value_list key;
   value_map fields;
+  row_change last_change{};
 };
-struct found_row : visible_row {
-  change_place last_change;
-};
+
 /// `height`: the row as it was after this block. Errors: not_found.
-result<found_row> get_row(const query_context& context, const row_name& name,
-                          std::optional<block_height> height = {});
+result<visible_row> get_row(const query_context& context, const row_name& name,
+                            std::optional<block_height> height = {});
 
 struct condition {
   enum class relation : std::uint8_t { eq, gt, gte, lt, lte };
@@ -62,6 +71,7 @@ struct row_query {
   std::vector<condition> conditions{};
   std::optional<block_height> height{};
   page_request page{};
+  bool with_last_change = false;
 };
 struct row_page {
   std::vector<visible_row> rows;
@@ -75,6 +85,7 @@ struct access_report {
   std::string account;
   bool is_active, is_author;
   contracts::tier tier;
+  contracts::role_set roles;
   const contracts::contract* contract; ///< belongs to the context
   std::vector<contracts::explained_right> rights;
 };
@@ -133,8 +144,10 @@ result<operation_trace> trace_operation(const query_context& context, const oper
 // --- whole_tables.cpp
 
 /// A page of all rows as they were after the block at `height`, whatever changes meanwhile.
+/// `with_last_change`: adds changed_at_field and changed_by_field to each row.
 result<table_page> read_snapshot(const query_context& context, const std::string& table,
-                                 block_height height, const std::optional<std::string>& cursor);
+                                 block_height height, const std::optional<std::string>& cursor,
+                                 bool with_last_change);
 
 struct table_digests {
   struct table {
@@ -236,10 +249,9 @@ result<search_hits> search(const query_context& context, const std::string& text
 
 // --- trial.cpp
 
-struct trial_effect {
-  std::string_view name;        ///< new, returned, changed, unchanged or unknown
-  block_height last_change = 0; ///< of a row that would be changed; 0: not known
-};
+/// new, returned, changed, unchanged or unknown
+using trial_effect = std::string_view;
+
 /// What would happen to the rows if they were stored now, one after the other.
 result<std::vector<result<trial_effect>>>
 try_operations(const query_context& context,

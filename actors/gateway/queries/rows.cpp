@@ -1,4 +1,5 @@
 // Tables, rows, and the rights on them.
+#include "actors/gateway/queries/row_scan.hpp"
 #include "actors/gateway/queries/selection.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/rows/row.hpp"
@@ -14,12 +15,12 @@ namespace {
 /// Rows as they are stored, whether the reader may see them or not.
 result<storage::index_page> read_selected(const query_context& context,
                                           const contracts::table& table,
-                                          const selection& selected, block_height height,
+                                          const selection& selected, const row_scan& scan,
                                           bytes_view after, std::size_t limit) {
   const auto& ledger = context.node.ledger;
   if (!selected.index) {
-    TALLYMESH_TRY(auto found, ledger.rows_at(table.full_name, height, after, context.page_bytes,
-                                             {selected.from, selected.to}, limit));
+    TALLYMESH_TRY(auto found,
+                  scan.read(after, context.page_bytes, {selected.from, selected.to}, limit));
     storage::index_page page{{}, std::move(found.next)};
     for (auto& each : found.rows)
       page.entries.push_back(
@@ -53,26 +54,34 @@ result<std::vector<table_summary>> list_tables(const query_context& context) {
       const auto count =
           std::ranges::find(counts, table.full_name, &storage::table_count::table);
       summaries.push_back({&table, context.rights.may_read_some(table),
+                           context.rights.may_read_all(table),
                            count == counts.end() ? 0 : count->records});
     }
   return summaries;
 }
 
-result<found_row> get_row(const query_context& context, const row_name& name,
-                          std::optional<block_height> height) {
+result<row_change> attribute(const query_context& context, change_place place) {
+  TALLYMESH_TRY(const auto stored, context.node.ledger.block(place.height));
+  TALLYMESH_TRY(const auto author, context.node.ledger.author_of(place));
+  return row_change{place, stored.block->content.time_ms, account_name(context.mesh(), author)};
+}
+
+result<visible_row> get_row(const query_context& context, const row_name& name,
+                            std::optional<block_height> height) {
   TALLYMESH_TRY(const auto* table, context.readable_table(name.table));
   TALLYMESH_TRY(const auto key, encoded_key(*table, name.key));
   if (height) {
     TALLYMESH_CHECK(checked_height(context, height));
   }
+  contracts::visible_rows visible(context.rights, *table);
+  if (!visible.may_have(key)) return no_such_row(*table);
   const auto stored = context.node.ledger.row_at(name.table, key, height.value_or(UINT64_MAX));
   if (!stored)
     return stored.error().code == errc::not_found ? no_such_row(*table) : stored.error();
-  auto fields = contracts::visible_rows(context.rights, *table)
-                    .fields_if_any(stored->created, stored->row);
+  auto fields = visible.fields_if_any({key, stored->created}, stored->row);
   if (!fields) return no_such_row(*table);
   TALLYMESH_TRY(auto values, decoded_key(*table, key));
-  return found_row{{std::move(values), std::move(*fields)}, stored->last};
+  return visible_row{std::move(values), std::move(*fields), {stored->last}};
 }
 
 /// Pages do not end at other authors' rows, because that would reveal how many there are and
@@ -93,23 +102,27 @@ result<row_page> list_rows(const query_context& context, const row_query& query)
     return std::move(page);
   };
   contracts::visible_rows visible(context.rights, *table);
+  const row_scan scan(context, *table, height);
   std::size_t page_bytes = 0;
   for (std::size_t reads = 0; reads < max_page_reads; ++reads) {
     TALLYMESH_TRY(auto stored,
-                  read_selected(context, *table, selected, height, after,
-                                visible.has_all() ? query.page.limit : max_page_rows));
+                  read_selected(context, *table, selected, scan, after,
+                                scan.is_exact() ? query.page.limit : max_page_rows));
     for (auto& each : stored.entries) {
-      auto fields = visible.fields(each.created, each.row);
+      auto fields = visible.fields({each.row_key, each.created}, each.row);
       if (!fields) continue;
       if (page.rows.size() == query.page.limit || page_bytes > context.page_bytes)
         return finish();
       TALLYMESH_TRY(auto key, decoded_key(*table, each.row_key));
       page_bytes += text::json_size(*fields) + each.row_key.size();
       page.rows.push_back({std::move(key), std::move(*fields)});
+      if (query.with_last_change) {
+        TALLYMESH_TRY(page.rows.back().last_change, attribute(context, each.last));
+      }
       after = std::move(each.place);
     }
     after = std::move(stored.next);
-    if (after.empty() || visible.has_all()) break;
+    if (after.empty() || scan.is_exact()) break;
   }
   return finish();
 }
@@ -125,23 +138,29 @@ result<access_report> explain_access(const query_context& context, const row_nam
   const auto subject =
       account ? *contracts::party_named(context.mesh(), *account) : context.reader.actor();
   bool is_author = false;
+  value_map owners;
   if (!name.key.empty()) {
-    TALLYMESH_TRY(const auto key, contracts::key_from_text(*table, table->key, name.key));
-    const auto stored = context.node.ledger.row(name.table, key);
-    if (!stored && stored.error().code != errc::not_found) return stored.error();
+    TALLYMESH_TRY(const auto key, encoded_key(*table, name.key));
+    owners = contracts::owners_in(*table, key);
     // Only accounts that see the row may learn who its author is.
-    contracts::visible_rows visible(context.rights, *table);
-    if (!stored || !visible.fields_if_any(stored->created, stored->row))
+    if (const auto row = get_row(context, name); row) {
+      const auto created = context.node.ledger.row(name.table, key);
+      is_author = created && context.rights.is_author(created->created, subject);
+    } else if (row.error().code != errc::not_found && row.error().code != errc::forbidden) {
+      return row.error();
+    } else if (owners.empty()) { // otherwise the key decides, whether the row exists or not
       return no_such_row(*table);
-    is_author = context.rights.is_author(stored->created, subject);
+    }
   }
   const auto& entry = *context.rules->find_entry(name.table.substr(0, name.table.find('.')));
   access_report report{std::string(subject.account) + "@" + std::string(subject.node),
                        known == nullptr || known->is_active,
                        is_author,
                        subject.at,
+                       subject.roles ? *subject.roles : contracts::role_set(),
                        &entry.declared,
-                       contracts::explain_access(entry, *table, subject, is_author)};
+                       contracts::explain_access(entry, *table, subject, is_author, owners)};
+  if (subject.is_admin) report.roles.emplace(contracts::admin_role);
   for (auto& each : report.rights)
     each.given = each.given && report.is_active;
   return report;

@@ -1,4 +1,5 @@
 // One search for keys, operations, heights, accounts and tables.
+#include "actors/gateway/queries/row_scan.hpp"
 #include "actors/gateway/queries/selection.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/text/json_out.hpp"
@@ -26,7 +27,8 @@ public:
           if (is_full()) return {};
           if (!context_.rights.may_read_some(table)) continue;
           contracts::visible_rows visible(context_.rights, table);
-          TALLYMESH_CHECK((this->*step)(visible));
+          for (const auto& parts : readings_for(table))
+            TALLYMESH_CHECK((this->*step)(visible, parts));
         }
     return {};
   }
@@ -34,25 +36,38 @@ public:
 private:
   bool is_full() const { return hits_.size() >= max_hits || hit_bytes_ > context_.page_bytes; }
 
-  std::vector<std::string> parts_for(const contracts::table& table) const {
-    return table.key.size() == 1 ? std::vector{text_} : contracts::key_parts(text_);
+  using key_texts = std::vector<std::string>;
+
+  /// The text as the first values of a key. An account need not type the first one if node_in
+  /// gives it its rows.
+  std::vector<key_texts> readings_for(const contracts::table& table) const {
+    constexpr std::size_t max_readings = 32;
+    if (table.key.size() == 1) return {{text_}};
+    std::vector<key_texts> readings{contracts::key_parts(text_)};
+    for (const auto& row : own_rows_of(table, table.readers, context_.reader.actor())) {
+      if (row[0].first != table.fields[table.key[0]].name || readings.size() == max_readings)
+        continue;
+      auto parts = readings.front();
+      parts.insert(parts.begin(), row[0].second.to_text());
+      readings.push_back(std::move(parts));
+    }
+    return readings;
   }
 
-  result<void> by_key(contracts::visible_rows& visible) {
-    const auto key = encoded_key(visible.table(), parts_for(visible.table()));
-    if (!key) return {};
+  result<void> by_key(contracts::visible_rows& visible, const key_texts& parts) {
+    const auto key = encoded_key(visible.table(), parts);
+    if (!key || !visible.may_have(*key)) return {};
     const auto stored = context_.node.ledger.row(visible.table().full_name, *key);
     if (!stored && stored.error().code != errc::not_found) return stored.error();
     if (!stored || !stored->row) return {};
     return add(visible, {*key, *stored->row, stored->last, stored->created}, true);
   }
 
-  /// This is a range, so it needs the right to read all rows.
-  result<void> by_prefix(contracts::visible_rows& visible) {
+  result<void> by_prefix(contracts::visible_rows& visible, const key_texts& parts) {
     using relation = condition::relation;
     const auto& table = visible.table();
-    const auto parts = parts_for(table);
-    if (!visible.has_all() || parts.size() > table.key.size()) return {};
+    const row_scan scan(context_, table, UINT64_MAX);
+    if (!scan.is_exact() || parts.size() > table.key.size()) return {};
     row_query range{table.full_name};
     for (std::size_t i = 0; i < parts.size(); ++i) {
       const auto& field = table.fields[table.key[i]];
@@ -64,12 +79,10 @@ private:
     }
     const auto selected = select_rows(context_.rights, table, range);
     if (!selected) return {}; // no key of this table begins so
-    TALLYMESH_TRY(const auto found, context_.node.ledger.rows_at(
-                                        table.full_name, UINT64_MAX, {}, context_.page_bytes,
-                                        {selected->from, selected->to}, max_hits_per_table));
-    const auto exact = encoded_key(table, parts);
+    TALLYMESH_TRY(
+        const auto found,
+        scan.read({}, context_.page_bytes, {selected->from, selected->to}, max_hits_per_table));
     for (const auto& each : found.rows) {
-      if (exact && each.key == *exact) continue;
       TALLYMESH_CHECK(add(visible, each, false));
     }
     return {};
@@ -77,9 +90,13 @@ private:
 
   result<void> add(contracts::visible_rows& visible, const storage::table_row& stored,
                    bool is_exact) {
-    auto fields = visible.fields(stored.created, stored.row);
+    auto fields = visible.fields({stored.key, stored.created}, stored.row);
     if (!fields || is_full()) return {};
     TALLYMESH_TRY(auto key, decoded_key(visible.table(), stored.key));
+    const auto is_same = [&](const search_hits::row& each) {
+      return each.key == key && each.table == visible.table().full_name;
+    };
+    if (std::ranges::any_of(hits_, is_same)) return {};
     hit_bytes_ += text::json_size(*fields);
     hits_.push_back(
         {{std::move(key), std::move(*fields)}, visible.table().full_name, is_exact});

@@ -1,5 +1,6 @@
 #include "actors/gateway/queries/selection.hpp"
 
+#include "contracts/access/key_ranges.hpp"
 #include "contracts/rows/row.hpp"
 
 #include <algorithm>
@@ -15,16 +16,25 @@ struct typed_conditions {
   std::map<contracts::field_number, value> equal;
   std::optional<contracts::field_number> ranged;
   std::vector<std::pair<relation, value>> bounds; ///< of `ranged`
+
+  /// What all selected rows have.
+  value_map equal_values(const contracts::table& table) const {
+    value_map row;
+    for (const auto& [number, each] : equal)
+      row.emplace_back(table.fields[number].name, each);
+    return row;
+  }
 };
 
 error unanswerable(errc reason, std::string context) {
   return {errc::refused, std::move(context), std::string(to_string(reason))};
 }
 
-std::string list_indexes(const contracts::read_rights& rights, const contracts::table& table) {
+std::string list_indexes(const contracts::read_rights& rights, const contracts::table& table,
+                         const value_map& row) {
   std::string out;
   for (const auto& index : table.indexes) {
-    if (!rights.may_use_index(table, index)) continue;
+    if (!rights.may_use_index(table, index, row)) continue;
     out += out.empty() ? "[" : ", [";
     for (std::size_t i = 0; i < index.size(); ++i)
       (out += i > 0 ? ", " : "") += table.fields[index[i]].name;
@@ -33,18 +43,15 @@ std::string list_indexes(const contracts::read_rights& rights, const contracts::
   return out.empty() ? "none" : out;
 }
 
-result<void> add_condition(typed_conditions& out, const contracts::read_rights& rights,
-                           const contracts::table& table, const condition& added) {
+result<void> add_condition(typed_conditions& out, const contracts::table& table,
+                           const condition& added) {
   const auto* field = table.find_field(added.field);
   if (!field)
-    return make_error(errc::malformed, "unknown query key '" + added.field.substr(0, 64)
-                                           + "'; known are limit, after, at and the fields of "
-                                           + table.full_name
-                                           + ", also with .eq, .gt, .gte, .lt or .lte");
+    return make_error(errc::malformed,
+                      "unknown query key '" + added.field.substr(0, 64)
+                          + "'; known are limit, after, at, last_change and the fields of "
+                          + table.full_name + ", also with .eq, .gt, .gte, .lt or .lte");
   const auto number = static_cast<contracts::field_number>(field - table.fields.data());
-  if (!rights.may_select_by(table, number))
-    return make_error(errc::forbidden, rights.reader.full_name() + " may not see " + field->name
-                                           + " of " + table.full_name);
   const bool is_bound = added.is != relation::eq;
   // A bound can be shorter than a valid text: code.gte=43.
   auto given = is_bound && field->kind == contracts::field_kind::text
@@ -107,6 +114,44 @@ result<selection> select_by(const contracts::table& table, const typed_condition
   return out;
 }
 
+/// Rows that are skipped decide whether a page has a successor, and how long it takes. So
+/// bounds and indexes could be used to search for their values.
+result<selection> select_visible(const contracts::read_rights& rights,
+                                 const contracts::table& table, const typed_conditions& wanted,
+                                 bool is_in_past) {
+  const auto row = wanted.equal_values(table);
+  auto named = wanted.equal;
+  if (wanted.ranged) named[*wanted.ranged];
+  for (const auto& [number, ignored] : named)
+    if (!rights.may_select_by(table, number, row))
+      return make_error(errc::forbidden, rights.reader.full_name() + " may not see "
+                                             + table.fields[number].name + " of "
+                                             + table.full_name);
+  const bool skips_nothing = rights.may_read_all(table, row);
+  const bool by_author = rights.depends_on_author(table);
+  if (wanted.ranged && by_author && !skips_nothing)
+    return make_error(errc::forbidden,
+                      "a range needs the right to read all rows of " + table.full_name);
+  if (can_answer(table.key, wanted)) return select_by(table, wanted, std::nullopt);
+  if (is_in_past)
+    return unanswerable(errc::unsupported, "with `at`, rows can be selected only by their key, "
+                                           "because indexes hold only the present");
+  if (!skips_nothing && !by_author)
+    return make_error(errc::forbidden,
+                      rights.reader.full_name() + " may use an index of " + table.full_name
+                          + " only with the condition that "
+                          + own_values_text(table.readers, rights.reader.actor()));
+  for (std::size_t i = 0; i < table.indexes.size(); ++i)
+    if (can_answer(table.indexes[i], wanted)
+        && rights.may_use_index(table, table.indexes[i], row))
+      return select_by(table, wanted, static_cast<std::uint8_t>(i));
+  return unanswerable(errc::unsupported,
+                      "rows of " + table.full_name
+                          + " can be selected by the first fields of its key or of an index, "
+                            "the last of them with a range; its indexes: "
+                          + list_indexes(rights, table, row));
+}
+
 } // namespace
 
 condition condition::from_text(std::string_view name, std::string text) {
@@ -125,23 +170,19 @@ result<selection> select_rows(const contracts::read_rights& rights,
                               const contracts::table& table, const row_query& query) {
   typed_conditions wanted;
   for (const auto& each : query.conditions) {
-    TALLYMESH_CHECK(add_condition(wanted, rights, table, each));
+    TALLYMESH_CHECK(add_condition(wanted, table, each));
   }
-  if (wanted.ranged && !rights.may_read_all(table))
-    return make_error(errc::forbidden,
-                      "a range needs the right to read all rows of " + table.full_name);
-  if (can_answer(table.key, wanted)) return select_by(table, wanted, std::nullopt);
-  if (query.height)
-    return unanswerable(errc::unsupported, "with `at`, rows can be selected only by their key, "
-                                           "because indexes hold only the present");
-  for (std::size_t i = 0; i < table.indexes.size(); ++i)
-    if (can_answer(table.indexes[i], wanted) && rights.may_use_index(table, table.indexes[i]))
-      return select_by(table, wanted, static_cast<std::uint8_t>(i));
-  return unanswerable(errc::unsupported,
-                      "rows of " + table.full_name
-                          + " can be selected by the first fields of its key or of an index, "
-                            "the last of them with a range; its indexes: "
-                          + list_indexes(rights, table));
+  const auto selected = select_visible(rights, table, wanted, query.height.has_value());
+  if (selected || rights.may_read_all(table) || rights.depends_on_author(table))
+    return selected;
+  // All visible rows have the same owner, so the condition goes without saying.
+  const auto own = own_rows_of(table, table.readers, rights.reader.actor());
+  if (own.size() != 1) return selected;
+  const auto& [name, owner] = own.front().front();
+  const auto number =
+      static_cast<contracts::field_number>(table.find_field(name) - table.fields.data());
+  if (wanted.ranged == number || !wanted.equal.emplace(number, owner).second) return selected;
+  return select_visible(rights, table, wanted, query.height.has_value());
 }
 
 } // namespace tallymesh::gateway

@@ -38,7 +38,7 @@ public:
   /// Later operations see what this one changes.
   result<trial_effect> store(const operation& tried) {
     if (tried.action != "store")
-      return make_error(errc::unsupported, "only the action store can be tried");
+      return make_error(errc::unsupported, "only single stores can be tried");
     if (gas_left_ == 0)
       return make_error(errc::too_large, "the trial needs too much work; send fewer rows");
     contracts::transaction tx(*context_.rules, newer_, below_,
@@ -61,12 +61,12 @@ private:
 
   result<trial_effect> execute(contracts::transaction& tx, const operation& tried) {
     const auto expected = effect_on_row(tx, tried);
-    if (!expected) return trial_effect{"unknown"};
+    if (!expected) return trial_effect("unknown");
     const auto done = engine_.perform(tx, tried.contract, tried.action, tried.arguments);
     if (done) return *expected;
     tx.rewind();
-    const auto& [reason, detail] = done.error();
-    if (reason == outcome::no_change) return trial_effect{"unchanged"};
+    const auto& [reason, detail, step] = done.error();
+    if (reason == outcome::no_change) return trial_effect("unchanged");
     return contracts::make_refusal(reason, std::string(describe(reason))
                                                + (detail.empty() ? "" : " (" + detail + ")"));
   }
@@ -75,15 +75,14 @@ private:
   std::optional<trial_effect> effect_on_row(contracts::transaction& tx,
                                             const operation& tried) const {
     const auto [table, row] = subject_of(context_, tried);
-    if (!table || !context_.rights.may_read_all(*table)) return std::nullopt;
+    if (!table || !context_.rights.may_read_all(*table, *row)) return std::nullopt;
     const auto key = contracts::key_of(*table, *row);
-    if (!key) return trial_effect{"unknown"}; // the engine refuses the key
+    if (!key) return trial_effect("unknown"); // the engine refuses the key
     const auto stored = tx.held(*table, *key);
-    if (!stored) return trial_effect{"unknown"}; // no gas is left
+    if (!stored) return trial_effect("unknown"); // no gas is left
     if (!context_.rights.may_try(*table, *row, stored->row.has_value())) return std::nullopt;
-    const auto last = stored->last_change.height;
-    if (!stored->row) return trial_effect{last > 0 ? "returned" : "new"};
-    return trial_effect{"changed", last <= head_.height ? last : 0};
+    if (stored->row) return "changed";
+    return stored->last_change.height > 0 ? "returned" : "new";
   }
 
   const query_context& context_;
@@ -121,7 +120,7 @@ find_unchanged(const query_context& context,
       const auto [table, row] = subject_of(context, *tried);
       if (!table) return; // it may change any row
       const auto key = contracts::key_of(*table, *row);
-      if (!key) continue;
+      if (!key || !context.rights.may_read_all(*table, *row)) continue;
       const auto stored = tables.row(table->full_name, *key);
       if (!stored || !stored->row || !earlier_rows.emplace(table, *key).second
           || !holds_values(contracts::stored_row(*stored->row), *row))
@@ -129,7 +128,7 @@ find_unchanged(const query_context& context,
       // A client that sends an operation again must get its first receipt.
       if (const auto known = tables.executed(context.reader.id(), tried->id); !known || *known)
         continue;
-      if (const auto effect = started.store(*tried); effect && effect->name == "unchanged")
+      if (const auto effect = started.store(*tried); effect && *effect == "unchanged")
         found.indexes.push_back(i);
     }
   });

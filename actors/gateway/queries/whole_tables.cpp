@@ -2,7 +2,9 @@
 // own data.
 #include "actors/gateway/queries/hashed_tables.hpp"
 #include "actors/gateway/queries/queries.hpp"
+#include "actors/gateway/queries/row_scan.hpp"
 #include "contracts/comparison/comparison.hpp"
+#include "contracts/rows/dates.hpp"
 #include "messages/encoding.hpp"
 #include "storage/ledger.hpp"
 
@@ -16,6 +18,7 @@ namespace {
 constexpr std::size_t max_compared_rows = 2'000'000;
 /// Rows that are read at once. A long read would block all others while the ledger grows.
 constexpr std::size_t part_bytes = 128 * 1024;
+constexpr std::size_t min_part_rows = 100; ///< what a part counts at least
 constexpr std::size_t max_question_bytes = 1024 * 1024;
 
 result<void> check_question(const comparison::question& question,
@@ -60,20 +63,38 @@ result<bytes> answer_from_hashes(const query_context& context, const contracts::
   }
   answer.symbols = sketch.symbols();
   contracts::visible_rows visible(context.rights, table, height);
+  const row_scan scan(context, table, height);
   comparison::responder wanted(question);
   for (const auto i : parts) {
     if (wanted.held() > context.page_bytes) {
       answer.next = context.cursor_at(known.parts[i].after, binding);
       break;
     }
-    TALLYMESH_TRY(
-        const auto read,
-        context.node.ledger.rows_at(table.full_name, height, known.parts[i].after, part_bytes));
+    TALLYMESH_TRY(const auto read, scan.read(known.parts[i].after, part_bytes));
     for (const auto& each : read.rows)
-      if (const auto row = visible.encoded(each.created, each.row)) wanted.add(each.key, *row);
+      if (const auto row = visible.encoded({each.key, each.created}, each.row))
+        wanted.add(each.key, *row);
   }
   answer.rows = wanted.finish(height, {}).rows;
   return encode(answer);
+}
+
+result<shared_bytes> add_last_change(const query_context& context, bytes_view row,
+                                     change_place place) {
+  TALLYMESH_TRY(auto last, attribute(context, place));
+  TALLYMESH_TRY(auto fields, decode<value_map>(row));
+  put(fields, changed_at_field, contracts::datetime_text(last.time_ms));
+  put(fields, changed_by_field, std::move(last.author));
+  return shared_bytes(encode(fields));
+}
+
+/// Changes with the rights of the reader.
+digest rights_digest(const query_context& context, const std::string& table) {
+  std::string roles(context.reader.is_admin ? contracts::admin_role : "");
+  for (const auto& each : context.reader.roles)
+    roles += "," + each;
+  const auto* contract = context.rules->find_contract(table.substr(0, table.find('.')));
+  return hash(digest_kind::request, {contract->source.raw, as_bytes(roles)});
 }
 
 /// A signature that only nodes know. Without it, someone who sees most of a table could guess
@@ -91,23 +112,26 @@ result<bytes> digest_salt(const storage::ledger& ledger, block_height height) {
 } // namespace
 
 result<table_page> read_snapshot(const query_context& context, const std::string& table,
-                                 block_height height,
-                                 const std::optional<std::string>& cursor) {
+                                 block_height height, const std::optional<std::string>& cursor,
+                                 bool with_last_change) {
   TALLYMESH_TRY(const auto* declared, context.readable_table(table));
   const auto binding =
       context.cursor_binding(*declared, "snapshot", as_bytes(std::to_string(height)));
   TALLYMESH_TRY(auto after, context.position_of(cursor, binding));
   table_page page{height, {}, {}};
   contracts::visible_rows visible(context.rights, *declared, height);
+  const row_scan scan(context, *declared, height);
   std::size_t page_bytes = 0;
   // Pages do not end at other authors' rows: see list_rows.
   for (std::size_t reads = 0; reads < max_page_reads && page_bytes < context.page_bytes;
        ++reads) {
-    TALLYMESH_TRY(auto read,
-                  context.node.ledger.rows_at(table, height, after, context.page_bytes));
+    TALLYMESH_TRY(auto read, scan.read(after, context.page_bytes));
     for (auto& each : read.rows) {
-      const auto row = visible.encoded(each.created, each.row);
+      auto row = visible.encoded({each.key, each.created}, each.row);
       if (!row) continue;
+      if (with_last_change) {
+        TALLYMESH_TRY(row, add_last_change(context, *row, each.last));
+      }
       page.rows.push_back({std::move(each.key), {row->begin(), row->end()}});
       page_bytes += row->size();
     }
@@ -155,19 +179,21 @@ result<bytes> compare_rows(const query_context& context, const std::string& tabl
   TALLYMESH_TRY(auto after, is_first ? bytes() : context.position_of(question.after, binding));
   TALLYMESH_TRY(const auto erased_through, ledger.erased_through()); // erasing changes the past
   const auto name =
-      hash(digest_kind::request, {encode(question.subject), binding, encode(erased_through)});
+      hash(digest_kind::request, {encode(question.subject), binding, encode(erased_through),
+                                  rights_digest(context, table).raw});
   if (const auto known = is_first && !question.wants_fingerprints ? hashed.find(name) : nullptr)
     return answer_from_hashes(context, *declared, question, height, *known, binding);
   contracts::visible_rows visible(context.rights, *declared, height);
+  const row_scan scan(context, *declared, height);
   comparison::responder responder(question);
   const auto seen = std::make_shared<hashed_table>();
   std::size_t compared = 0;
   do {
     seen->parts.push_back({after, seen->rows.size()});
-    TALLYMESH_TRY(auto read, ledger.rows_at(table, height, after, part_bytes));
-    compared += read.rows.size();
+    TALLYMESH_TRY(auto read, scan.read(after, part_bytes));
+    compared += std::max(read.rows.size(), min_part_rows);
     for (const auto& each : read.rows)
-      if (const auto row = visible.encoded(each.created, each.row))
+      if (const auto row = visible.encoded({each.key, each.created}, each.row))
         if (const auto print = responder.add(each.key, *row)) seen->rows.push_back(*print);
     after = std::move(read.next);
   } while (!after.empty() && compared < max_compared_rows

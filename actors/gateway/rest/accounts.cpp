@@ -10,6 +10,7 @@ result<response> get_session(const call& handled) {
   out.begin_object().field("account", caller.full_name()).field("name", caller.name);
   out.field("home", caller.node).field("home_index", caller.home);
   out.field("tier", to_string(caller.tier)).field("admin", caller.is_admin);
+  write_texts(out, "roles", caller.roles);
   out.field("node", handled.api.node.name).field("chain", handled.api.node.chain.hex());
   out.end_object();
   return out.finish();
@@ -28,6 +29,7 @@ result<response> get_accounts(const call& handled) {
     out.begin_object().field("account", name + "@" + node);
     out.field("admin", each.is_admin).field("active", each.is_active);
     out.text_or_null("key", each.key ? each.key->hex() : "");
+    write_texts(out, "roles", each.roles);
     write_texts(out, "admitted", each.admitted);
     if (each.limits.bytes_per_day) out.field("bytes_per_day", *each.limits.bytes_per_day);
     if (each.limits.gas_per_second) out.field("gas_per_second", *each.limits.gas_per_second);

@@ -14,8 +14,10 @@ static void write_contract(json_out& out, const contracts::contract_set& rules,
   for (const auto& each : declared.tables)
     out.text(each.full_name);
   out.end_array().key("actions").begin_array();
-  for (const auto& each : declared.actions)
-    out.begin_object().field("action", each.name).field("doc", each.doc).end_object();
+  for (const auto& each : declared.actions) {
+    out.begin_object().field("action", each.name).field("doc", each.doc);
+    write_labels(out, each.labels).end_object();
+  }
   out.end_array().field("tests", declared.tests.size());
 }
 

@@ -41,6 +41,21 @@ callback<operation_status> sending_status(const call& handled, const responder& 
       });
 }
 
+json_out& write_labels(json_out& out, const contracts::label_map& labels) {
+  const auto write = [&](std::string_view name, const contracts::label& texts) {
+    out.key(name).begin_object();
+    for (const auto& [language, text] : texts)
+      out.field(language, text);
+    out.end_object();
+  };
+  auto next = labels.begin();
+  if (labels.contains("")) write("label", next++->second);
+  if (next == labels.end()) return out;
+  for (out.key("labels").begin_object(); next != labels.end(); ++next)
+    write(next->first, next->second);
+  return out.end_object();
+}
+
 void write_status(json_out& out, const contracts::mesh_facts& mesh,
                   const operation_status& status) {
   if (status.receipt)

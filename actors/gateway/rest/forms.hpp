@@ -28,6 +28,9 @@ void write_texts(json_out& out, std::string_view name, const auto& texts) {
 callback<operation_status> sending_status(const call& handled, const responder& respond,
                                           unsigned pending_status = 202);
 /// A receipt, or the state of an operation that is not refused.
+/// Writes the members `label` and `labels`, if there are any.
+json_out& write_labels(json_out& out, const contracts::label_map& labels);
+
 void write_status(json_out& out, const contracts::mesh_facts& mesh,
                   const operation_status& status);
 

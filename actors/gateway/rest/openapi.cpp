@@ -22,9 +22,39 @@ json::object only(std::string_view text) {
   return {{"type", "string"}, {"enum", json::array{json::string(text)}}};
 }
 
-/// All but bool are strings, as in rows.
-json::object schema_of(const contracts::field& field) {
+/// The labels of a table or an action, below one of its fields.
+struct label_scope {
+  const contracts::label_map& all;
+  std::string path = {};
+
+  label_scope below(const std::string& name) const {
+    return {all, path.empty() ? name : path + "." + name};
+  }
+
+  /// OpenAPI has one title: the English label, or else the first.
+  json::object labelled(json::object schema) const {
+    const auto found = all.find(path);
+    if (found == all.end()) return schema;
+    const auto& texts = found->second;
+    schema["title"] = (texts.contains("en") ? texts.find("en") : texts.begin())->second;
+    auto& by_language = schema["x-labels"].emplace_object();
+    for (const auto& [language, text] : texts)
+      by_language[language] = text;
+    return schema;
+  }
+};
+
+json::object schema_of(const std::vector<contracts::field>& fields, const label_scope& labels);
+
+/// All but bool, lists and records are strings, as in rows.
+json::object schema_of(const contracts::field& field, const label_scope& labels) {
   if (field.kind == field_kind::boolean) return {{"type", "boolean"}};
+  if (field.kind == field_kind::record) return schema_of(field.members, labels);
+  if (field.kind == field_kind::list)
+    return {{"type", "array"},
+            {"items", schema_of(field.members.front(), labels)},
+            {"minItems", field.min},
+            {"maxItems", field.max}};
   json::object out{{"type", "string"}};
   switch (field.kind) {
   case field_kind::text:
@@ -54,6 +84,10 @@ json::object schema_of(const contracts::field& field) {
     break;
   case field_kind::one_of:
     out["enum"] = json::array(field.choices.begin(), field.choices.end());
+    for (const auto& choice : field.choices)
+      if (const auto label = labels.below(choice).labelled({}); !label.empty())
+        out.emplace("x-value-labels", json::object()).first->value().as_object()[choice] =
+            label.at("x-labels");
     break;
   case field_kind::date:
     out["format"] = "date";
@@ -64,19 +98,23 @@ json::object schema_of(const contracts::field& field) {
     out["example"] = "2026-11-05T08:30:00.000Z";
     break;
   case field_kind::boolean:
+  case field_kind::list:
+  case field_kind::record:
     break;
   }
   out["description"] = field.type_text();
-  if (field.optional) out["nullable"] = true;
   return out;
 }
 
-json::object schema_of(const std::vector<contracts::field>& fields) {
+json::object schema_of(const std::vector<contracts::field>& fields, const label_scope& labels) {
   json::object properties;
   json::array required;
-  for (const auto& each : fields) {
-    properties[each.name] = schema_of(each);
-    if (!each.optional) required.emplace_back(each.name);
+  for (const auto* each : in_declared_order(fields)) {
+    const auto own = labels.below(each->name);
+    auto schema = own.labelled(schema_of(*each, own));
+    if (each->optional) schema["nullable"] = true;
+    properties[each->name] = std::move(schema);
+    if (!each->optional) required.emplace_back(each->name);
   }
   json::object out{{"type", "object"}, {"properties", std::move(properties)}};
   if (!required.empty()) out["required"] = std::move(required); // must not be empty
@@ -88,7 +126,8 @@ json::object row_schema(const contracts::table& x) {
   auto fields = x.fields;
   for (const auto& each : x.hidden)
     fields[each.first].optional = true;
-  return schema_of(fields);
+  const label_scope labels{x.labels};
+  return labels.labelled(schema_of(fields, labels));
 }
 
 /// The schema `operation` with fixed contract and action, and typed arguments.
@@ -97,6 +136,8 @@ json::object operation_schema(const json::object& general, const std::string& co
   auto out = general;
   out.erase("example"); // it is of another contract
   auto& properties = out["properties"].as_object();
+  properties.erase("steps");
+  out["required"] = json::array{"contract", "action", "arguments"};
   properties["contract"] = only(contract);
   properties["action"] = only(action);
   properties["arguments"] = std::move(arguments);
@@ -119,9 +160,12 @@ public:
       add_path("/v1/tables/{table}/rows", "listRows", table, row);
       add_path("/v1/tables/{table}/rows/{key}", "getRow", table, row);
     }
-    for (const auto& action : contract_.actions)
-      add_operation("call_" + action.name, action.name, schema_of(action.params));
-    if (operations_.empty()) return; // oneOf must not be empty
+    for (const auto& action : contract_.actions) {
+      const label_scope labels{action.labels};
+      add_operation("call_" + action.name, action.name,
+                    labels.labelled(schema_of(action.params, labels)));
+    }
+    add_transaction();
     auto& content = paths_["/v1/operations"]
                         .as_object()["post"]
                         .as_object()["requestBody"]
@@ -138,10 +182,24 @@ private:
                                         action, std::move(arguments));
     operations_.push_back(reference_to(schema));
   }
+  /// Its steps can be of any contract, so they are not typed.
+  void add_transaction() {
+    auto schema = schemas_["operation"].as_object();
+    schema.erase("example");
+    for (const auto* name : {"contract", "action", "arguments"})
+      schema["properties"].as_object().erase(name);
+    schema["required"] = json::array{"steps"};
+    schemas_["transaction"] = std::move(schema);
+    operations_.push_back(reference_to("transaction"));
+  }
+
   void add_store(const contracts::table& x, const std::string& row) {
     add_operation("store_" + x.name, "store",
                   {{"type", "object"},
-                   {"properties", {{"table", only(x.name)}, {"row", reference_to(row)}}},
+                   {"properties",
+                    {{"table", only(x.name)},
+                     {"row", reference_to(row)},
+                     {"expect", reference_to("expect")}}},
                    {"required", {"table", "row"}}});
   }
   void add_delete(const contracts::table& x) {
@@ -151,7 +209,10 @@ private:
                      {"maxItems", x.key.size()}};
     add_operation("delete_" + x.name, "delete",
                   {{"type", "object"},
-                   {"properties", {{"table", only(x.name)}, {"key", std::move(key)}}},
+                   {"properties",
+                    {{"table", only(x.name)},
+                     {"key", std::move(key)},
+                     {"expect", reference_to("expect")}}},
                    {"required", {"table", "key"}}});
   }
   /// A path with the table's name instead of {table}, whose responses have typed rows.

@@ -169,9 +169,7 @@ result<response> try_out(const call& handled, const operation_lines& lines) {
                     lines.numbers[i]);
     } else {
       out.begin_object().field("id", content->id.hex()).field("status", "tried");
-      out.field("effect", effects[i]->name);
-      if (effects[i]->last_change > 0) out.field("last_change", effects[i]->last_change);
-      out.end_object();
+      out.field("effect", *effects[i]).end_object();
     }
     out.end_line();
   }
@@ -200,9 +198,9 @@ struct import_progress {
       if (receipt && receipt->ok())
         ++ok;
       else if (++refused <= max_listed_refusals)
-        refusals.push_back({lines,
-                            std::string(receipt ? to_string(receipt->result) : refusal.name()),
-                            valid_utf8(receipt ? receipt->detail : refusal.context)});
+        refusals.push_back(
+            {lines, std::string(receipt ? to_string(receipt->result) : refusal.name()),
+             valid_utf8(receipt ? detail_with_step(*receipt) : refusal.context)});
     }
     return true;
   }

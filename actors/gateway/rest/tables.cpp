@@ -20,8 +20,9 @@ result<row_query> row_query_in(const call& handled) {
   row_query query{handled.path[0]};
   TALLYMESH_TRY(query.page, page_in(handled, "after"));
   TALLYMESH_TRY(query.height, height_in(handled));
+  TALLYMESH_TRY(query.with_last_change, handled.flag("last_change"));
   for (const auto& [name, text] : handled.query)
-    if (name != "limit" && name != "after" && name != "at"
+    if (name != "limit" && name != "after" && name != "at" && name != "last_change"
         && std::ranges::count(freshness_keys, name) == 0)
       query.conditions.push_back(condition::from_text(name, text));
   return query;
@@ -31,7 +32,15 @@ json_out& write_row(json_out& out, const visible_row& row) {
   out.key("key").begin_array();
   for (const auto& each : row.key)
     out.typed(each);
-  return out.end_array().key("row").typed(row.fields);
+  out.end_array().key("row").typed(row.fields);
+  const auto& [place, time_ms, author] = row.last_change;
+  if (place.height == 0) return out;
+  out.key("last_change")
+      .begin_object()
+      .field("height", place.height)
+      .field("index", place.index);
+  if (!author.empty()) out.field("time_ms", time_ms).field("author", author);
+  return out.end_object();
 }
 
 /// All rows of a list as NDJSON. Only one part is in memory.
@@ -120,15 +129,15 @@ result<response> get_tables(const call& handled) {
       out.end_array();
     };
     out.begin_object().field("table", table.full_name).field("readable", summary.is_readable);
-    out.field("records", summary.rows).key("key");
+    out.field("all_rows", summary.has_all_rows).field("records", summary.rows).key("key");
     write_names(table.key);
     out.key("fields").begin_object();
-    for (const auto& field : table.fields)
-      out.field(field.name, field.type_text());
+    for (const auto* field : in_declared_order(table.fields))
+      out.field(field->name, field->type_text());
     out.end_object().key("indexes").begin_array();
     for (const auto& index : table.indexes)
       write_names(index);
-    out.end_array().end_object();
+    write_labels(out.end_array(), table.labels).end_object();
   }
   out.end_array();
   return out.finish();
@@ -157,11 +166,14 @@ result<response> get_rows(const call& handled) {
 
 result<response> get_one_row(const call& handled) {
   TALLYMESH_TRY(const auto height, height_in(handled));
-  TALLYMESH_TRY(const auto row, get_row(handled.context(), row_in(handled), height));
+  TALLYMESH_TRY(const bool with_last_change, handled.flag("last_change"));
+  const auto context = handled.context();
+  TALLYMESH_TRY(auto row, get_row(context, row_in(handled), height));
+  if (with_last_change) {
+    TALLYMESH_TRY(row.last_change, attribute(context, row.last_change.place));
+  }
   json_response out;
-  write_row(out.begin_object(), row).key("last_change").begin_object();
-  out.field("height", row.last_change.height).field("index", row.last_change.index);
-  out.end_object().end_object();
+  write_row(out.begin_object(), row).end_object();
   return out.finish();
 }
 
@@ -174,9 +186,12 @@ result<response> get_access(const call& handled) {
   out.field("tier", to_string(report.tier)).field("table", handled.path[0]);
   out.field("contract", report.contract->name).field("version", report.contract->version);
   out.field("source", report.contract->source.hex()).field("author", report.is_author);
+  write_texts(out, "roles", report.roles);
   out.key("rights").begin_array();
   for (const auto& each : report.rights) {
     out.begin_object().field("right", each.right).field("given", each.given);
+    if (!each.only_where.empty()) out.field("only_where", each.only_where);
+    if (!each.needs_role.empty()) out.field("needs_role", each.needs_role);
     out.text_or_null("by", each.granted_by).field("line", each.line).end_object();
   }
   out.end_array().end_object();
@@ -205,8 +220,9 @@ result<response> get_changes(const call& handled) {
 result<response> get_snapshot(const call& handled) {
   TALLYMESH_TRY(const auto head, handled.api.node.ledger.head());
   TALLYMESH_TRY(const auto height, handled.number("at", head.height, 0, head.height));
+  TALLYMESH_TRY(const bool with_last_change, handled.flag("last_change"));
   TALLYMESH_TRY(const auto page, read_snapshot(handled.context(), handled.path[0], height,
-                                               handled.find("after")));
+                                               handled.find("after"), with_last_change));
   return binary(encode(page));
 }
 

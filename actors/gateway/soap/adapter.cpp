@@ -46,7 +46,7 @@ result<void> adapter::perform(const call_ptr& handled, const responder& respond)
   TALLYMESH_TRY(const auto contract,
                 published_.find(context, handled->path[0], handled->find("digest")));
   TALLYMESH_TRY(const auto received, message::read(handled->request));
-  TALLYMESH_TRY(const auto translated, translate(received, *contract));
+  TALLYMESH_TRY(const auto translated, translate(received, *contract, *context.rules));
   const answer_form form{uses_1_2(handled->request), received.is_encoded(),
                          received.operation().name + "Response", contract};
   if (const auto* name = std::get_if<row_name>(&translated)) {

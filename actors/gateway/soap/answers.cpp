@@ -1,6 +1,7 @@
 #include "actors/gateway/soap/answers.hpp"
 
 #include "actors/gateway/routing/route.hpp"
+#include "contracts/rows/dates.hpp"
 #include "messages/text/json_out.hpp"
 
 #include <algorithm>
@@ -38,8 +39,10 @@ response fault_message(const error& failure, bool is_1_2, std::string_view contr
     out.open("Refused").attribute("xmlns", text::printable_in_xml(space_of(contract)));
     out.element("code", failure.name()).element("reason", reason);
     if (status) out.element("id", status->id->hex());
-    if (status && status->receipt)
+    if (status && status->receipt) {
       out.element("height", std::to_string(status->receipt->height));
+      if (status->receipt->step > 0) out.element("step", std::to_string(status->receipt->step));
+    }
     out.close().close().close();
   });
 }
@@ -93,18 +96,25 @@ result<response> answer_of(const answer_form& form,
 response rows_answer(const answer_form& form, const std::string& table,
                      std::span<const visible_row> rows, const row_page* page) {
   const auto& declared = *form.contract->find_table(table.substr(table.find('.') + 1));
+  const auto fields = in_declared_order(declared.fields);
   auto answer = answer_of(form, [&](xml_out& out) {
     if (page) out.open("page");
     for (const auto& row : rows) {
       out.open("row");
-      for (const auto& field : declared.fields)
-        if (const auto* given = find(row.fields, field.name); given && !given->is_null())
-          out.element(field.name, given->to_text());
+      for (const auto* field : fields)
+        if (const auto* given = find(row.fields, field->name); given && !given->is_null())
+          out.element(field->name, given->to_text());
       out.close();
     }
     if (!page) return;
     if (!page->next.empty()) out.element("next", page->next);
     if (page->height) out.element("height", std::to_string(*page->height));
+    for (const auto& row : rows) {
+      const auto& [place, time_ms, author] = row.last_change;
+      if (author.empty()) continue;
+      out.open("last_change").element("height", std::to_string(place.height));
+      out.element("time", contracts::datetime_text(time_ms)).element("author", author).close();
+    }
     out.close();
   });
   if (answer) return std::move(*answer);
@@ -130,9 +140,11 @@ response status_answer(const answer_form& form, const operation_status& status) 
                   "wsa:MessageID, or ask for its id",
                   "pending"});
   if (const auto& executed = status.receipt; executed && !executed->ok())
-    return fault(contracts::make_refusal(
-        executed->result, std::string(tallymesh::describe(executed->result))
-                              + (executed->detail.empty() ? "" : ": " + executed->detail)));
+    return fault(contracts::make_refusal(executed->result,
+                                         std::string(tallymesh::describe(executed->result))
+                                             + (executed->detail.empty() && executed->step == 0
+                                                    ? ""
+                                                    : ": " + detail_with_step(*executed))));
   auto answer = answer_of(form, [&](xml_out& out) {
     form.is_encoded ? write_encoded_receipt(out, status) : write_receipt(out, status);
   });

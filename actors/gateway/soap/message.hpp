@@ -18,6 +18,7 @@ inline constexpr std::string_view envelope_1_2 = "http://www.w3.org/2003/05/soap
 inline constexpr std::string_view store_prefix = "Store_", delete_prefix = "Delete_",
                                   get_prefix = "Get_", list_prefix = "List_";
 
+inline constexpr std::string_view transaction_operation = "Transaction";
 /// The reason of the error for a header that the node does not know.
 inline constexpr const char* must_understand = "must_understand";
 

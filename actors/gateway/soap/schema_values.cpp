@@ -97,6 +97,8 @@ std::string plain_text(contracts::field_kind kind, const text::xml_element& elem
     return datetime_text(text);
   case field_kind::text:
   case field_kind::one_of:
+  case field_kind::list:
+  case field_kind::record:
     break;
   }
   return element.text;

@@ -25,74 +25,176 @@ field_kind kind_of(const std::vector<contracts::field>& declared, std::string_vi
 
 bool is_nil(const text::xml_element& element) { return has_flag(element, "nil"); }
 
-class translator {
+/// What is left of the size of an operation, while its values are collected.
+class size_budget {
 public:
-  translator(const message& received, const contracts::contract& contract)
-      : message_(received), operation_(received.operation()), contract_(contract) {}
-
-  result<translation> translate() const {
-    if (const auto* action = contract_.find_action(operation_.name))
-      return call_action(*action);
-    if (const auto* table = table_after(store_prefix)) return store(*table);
-    if (const auto* table = table_after(delete_prefix)) return remove(*table);
-    if (const auto* table = table_after(get_prefix)) return get(*table);
-    if (const auto* table = table_after(list_prefix)) return list(*table);
-    return make_refusal(outcome::unknown_action,
-                        "contract '" + contract_.name + "' has no operation '"
-                            + operation_.name.substr(0, 64) + "'; its WSDL has all operations");
+  result<void> take(const text::xml_element& element) {
+    constexpr std::size_t element_bytes = 6;
+    used_ += element_bytes + element.text.size();
+    if (used_ <= max_value_bytes) return {};
+    return make_error(errc::too_large,
+                      "with all references, the operation is larger than 256 KiB");
   }
 
 private:
+  std::size_t used_ = 0;
+};
+
+class translator {
+public:
+  /// `operation`: the first element of the body, or that of a step.
+  translator(const message& received, const text::xml_element& operation,
+             const contracts::contract& contract, size_budget& budget)
+      : message_(received), operation_(operation), contract_(contract), budget_(budget) {}
+
+  result<translation> translate(const contracts::contract_set& rules) const {
+    if (const auto* table = table_after(get_prefix)) return get(*table);
+    if (const auto* table = table_after(list_prefix)) return list(*table);
+    TALLYMESH_TRY(auto written,
+                  operation_.name == transaction_operation ? transaction(rules) : write());
+    return translation(std::move(written));
+  }
+
+private:
+  using unchecked = contracts::unchecked_operation;
+
   const contracts::table* table_after(std::string_view prefix) const {
     const std::string_view name = operation_.name;
     return name.starts_with(prefix) ? contract_.find_table(name.substr(prefix.size()))
                                     : nullptr;
   }
 
-  /// All values stay texts, which are converted exactly later.
+  result<unchecked> write() const {
+    if (const auto* action = contract_.find_action(operation_.name)) {
+      TALLYMESH_TRY(auto arguments, fields_in(operation_, action->params));
+      return unchecked{message_.id(), contract_.name, action->name, std::move(arguments)};
+    }
+    if (const auto* table = table_after(store_prefix)) return store(*table);
+    if (const auto* table = table_after(delete_prefix)) return remove(*table);
+    return make_refusal(outcome::unknown_action,
+                        "contract '" + contract_.name + "' has no operation '"
+                            + operation_.name.substr(0, 64) + "'; its WSDL has all operations");
+  }
+
+  /// The namespace of the step's element names its contract.
+  result<unchecked> step(const text::xml_element& given,
+                         const contracts::contract_set& rules) const {
+    const auto& content = message_.target(given);
+    if (given.name != "step" || content.children.size() != 1)
+      return make_error(errc::malformed, "expected an element step with one operation in it");
+    const auto& element = content.children.front();
+    const auto* contract = &contract_;
+    if (const auto prefix = space_of("");
+        element.space.starts_with(prefix) && element.space != space_of(contract_.name))
+      contract = rules.find_contract(element.space.substr(prefix.size()));
+    if (contract == nullptr)
+      return make_refusal(outcome::unknown_contract,
+                          "there is no contract " + element.space.substr(0, 100));
+    return translator(message_, element, *contract, budget_).write();
+  }
+
+  result<unchecked> transaction(const contracts::contract_set& rules) const {
+    value_list steps;
+    for (const auto& each : operation_.children) {
+      auto read = step(each, rules);
+      if (!read) {
+        auto failure = read.error();
+        failure.context.insert(0, "step " + std::to_string(steps.size() + 1) + ": ");
+        return failure;
+      }
+      steps.emplace_back(value_map{{"action", std::move(read->action)},
+                                   {"arguments", std::move(read->arguments)},
+                                   {"contract", std::move(read->contract)}});
+    }
+    return unchecked{message_.id(), "", "", {{"steps", std::move(steps)}}};
+  }
+
+  /// All values stay texts, which are converted exactly later. An unknown field is refused
+  /// later.
+  result<value> value_of(const text::xml_element& element, const contracts::field* type) const {
+    const auto& content = message_.target(element);
+    TALLYMESH_CHECK(budget_.take(content));
+    if (is_nil(element) || is_nil(content)) return value();
+    if (type != nullptr && type->kind == field_kind::record) {
+      TALLYMESH_TRY(auto members, fields_in(content, type->members));
+      return value(std::move(members));
+    }
+    if (!content.children.empty()) return value(value_map()); // refused with the field's name
+    return value(plain_text(type ? type->kind : field_kind::text, content));
+  }
+
+  /// A list is its element, repeated.
   result<value_map> fields_in(const text::xml_element& parent,
                               const std::vector<contracts::field>& declared) const {
     value_map fields;
-    std::size_t value_bytes = 0;
+    std::map<std::string, value_list> lists;
     for (const auto& each : parent.children) {
+      const auto* type = find_field(declared, each.name);
+      if (type != nullptr && type->kind == field_kind::list) {
+        TALLYMESH_TRY(lists[each.name].emplace_back(), value_of(each, &type->members.front()));
+        continue;
+      }
       if (find(fields, each.name))
         return make_error(errc::malformed,
                           "the key '" + each.name.substr(0, 64) + "' is given twice");
-      const auto& content = message_.target(each);
-      if ((value_bytes += content.text.size()) > max_value_bytes)
-        return make_error(errc::too_large,
-                          "with all references, the operation is larger than 256 KiB");
-      put(fields, each.name,
-          is_nil(each) || is_nil(content) ? value()
-          : !content.children.empty()
-              ? value(value_map()) // refused with the field's name
-              : value(plain_text(kind_of(declared, each.name), content)));
+      TALLYMESH_TRY(auto given, value_of(each, type));
+      put(fields, each.name, std::move(given));
     }
+    for (const auto& each : declared)
+      if (each.kind == field_kind::list && (!each.optional || lists.contains(each.name))) {
+        TALLYMESH_CHECK(budget_.take({}));
+        put(fields, each.name, std::move(lists[each.name]));
+      }
     return fields;
   }
 
-  translation submit(std::string action, value_map arguments) const {
-    return contracts::unchecked_operation{message_.id(), contract_.name, std::move(action),
-                                          std::move(arguments)};
+  /// Adds `expect`. Returns the number of the elements that say it.
+  result<std::size_t> add_expect(const contracts::table& table, bool key_is_beside,
+                                 value_map& arguments) const {
+    std::size_t count = 0;
+    for (const auto& each : operation_.children) {
+      if ((each.name != expect_element && each.name != expect_row_element)
+          || (key_is_beside && table.find_field(each.name) != nullptr))
+        continue;
+      ++count;
+      const auto& content = message_.target(each);
+      if (is_nil(each) || is_nil(content)) continue;
+      if (find(arguments, "expect") != nullptr)
+        return make_error(errc::malformed, "give either expect or expect_row, and only once");
+      value expected = std::string(trim(content.text));
+      if (each.name == expect_element) {
+        if (expected != "")
+          return make_error(errc::malformed, "expect has an element for each old value; absent "
+                                             "and present belong in expect_row");
+        TALLYMESH_TRY(expected, fields_in(content, table.fields));
+      }
+      put(arguments, "expect", std::move(expected));
+    }
+    return count;
   }
 
-  result<translation> call_action(const contracts::action& action) const {
-    TALLYMESH_TRY(auto arguments, fields_in(operation_, action.params));
-    return submit(action.name, std::move(arguments));
-  }
-
-  result<translation> store(const contracts::table& table) const {
+  result<unchecked> store(const contracts::table& table) const {
     const auto* row = operation_.child("row");
     if (row == nullptr)
       return make_refusal(outcome::missing_field, operation_.name + " needs the element row");
     TALLYMESH_TRY(auto fields, fields_in(message_.target(*row), table.fields));
-    return submit("store", {{"row", std::move(fields)}, {"table", table.name}});
+    value_map arguments{{"row", std::move(fields)}, {"table", table.name}};
+    TALLYMESH_TRY(const auto others, add_expect(table, false, arguments));
+    // A misspelt condition must not be ignored.
+    if (operation_.children.size() != 1 + others)
+      return make_error(errc::malformed,
+                        operation_.name + " has only the elements row, expect and expect_row");
+    return unchecked{message_.id(), contract_.name, "store", std::move(arguments)};
   }
 
-  result<translation> remove(const contracts::table& table) const {
-    TALLYMESH_TRY(const auto key, key_of(table, 0));
-    return submit("delete",
-                  {{"key", value_list(key.begin(), key.end())}, {"table", table.name}});
+  result<unchecked> remove(const contracts::table& table) const {
+    value_map arguments{{"table", table.name}};
+    TALLYMESH_TRY(const auto others, add_expect(table, true, arguments));
+    TALLYMESH_TRY(const auto key, key_of(table, others));
+    for (const auto& each : operation_.children)
+      TALLYMESH_CHECK(budget_.take(message_.target(each)));
+    put(arguments, "key", value_list(key.begin(), key.end()));
+    return unchecked{message_.id(), contract_.name, "delete", std::move(arguments)};
   }
 
   result<translation> get(const contracts::table& table) const {
@@ -110,6 +212,10 @@ private:
       const auto& content = message_.target(each);
       if (is_nil(content) || content.text.empty() || is_freshness_element(table, each.name))
         continue;
+      if (each.name == last_change_element && table.find_field(each.name) == nullptr) {
+        query.with_last_change = plain_text(field_kind::boolean, content) == "true";
+        continue;
+      }
       if (given.query.size() >= max_selecting_fields || given.find(each.name))
         return make_error(errc::malformed, "too many elements, or '" + each.name.substr(0, 64)
                                                + "' is given twice");
@@ -145,12 +251,15 @@ private:
   const message& message_;
   const text::xml_element& operation_;
   const contracts::contract& contract_;
+  size_budget& budget_;
 };
 
 } // namespace
 
-result<translation> translate(const message& received, const contracts::contract& contract) {
-  return translator(received, contract).translate();
+result<translation> translate(const message& received, const contracts::contract& contract,
+                              const contracts::contract_set& rules) {
+  size_budget budget;
+  return translator(received, received.operation(), contract, budget).translate(rules);
 }
 
 } // namespace tallymesh::gateway::soap

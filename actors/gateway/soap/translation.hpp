@@ -3,6 +3,7 @@
 
 #include "actors/gateway/queries/queries.hpp"
 #include "actors/gateway/soap/message.hpp"
+#include "contracts/model/contract_set.hpp"
 
 #include <variant>
 
@@ -14,11 +15,18 @@ using translation = std::variant<contracts::unchecked_operation, row_name, row_q
 /// the element for itself.
 inline constexpr std::array<std::string_view, 2> freshness_elements{"consistency",
                                                                     "min_height"};
+/// Old values of fields; "absent" or "present"; and whether a list has the last changes. The
+/// same holds for these.
+inline constexpr std::string_view expect_element = "expect", expect_row_element = "expect_row",
+                                  last_change_element = "last_change";
+
 inline bool is_freshness_element(const contracts::table& table, std::string_view name) {
   return std::ranges::count(freshness_elements, name) > 0 && table.find_field(name) == nullptr;
 }
 
-/// `contract`: as the client knows it. Errors: refused, malformed, too_large.
-result<translation> translate(const message& received, const contracts::contract& contract);
+/// `contract`: as the client knows it. `rules`: for steps of other contracts. Errors: refused,
+/// malformed, too_large.
+result<translation> translate(const message& received, const contracts::contract& contract,
+                              const contracts::contract_set& rules);
 
 } // namespace tallymesh::gateway::soap

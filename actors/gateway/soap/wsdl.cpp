@@ -4,6 +4,7 @@
 #include "actors/gateway/soap/translation.hpp"
 
 #include <algorithm>
+#include <functional>
 
 namespace tallymesh::gateway::soap {
 
@@ -28,6 +29,8 @@ std::string_view type_of(contracts::field_kind kind) {
     return "xsd:dateTime";
   case contracts::field_kind::text:
   case contracts::field_kind::one_of:
+  case contracts::field_kind::list:
+  case contracts::field_kind::record:
     break;
   }
   return "xsd:string";
@@ -38,17 +41,27 @@ public:
   wsdl_writer(const contracts::contract& contract, std::string& out)
       : contract_(contract), out_(out) {
     for (const auto& each : contract.actions)
-      operations_.push_back({each.name, each.doc});
+      operations_.push_back(
+          {each.name, each.doc, [&] { write_fields(each.params, each.labels); }, &each.labels});
     for (const auto& each : contract.tables) {
-      const auto add = [&](bool allowed, std::string_view prefix, const std::string& doc) {
-        if (allowed) operations_.push_back({std::string(prefix) + each.name, doc});
+      const auto add = [&](bool allowed, std::string_view prefix, const std::string& doc,
+                           std::function<void()> content = {}) {
+        if (allowed) operations_.push_back({std::string(prefix) + each.name, doc, content});
       };
-      add(!each.storers.empty(), store_prefix, "Stores a row, or changes it.");
-      add(!each.deleters.empty(), delete_prefix, "Deletes a row.");
+      add(!each.storers.empty(), store_prefix, "Stores a row, or changes it.", [&] {
+        write_element("row", "tns:Row_" + each.name);
+        write_expect(each, false);
+      });
+      add(!each.deleters.empty(), delete_prefix, "Deletes a row.", [&] {
+        write_key(each);
+        write_expect(each, true);
+      });
       add(!each.readers.empty(), get_prefix, "Returns the row with this key.");
       add(!each.readers.empty(), list_prefix,
           "Returns rows, selected by the first fields of the key or of an index.");
     }
+    operations_.push_back({std::string(transaction_operation),
+                           "Performs up to 1000 steps in their order: all of them, or none."});
   }
 
   /// False if XML cannot carry one of its texts.
@@ -66,12 +79,12 @@ public:
     write_common_types();
     for (const auto& each : contract_.tables)
       write_table(each);
-    for (const auto& each : contract_.actions)
-      write_wrapper(each.name, [&] { write_fields(each.params); });
-    for (const auto& each : operations_)
-      if (contract_.find_action(each.name) != nullptr || each.name.starts_with(store_prefix)
-          || each.name.starts_with(delete_prefix))
-        write_answer(each.name, "receipt", "Receipt");
+    for (const auto& each : operations_) {
+      if (!each.write_content) continue;
+      write_wrapper(each.name, each.write_content, each.labels);
+      write_answer(each.name, "receipt", "Receipt");
+    }
+    write_transaction();
     out_.close().close();
     write_messages();
     write_port();
@@ -87,6 +100,8 @@ public:
 private:
   struct operation {
     std::string name, doc;
+    std::function<void()> write_content = {}; ///< only of those that can be a step
+    const contracts::label_map* labels = nullptr;
   };
 
   void write_element(std::string_view name, std::string_view type, bool optional = false,
@@ -97,35 +112,107 @@ private:
     out_.close();
   }
 
-  void write_field(const field& x, bool optional) {
-    if (x.kind != contracts::field_kind::one_of)
-      return write_element(x.name, type_of(x.kind), optional);
-    out_.open("xsd:element").attribute("name", x.name);
-    if (optional) out_.attribute("minOccurs", "0");
-    out_.open("xsd:simpleType").open("xsd:restriction").attribute("base", "xsd:string");
-    for (const auto& each : x.choices)
-      out_.open("xsd:enumeration").attribute("value", each).close();
-    out_.close().close().close();
-  }
-  void write_fields(const std::vector<field>& all) {
-    for (const auto& each : all)
-      write_field(each, each.optional);
+  void write_label(const contracts::label_map* labels, const std::string& path) {
+    if (labels == nullptr || !labels->contains(path)) return;
+    out_.open("xsd:annotation");
+    for (const auto& [language, text] : labels->at(path))
+      out_.open("xsd:documentation")
+          .attribute("xml:lang", language)
+          .text(text::printable_in_xml(text))
+          .close();
+    out_.close();
   }
 
-  template <class Content>
-  void write_type(std::string_view name, Content&& content) {
+  enum class presence { required, optional, nillable };
+
+  /// `parent`: the path of the record that has the field, with a dot.
+  void write_field(const field& x, presence wanted, const contracts::label_map& labels,
+                   const std::string& parent = "") {
+    const bool is_list = x.kind == contracts::field_kind::list;
+    const auto& type = is_list ? x.members.front() : x;
+    const auto path = parent + x.name;
+    out_.open("xsd:element").attribute("name", x.name);
+    if (type.choices.empty() && type.members.empty())
+      out_.attribute("type", type_of(type.kind));
+    if (wanted != presence::required || is_list)
+      out_.attribute("minOccurs", wanted == presence::required ? std::to_string(x.min) : "0");
+    if (is_list) out_.attribute("maxOccurs", std::to_string(x.max));
+    if (wanted == presence::nillable) out_.attribute("nillable", "true");
+    write_label(&labels, path);
+    if (!type.members.empty())
+      write_type({}, [&] { write_fields(type.members, labels, path + "."); });
+    if (!type.choices.empty()) write_choices(type.choices, &labels, path + ".");
+    out_.close();
+  }
+
+  void write_choices(const std::vector<std::string>& choices,
+                     const contracts::label_map* labels, const std::string& parent,
+                     std::string_view name = {}) {
+    out_.open("xsd:simpleType");
+    if (!name.empty()) out_.attribute("name", name);
+    out_.open("xsd:restriction").attribute("base", "xsd:string");
+    for (const auto& each : choices) {
+      out_.open("xsd:enumeration").attribute("value", each);
+      write_label(labels, parent + each);
+      out_.close();
+    }
+    out_.close().close();
+  }
+
+  void write_fields(const std::vector<field>& all, const contracts::label_map& labels,
+                    const std::string& parent = "") {
+    for (const auto* each : in_declared_order(all))
+      write_field(*each, each->optional ? presence::optional : presence::required, labels,
+                  parent);
+  }
+
+  void write_type(std::string_view name, const std::function<void()>& content,
+                  const contracts::label_map* labels = nullptr) {
     out_.open("xsd:complexType");
     if (!name.empty()) out_.attribute("name", name);
+    write_label(labels, "");
     out_.open("xsd:sequence");
     content();
     out_.close().close();
   }
-  template <class Content>
-  void write_wrapper(const std::string& name, Content&& content) {
+
+  void write_wrapper(const std::string& name, const std::function<void()>& content,
+                     const contracts::label_map* labels = nullptr) {
     out_.open("xsd:element").attribute("name", name);
-    write_type({}, content);
+    write_type({}, content, labels);
     out_.close();
   }
+
+  /// A step has one element: of this contract, or from the WSDL of another one.
+  void write_transaction() {
+    for (const auto& each : operations_)
+      if (each.write_content) write_type("Step_" + each.name, each.write_content);
+    write_type("Step", [&] {
+      for (const auto& each : operations_)
+        if (each.write_content) write_element(each.name, "tns:Step_" + each.name, true);
+      out_.open("xsd:any")
+          .attribute("namespace", "##other")
+          .attribute("processContents", "lax");
+      out_.attribute("minOccurs", "0").close();
+    });
+    const std::string name(transaction_operation);
+    write_wrapper(name, [&] { write_element("step", "tns:Step", false, true); });
+    write_answer(name, "receipt", "Receipt");
+  }
+
+  void write_key(const contracts::table& table) {
+    for (const auto number : table.key)
+      write_field(table.fields[number], presence::required, table.labels);
+  }
+
+  void write_expect(const contracts::table& table, bool key_is_beside) {
+    if (table.readers.empty()) return;
+    if (!key_is_beside || table.find_field(expect_element) == nullptr)
+      write_element(expect_element, "tns:Expect_" + table.name, true);
+    if (!key_is_beside || table.find_field(expect_row_element) == nullptr)
+      write_element(expect_row_element, "tns:RowPresence", true);
+  }
+
   void write_answer(const std::string& operation_name, std::string_view element,
                     const std::string& type) {
     write_wrapper(operation_name + "Response", [&] { write_element(element, "tns:" + type); });
@@ -154,42 +241,45 @@ private:
       write_element("reason", "xsd:string");
       write_element("id", "xsd:string", true);
       write_element("height", "xsd:long", true);
+      write_element("step", "xsd:long", true);
     });
     write_element("Refused", "tns:Refusal");
+    write_choices({"absent", "present"}, nullptr, "", "RowPresence");
+    write_type("LastChange", [&] {
+      write_element("height", "xsd:long");
+      write_element("time", "xsd:dateTime");
+      write_element("author", "xsd:string");
+    });
   }
 
   void write_table(const contracts::table& table) {
     const auto row = "Row_" + table.name, page = "Page_" + table.name;
-    write_type(row, [&] {
-      for (contracts::field_number i = 0; i < table.fields.size(); ++i) {
-        const bool hidden = std::any_of(table.hidden.begin(), table.hidden.end(),
-                                        [&](const auto& each) { return each.first == i; });
-        write_field(table.fields[i], table.fields[i].optional || hidden);
-      }
-    });
-    const auto write_key = [&] {
-      for (const auto number : table.key)
-        write_field(table.fields[number], false);
-    };
-    if (!table.storers.empty())
-      write_wrapper(std::string(store_prefix) + table.name,
-                    [&] { write_element("row", "tns:" + row); });
-    if (!table.deleters.empty())
-      write_wrapper(std::string(delete_prefix) + table.name, write_key);
+    auto fields = table.fields;
+    for (const auto& [number, readers] : table.hidden)
+      fields[number].optional = true;
+    write_type(
+        row, [&] { write_fields(fields, table.labels); }, &table.labels);
     if (table.readers.empty()) return;
+    write_type("Expect_" + table.name, [&] {
+      for (const auto* each : in_declared_order(table.fields))
+        write_field(*each, each->optional ? presence::nillable : presence::optional, {});
+    });
     write_type(page, [&] {
       write_element("row", "tns:" + row, true, true);
       write_element("next", "xsd:string", true);
       write_element("height", "xsd:long", true);
+      write_element(last_change_element, "tns:LastChange", true, true); // one for each row
     });
     write_wrapper(std::string(get_prefix) + table.name, [&] {
-      write_key();
+      write_key(table);
       write_freshness(table);
     });
     write_answer(std::string(get_prefix) + table.name, "row", row);
     write_wrapper(std::string(list_prefix) + table.name, [&] {
       write_selection(table);
       write_freshness(table);
+      if (table.find_field(last_change_element) == nullptr)
+        write_element(last_change_element, "xsd:boolean", true);
     });
     write_answer(std::string(list_prefix) + table.name, "page", page);
   }
@@ -202,14 +292,15 @@ private:
 
   /// All fields of the key and of indexes.
   void write_selection(const contracts::table& x) {
-    for (contracts::field_number i = 0; i < x.fields.size(); ++i) {
+    for (const auto* each : in_declared_order(x.fields)) {
+      const auto i = each - x.fields.data();
       const auto has = [&](const auto& fields) {
         return std::find(fields.begin(), fields.end(), i) != fields.end();
       };
       const auto& name = x.fields[i].name;
       if (name == "limit" || name == "after") continue;
       if (has(x.key) || std::any_of(x.indexes.begin(), x.indexes.end(), has))
-        write_field(x.fields[i], true);
+        write_field(*each, presence::optional, x.labels);
     }
     write_element("limit", "xsd:long", true);
     write_element("after", "xsd:string", true);

@@ -221,6 +221,7 @@ private:
     const auto refused = [&](const contracts::refusal& why) {
       answer.result = why.why;
       answer.detail = why.detail;
+      answer.step = why.step;
     };
     const auto admitted = admit(operation, answer);
     if (!admitted) return refused(admitted.error());
@@ -286,11 +287,19 @@ private:
     if (author == nullptr || !author->is_active || !may_act(mesh.nodes[home], operation))
       return refuse(outcome::unknown_account, operation.author);
     const auto* contract = in_force_->find_contract(operation.contract);
-    if (contract == nullptr) return refuse(outcome::unknown_contract, operation.contract);
-    if (contract->author_signs && !signed_by(*author, home, operation))
+    if (contract == nullptr && !is_transaction(operation))
+      return refuse(outcome::unknown_contract, operation.contract);
+    if ((contract ? contract->author_signs : has_signed_step(operation))
+        && !signed_by(*author, home, operation))
       return refuse(outcome::unsigned_operation, operation.author);
-    const auto& node = mesh.nodes[home];
-    return contracts::actor{operation.author, node.name, node.at};
+    return mesh.nodes[home].acting(operation.author, *author);
+  }
+
+  bool has_signed_step(const operation& operation) const {
+    return std::ranges::any_of(steps_of(operation), [&](const operation_step& step) {
+      const auto* contract = in_force_->find_contract(step.contract);
+      return contract != nullptr && contract->author_signs;
+    });
   }
 
   /// S19.2: a node that is not present can only report that it has caught up.

@@ -53,13 +53,23 @@ std::string in_quotes(std::string_view raw) {
          + (cut ? "…\"" : "\"");
 }
 
+bool is_identifier(std::string_view raw, bool field_name) {
+  const auto lower = [](char c) { return c >= 'a' && c <= 'z'; };
+  const auto upper = [&](char c) { return field_name && c >= 'A' && c <= 'Z'; };
+  if (raw.empty() || raw.size() > limits::max_name_bytes) return false;
+  if (!lower(raw[0]) && !upper(raw[0])) return false;
+  return std::all_of(raw.begin(), raw.end(), [&](char c) {
+    return lower(c) || upper(c) || (c >= '0' && c <= '9') || c == '_';
+  });
+}
+
 [[noreturn]] static void fail_at_line(lua_State* lua, const std::string& message) {
   luaL_error(lua, "%s", message.c_str());
   std::abort(); // luaL_error does not return
 }
 
 // --- constructors: text{…}, int64{…}, decimal{…}, bool{…}, bytes{…}, one_of{…}, date{…},
-// datetime{…}, optional(…)
+// datetime{…}, list{…}, record{…}, optional(…)
 
 static made_types& types_of(lua_State* lua) {
   return *static_cast<made_types*>(lua_touserdata(lua, lua_upvalueindex(1)));
@@ -77,16 +87,25 @@ static void check_reading(lua_State* lua) {
     fail_at_line(lua, "types are made when the file is read; make this one before return");
 }
 
+std::size_t count_parts(const field& type) {
+  auto count = type.choices.size();
+  for (const auto& member : type.members)
+    count += 1 + count_parts(member);
+  return count;
+}
+
+static void check_parts(lua_State* lua, std::size_t count) {
+  if (count > max_choices_in_all)
+    fail_at_line(lua, "the file's one_of types have too many values in all, or its records too "
+                      "many members; keep such values in a table");
+}
+
 static int make_type(lua_State* lua, field field) {
   auto& types = types_of(lua);
   // Types are outside the sandbox's memory, so they have their own limits.
   if (types.all.size() == max_types)
     fail_at_line(lua, "the file makes too many types; make one and use it for several fields");
-  types.choices += field.choices.size();
-  if (types.choices > max_choices_in_all)
-    fail_at_line(
-        lua,
-        "the file's one_of types have too many values in all; keep such values in a table");
+  check_parts(lua, types.choices += count_parts(field));
   const auto number = static_cast<std::uint32_t>(types.all.size());
   types.all.push_back(std::move(field));
   *static_cast<std::uint32_t*>(lua_newuserdatauv(lua, sizeof number, 0)) = number;
@@ -288,6 +307,89 @@ static int make_optional(lua_State* lua) {
   return make_type(lua, std::move(*field));
 }
 
+static std::size_t depth_of(const field& type) {
+  std::size_t depth = 0;
+  for (const auto& member : type.members)
+    depth = std::max(depth, 1 + depth_of(member));
+  return depth;
+}
+
+static int make_nested(lua_State* lua, field type) {
+  if (depth_of(type) > max_type_depth)
+    fail_at_line(lua, "lists and records can be nested at most 4 deep");
+  return make_type(lua, std::move(type));
+}
+
+static int make_list(lua_State* lua) {
+  static constexpr char example[] = "list{ text{max=32}, max=100 }";
+  check_options(lua, "list", {"max", "min", "optional"}, example, true);
+  field list{.kind = field_kind::list, .optional = optional_option(lua)};
+  lua_rawgeti(lua, 1, 1);
+  auto element = type_at(lua, -1, types_of(lua));
+  if (!element || lua_rawlen(lua, 1) != 1)
+    fail_at_line(lua, std::string("list takes one type, of its elements: write ") + example);
+  if (element->optional || element->kind == field_kind::list)
+    fail_at_line(lua, "the elements of a list cannot be optional or lists; use a record");
+  list.max = whole_number_option(lua, "max").value_or(0);
+  list.min = whole_number_option(lua, "min").value_or(0);
+  if (list.min < 0 || list.max < std::max<std::int64_t>(1, list.min)
+      || std::cmp_greater(list.max, max_list_elements))
+    fail_at_line(lua, std::string("list needs 0 <= min <= max and 1 <= max <= 10000: write ")
+                          + example);
+  list.members.push_back(std::move(*element));
+  return make_nested(lua, std::move(list));
+}
+
+static int make_record(lua_State* lua) {
+  static constexpr char advice[] = "record takes 1 to 256 fields with their types: write "
+                                   "record{ product = text{max=32}, quantity = int64 }";
+  check_reading(lua);
+  if (lua_gettop(lua) != 1 || !lua_istable(lua, 1)) fail_at_line(lua, advice);
+  field record{.kind = field_kind::record};
+  std::size_t parts = 0;
+  for (lua_pushnil(lua); lua_next(lua, 1) != 0; lua_pop(lua, 1)) {
+    auto member = type_at(lua, -1, types_of(lua));
+    if (!member || lua_type(lua, -2) != LUA_TSTRING || !is_identifier(text_at(lua, -2), true)
+        || record.members.size() == max_fields)
+      fail_at_line(lua, advice);
+    check_parts(lua, parts += 1 + count_parts(*member)); // before more is copied
+    member->name = text_at(lua, -2);
+    record.members.push_back(std::move(*member));
+  }
+  if (record.members.empty()) fail_at_line(lua, advice);
+  std::ranges::sort(record.members, {}, &field::name);
+  return make_nested(lua, std::move(record));
+}
+
+// --- entries of rights
+
+/// Returns a table with the two arguments under these names.
+static int make_entry(lua_State* lua, const char* first, const char* second) {
+  lua_settop(lua, 2);
+  lua_createtable(lua, 0, 2);
+  lua_insert(lua, 1);
+  lua_setfield(lua, 1, second);
+  lua_setfield(lua, 1, first);
+  return 1;
+}
+
+static int make_node_in(lua_State* lua) {
+  check_reading(lua);
+  const int count = lua_gettop(lua);
+  if (lua_type(lua, 1) != LUA_TSTRING || count > 2 || (count == 2 && !lua_istable(lua, 2)))
+    fail_at_line(lua, "node_in takes the name of a field, and perhaps the node for each value: "
+                      "write node_in(\"province\", { [\"37\"] = \"sd\" })");
+  return make_entry(lua, "node_in", "nodes");
+}
+
+static int make_role(lua_State* lua) {
+  check_reading(lua);
+  if (lua_gettop(lua) != 2 || lua_type(lua, 1) != LUA_TSTRING || lua_isnil(lua, 2))
+    fail_at_line(lua, "role takes the name of the role, and whose accounts are meant: write "
+                      "role(\"clerk\", \"level2\")");
+  return make_entry(lua, "role", "of");
+}
+
 // --- the names that a file sees
 
 static std::string advice_for(std::string_view name) {
@@ -308,6 +410,7 @@ static std::string advice_for(std::string_view name) {
       {"enum", "one_of{\"a\", \"b\"}"},
       {"choice", "one_of{\"a\", \"b\"}"},
       {"timestamp", "datetime{}"},
+      {"array", "list{ text{max=32}, max=100 }"},
       {"print", "error(text) where a person must see it: an action prints nothing"},
       {"os", "ctx.time, the block's time in milliseconds"},
       {"io", "ctx.get: a contract sees tables only"},
@@ -360,10 +463,13 @@ static int refuse_global(lua_State* lua) {
 
 void open_constructors(lua_State* lua, made_types& types) {
   static constexpr luaL_Reg constructors[] = {
-      {"text", &make_text}, {"int64", &make_int64},       {"decimal", &make_decimal},
-      {"bool", &make_bool}, {"bytes", &make_bytes},       {"one_of", &make_one_of},
-      {"date", &make_date}, {"datetime", &make_datetime}, {"optional", &make_optional},
-      {nullptr, nullptr}};
+      {"text", &make_text},         {"int64", &make_int64},
+      {"decimal", &make_decimal},   {"bool", &make_bool},
+      {"bytes", &make_bytes},       {"one_of", &make_one_of},
+      {"date", &make_date},         {"datetime", &make_datetime},
+      {"optional", &make_optional}, {"list", &make_list},
+      {"record", &make_record},     {"node_in", &make_node_in},
+      {"role", &make_role},         {nullptr, nullptr}};
   luaL_newmetatable(lua, type_metatable);
   lua_pop(lua, 1);
   lua_pushglobaltable(lua);

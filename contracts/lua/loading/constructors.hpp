@@ -1,6 +1,7 @@
 // The functions that create field types in a contract file: text{…}, int64{…}, decimal{…},
-// bool{…}, bytes{…}, one_of{…}, date{…}, datetime{…} and optional(…). To Lua a type is an
-// opaque value that refers to `made_types`. Only inside sandbox::run; one thread.
+// bool{…}, bytes{…}, one_of{…}, date{…}, datetime{…}, list{…}, record{…} and optional(…). To
+// Lua a type is an opaque value that refers to `made_types`. node_in(…) and role(…) return
+// plain tables, which the parser checks. Only inside sandbox::run; one thread.
 #pragma once
 
 #include "contracts/model/contract.hpp"
@@ -13,7 +14,7 @@ namespace tallymesh::contracts {
 
 struct made_types {
   std::vector<field> all;  ///< without names
-  std::size_t choices = 0; ///< in all one_of types together
+  std::size_t choices = 0; ///< count_parts of all types together
 };
 
 /// Defines the globals of a contract file. Other global names are errors. `types` must outlive
@@ -26,6 +27,12 @@ std::optional<std::string> unknown_name_of(lua_State* lua, std::string_view name
 
 /// The type at this stack index, if it is one.
 std::optional<field> type_at(lua_State* lua, int at, const made_types& types);
+
+/// The values of one_of and the members that a type has, at any depth.
+std::size_t count_parts(const field& type);
+
+/// A letter, then letters, digits and _. Only the names of fields can have capital letters.
+bool is_identifier(std::string_view raw, bool field_name);
 
 /// The string at this stack index. Valid while it is on the stack.
 std::string_view text_at(lua_State* lua, int at);

@@ -2,9 +2,11 @@
 
 #include "contracts/lua/loading/source_map.hpp"
 
+#include <utility>
+
 namespace tallymesh::contracts {
 
-std::string text_of(const grantee& x) {
+static std::string text_without_role(const grantee& x) {
   switch (x.type) {
   case grantee::kind::anyone:
     return "anyone";
@@ -14,11 +16,43 @@ std::string text_of(const grantee& x) {
     return std::string(to_string(x.at));
   case grantee::kind::contract:
     return "contract:" + x.name;
+  case grantee::kind::node_in:
+    return "node_in(" + x.name + ")";
   case grantee::kind::node:
   case grantee::kind::account:
     break;
   }
   return x.name;
+}
+
+std::string text_of(const grantee& x) {
+  const auto text = text_without_role(x);
+  return x.role.empty() ? text : "role(" + x.role + ", " + text + ")";
+}
+
+std::string own_values_text(const std::vector<grantee>& list, const actor& actor) {
+  std::map<std::string, std::set<std::string>> by_field;
+  for (const auto& each : list)
+    for (auto& text : own_values(each, actor))
+      by_field[each.name].insert(std::move(text));
+  std::string text;
+  for (const auto& [name, values] : by_field) {
+    text += (text.empty() ? "" : ", or ") + name;
+    const char* separator = " is ";
+    for (const auto& each : values)
+      text += std::exchange(separator, " or ") + each;
+  }
+  return text;
+}
+
+std::string missing_role(const std::vector<grantee>& list, const actor& actor,
+                         const value_map& row) {
+  for (auto each : list)
+    if (const auto role = std::exchange(each.role, {});
+        !role.empty()
+        && (row.empty() ? covered_in_part({each}, actor) : covers(each, actor, row)))
+      return role;
+  return {};
 }
 
 namespace {
@@ -28,24 +62,35 @@ public:
   explanation(const contract_entry& contract, const actor& actor, bool is_author)
       : lines_(contract.source), actor_(actor), is_author_(is_author) {}
 
-  void add(std::string right, const std::string& path, const std::vector<grantee>& list) {
-    explained_right explained{
-        .right = std::move(right), .given = false, .granted_by = {}, .line = 0};
-    for (std::size_t i = 0; i < list.size() && !explained.given; ++i) {
-      const bool covers =
-          covered({list[i]}, actor_) || (is_author_ && list[i].type == grantee::kind::author);
-      if (!covers) continue;
+  void add(std::string right, const std::string& path, const std::vector<grantee>& list,
+           const value_map& row) {
+    explained_right explained{.right = std::move(right), .line = lines_.line_of(path)};
+    if (const auto* entry = granting(list, row)) {
       explained.given = true;
-      explained.granted_by = text_of(list[i]);
-      explained.line = lines_.line_of(path + "[" + std::to_string(i + 1) + "]");
+      explained.granted_by = text_of(*entry);
+      explained.line = lines_.line_of(path + "[" + std::to_string(entry->place + 1) + "]");
+      if (row.empty() && entry->type == grantee::kind::node_in)
+        explained.only_where = own_values_text(list, actor_);
+    } else {
+      explained.needs_role = missing_role(list, actor_, row);
     }
-    if (!explained.given) explained.line = lines_.line_of(path);
     all_.push_back(std::move(explained));
   }
 
   std::vector<explained_right> take() { return std::move(all_); }
 
 private:
+  /// Prefers the entry that gives the most.
+  const grantee* granting(const std::vector<grantee>& list, const value_map& row) const {
+    for (const auto& each : list)
+      if (covers(each, actor_, row)) return &each;
+    for (const auto& each : list)
+      if ((row.empty() && !own_values(each, actor_).empty())
+          || (is_author_ && covers_author({each}, actor_)))
+        return &each;
+    return nullptr;
+  }
+
   source_map lines_;
   const actor& actor_;
   bool is_author_;
@@ -55,20 +100,21 @@ private:
 } // namespace
 
 std::vector<explained_right> explain_access(const contract_entry& contract, const table& about,
-                                            const actor& actor, bool is_author) {
+                                            const actor& actor, bool is_author,
+                                            const value_map& row) {
   explanation explained(contract, actor, is_author);
   const auto path = "tables." + about.name + ".";
-  explained.add("read", path + "read", about.readers);
-  explained.add("store", path + "store", about.storers);
-  explained.add("delete", path + "delete", about.deleters);
-  explained.add("erase", path + "erase", about.erasers);
-  explained.add("distribute", path + "distribute", about.distributors);
+  explained.add("read", path + "read", about.readers, row);
+  explained.add("store", path + "store", about.storers, row);
+  explained.add("delete", path + "delete", about.deleters, row);
+  explained.add("erase", path + "erase", about.erasers, row);
+  explained.add("distribute", path + "distribute", about.distributors, row);
   for (const auto& [field, list] : about.hidden) {
     const auto& name = about.fields[field].name;
-    explained.add("see " + name, path + "hide." + name, list);
+    explained.add("see " + name, path + "hide." + name, list, row);
   }
   for (const auto& each : contract.declared.actions)
-    explained.add("call " + each.name, "actions." + each.name + ".may", each.may);
+    explained.add("call " + each.name, "actions." + each.name + ".may", each.may, {});
   return explained.take();
 }
 

@@ -12,14 +12,26 @@ struct explained_right {
   bool given = false;
   std::string granted_by; ///< the entry that grants it ("level1", "clerk@hq", "author"), if any
   std::size_t line = 0;   ///< of that entry, or of the list; 0: the file has no such list
+  /// If the right is given only for some rows or arguments: "province is 37 or 38".
+  std::string only_where = {};
+  std::string needs_role = {}; ///< that would give the right, if it is not given
 };
 
 /// Lists rights on the table, then hidden fields, then actions. `is_author`: `actor` created
-/// the row in question.
+/// the row in question. `row`: its values that decide rights; empty for the whole table.
 std::vector<explained_right> explain_access(const contract_entry& contract, const table& about,
-                                            const actor& actor, bool is_author);
+                                            const actor& actor, bool is_author,
+                                            const value_map& row = {});
 
-/// As written in a contract file.
+/// The values for which the node_in entries of a list cover `actor`: "province is 37 or 38".
+std::string own_values_text(const std::vector<grantee>& list, const actor& actor);
+
+/// A role with which the list would cover `actor`; empty if there is none. Without values in
+/// `row`, for any row.
+std::string missing_role(const std::vector<grantee>& list, const actor& actor,
+                         const value_map& row);
+
+/// As written in a contract file, without quotes and without the map of node_in.
 std::string text_of(const grantee& x);
 
 } // namespace tallymesh::contracts

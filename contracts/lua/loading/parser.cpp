@@ -2,13 +2,16 @@
 #include "contracts/lua/library.hpp"
 #include "contracts/lua/loading/constructors.hpp"
 #include "contracts/lua/loading/reading.hpp"
+#include "contracts/lua/loading/source_map.hpp"
 #include "contracts/lua/sandbox.hpp"
 #include "contracts/lua/vm_gas.hpp"
 #include "contracts/model/contract.hpp"
 #include "contracts/rows/dates.hpp"
+#include "contracts/rows/row.hpp"
 #include "messages/base/unicode.hpp"
 
 #include <algorithm>
+#include <bitset>
 #include <cctype>
 #include <cstdio>
 #include <limits>
@@ -18,23 +21,13 @@ namespace tallymesh::contracts {
 
 using name_list = std::vector<std::string>;
 
-static bool is_identifier(std::string_view raw, bool field_name) {
-  const auto lower = [](char c) { return c >= 'a' && c <= 'z'; };
-  const auto upper = [&](char c) { return field_name && c >= 'A' && c <= 'Z'; };
-  if (raw.empty() || raw.size() > limits::max_name_bytes) return false;
-  if (!lower(raw[0]) && !upper(raw[0])) return false;
-  return std::all_of(raw.begin(), raw.end(), [&](char c) {
-    return lower(c) || upper(c) || (c >= '0' && c <= '9') || c == '_';
-  });
-}
-
 /// Reads the returned table. The value to read is on top of the Lua stack, and every function
 /// leaves the stack unchanged.
 class declaration_parser {
 public:
   declaration_parser(lua_State* lua, const made_types& types, const std::string& file_name,
-                     const parse_options& options)
-      : lua_(lua), types_(types), file_name_(file_name), options_(options) {}
+                     const parse_options& options, std::string_view source)
+      : lua_(lua), types_(types), file_name_(file_name), options_(options), order_(source) {}
   contract read_contract();
 
 private:
@@ -68,6 +61,8 @@ private:
   }
   name_list keys(const std::string& path, std::size_t max_count,
                  const std::string& example) const;
+  std::size_t list_length(const std::string& path, std::size_t max_count,
+                          const std::string& example) const;
   name_list text_list(const std::string& path, std::size_t max_count,
                       const std::string& example) const;
   void only(const std::string& path, const name_list& allowed,
@@ -84,9 +79,23 @@ private:
   std::uint8_t index_over(table& into, const field_numbers& fields, const std::string& path);
   void read_unique(table& into, const std::string& path);
   void read_references(table& into, const std::string& contract_name, const std::string& path);
-  void read_hidden(table& into, const std::string& path) const;
+  void read_hidden(table& into, const std::string& path);
   void check_references(const contract& contract) const;
-  std::vector<grantee> read_grantees(const std::string& path, bool author_too = false) const;
+  /// What a list of rights is about.
+  struct rights_of {
+    const std::vector<field>& fields; ///< or parameters
+    table* declared = nullptr;        ///< null for an action
+    bool author_too = false;
+  };
+  std::vector<grantee> read_grantees(const std::string& path, const rights_of& subject);
+  void read_entry(const std::string& path, const rights_of& subject, grantee entry,
+                  std::vector<grantee>& into);
+  grantee read_party(const std::string& path, std::string name, grantee entry) const;
+  grantee read_node_in(const std::string& path, const rights_of& subject, grantee entry);
+  node_map read_node_map(const std::string& path, const field& owner);
+  label read_label(const std::string& path);
+  label_map read_labels(const std::string& path, const std::vector<field>& fields);
+  void count_mapped_text(const std::string& path);
   bool read_function(const std::string& path, const char* example) const;
   action read_action(const std::string& name);
   void read_code(contract& into);
@@ -96,7 +105,10 @@ private:
   const made_types& types_;
   const std::string& file_name_;
   const parse_options& options_;
-  std::size_t choices_ = 0; ///< of all fields
+  const written_order order_;
+  std::size_t choices_ = 0;                    ///< of all fields
+  std::size_t mapped_texts_ = 0;               ///< see max_mapped_texts
+  std::bitset<max_owner_fields> owner_fields_; ///< of the table that is being read
 };
 
 /// The names in the table on top, sorted, so that every node reports the same error first.
@@ -126,8 +138,8 @@ void declaration_parser::only(const std::string& path, const name_list& allowed,
   }
 }
 
-name_list declaration_parser::text_list(const std::string& path, std::size_t max_count,
-                                        const std::string& example) const {
+std::size_t declaration_parser::list_length(const std::string& path, std::size_t max_count,
+                                            const std::string& example) const {
   if (!lua_istable(lua_, -1)) fail(path, "must be a list: write " + example);
   const auto count = lua_rawlen(lua_, -1);
   std::size_t entries = 0;
@@ -139,6 +151,12 @@ name_list declaration_parser::text_list(const std::string& path, std::size_t max
       fail(path, "has more than " + std::to_string(max_count) + " entries");
   }
   if (entries != count) fail(path, "has holes: write " + example);
+  return count;
+}
+
+name_list declaration_parser::text_list(const std::string& path, std::size_t max_count,
+                                        const std::string& example) const {
+  const auto count = list_length(path, max_count, example);
   name_list list;
   for (std::size_t i = 1; i <= count; ++i) {
     lua_rawgeti(lua_, -1, static_cast<lua_Integer>(i));
@@ -160,7 +178,7 @@ field declaration_parser::read_field(const std::string& path, const std::string&
     fail(path + "." + name, "is not a type: write " + name
                                 + " = text{max=64}, or int64, decimal, bool, bytes, one_of, "
                                   "date, datetime");
-  choices_ += field->choices.size();
+  choices_ += count_parts(*field);
   if (choices_ > max_choices_in_all)
     fail(path, "the contract's one_of fields have too many values in all; keep such values in "
                "a table");
@@ -175,6 +193,10 @@ std::vector<field> declaration_parser::read_fields(const std::string& path) {
   for (const auto& name : keys(path, max_fields, example))
     with(name, [&] { fields.push_back(read_field(path, name)); });
   if (fields.empty()) fail(path, std::string("names no field: write ") + example);
+  for (const auto& each : fields)
+    if (each.is_nested())
+      fail(path + "." + each.name,
+           "list and record are only for parameters; keep such values in a table of their own");
   return fields;
 }
 
@@ -308,7 +330,7 @@ void declaration_parser::check_references(const contract& contract) const {
     }
 }
 
-void declaration_parser::read_hidden(table& into, const std::string& path) const {
+void declaration_parser::read_hidden(table& into, const std::string& path) {
   static constexpr char example[] = "hide = { amount = { \"level1\", \"hq\" } }";
   if (lua_isnil(lua_, -1)) return;
   need_table(path, example);
@@ -321,7 +343,8 @@ void declaration_parser::read_hidden(table& into, const std::string& path) const
       fail(path, "a field of the key cannot be hidden: " + name);
     lua_pushlstring(lua_, name.data(), name.size());
     lua_rawget(lua_, -2);
-    into.hidden.emplace_back(number, read_grantees(path + "." + name, true));
+    into.hidden.emplace_back(number,
+                             read_grantees(path + "." + name, {into.fields, &into, true}));
     lua_pop(lua_, 1);
   }
 }
@@ -360,37 +383,202 @@ static bool is_party_name(std::string_view raw) {
   });
 }
 
+grantee declaration_parser::read_party(const std::string& path, std::string name,
+                                       grantee entry) const {
+  static constexpr std::string_view of_contract = "contract:";
+  const auto at = name.find('@');
+  if (name.starts_with(of_contract) && is_identifier(name.substr(of_contract.size()), false)) {
+    if (!entry.role.empty()) fail(path, "only accounts have roles, not " + name);
+    entry.type = grantee::kind::contract;
+    entry.name = name.substr(of_contract.size());
+  } else if (name == "author" || name == "anyone") {
+    entry.type = name == "author" ? grantee::kind::author : grantee::kind::anyone;
+  } else if (const auto level = tier_named(name)) {
+    entry.type = grantee::kind::tier;
+    entry.at = *level;
+  } else if (is_party_name(name.substr(0, at))
+             && (at == name.npos || is_party_name(name.substr(at + 1)))) {
+    entry.type = at == name.npos ? grantee::kind::node : grantee::kind::account;
+    entry.name = std::move(name);
+  } else {
+    fail(path, in_quotes(name)
+                   + " is neither a tier (level1, level2, level3, service), nor a node, nor an "
+                     "account written account@node, nor a contract written contract:name, nor "
+                     "\"anyone\"");
+  }
+  return entry;
+}
+
+void declaration_parser::count_mapped_text(const std::string& path) {
+  if (++mapped_texts_ > max_mapped_texts)
+    fail(path, "the contract has more than 65,536 labels and values of node_in in all");
+}
+
+node_map declaration_parser::read_node_map(const std::string& path, const field& owner) {
+  static constexpr char example[] = "node_in(\"province\", { [\"37\"] = \"sd\" })";
+  need_table(path, example);
+  node_map nodes;
+  for (lua_pushnil(lua_); lua_next(lua_, -2) != 0; lua_pop(lua_, 1)) {
+    count_mapped_text(path);
+    const value key = lua_isinteger(lua_, -2) ? value(std::int64_t{lua_tointeger(lua_, -2)})
+                      : lua_type(lua_, -2) == LUA_TSTRING
+                          ? value(std::string(text_at(lua_, -2).substr(0, 256)))
+                          : value();
+    if (key.to_text().size() >= limits::max_row_key_bytes || !convert(owner, key))
+      fail(path, "node_in maps " + in_quotes(key.to_text()) + ", which is no value of "
+                     + owner.name + ", " + owner.type_text()
+                     + (owner.kind == field_kind::int64 ? "; write numbers as [37]" : ""));
+    if (lua_type(lua_, -1) != LUA_TSTRING || !is_party_name(text_at(lua_, -1)))
+      fail(path, std::string("node_in needs a node for each value: write ") + example);
+    nodes.emplace(key.to_text(), text_at(lua_, -1));
+  }
+  return nodes;
+}
+
+grantee declaration_parser::read_node_in(const std::string& path, const rights_of& subject,
+                                         grantee entry) {
+  entry.type = grantee::kind::node_in;
+  const auto* owner = find_field(subject.fields, entry.name);
+  if (owner == nullptr)
+    fail(path, "node_in names " + in_quotes(entry.name) + ", but there is no such "
+                   + (subject.declared ? "field" : "parameter"));
+  const bool is_number = owner->kind == field_kind::int64;
+  if (!is_number && owner->kind != field_kind::text && owner->kind != field_kind::one_of)
+    fail(path, "node_in needs a text, a one_of or an int64, and " + owner->name + " is none");
+  if (subject.declared != nullptr) {
+    const auto& key = subject.declared->key;
+    const std::size_t place =
+        std::ranges::find(key, owner - subject.fields.data()) - key.begin();
+    if (place >= std::min(key.size(), max_owner_fields))
+      fail(path, "the key must begin with " + owner->name + ", because node_in names it: write "
+                     + "key = { \"" + owner->name + "\", … }");
+    owner_fields_.set(place);
+  }
+  with("nodes", [&] {
+    if (!lua_isnil(lua_, -1))
+      entry.nodes = std::make_shared<const node_map>(read_node_map(path, *owner));
+    else if (is_number)
+      fail(path, "node_in needs the node for each number: write node_in(\"" + owner->name
+                     + "\", { [37] = \"sd\" })");
+  });
+  return entry;
+}
+
+/// A text, or what node_in or role returned. `entry` has the place, and the role around it.
+void declaration_parser::read_entry(const std::string& path, const rights_of& subject,
+                                    grantee entry, std::vector<grantee>& into) {
+  static constexpr char example[] = "{ \"level1\", \"importer@hq\", role(\"clerk\", \"hq\") }";
+  const auto text_named = [&](const char* name) {
+    std::optional<std::string> text;
+    if (lua_istable(lua_, -1))
+      with(name, [&] {
+        if (lua_type(lua_, -1) == LUA_TSTRING) text = text_at(lua_, -1);
+      });
+    return text;
+  };
+  if (into.size() == max_grantees) fail(path, "has more than 256 entries");
+  if (lua_type(lua_, -1) == LUA_TSTRING) {
+    into.push_back(read_party(path, std::string(text_at(lua_, -1)), std::move(entry)));
+    if (into.back().type == grantee::kind::author && !subject.author_too)
+      fail(path, "\"author\" is known for read and hide only; name tiers, nodes or accounts");
+    return;
+  }
+  if (auto name = text_named("node_in")) {
+    entry.name = std::move(*name);
+    return into.push_back(read_node_in(path, subject, std::move(entry)));
+  }
+  const auto role = text_named("role");
+  if (!role) fail(path, std::string("holds something that is not a text: write ") + example);
+  if (!entry.role.empty()) fail(path, "has a role within a role; an entry can have one role");
+  if (!is_name(*role))
+    fail(path, in_quotes(*role) + " is no role: use a-z, 0-9 and -, a letter first");
+  entry.role = *role;
+  with("of", [&] {
+    if (!lua_istable(lua_, -1) || lua_rawlen(lua_, -1) == 0)
+      return read_entry(path, subject, entry, into);
+    for (std::size_t i = 1, count = list_length(path, max_grantees, example); i <= count; ++i) {
+      lua_rawgeti(lua_, -1, static_cast<lua_Integer>(i));
+      read_entry(path, subject, entry, into);
+      lua_pop(lua_, 1);
+    }
+  });
+}
+
 std::vector<grantee> declaration_parser::read_grantees(const std::string& path,
-                                                       bool author_too) const {
+                                                       const rights_of& subject) {
   std::vector<grantee> list;
   if (lua_isnil(lua_, -1)) return list;
-  for (auto& name : text_list(path, max_grantees, "{ \"level1\", \"hq\", \"importer@hq\" }")) {
-    if (name == "author" && !author_too)
-      fail(path, "\"author\" is known for read and hide only; name tiers, nodes or accounts");
-    static constexpr std::string_view of_contract = "contract:";
-    const auto at = name.find('@');
-    if (name.starts_with(of_contract) && is_identifier(name.substr(of_contract.size()), false))
-      list.push_back(
-          {.type = grantee::kind::contract, .name = name.substr(of_contract.size())});
-    else if (name == "author")
-      list.push_back({.type = grantee::kind::author});
-    else if (name == "anyone")
-      list.push_back({.type = grantee::kind::anyone});
-    else if (const auto level = tier_named(name))
-      list.push_back({.type = grantee::kind::tier, .at = *level});
-    else if (at == std::string::npos && is_party_name(name))
-      list.push_back({.type = grantee::kind::node, .name = std::move(name)});
-    else if (at != std::string::npos && is_party_name(name.substr(0, at))
-             && is_party_name(name.substr(at + 1)))
-      list.push_back({.type = grantee::kind::account, .name = std::move(name)});
-    else
-      fail(path,
-           in_quotes(name)
-               + " is neither a tier (level1, level2, level3, service), nor a node, nor an "
-                 "account written account@node, nor a contract written contract:name, nor "
-                 "\"anyone\"");
+  const auto count = list_length(path, max_grantees, "{ \"level1\", \"hq\", \"importer@hq\" }");
+  for (std::uint16_t i = 0; i < count; ++i) {
+    lua_rawgeti(lua_, -1, i + 1);
+    read_entry(path, subject, {.place = i}, list);
+    lua_pop(lua_, 1);
   }
   return list;
+}
+
+// --- labels
+
+/// Whether "state" is a field, or "state.new" a value or a member of one.
+static bool has_labelled_part(const std::vector<field>& fields, std::string_view path) {
+  const auto dot = path.find('.');
+  const auto* found = find_field(fields, path.substr(0, dot));
+  if (found == nullptr || dot == path.npos) return found != nullptr;
+  if (found->kind == field_kind::list) found = &found->members.front();
+  path.remove_prefix(dot + 1);
+  return std::ranges::count(found->choices, path) > 0
+         || has_labelled_part(found->members, path);
+}
+
+/// The form of RFC 5646, such as "en" or "zh-Hant".
+static bool is_language_tag(std::string_view tag) {
+  const auto language = tag.substr(0, tag.find('-'));
+  return language.size() >= 2 && language.size() <= 3 && tag.size() <= 16 && !tag.ends_with('-')
+         && std::ranges::all_of(language, [](char c) { return c >= 'a' && c <= 'z'; })
+         && tag.find_first_of("_.") == tag.npos && is_party_name(tag);
+}
+
+label declaration_parser::read_label(const std::string& path) {
+  static constexpr char example[] = "{ en = \"Amount\", zh = \"金额\" }";
+  constexpr std::size_t max_languages = 16;
+  need_table(path, example);
+  label texts;
+  for (const auto& language : keys(path, max_languages, example)) {
+    if (!is_language_tag(language))
+      fail(path, in_quotes(language) + " is no language tag: write " + example);
+    count_mapped_text(path);
+    with(language, [&] {
+      const auto text = lua_type(lua_, -1) == LUA_TSTRING ? text_at(lua_, -1) : "";
+      if (text.empty() || text.size() > max_label_bytes
+          || printable(std::string(text), max_label_bytes) != text)
+        fail(path, "a label is one line of 1 to 128 bytes");
+      texts.emplace(language, text);
+    });
+  }
+  if (texts.empty()) fail(path, std::string("is empty: write ") + example);
+  return texts;
+}
+
+/// Reads `label` and `labels` of the table or action on top.
+label_map declaration_parser::read_labels(const std::string& path,
+                                          const std::vector<field>& fields) {
+  static constexpr char example[] =
+      "labels = { state = { zh = \"状态\" }, [\"state.new\"] = { zh = \"新建\" } }";
+  label_map labels;
+  with("label", [&] {
+    if (!lua_isnil(lua_, -1)) labels[""] = read_label(path + ".label");
+  });
+  with("labels", [&] {
+    if (lua_isnil(lua_, -1)) return;
+    const auto here = path + ".labels";
+    need_table(here, example);
+    for (const auto& name : keys(here, max_choices_in_all, example)) {
+      if (!has_labelled_part(fields, name))
+        fail(here, "there is no field or value " + in_quotes(name) + ": write " + example);
+      with(name, [&] { labels[name] = read_label(here + "." + name); });
+    }
+  });
+  return labels;
 }
 
 bool declaration_parser::read_flag(const std::string& path) const {
@@ -408,10 +596,13 @@ table declaration_parser::read_table(const std::string& contract_name,
   need_table(path, example);
   only(path,
        {"key", "fields", "index", "unique", "references", "check", "hide", "read", "store",
-        "delete", "erase", "distribute", "settles"},
+        "delete", "erase", "distribute", "settles", "label", "labels"},
        example);
   table table{.name = name, .full_name = contract_name + "." + name};
   with("fields", [&] { table.fields = read_fields(path + ".fields"); });
+  order_.apply(table.fields, name);
+  table.labels = read_labels(path, table.fields);
+  owner_fields_.reset();
   with("key", [&] { table.key = read_key(table, path + ".key", use::key); });
   with("index", [&] { table.indexes = read_indexes(table, path + ".index"); });
   with("unique", [&] { read_unique(table, path + ".unique"); });
@@ -423,11 +614,18 @@ table declaration_parser::read_table(const std::string& contract_name,
   table.has_wide_index =
       std::any_of(table.indexes.begin(), table.indexes.end(),
                   [&](const field_numbers& index) { return is_wide(table, index); });
-  with("read", [&] { table.readers = read_grantees(path + ".read", true); });
-  with("store", [&] { table.storers = read_grantees(path + ".store"); });
-  with("delete", [&] { table.deleters = read_grantees(path + ".delete"); });
-  with("erase", [&] { table.erasers = read_grantees(path + ".erase"); });
-  with("distribute", [&] { table.distributors = read_grantees(path + ".distribute"); });
+  const rights_of rows{table.fields, &table};
+  with("read", [&] {
+    table.readers = read_grantees(path + ".read", {table.fields, &table, true});
+  });
+  with("store", [&] { table.storers = read_grantees(path + ".store", rows); });
+  with("delete", [&] { table.deleters = read_grantees(path + ".delete", rows); });
+  with("erase", [&] { table.erasers = read_grantees(path + ".erase", rows); });
+  with("distribute", [&] { table.distributors = read_grantees(path + ".distribute", rows); });
+  if (owner_fields_[1] && !owner_fields_[0])
+    fail(path + ".key",
+         "must begin with " + table.fields[table.key[1]].name + ", because node_in names it");
+  table.owner_fields = static_cast<std::uint8_t>(owner_fields_.count());
   with("settles", [&] { table.settles = read_flag(path + ".settles"); });
   return table;
 }
@@ -452,15 +650,17 @@ action declaration_parser::read_action(const std::string& name) {
                         + " is there for every table without code; give the right in the "
                           "table, or choose another name");
   need_table(path, example);
-  only(path, {"may", "params", "run", "doc"}, example);
+  only(path, {"may", "params", "run", "doc", "label", "labels"}, example);
   action action{.name = name};
-  with("may", [&] { action.may = read_grantees(path + ".may"); });
   with("params", [&] {
     if (lua_isnil(lua_, -1)) return;
     need_table(path + ".params", "params = { code = text{max=12} }");
     for (const auto& param : keys(path + ".params", max_fields, "code = text{max=12}"))
       with(param, [&] { action.params.push_back(read_field(path + ".params", param)); });
   });
+  order_.apply(action.params, name);
+  action.labels = read_labels(path, action.params);
+  with("may", [&] { action.may = read_grantees(path + ".may", {action.params}); });
   with("doc", [&] {
     if (lua_isnil(lua_, -1)) return;
     if (lua_type(lua_, -1) != LUA_TSTRING || text_at(lua_, -1).size() > max_doc_bytes
@@ -559,9 +759,9 @@ static std::size_t count_jump_words(std::string_view source) {
         std::find(std::begin(jump_words), std::end(jump_words), source.substr(start, i - start))
         != std::end(jump_words);
     if (i > start) continue;
-    const bool label = source.substr(i, 2) == "::";
-    count += label;
-    i += label ? 2 : 1;
+    const bool is_label = source.substr(i, 2) == "::";
+    count += is_label;
+    i += is_label ? 2 : 1;
   }
   return count;
 }
@@ -654,7 +854,7 @@ result<contract> read_file(sandbox& box, made_types& types, std::string_view sou
   auto failure = box.run([&](lua_State* lua) {
     open_constructors(lua, types);
     box.evaluate(lua, source, stand_in);
-    parsed = declaration_parser(lua, types, file_name, options).read_contract();
+    parsed = declaration_parser(lua, types, file_name, options, source).read_contract();
     parsed.source = digest_of_file;
     freeze_deep(lua, -1);
     if (keep) keep(lua, parsed);
@@ -680,7 +880,8 @@ result<contract> parse_metered(std::string_view source, std::uint64_t& gas) {
   made_types types;
   auto declared = read_file(box, types, source, "contract", {}, {}, {});
   const auto jumps = count_jump_words(source);
-  const auto declarations = types.all.size() + (declared ? count_declarations(*declared) : 0);
+  const auto declarations =
+      types.all.size() + types.choices + (declared ? count_declarations(*declared) : 0);
   gas = vm_prices.load + vm_prices.source_byte * source.size() + jumps * jumps + box.load_gas()
         + vm_prices.declaration * declarations;
   return declared;
@@ -688,21 +889,20 @@ result<contract> parse_metered(std::string_view source, std::uint64_t& gas) {
 
 std::size_t count_declarations(const contract& declared) {
   std::size_t count = declared.tables.size() + declared.actions.size();
-  const auto add_fields = [&](const std::vector<field>& fields) {
+  const auto add = [&](const std::vector<field>& fields, const label_map& labels) {
     for (const auto& each : fields)
-      count += 1 + each.choices.size();
+      count += 1 + count_parts(each);
+    for (const auto& [path, texts] : labels)
+      count += 1 + texts.size();
   };
-  for (const auto& table : declared.tables) {
-    add_fields(table.fields);
-    count += table.readers.size() + table.storers.size() + table.deleters.size()
-             + table.erasers.size() + table.distributors.size();
-    for (const auto& [field, grantees] : table.hidden)
-      count += grantees.size();
-  }
-  for (const auto& action : declared.actions) {
-    add_fields(action.params);
-    count += action.may.size();
-  }
+  for (const auto& table : declared.tables)
+    add(table.fields, table.labels);
+  for (const auto& action : declared.actions)
+    add(action.params, action.labels);
+  for_each_rights(declared, [&](const std::string&, const std::vector<grantee>& list) {
+    for (const auto& each : list)
+      count += 1 + (each.nodes ? each.nodes->size() : 0);
+  });
   return count;
 }
 

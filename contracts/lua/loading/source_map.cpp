@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <utility>
 #include <vector>
 
 namespace tallymesh::contracts {
@@ -9,7 +10,7 @@ namespace tallymesh::contracts {
 namespace {
 
 constexpr std::size_t max_depth = 256;
-constexpr std::size_t max_paths = 65'536;
+constexpr std::size_t max_paths = 65'536, max_path_bytes = 512;
 
 bool starts_name(char c) {
   return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_';
@@ -106,7 +107,14 @@ struct frame {
   std::string path;
   std::size_t entries = 0; ///< entries without a name
   bool at_entry = true;    ///< the next token starts an entry
+  int parentheses = 0;     ///< that are open; commas in them separate no entries
 };
+
+bool is_symbol(const token& x, std::string_view text) {
+  return x.type == kind::symbol && x.text == text;
+}
+
+std::size_t hash_of_name(std::string_view name) { return std::hash<std::string_view>()(name); }
 
 } // namespace
 
@@ -116,16 +124,18 @@ source_map::source_map(std::string_view source) {
   bool returned = false;
   std::string pending; ///< the path of the entry whose value follows
   const auto note = [&](const std::string& path, std::size_t line) {
-    if (spots_.size() < max_paths) spots_.try_emplace(path, spot{line, spots_.size()});
+    if (lines_.size() < max_paths && path.size() <= max_path_bytes)
+      lines_.try_emplace(path, line);
   };
   token now = lexer.next();
   while (now.type != kind::end) {
     const token after = lexer.next();
     const bool opens = now.type == kind::symbol && now.text == "{";
     if (open.empty()) {
-      // Only the table after `return` has declarations.
+      // Only the table after the last `return` has declarations.
       if (now.type == kind::name && now.text == "return") returned = true;
-      if (opens && returned) {
+      if (opens && std::exchange(returned, false)) {
+        lines_.clear();
         open.push_back({});
         note("", now.line);
       }
@@ -146,10 +156,10 @@ source_map::source_map(std::string_view source) {
       here.at_entry = false;
     } else if (now.type == kind::symbol && now.text == "}") {
       open.pop_back();
-      if (open.empty()) return;
-    } else if (now.type == kind::symbol && (now.text == "," || now.text == ";")) {
-      here.at_entry = true;
+    } else if (is_symbol(now, ",") || is_symbol(now, ";")) {
+      here.at_entry = here.parentheses <= 0;
     } else {
+      here.parentheses += is_symbol(now, "(") - is_symbol(now, ")");
       if (here.at_entry) {
         pending = here.path + "[" + std::to_string(++here.entries) + "]";
         note(pending, now.line);
@@ -166,16 +176,61 @@ source_map::source_map(std::string_view source) {
 
 std::size_t source_map::line_of(std::string_view path) const {
   for (;;) {
-    if (const auto found = spots_.find(path); found != spots_.end()) return found->second.line;
+    if (const auto found = lines_.find(path); found != lines_.end()) return found->second;
     if (path.empty()) return 0;
     const auto cut = path.find_last_of(".[");
     path = cut == path.npos ? std::string_view() : path.substr(0, cut);
   }
 }
 
-std::size_t source_map::place_of(std::string_view path) const {
-  const auto found = spots_.find(path);
-  return found == spots_.end() ? SIZE_MAX : found->second.place;
+written_order::written_order(std::string_view source) {
+  struct open_table {
+    std::string_view name;
+    constructor content;
+    std::size_t hash = 0;
+  };
+  std::vector<open_table> open;
+  lexer lexer(source);
+  token before, now = lexer.next();
+  std::string_view last_name;
+  while (now.type != kind::end) {
+    const token after = lexer.next();
+    const bool starts_entry =
+        is_symbol(before, "{") || is_symbol(before, ",") || is_symbol(before, ";");
+    const bool is_plain = now.type == kind::name && is_symbol(after, "=");
+    if (is_symbol(now, "{")) {
+      open.push_back({last_name, {open.empty() ? "" : open.back().name, {}}});
+    } else if (!open.empty() && is_symbol(now, "}")) {
+      if (auto& ended = open.back(); !ended.content.names.empty())
+        by_names_.emplace(ended.hash, std::move(ended.content));
+      open.pop_back();
+    } else if (!open.empty() && starts_entry
+               && (is_plain || (is_symbol(now, "[") && after.type == kind::text))) {
+      last_name = is_plain ? now.text : after.text;
+      open.back().content.names.push_back(last_name);
+      open.back().hash += hash_of_name(last_name);
+    }
+    before = std::exchange(now, after);
+  }
+}
+
+void written_order::apply(std::vector<field>& fields, std::string_view owner) const {
+  constexpr int max_candidates = 256;
+  std::size_t hash = 0;
+  for (const auto& each : fields)
+    hash += hash_of_name(each.name);
+  const constructor* found = nullptr;
+  auto each = by_names_.lower_bound(hash);
+  for (int i = 0; i < max_candidates && each != by_names_.end() && each->first == hash;
+       ++i, ++each)
+    if (found == nullptr || (found->owner != owner && each->second.owner == owner))
+      found = &each->second;
+  if (found != nullptr && found->names.size() == fields.size())
+    for (std::size_t i = 0; i < fields.size(); ++i)
+      if (const auto* named = find_field(fields, found->names[i]))
+        fields[named - fields.data()].place = static_cast<std::uint16_t>(i);
+  for (auto& field : fields)
+    if (field.is_nested()) apply(field.members, owner);
 }
 
 } // namespace tallymesh::contracts

@@ -3,8 +3,10 @@
 // thread.
 #pragma once
 
+#include "contracts/model/contract.hpp"
 #include <cstddef>
 #include <cstdint>
+
 #include <map>
 #include <string>
 #include <string_view>
@@ -19,14 +21,28 @@ public:
   /// The line of the path or of its nearest known parent, from 1; 0 if there is none. List
   /// entries are written "tables.orders.index[2]".
   std::size_t line_of(std::string_view path) const;
-  /// The number of paths before this one in the file; SIZE_MAX if it is unknown.
-  std::size_t place_of(std::string_view path) const;
 
 private:
-  struct spot {
-    std::size_t line, place;
+  std::map<std::string, std::size_t, std::less<>> lines_; ///< by path
+};
+
+/// The order in which a file writes the names of a table, which Lua does not keep. Refers to
+/// the source. Its time and memory are linear in the length of the file.
+class written_order {
+public:
+  explicit written_order(std::string_view source);
+
+  /// Sets `place` from a table that has exactly these names, preferably one within `owner`.
+  /// Does nothing if the file computes the names.
+  void apply(std::vector<field>& fields, std::string_view owner) const;
+
+private:
+  struct constructor {
+    std::string_view owner; ///< the name of the table around it
+    std::vector<std::string_view> names;
   };
-  std::map<std::string, spot, std::less<>> spots_;
+
+  std::multimap<std::size_t, constructor> by_names_; ///< by the sum of their hashes
 };
 
 } // namespace tallymesh::contracts

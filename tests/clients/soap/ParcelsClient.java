@@ -9,8 +9,14 @@ public class ParcelsClient {
     node.setUsername("admin");
     node.setPassword(args[0]);
 
-    node.store_parcels(new Row_parcels("java", Long.MAX_VALUE, "长沙 & <sons>",
-        new BigDecimal("1234567890123.456"), null, Row_parcelsState.fromString("new")));
+    var parcel = new Row_parcels("java", "长沙 & <sons>", new BigDecimal("1234567890123.456"), Long.MAX_VALUE,
+        Row_parcelsState.fromString("new"), null);
+    var step = new Step();
+    step.setStore_parcels(new Step_Store_parcels(parcel, null, RowPresence.absent));
+    node.transaction(new Step[] {step});
+    var old = new Expect_parcels();
+    old.setOwner(parcel.getOwner());
+    node.store_parcels(parcel, old, null);
     var row = node.get_parcels("java", "latest", null);
     System.out.println(row.getOwner() + " " + row.getPrice() + " " + row.getNumber() + " " + row.getState());
     node.send("java", Calendar.getInstance());

@@ -108,15 +108,14 @@ BOOST_AUTO_TEST_CASE(contracts_can_reach_only_the_listed_names) {
   BOOST_TEST_REQUIRE(came.end.ok(), came.end.text);
   BOOST_TEST(
       *find(came.events[0].second, "list")->as<std::string>()
-      == "assert ,bool ,bytes ,date ,datetime ,decimal ,error ,int64 ,ipairs ,math abs ,math "
-         "max ,"
-         "math maxinteger ,math min ,math mininteger ,math tointeger ,next ,none ,one_of "
-         ",optional ,pairs ,pcall ,select ,string byte ,string char ,string find ,string "
-         "format ,string gmatch ,string gsub ,string len ,string lower ,string match "
-         ",string rep ,string reverse ,string sub ,string upper ,table concat ,table "
-         "insert ,table remove ,table sort ,table unpack ,text ,tonumber ,tostring ,type "
-         ",utf8 len ,ctx call ,ctx delete ,ctx distribute ,ctx emit ,ctx erase ,ctx find "
-         ",ctx get ,ctx range ,ctx require ,ctx settle ,ctx store ");
+      == "assert ,bool ,bytes ,date ,datetime ,decimal ,error ,int64 ,ipairs ,list ,math abs "
+         ",math max ,math maxinteger ,math min ,math mininteger ,math tointeger ,next ,node_in "
+         ",none ,one_of ,optional ,pairs ,pcall ,record ,role ,select ,string byte ,string "
+         "char ,string find ,string format ,string gmatch ,string gsub ,string len ,string "
+         "lower ,string match ,string rep ,string reverse ,string sub ,string upper ,table "
+         "concat ,table insert ,table remove ,table sort ,table unpack ,text ,tonumber "
+         ",tostring ,type ,utf8 len ,ctx call ,ctx delete ,ctx distribute ,ctx emit ,ctx erase "
+         ",ctx find ,ctx get ,ctx range ,ctx require ,ctx settle ,ctx store ");
 }
 
 BOOST_AUTO_TEST_CASE(a_contract_cannot_leave_the_sandbox) {

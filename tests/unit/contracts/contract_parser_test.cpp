@@ -292,8 +292,7 @@ BOOST_AUTO_TEST_CASE(rights_can_be_given_to_tiers_nodes_and_accounts_only) {
   BOOST_TEST(!may_read(table, {"any", "level2", tier::level3}));
   BOOST_TEST(may_store(table, {"any", "some", tier::service}));
   BOOST_TEST(!may_delete(table, {"any", "hq", tier::level2}));
-  BOOST_TEST(may_read(*declared, "orders", {"any", "hq", tier::level1}));
-  BOOST_TEST(!may_read(*declared, "nope", {"any", "hq", tier::level1}));
+  BOOST_TEST(may_read(table, {"any", "hq", tier::level1}));
 }
 
 BOOST_AUTO_TEST_SUITE_END()
@@ -426,6 +425,60 @@ BOOST_AUTO_TEST_CASE(the_most_expensive_files_are_read_within_seconds) {
     BOOST_TEST(!declared.has_value(), name);
     BOOST_TEST(took.count() < 20.0, name);
   }
+}
+
+BOOST_AUTO_TEST_CASE(node_in_needs_the_start_of_the_key_and_valid_values) {
+  const auto with_right = [](const std::string& entry) {
+    return with_fields("p = text{max=2}", "read = { " + entry + " }");
+  };
+  BOOST_TEST(complaint(with_right(R"(role("clerk", { "hq", node_in("id", { a = "hq" }) }))"))
+             == "");
+  CHECK_SAYS(with_right(R"(node_in("p"))"), "the key must begin with p");
+  CHECK_SAYS(with_right(R"(node_in("q"))"), "no such field");
+  CHECK_SAYS(with_right(R"(node_in("id", { [37] = "hq" }))"), "no value of id");
+  CHECK_SAYS(with_right(R"(node_in("id", { a = 1 }))"), "a node for each value");
+  CHECK_SAYS(with_right(R"(role("a", role("b", "hq")))"), "a role within a role");
+  CHECK_SAYS(with_right(R"(role("a", "contract:desk"))"), "only accounts have roles");
+  CHECK_SAYS(with_right(R"(role("Clerk", "hq"))"), "is no role");
+  CHECK_SAYS(R"(return { contract = "c", version = 1, tables = { t = { key = {"a", "b"},
+    fields = { a = int64, b = text{max=8} }, read = { node_in("b") } } } })",
+             "must begin with b");
+  // Tables that contain themselves, or each other many times.
+  CHECK_SAYS("local l = {} l[1] = l " + with_right(R"(role("a", l))"), "not a text");
+  CHECK_SAYS(R"(local r = role("a", "hq") r.of = r )" + with_right("r"),
+             "a role within a role");
+}
+
+BOOST_AUTO_TEST_CASE(lists_and_records_are_bounded_and_only_for_parameters) {
+  CHECK_SAYS(with_fields("l = list{ int64, max=2 }"), "only for parameters");
+  CHECK_SAYS(with_fields("l = list{ int64 }"), "max=100");
+  CHECK_SAYS("local r = int64 for i = 1, 5 do r = record{ a = r } end", "at most 4 deep");
+  CHECK_SAYS(R"(local r = int64 for i = 1, 4 do
+    local members = {} for k = 1, 256 do members["m" .. k] = r end r = record(members) end)",
+             "too many members");
+}
+
+BOOST_AUTO_TEST_CASE(labels_name_fields_and_values_that_exist) {
+  const auto with_labels = [](const std::string& labels) {
+    return with_fields(R"(state = one_of{"a.b"})", "labels = { " + labels + " }");
+  };
+  const auto declared = parsed(with_labels(R"(["state.a.b"] = { ["zh-CN"] = "新" })"));
+  BOOST_TEST(declared.value().tables[0].labels.at("state.a.b").at("zh-CN") == "新");
+  CHECK_SAYS(with_labels(R"(["state.b"] = { en = "B" })"), "no field or value");
+  CHECK_SAYS(with_labels(R"(state = { english = "S" })"), "no language tag");
+  CHECK_SAYS(with_labels(R"(state = { en = "a\nb" })"), "one line");
+}
+
+BOOST_AUTO_TEST_CASE(fields_keep_the_order_of_the_file) {
+  const auto declared = parsed(R"(local shared = { z = int64, ["id"] = int64, m = int64 }
+    return { contract = "c", version = 1, tables = {
+      a = { key = {"id"}, fields = shared },
+      b = { key = {"id"}, fields = { m = int64{min=0, max=1}, z = int64, id = int64 } } } })");
+  std::string names;
+  for (const auto& table : declared.value().tables)
+    for (const auto* each : in_declared_order(table.fields))
+      names += each->name + " ";
+  BOOST_TEST(names == "z id m m z id ");
 }
 
 BOOST_AUTO_TEST_SUITE_END()

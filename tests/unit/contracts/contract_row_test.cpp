@@ -451,8 +451,9 @@ value random_value(const field& field, std::mt19937& random) {
     return value(datetime_text(random_time(random)).substr(0, 10));
   case field_kind::datetime:
     return value(datetime_text(random_time(random)));
+  default:
+    return value();
   }
-  return value();
 }
 
 /// The expected order: null first, false before true, numbers by value, strings and bytes

@@ -526,8 +526,6 @@ BOOST_AUTO_TEST_CASE(s20_a_new_link_key_voids_the_votes_of_the_node) {
 }
 
 BOOST_AUTO_TEST_CASE(s20_a_rekeyed_node_votes_again_only_after_the_closing_block) {
-  upgrade(carried_vms().back());
-  next_epoch({a, b, c});
   const auto move_itself = [&] {
     return act(d, "move_node", {{"name", "d"}, {"address", "x:1"}});
   };

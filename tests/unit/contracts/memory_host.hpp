@@ -175,10 +175,15 @@ public:
 
   void allow(std::uint64_t) override {}
   std::uint64_t take_used() override { return 0; }
-  result<void, refusal> act_as(std::string_view account, std::optional<tier> at) override {
+  result<void, refusal> act_as(std::string_view account, std::optional<tier> at,
+                               const std::optional<role_set>&) override {
     account_name = account;
     level = at;
     return {};
+  }
+  result<std::optional<value_map>, refusal> visible(std::string_view table,
+                                                    const value_list&) override {
+    return refuse(outcome::forbidden, table);
   }
   result<void, refusal> set_time(std::int64_t time_ms) override {
     time_ms_ = time_ms;

@@ -403,6 +403,30 @@ BOOST_AUTO_TEST_CASE(of_large_arguments) {
   }
 }
 
+BOOST_AUTO_TEST_CASE(of_transactions_with_long_rights_and_nested_parameters) {
+  priced_mesh mesh({}, {R"(local rights, members = {}, {}
+    for i = 1, 255 do rights[i] = i % 2 == 0 and node_in("id") or role("r" .. i, "anyone")
+                      members["m" .. i] = optional(int64) end
+    rights[256] = "anyone"
+    return { contract = "attack", version = 1, tables = {
+      plain = { key = {"id"}, fields = { id = text{max=8} }, store = {"anyone"}, read = {"anyone"} },
+      rows = { key = {"id"}, fields = { id = text{max=8} }, store = rights, read = rights } },
+      actions = { go = { may = {"anyone"}, params = { l = list{ record(members), max=10000 } },
+                         run = function() end } } })"});
+  for (const auto* table : {"plain", "rows"}) {
+    value_list steps;
+    for (int i = 0; i < 1000; ++i)
+      steps.push_back(make_step("attack", "store",
+                                make_row({{"expect", "absent"},
+                                          {"row", make_row({{"id", std::to_string(i)}})},
+                                          {"table", table}})));
+    const auto transaction = mesh.make(".transaction", make_row({{"steps", steps}}));
+    report(table, check_price(mesh, 0, transaction, table));
+  }
+  const auto call = mesh.make("attack.go", make_row({{"l", value_list(10'000, value_map())}}));
+  report("records", check_price(mesh, 0, call, "records"));
+}
+
 BOOST_AUTO_TEST_CASE(and_ordinary_operations_stay_cheap) {
   priced_mesh mesh({}, {contract_with(R"(ctx.get("rows", 1) ctx.get("rows", 2)
     ctx.store("rows", { id = 3, name = "a name", city = "a city" }))",

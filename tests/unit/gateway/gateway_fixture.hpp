@@ -57,7 +57,8 @@ public:
   /// How the fake mempool answers; `none`: not at all.
   enum class mempool_answer { accepted, overloaded, conflict, none };
 
-  test_node() {
+  /// `more`: sources of further contracts.
+  explicit test_node(const std::vector<std::string>& more = {}) {
     auto opened = storage::ledger::open(directory / "ledger", storage::testing::test_domain(),
                                         storage::durability::lazy);
     BOOST_TEST_REQUIRE(opened.has_value());
@@ -72,6 +73,11 @@ public:
     facts.mesh.put_account(0, "operator", administrator);
     facts.mesh.put_account(0, "reader", {});
     facts.contracts = {{*parsed, divisions_source, nullptr}};
+    for (const auto& source : more) {
+      parsed = contracts::parse(source, "more.lua");
+      BOOST_TEST_REQUIRE(parsed.has_value(), parsed.error().context);
+      facts.contracts.push_back({*parsed, source, nullptr});
+    }
     auto machine = contract_executor::machine::make(facts);
     BOOST_TEST_REQUIRE(machine.has_value(), machine.error().context);
     executor.emplace(std::move(*machine));
@@ -240,8 +246,10 @@ private:
 /// The gateway without sockets or actors. Its tasks run immediately.
 class test_gateway {
 public:
-  explicit test_gateway(api_limits limits = {}, webhook_settings hooks = {})
-      : api(console::with_sessions(node.as_backend(), sessions), limits,
+  explicit test_gateway(api_limits limits = {}, webhook_settings hooks = {},
+                        const std::vector<std::string>& more_contracts = {})
+      : node(more_contracts),
+        api(console::with_sessions(node.as_backend(), sessions), limits,
             {[this](workload, const std::string&, const std::function<void()>& task) {
                if (room_for_tasks) task();
                return room_for_tasks;

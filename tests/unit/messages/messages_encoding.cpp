@@ -358,7 +358,7 @@ BOOST_AUTO_TEST_CASE(the_encoding_of_an_execution_is_fixed) {
              == packed("0400000000000000", repeated("11", 32), "0500000000000000",
                        "01000000 01", repeated("00", 15), "0400000000000000 00000000 0200",
                        "0300000000000000 02000000 616c 0100", repeated("33", 32),
-                       "0b 06000000 616d6f756e74 01000000 0900000000000000",
+                       "0b 06000000 616d6f756e74 0000 01000000 0900000000000000",
                        "01000000 02000000 03000000 04000000 05000000",
                        "00", // the events are not erased
                        "01000000 04000000 70616964 01000000 01000000 61 01 01",
@@ -368,14 +368,14 @@ BOOST_AUTO_TEST_CASE(the_encoding_of_an_execution_is_fixed) {
                        "00", "01 04000000 00000000",         // before, after
                        repeated("22", 32), "00000000 00"));  // no usage, nothing deferred
   BOOST_TEST(execution_digest(execution).hex()
-             == "207da51e2443ecb1b70fb14870b97bbe2fbb4e54db60d2a3a1038cff82526a29");
+             == "f369b8e606071a6ecb4cfd00aa48a930180d84de671e99df4e5f19cd09d32301");
   BOOST_TEST(erase_rows(execution.changes[0]));
   BOOST_TEST(to_hex(encode(execution.changes[0]))
              == packed("0d000000 6f72646572732e6f7264657273 01000000 ab",
                        "06000000 0700000000000000 08000000 0500000000000000 01000000", "00 02",
                        row_digest(bytes{0, 0, 0, 0}).hex()));
   BOOST_TEST(execution_digest(execution).hex()
-             == "207da51e2443ecb1b70fb14870b97bbe2fbb4e54db60d2a3a1038cff82526a29");
+             == "f369b8e606071a6ecb4cfd00aa48a930180d84de671e99df4e5f19cd09d32301");
 }
 
 BOOST_AUTO_TEST_CASE(the_bytes_that_are_signed_are_fixed) {

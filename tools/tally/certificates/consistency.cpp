@@ -35,19 +35,25 @@ std::string written(const certified_table& certified, const std::vector<statemen
   json::object proof{{"handovers", text_at(members, "handovers")}};
   proof["signers"].emplace_array().push_back(
       {{"epoch", asked.epoch}, {"nodes", text_at(list, "nodes")}});
-  const json::value file{
-      {"kind", consistency_kind},       {"chain", mesh.chain.hex()},
-      {"table", certified.table},       {"height", certified.height},
-      {"block", certified.block.hex()}, {"time_ms", certified.time_ms},
-      {"order", certified.order},       {"order_height", certified.order_height},
-      {"nodes", std::move(nodes)},      {"missing", std::move(missing)},
-      {"members", std::move(proof)}};
+  const json::value file{{"kind", consistency_kind},
+                         {"chain", mesh.chain.hex()},
+                         {"table", certified.table},
+                         {"prefix", certified.prefix},
+                         {"height", certified.height},
+                         {"block", certified.block.hex()},
+                         {"time_ms", certified.time_ms},
+                         {"order", certified.order},
+                         {"order_height", certified.order_height},
+                         {"nodes", std::move(nodes)},
+                         {"missing", std::move(missing)},
+                         {"members", std::move(proof)}};
   return json::serialize(file) + "\n";
 }
 
 result<certified_table> heading_of(const json::value& file) {
   certified_table out;
   out.table = text_at(file, "table");
+  out.prefix = text_at(file, "prefix");
   const auto height = number_at(file, "height");
   if (height < 1) return malformed_certificate("it has no height");
   out.height = static_cast<block_height>(height);

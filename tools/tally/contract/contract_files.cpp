@@ -1,6 +1,7 @@
 #include "tools/tally/contract/contract_files.hpp"
 
 #include "configs/document.hpp"
+#include "contracts/lua/loading/explain_access.hpp"
 #include "contracts/lua/loading/source_map.hpp"
 #include "contracts/lua/program.hpp"
 #include "tools/tally/commands.hpp"
@@ -162,24 +163,16 @@ result<contracts::contract> check_contract(std::string_view source, const std::s
 
 namespace {
 
-std::string grantee_text(const contracts::grantee& x) {
-  using kind = contracts::grantee::kind;
-  switch (x.type) {
-  case kind::anyone:
-    return "anyone";
-  case kind::author:
-    return "author";
-  case kind::tier:
-    return std::string(contracts::to_string(x.at));
-  default:
-    return x.name;
-  }
-}
-
 std::string grantees_text(const std::vector<contracts::grantee>& list) {
   std::string text;
-  for (const auto& each : list)
-    text += (text.empty() ? "" : ", ") + grantee_text(each);
+  for (const auto& each : list) {
+    text += (text.empty() ? "" : ", ") + text_of(each);
+    if (!each.nodes) continue;
+    std::vector<std::string> owners;
+    for (const auto& [owned, node] : *each.nodes)
+      owners.push_back(owned + ": " + node);
+    text += " {" + joined(owners) + "}";
+  }
   return text.empty() ? "no one" : text;
 }
 
@@ -247,6 +240,17 @@ void compare_tables(text_lines& out, const contracts::table& before,
   compare_right(out, subject, "delete", before.deleters, after.deleters);
   compare_right(out, subject, "erase", before.erasers, after.erasers);
   compare_right(out, subject, "distribute", before.distributors, after.distributors);
+  for (const auto& field : after.fields) {
+    const auto readers_in = [&](const contracts::table& version) -> std::string {
+      for (const auto& [number, readers] : version.hidden)
+        if (version.fields[number].name == field.name) return grantees_text(readers);
+      return "all readers";
+    };
+    if (readers_in(before) != readers_in(after))
+      out.push_back(subject + ": see " + field.name + ": " + readers_in(before) + " -> "
+                    + readers_in(after));
+  }
+  if (before.labels != after.labels) out.push_back(subject + ": labels changed");
 }
 
 } // namespace

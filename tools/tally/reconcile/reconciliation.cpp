@@ -367,7 +367,9 @@ private:
       const auto *a = find(yours, name), *b = find(chain, name);
       if (b != nullptr && b->is_null()) continue;
       const auto &x = a == nullptr ? nothing : *a, &y = b == nullptr ? nothing : *b;
-      if (x != y && !is_tolerated(name, x, y)) found.push_back({name, x, y, cause_of(x, y)});
+      if (x == y || is_tolerated(name, x, y)) continue;
+      const bool is_time = table_->find_field(name)->kind == contracts::field_kind::datetime;
+      found.push_back({name, x, y, cause_of(x, y), is_time});
     }
     return found;
   }
@@ -472,7 +474,8 @@ private:
       TALLYMESH_CHECK(explain(each));
       each.is_explained = true;
       each.may_be_hidden =
-          hidden_.has_hidden_rows && each.type == kind::only_yours && !each.last;
+          each.type == kind::only_yours && !each.last
+          && !may_read(*table_, hidden_.reader.actor(), owners_in(*table_, each.encoded_key));
       bar.update(++read);
     }
     return {};

@@ -7,6 +7,7 @@
 #include "tools/tally/source/rows.hpp"
 
 #include "contracts/model/contract.hpp"
+#include "tools/cli/output.hpp"
 
 #include <map>
 
@@ -32,6 +33,12 @@ struct field_difference {
   std::string field;
   value yours, chain;
   cause why{};
+  bool is_time = false;
+
+  /// One of the two values, for people.
+  value local(const value& side) const {
+    return is_time && !side.is_null() ? value(cli::local_datetime(side.to_text())) : side;
+  }
 };
 
 struct row_difference {

@@ -114,8 +114,8 @@ std::vector<std::vector<cell>> lines_of(const row_difference& x) {
   const cell number = x.line == 0 ? cell::missing() : std::to_string(x.line);
   std::vector<std::vector<cell>> lines;
   for (const auto& each : x.fields)
-    lines.push_back(
-        {key, number, each.field, cell_of(each.yours), cell_of(each.chain), story_of(x)});
+    lines.push_back({key, number, each.field, cell_of(each.local(each.yours)),
+                     cell_of(each.local(each.chain)), story_of(x)});
   if (lines.empty())
     lines.push_back({key, number, std::string(title_of(x.type)), "", "", story_of(x)});
   return lines;

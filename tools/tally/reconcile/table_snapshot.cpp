@@ -1,20 +1,24 @@
 #include "tools/tally/reconcile/table_snapshot.hpp"
+#include "contracts/access/key_ranges.hpp"
+#include "tools/client/declaration.hpp"
 
 #include <algorithm>
 
 namespace tallymesh::tally {
 
-result<block_height>
-read_snapshot(client::connection& client, const std::string& table,
-              std::optional<block_height> height,
-              const std::function<result<void>(const table_page&)>& visit) {
-  client::parameters query{{"at", height}};
+result<block_height> read_snapshot(client::connection& client, const std::string& table,
+                                   std::optional<block_height> height,
+                                   const std::function<result<void>(const table_page&)>& visit,
+                                   bool with_last_change) {
+  const client::parameter last_change{"last_change",
+                                      unless_empty(with_last_change ? "true" : "")};
+  client::parameters query{{"at", height}, last_change};
   for (;;) {
     TALLYMESH_TRY(const auto answer, client.snapshot_page(table, query));
     TALLYMESH_TRY(const auto page, decode<table_page>(as_bytes(answer)));
     TALLYMESH_CHECK(visit(page));
     if (page.next.empty()) return page.height;
-    query = {{"at", page.height}, {"after", page.next}};
+    query = {{"at", page.height}, {"after", page.next}, last_change};
   }
 }
 
@@ -29,17 +33,22 @@ bool hidden_parts::is_always_visible(std::string_view field) const {
 result<hidden_parts> hidden_parts_of(client::connection& client,
                                      const contracts::table& table) {
   hidden_parts out;
-  if (table.hidden.empty() && !contracts::author_may_read(table)) return out;
   TALLYMESH_TRY(const auto session, client.whoami());
-  const contracts::actor reader{
-      session.name, session.home,
-      contracts::tier_named(session.tier).value_or(contracts::tier::service)};
-  out.has_hidden_rows = !contracts::may_read(table, reader);
-  for (const auto& [number, readers] : table.hidden)
-    if (contracts::is_hidden(table, number, reader, true))
+  out.reader = principal_of(session);
+  const auto reader = out.reader.actor();
+  const auto own = own_rows_of(table, table.readers, reader);
+  for (const auto& [number, readers] : table.hidden) {
+    if (covered(readers, reader)) continue;
+    const auto is_visible = [&list = readers, &reader](const value_map& row) {
+      return covered(list, reader, row);
+    };
+    const bool is_in_own = covers_author(readers, reader);
+    if (!is_in_own && !covered_in_part(readers, reader))
       out.in_all_rows.push_back(table.fields[number].name);
-    else if (!out.has_hidden_rows && contracts::is_hidden(table, number, reader, false))
+    else if (may_read(table, reader) || !std::ranges::all_of(own, is_visible)
+             || (covers_author(table.readers, reader) && !is_in_own))
       out.in_rows_of_others.push_back(table.fields[number].name);
+  }
   return out;
 }
 

@@ -1,6 +1,7 @@
 // Reads a whole table as it was after one block. Main thread.
 #pragma once
 
+#include "contracts/access/principal.hpp"
 #include "contracts/model/contract.hpp"
 #include "messages/table_page.hpp"
 #include "tools/tally/mesh.hpp"
@@ -12,13 +13,14 @@ namespace tallymesh::tally {
 /// not_found.
 result<block_height> read_snapshot(client::connection& client, const std::string& table,
                                    std::optional<block_height> height,
-                                   const std::function<result<void>(const table_page&)>& visit);
+                                   const std::function<result<void>(const table_page&)>& visit,
+                                   bool with_last_change = false);
 
 /// What the client's account does not see of a table. In a snapshot, a hidden field is null.
 struct hidden_parts {
-  bool has_hidden_rows = false;
+  contracts::principal reader;
   std::vector<std::string> in_all_rows;
-  std::vector<std::string> in_rows_of_others; ///< fields that only their author may read
+  std::vector<std::string> in_rows_of_others; ///< fields that it sees only in some of its rows
 
   bool is_partly_hidden(std::string_view field) const;
   bool is_always_visible(std::string_view field) const;

@@ -123,8 +123,8 @@ void write_row(sheet& to, const row_difference& x, const field_difference* field
   if (x.line > 0) to.number(1, static_cast<double>(x.line), to.left());
   if (field != nullptr) {
     to.text(2, field->field);
-    to.typed(3, field->yours);
-    to.typed(4, field->chain);
+    to.typed(3, field->local(field->yours));
+    to.typed(4, field->local(field->chain));
   }
   to.text(5, std::string(field == nullptr ? title_of(x.type) : to_string(field->why)));
   to.text(6, story_of(x));

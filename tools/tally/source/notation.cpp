@@ -1,6 +1,7 @@
 #include "tools/tally/source/notation.hpp"
 
 #include "messages/base/clock.hpp"
+#include "tools/cli/output.hpp"
 #include "tools/tally/mesh.hpp"
 
 #include <boost/container_hash/hash.hpp>
@@ -49,22 +50,6 @@ result<std::optional<std::vector<named_cell>>> next_named_cells(row_reader& read
   return cells;
 }
 
-/// By its name if possible, because an offset is wrong for a part of the year.
-std::string local_zone() {
-  std::error_code ignored;
-  const char* const chosen = std::getenv("TZ");
-  std::string name =
-      chosen ? chosen : std::filesystem::read_symlink("/etc/localtime", ignored).string();
-  constexpr std::string_view folder = "zoneinfo/";
-  if (const auto at = name.find(folder); at != name.npos) name.erase(0, at + folder.size());
-  if (!name.empty() && configs::is_time_zone(name)) return name;
-  const std::time_t now = wall_clock_ms() / 1000;
-  std::tm parts{};
-  char offset[8];
-  std::strftime(offset, sizeof offset, "%z", ::localtime_r(&now, &parts));
-  return std::string(offset, 3) + ":" + std::string(offset + 3, 2);
-}
-
 } // namespace
 
 result<sample_summary>
@@ -92,6 +77,12 @@ sample_rows(const row_source& source, std::size_t max_rows,
 
 std::string guessed_rule::toml() const {
   const auto column = json_quoted(rule.column);
+  if (rule.values) {
+    std::vector<std::string> pairs;
+    for (const auto& [text, choice] : *rule.values)
+      pairs.push_back(json_quoted(text) + " = " + json_quoted(choice));
+    return rule.field + " = { from = " + column + ", values = { " + joined(pairs) + " } }";
+  }
   if (rule.as == reading_as::automatic) return rule.field + " = " + column;
   const auto* as = rule.as == reading_as::number ? "number"
                    : rule.as == reading_as::date ? "date"
@@ -156,7 +147,7 @@ std::optional<guessed_rule> notation_guess::best() const {
     out.doubt =
         R"(read with a decimal point; if 1.200 is 1200, use as = "number", decimal = ",")";
   if (out.rule.zone.empty()) return out;
-  out.rule.zone = local_zone();
+  out.rule.zone = cli::zone();
   out.doubt +=
       (out.doubt.empty() ? "" : "; ") + ("are the times those of " + out.rule.zone + "?");
   return out;

@@ -49,11 +49,11 @@ export async function rowsOf(table, query = {}, most = 10000) {
   return rows;
 }
 
-/** The description of a table, and its `columns`: the names of its fields, those of the key first. */
+/** The description of a table, and its `columns`: the names of its fields, in their declared order. */
 export async function describeTable(name) {
   const table = (await get('/v1/tables')).find((each) => each.table === name);
   if (!table) throw new Failure({ code: 'unknown_table' });
-  return { ...table, columns: [...new Set([...table.key, ...Object.keys(table.fields)])] };
+  return { ...table, columns: Object.keys(table.fields) };
 }
 
 export const newOperationId = () =>

@@ -15,6 +15,7 @@ struct account_options {
   std::string name, key_file, other_node, tokens_file;
   std::uint64_t days = 0; ///< 0: the token does not end
   std::string bytes_per_day, gas_per_second;
+  std::vector<std::string> roles;
   bool admin = false, save = false;
 };
 using options_ptr = std::shared_ptr<account_options>;
@@ -27,6 +28,11 @@ std::string_view advice_on(std::string_view code) {
       {"name_taken", "this name is in use, or was: names are never reused, because a successor "
                      "would inherit rights and rows"},
       {"too_many_accounts", "the node has as many accounts as it can have"},
+      {"bad_role", "a role is a lower-case letter, then letters, digits and -; only "
+                   "administrators have the role admin"},
+      {"too_many_roles", "an account can have 32 roles"},
+      {"no_such_role",
+       "the account does not have this role; `tally account list` shows its roles"},
       {"last_administrator", "the node would have no administrator left"},
       {"unknown_node", "there is no such other node"},
       {"no_key",
@@ -174,13 +180,18 @@ exit_code run_token(const account_options& options, const invocation& args) {
 
 // --- accounts
 
+json::array roles_of(const account_options& options) {
+  return json::array(options.roles.begin(), options.roles.end());
+}
+
 exit_code run_add(const account_options& given, const invocation& args) {
   auto options = given;
   const auto at = own_gateway(given, options.name);
   if (!at) return report(at.error());
   if (const auto possible = check_saving(options, *at); !possible)
     return report(possible.error());
-  json::object arguments{{"name", options.name}, {"admin", options.admin}};
+  json::object arguments{
+      {"name", options.name}, {"admin", options.admin}, {"roles", roles_of(options)}};
   if (!options.key_file.empty()) {
     const auto key = public_key_in(options.key_file);
     if (!key) return report(key.error());
@@ -273,13 +284,16 @@ void print_accounts(const json::value& accounts) {
     std::vector<std::string> nodes;
     for (const auto& node : list_at(each, "admitted"))
       nodes.push_back(printable(shown(node)));
+    std::vector<std::string> roles(flag_at(each, "admin"), "admin");
+    for (const auto& role : list_at(each, "roles"))
+      roles.push_back(printable(shown(role)));
     lines.push_back(
-        {printable(text_at(each, "account")), flag_at(each, "admin") ? "administrator" : "user",
+        {printable(text_at(each, "account")), roles.empty() ? cell::missing() : joined(roles),
          flag_at(each, "active") ? cell("active") : cell("disabled", colour::yellow),
          text_at(each, "key").empty() ? "no" : "yes", joined(nodes), limits_text(each)});
   }
   print_table(std::cout,
-              {{"account"}, {"role"}, {"state"}, {"key"}, {"also admitted at"}, {"limits"}},
+              {{"account"}, {"roles"}, {"state"}, {"key"}, {"also admitted at"}, {"limits"}},
               lines);
 }
 
@@ -307,11 +321,14 @@ void add_account(command& program) {
   };
   {
     auto add = sub("add", "Add an account to a node and print its token.",
-                   {"tally account add li-na", "tally account add importer --node coop --save",
+                   {"tally account add li-na --role clerk",
+                    "tally account add importer --node coop --save",
                     "tally account add li-na --key li-na.key.pub"},
                    run_add);
     of_account(add);
     add.first.flag("--admin", add.second->admin, "Let it change the accounts of the node");
+    add.first.option("--role", add.second->roles,
+                     "A role that contracts name; can be repeated");
     add.first.option("--key", add.second->key_file,
                      "Its public key, made by `tally account key`");
     add.first.option("--days", add.second->days, "Days until the token ends", 1, 3650);
@@ -323,6 +340,27 @@ void add_account(command& program) {
     auto list = sub("list", "List the accounts of a node.", {"tally account list --node coop"},
                     run_list);
     list.second->where.declare(list.first, true);
+  }
+  {
+    auto grant = sub(
+        "grant",
+        "Give roles to an account.\n`tally explain-access` shows which roles a table needs.",
+        {"tally account grant li-na clerk"},
+        [](const account_options& options, const invocation& args) {
+          return run_change(options, args, {{"grant", roles_of(options)}},
+                            "gave " + printable(joined(options.roles)) + " to");
+        });
+    auto revoke =
+        sub("revoke", "Take roles from an account.", {"tally account revoke li-na clerk"},
+            [](const account_options& options, const invocation& args) {
+              return run_change(options, args, {{"revoke", roles_of(options)}},
+                                "took " + printable(joined(options.roles)) + " from");
+            });
+    for (auto* each : {&grant, &revoke}) {
+      of_account(*each);
+      each->first.arguments("ROLE", each->second->roles, "Names of the roles");
+      each->second->where.declare(each->first, true);
+    }
   }
   {
     auto disable =
@@ -391,7 +429,8 @@ void add_account(command& program) {
   {
     auto admit = sub("admit",
                      "Let an account use the gateway of a second node.\nThere it must sign its "
-                     "operations, so that node cannot speak for it. Its rights stay the same.",
+                     "operations, so that node cannot write for it. Its rights stay the same,\n"
+                     "and that node's administrators can read with them.",
                      {"tally account admit li-na@hq --node coop"}, run_admit);
     of_account(admit);
     admit.first.required_option("--node", admit.second->other_node, "The second node");

@@ -1,8 +1,12 @@
 // `tally certificate`: proves to anyone that the nodes had the same table.
+#include "contracts/access/key_ranges.hpp"
 #include "contracts/builtin/row_id.hpp"
+#include "contracts/lua/loading/explain_access.hpp"
 #include "messages/base/keys.hpp"
+#include "tools/client/declaration.hpp"
 #include "tools/tally/certificates/consistency.hpp"
 #include "tools/tally/operations.hpp"
+#include "tools/tally/source/rows.hpp"
 
 #include <algorithm>
 #include <iostream>
@@ -16,7 +20,7 @@ constexpr auto signatures = "reconciliation.signatures";
 
 struct certificate_options {
   place where;
-  std::string table, to, verify, genesis, epochs, id;
+  std::string table, to, verify, genesis, epochs, id, prefix;
   std::uint64_t height = 0, within_s = 30;
 };
 
@@ -26,10 +30,30 @@ std::string new_salt() {
   return to_hex(salt);
 }
 
+/// For an account that node_in limits to some rows. Empty if it may read all of them, or none.
+result<std::string> own_prefix(client::connection& client, const std::string& full_name) {
+  const auto name = table_name::from_text(full_name);
+  const auto contract = name ? contract_in_force(client, name->contract) : name.error();
+  const auto* table = contract ? contract->find_table(name->table) : nullptr;
+  if (table == nullptr || table->owner_fields == 0) return std::string(); // the order decides
+  TALLYMESH_TRY(const auto session, client.whoami());
+  const auto account = principal_of(session);
+  const auto own = own_rows_of(*table, table->readers, account.actor());
+  if (own.empty() || may_read(*table, account.actor())) return std::string();
+  std::string prefix;
+  append_key_part(prefix, true, own[0][0].second.to_text());
+  if (own.size() == 1 && own[0][0].first == table->fields[table->key[0]].name) return prefix;
+  return make_error(
+      errc::bad_config,
+      "you may read the rows where " + own_values_text(table->readers, account.actor())
+          + "; choose those to certify with --prefix, the first values of their keys");
+}
+
 /// Returns the id of the order. It is computed here, because the node could name an older one.
 result<std::string> order(client::connection& client, const certificate_options& options) {
   TALLYMESH_TRY(const auto session, client.whoami());
   json::object given{{"table", options.table}, {"salt", new_salt()}};
+  if (!options.prefix.empty()) given["prefix"] = options.prefix;
   if (options.height > 0) given["height"] = options.height;
   const client::operation request{"reconciliation", "certify", std::move(given)};
   TALLYMESH_TRY(const auto receipt, perform(client, request));
@@ -47,6 +71,7 @@ result<certified_table> ordered_table(client::connection& client, const std::str
   if (const auto* change = member(stored, "last_change"))
     out.order_height = static_cast<block_height>(number_at(*change, "height"));
   out.table = text_at(row, "subject");
+  out.prefix = text_at(row, "prefix");
   out.height = static_cast<block_height>(number_at(row, "height"));
   TALLYMESH_TRY(const auto block, client.block(out.height));
   TALLYMESH_TRY(out.block, digest_at(block, "digest"));
@@ -87,6 +112,7 @@ json::value as_json(const proven_consistency& proven_consistency) {
   };
   json::object out{{"verdict", proven_consistency.is_quorum() ? "quorum" : "no quorum"},
                    {"table", proven_consistency.table.table},
+                   {"prefix", proven_consistency.table.prefix},
                    {"height", proven_consistency.table.height},
                    {"order", proven_consistency.table.order},
                    {"block", proven_consistency.table.block.hex()},
@@ -105,9 +131,11 @@ void print(const proven_consistency& proven_consistency) {
   const auto names = [](const std::vector<std::string>& all, colour with) {
     return all.empty() ? cell("-") : cell(joined(all), with);
   };
+  const auto& prefix = proven_consistency.table.prefix;
   std::vector<std::vector<cell>> lines{
       {"table", proven_consistency.table.table + ", "
-                    + grouped(proven_consistency.table.records) + " records"},
+                    + grouped(proven_consistency.table.records) + " records"
+                    + (prefix.empty() ? "" : ": only those whose key begins with " + prefix)},
       {"as of", "height " + std::to_string(proven_consistency.table.height) + ", "
                     + time_text(proven_consistency.table.time_ms)},
       {"block", proven_consistency.table.block.hex()},
@@ -145,6 +173,8 @@ exit_code show(const proven_consistency& proven, const invocation& args) {
 result<void> check_answer(const certified_table& answer, const certificate_options& options) {
   if (!options.table.empty() && answer.table != options.table)
     return wrong_answer("it has certified " + answer.table + " instead of " + options.table);
+  if ((options.id.empty() || !options.prefix.empty()) && answer.prefix != options.prefix)
+    return wrong_answer("it has certified other rows of " + answer.table);
   const bool wants_newest = options.height == 0 && options.id.empty();
   const auto height = wants_newest ? answer.order_height : options.height;
   if (height > 0 && answer.height != height)
@@ -164,12 +194,14 @@ result<std::string> collect_certificate(client::connection& client, const std::s
   return consistency_certificate(table, found, members, anchor);
 }
 
-result<proven_consistency> make(const certificate_options& options,
-                                const trust_anchor& anchor) {
+result<proven_consistency> make(certificate_options options, const trust_anchor& anchor) {
   TALLYMESH_TRY(const auto at, find_gateway(options.where));
   client::connection client(at.target);
   auto id = options.id;
   if (id.empty()) {
+    if (options.prefix.empty()) {
+      TALLYMESH_TRY(options.prefix, own_prefix(client, options.table));
+    }
     TALLYMESH_TRY(id, order(client, options));
   }
   TALLYMESH_TRY(const auto text, collect_certificate(client, id, options.within_s, anchor));
@@ -184,7 +216,7 @@ result<proven_consistency> make(const certificate_options& options,
 
 exit_code run(const certificate_options& options, const invocation& args) {
   const bool asks = !options.table.empty() || !options.id.empty();
-  if (options.verify.empty() ? !asks : asks || options.height > 0)
+  if (options.verify.empty() ? !asks : asks || options.height > 0 || !options.prefix.empty())
     return report(make_error(errc::bad_config, "expected TABLE or --id, or else --verify"));
   const auto anchor = load_anchor(
       options.genesis.empty() ? options.where.mesh : options.genesis, options.epochs);
@@ -217,6 +249,9 @@ void add_certificate(command& program) {
   subcommand.optional_argument("TABLE", options->table, "contract.table");
   subcommand.option("--at", options->height, "Height of the block; default: the newest", 1,
                     INT64_MAX);
+  subcommand.option("--prefix", options->prefix,
+                    "Only the rows whose key begins with these values, separated by commas; "
+                    "default: the rows that you may read");
   subcommand.option("--to", options->to, "Save the certificate to this file");
   subcommand.option("--within", options->within_s, "Seconds to wait for signatures", 1, 3600);
   subcommand.option("--id", options->id,

@@ -1,4 +1,5 @@
 // `tally call`: calls an action of a contract.
+#include "configs/document.hpp"
 #include "messages/base/json_keys.hpp"
 #include "tools/tally/operations.hpp"
 
@@ -31,16 +32,7 @@ result<json::object> arguments_of(const action_call& options) {
                         "--json has the key " + std::string(key->substr(0, 64)) + " twice");
     arguments = given.get_object();
   }
-  for (const auto& each : options.parameters) {
-    const auto equals = each.find('=');
-    if (equals == std::string::npos || equals == 0)
-      return make_error(errc::bad_config, "'" + printable(each.substr(0, 60))
-                                              + "' is not a parameter, expected NAME=VALUE");
-    const auto name = each.substr(0, equals);
-    if (arguments.contains(name))
-      return make_error(errc::bad_config, printable(name) + " is given twice");
-    arguments[name] = each.substr(equals + 1);
-  }
+  TALLYMESH_CHECK(add_assignments(arguments, options.parameters));
   return arguments;
 }
 
@@ -67,14 +59,12 @@ void print(const client::receipt& receipt, const std::string& label) {
               << '\n';
 }
 
-exit_code run_call(const action_call& options, const invocation& args) {
-  auto arguments = arguments_of(options);
-  if (!arguments) return report(arguments.error());
-  const auto where = find_gateway(options.where);
+exit_code submit_and_print(const place& at, const client::operation& request,
+                           const std::string& label, const invocation& args) {
+  const auto where = find_gateway(at);
   if (!where) return report(where.error());
   client::connection client(where->target);
-  const auto receipt =
-      perform(client, {options.contract, options.action, std::move(*arguments)});
+  const auto receipt = perform(client, request);
   if (!receipt) {
     report(receipt.error());
     return receipt.error().code == errc::unavailable ? exit_code::failed : exit_code::differs;
@@ -82,8 +72,51 @@ exit_code run_call(const action_call& options, const invocation& args) {
   if (args.json())
     print_json(receipt->document);
   else
-    print(*receipt, printable(options.contract + "." + options.action));
+    print(*receipt, printable(label));
   return receipt->ok ? exit_code::ok : exit_code::differs;
+}
+
+exit_code run_call(const action_call& options, const invocation& args) {
+  auto arguments = arguments_of(options);
+  if (!arguments) return report(arguments.error());
+  return submit_and_print(options.where,
+                          {options.contract, options.action, std::move(*arguments)},
+                          options.contract + "." + options.action, args);
+}
+
+result<client::operation> read_transaction(const std::string& file) {
+  TALLYMESH_TRY(const auto text, configs::read_bounded(file, 6 * limits::max_operation_bytes));
+  const auto steps = parse_json(text);
+  if (!steps || !steps->is_array())
+    return make_error(errc::bad_config,
+                      file + ": "
+                          + (steps ? "expected a JSON array of steps" : steps.error().context));
+  if (const auto key = repeated_key(text))
+    return make_error(errc::bad_config,
+                      file + " has the key " + std::string(key->substr(0, 64)) + " twice");
+  return client::operation{.steps = steps->get_array()};
+}
+
+void add_transaction(command& program) {
+  struct transaction_options {
+    place where;
+    std::string file;
+  };
+  const auto options = std::make_shared<transaction_options>();
+  auto& subcommand = program.add(
+      "transaction",
+      "Perform up to 1000 stores, deletes and calls: all of them, or none.\nThe file is a JSON "
+      "array of steps:\n"
+      R"(  [{"contract": "trade", "action": "delete", "arguments": {"table": "lines", "key": ["A-17", 2]}}, ...])"
+      "\nIf a step is refused, the exit code is 1.",
+      {"tally transaction steps.json"});
+  subcommand.argument("FILE", options->file, "The steps");
+  options->where.declare(subcommand, true);
+  subcommand.on_run([options](const invocation& args) {
+    const auto request = read_transaction(options->file);
+    return request ? submit_and_print(options->where, *request, "transaction", args)
+                   : report(request.error());
+  });
 }
 
 } // namespace
@@ -106,6 +139,7 @@ void add_call(command& program) {
   call.option("--json", options->json, "Parameters as a JSON object");
   options->where.declare(call, true);
   call.on_run([options](const invocation& args) { return run_call(*options, args); });
+  add_transaction(program);
 }
 
 } // namespace tallymesh::tally

@@ -2,6 +2,7 @@
 #include "messages/base/clock.hpp"
 #include "tools/tally/operations.hpp"
 #include "tools/tally/source/rows.hpp"
+#include "tools/tally/table_view.hpp"
 
 #include <charconv>
 #include <iostream>
@@ -16,7 +17,7 @@ struct changes_options {
   std::uint64_t limit = 100;
 };
 
-/// Milliseconds since 1970 of "today", "2026-12-01" or "2026-12-01 14:30" in local time, or of
+/// Milliseconds since 1970 of "today", "2026-12-01" or "2026-12-01 14:30" in the zone, or of
 /// a time ago: "30m", "12h", "7d".
 std::optional<std::int64_t> time_in(const std::string& text) {
   const auto now = wall_clock();
@@ -28,18 +29,8 @@ std::optional<std::int64_t> time_in(const std::string& text) {
       return (now - std::chrono::minutes(std::int64_t{count} * minutes))
           .time_since_epoch()
           .count();
-  std::tm parts{};
-  if (text == "today") {
-    const auto seconds = std::chrono::system_clock::to_time_t(now);
-    ::localtime_r(&seconds, &parts);
-    parts.tm_hour = parts.tm_min = parts.tm_sec = 0;
-  } else {
-    const char* rest = ::strptime(text.c_str(), "%Y-%m-%d", &parts);
-    if (rest != nullptr && *rest != '\0') rest = ::strptime(rest, " %H:%M", &parts);
-    if (rest == nullptr || *rest != '\0') return std::nullopt;
-  }
-  parts.tm_isdst = -1;
-  return std::int64_t{std::mktime(&parts)} * 1000;
+  const auto ms = moment_of(text == "today" ? time_text(wall_clock_ms()).substr(0, 10) : text);
+  return ms ? std::optional(*ms) : std::nullopt;
 }
 
 result<client::parameters> query_of(const changes_options& options) {
@@ -131,8 +122,13 @@ exit_code run_changes(const changes_options& options, const invocation& args) {
     print_json(*answer);
     return exit_code::ok;
   }
+  const auto view = table_view::ask(options.where, options.table);
+  if (!view) return report(view.error());
+  auto changes = list_at(*answer, "changes");
+  for (auto& change : changes)
+    view->localize(change);
   std::vector<std::vector<cell>> lines;
-  for (const auto& change : list_at(*answer, "changes"))
+  for (const auto& change : changes)
     for (auto& fields : fields_of(change, options.field)) {
       auto& line = lines.emplace_back(std::vector<cell>{time_text(number_at(change, "time_ms")),
                                                         text_at(change, "author"),

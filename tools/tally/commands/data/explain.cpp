@@ -15,8 +15,10 @@ struct explain_options {
 
 void print_rights(const json::value& answer) {
   std::cout << printable(text_at(answer, "account")) << " ("
-            << printable(text_at(answer, "tier")) << ") and "
-            << printable(text_at(answer, "table"));
+            << printable(text_at(answer, "tier"));
+  for (const auto& role : list_at(answer, "roles"))
+    std::cout << ", role " << printable(shown(role));
+  std::cout << ") and " << printable(text_at(answer, "table"));
   if (flag_at(answer, "author")) std::cout << ", as author of the row";
   const auto contract = printable(text_at(answer, "contract"));
   std::cout << ", by contract " << contract << " version " << number_at(answer, "version")
@@ -29,7 +31,10 @@ void print_rights(const json::value& answer) {
     const auto line = number_at(each, "line");
     const auto place = line == 0 ? contract + ": not declared, so nobody has it"
                                  : contract + ":" + std::to_string(line);
-    lines.push_back({printable(text_at(each, "right")), yes ? "yes" : "no",
+    const auto where = text_at(each, "only_where"), role = text_at(each, "needs_role");
+    const auto given = yes ? (where.empty() ? "yes" : "where " + where)
+                           : (role.empty() ? "no" : "no: needs the role " + role);
+    lines.push_back({printable(text_at(each, "right")), printable(given),
                      yes ? printable(text_at(each, "by")) : "", place});
   }
   print_table(std::cout, {{"right"}, {"given"}, {"by"}, {"line"}}, lines);

@@ -18,18 +18,8 @@ struct export_options {
   std::vector<std::string> tables;
   std::string directory, format = "ndjson";
   std::uint64_t height = 0;
+  bool with_last_change = false;
 };
-
-/// The fields of the key first.
-std::vector<std::string> columns_of(const contracts::table& table) {
-  std::vector<std::string> names;
-  for (const auto number : table.key)
-    names.push_back(table.fields[number].name);
-  for (const auto& field : table.fields)
-    if (std::find(names.begin(), names.end(), field.name) == names.end())
-      names.push_back(field.name);
-  return names;
-}
 
 std::string json_line(const value_map& row, const std::vector<std::string>& columns) {
   json::object out;
@@ -69,7 +59,17 @@ exit_code export_table(export_options& options, const std::string& full_name) {
   const auto* table = contract->find_table(name->table);
   if (table == nullptr)
     return report_absence(make_error(errc::not_found, "there is no table " + full_name));
-  auto columns = columns_of(*table);
+  std::vector<std::string> columns, times;
+  for (const auto* field : in_declared_order(table->fields)) {
+    columns.push_back(field->name);
+    if (field->kind == contracts::field_kind::datetime) times.push_back(field->name);
+  }
+  if (options.with_last_change) {
+    columns.insert(columns.end(), {changed_at_field, changed_by_field});
+    times.emplace_back(changed_at_field);
+  }
+  if (!times.empty())
+    std::cerr << "times are in " << (csv ? zone() : "UTC; --format csv follows --zone") << '\n';
   const auto hidden = hidden_parts_of(client, *table);
   if (!hidden) return report(hidden.error());
   // An empty cell would say that there is no value, and remove it when the file is stored.
@@ -78,7 +78,7 @@ exit_code export_table(export_options& options, const std::string& full_name) {
     std::cerr << "left out, because you may not read them: " << joined(hidden->in_all_rows)
               << '\n';
   if (!hidden->in_rows_of_others.empty())
-    std::cerr << "only in NDJSON, and only in the rows that you have created: "
+    std::cerr << "only in NDJSON, and only in the rows where you may read them: "
               << joined(hidden->in_rows_of_others) << '\n';
   const auto path = options.directory + "/" + full_name + "." + options.format;
   std::ofstream file;
@@ -104,17 +104,21 @@ exit_code export_table(export_options& options, const std::string& full_name) {
       options.height > 0 ? std::optional<block_height>(options.height) : std::nullopt,
       [&](const table_page& page) -> result<void> {
         for (const auto& each : page.rows) {
-          TALLYMESH_TRY(const auto row, decode<value_map>(each.row));
+          TALLYMESH_TRY(auto row, decode<value_map>(each.row));
+          for (const auto& time : times)
+            if (const auto* held = csv ? find(row, time) : nullptr)
+              put(row, time, local_datetime(held->to_text()));
           out << (csv ? csv_line(row, columns) : json_line(row, columns)) << line_end;
           ++count;
         }
         if (!out.flush()) return make_error(errc::storage, unwritable);
         return {};
-      });
+      },
+      options.with_last_change);
   if (!height) return report(height.error());
   std::cerr << grouped(count) << " rows of " << full_name << " at height " << *height
-            << ". Before you store a changed copy, check it: tally store FILE --table "
-            << full_name << " --dry-run --exported-at " << *height << '\n';
+            << ". To store only your edits of it: tally store FILE --table " << full_name
+            << " --unchanged-since " << *height << '\n';
   options.height = *height;
   return exit_code::ok;
 }
@@ -149,6 +153,8 @@ void add_export(command& program) {
       "ndjson, or csv for spreadsheets (where an empty text cannot be told from none)");
   subcommand.option("--at", options->height, "Height of the block; default: the newest", 1,
                     INT64_MAX);
+  subcommand.flag("--last-change", options->with_last_change,
+                  "Add when and by whom each row was last changed; `tally store` ignores that");
   options->where.declare(subcommand, true);
   subcommand.on_run([options](const invocation& args) { return run_export(*options, args); });
 }

@@ -68,6 +68,48 @@ std::optional<guessed_rule> rule_for(const contracts::field& field,
   return notation.best();
 }
 
+/// `path`: of a field, or of one of its values.
+bool has_label(const contracts::table& table, const std::string& path, std::string_view text) {
+  const auto found = table.labels.find(path);
+  return found != table.labels.end()
+         && std::ranges::any_of(found->second, [&](const auto& each) {
+              return plain(each.second) == plain(text);
+            });
+}
+
+/// Nothing unless each value of the column is a choice, or the label of exactly one.
+std::optional<guessed_rule> rule_by_labels(const contracts::table& table,
+                                           const contracts::field& field,
+                                           const sampled_column& column) {
+  configs::translation choices;
+  const auto choices_for = [&](std::string_view text) {
+    auto found = field.choices;
+    std::erase_if(found, [&](const auto& choice) {
+      return choice != text && !has_label(table, field.name + "." + choice, text);
+    });
+    return found;
+  };
+  for (const auto& text : column.distinct()) {
+    const auto found = choices_for(text);
+    if (found.size() != 1) return std::nullopt;
+    choices.emplace(text, found.front());
+  }
+  // Later rows can have the other choices, in the same languages.
+  for (const auto& [text, choice] : configs::translation(choices))
+    if (const auto used = table.labels.find(field.name + "." + choice);
+        used != table.labels.end())
+      for (const auto& [language, label] : used->second)
+        for (const auto& other : field.choices)
+          if (const auto all = table.labels.find(field.name + "." + other);
+              plain(label) == plain(text) && all != table.labels.end()
+              && all->second.contains(language)
+              && choices_for(all->second.at(language)).size() == 1)
+            choices.emplace(all->second.at(language), other);
+  guessed_rule guessed{{field.name, column.name}};
+  guessed.rule.values = std::make_shared<configs::translation>(std::move(choices));
+  return guessed;
+}
+
 std::string toml_text(std::string_view text) { return json_quoted(text); }
 
 struct guess {
@@ -142,19 +184,26 @@ best_pair(const contracts::table& table, const guess& so_far, const known_values
   return found;
 }
 
-/// First by equal names, then by what the names mean, the types and the values.
+/// First by equal names, then by labels, then by what the names mean, the types and the values.
 guess guess_rules(const contracts::table& table, std::vector<sampled_column> columns,
                   const known_values& known) {
   guess out;
   for (const auto& field : table.fields) {
-    const auto same = std::find_if(columns.begin(), columns.end(), [&](const auto& x) {
-      return plain(x.name) == plain(field.name);
-    });
+    auto same = std::ranges::find_if(
+        columns, [&](const auto& x) { return plain(x.name) == plain(field.name); });
+    if (same == columns.end())
+      same = std::ranges::find_if(columns, [&](const auto& x) {
+        const auto is_named = [&](const auto& other) {
+          return plain(other.name) == plain(x.name) || has_label(table, other.name, x.name);
+        };
+        return is_named(field) && std::ranges::count_if(table.fields, is_named) == 1;
+      });
     if (same == columns.end()) {
       out.open.push_back(&field);
       continue;
     }
     auto rule = rule_for(field, *same);
+    if (!rule) rule = rule_by_labels(table, field, *same);
     const std::string_view remark = rule ? "" : "some values do not fit the field";
     if (!rule) rule = guessed_rule{{field.name, same->name}};
     out.rules.emplace_back(std::move(*rule), remark);
@@ -168,8 +217,9 @@ guess guess_rules(const contracts::table& table, std::vector<sampled_column> col
     out.open.erase(field);
     out.unused.erase(column);
   }
-  std::ranges::sort(out.rules, {},
-                    [&](const auto& x) { return table.find_field(x.first.rule.field); });
+  std::ranges::stable_sort(out.rules, {}, [&](const auto& x) {
+    return table.find_field(x.first.rule.field)->place;
+  });
   return out;
 }
 

@@ -1,7 +1,9 @@
 // `tally get`, `list`, `tables`, `history` and `trace`.
-#include "contracts/lua/loading/source_map.hpp"
+#include "contracts/rows/dates.hpp"
+#include "messages/table_page.hpp"
 #include "tools/tally/mesh.hpp"
 #include "tools/tally/source/rows.hpp"
+#include "tools/tally/table_view.hpp"
 
 #include <algorithm>
 #include <iostream>
@@ -15,6 +17,7 @@ struct query_options {
   std::string table, key, after, before, operation, author;
   std::vector<std::string> conditions;
   std::uint64_t limit = 100;
+  bool with_last_change = false;
 };
 
 result<json::value> ask(const query_options& options, const gateway_call& call) {
@@ -29,38 +32,20 @@ std::vector<std::string> names_in(const json::array& list) {
   return names;
 }
 
-/// The fields of a table: the key first, then in the order of the contract file. `about` is the
-/// entry of the table in GET /v1/tables.
-std::vector<std::string> fields_in_order(const query_options& options,
-                                         const json::value& about) {
-  const auto* declared = member(about, "fields");
-  if (declared == nullptr || !declared->is_object()) return {};
-  auto names = names_in(list_at(about, "key"));
-  const auto keys = static_cast<std::ptrdiff_t>(names.size());
-  for (const auto& [name, type] : declared->get_object())
-    if (std::find(names.begin(), names.begin() + keys, name) == names.begin() + keys)
-      names.emplace_back(name);
-  const auto full_name = text_at(about, "table");
-  const auto dot = std::min(full_name.find('.'), full_name.size());
-  const auto contract = ask(options, [&](client::connection& client) {
-    return client.contract(full_name.substr(0, dot));
-  });
-  if (!contract) return names;
-  const contracts::source_map file(text_at(*contract, "source"));
-  const auto path = "tables" + full_name.substr(dot) + ".fields.";
-  std::stable_sort(names.begin() + keys, names.end(), [&](const auto& a, const auto& b) {
-    return file.place_of(path + a) < file.place_of(path + b);
-  });
-  return names;
+client::parameter last_change_of(const query_options& options) {
+  return {"last_change", unless_empty(options.with_last_change ? "true" : "")};
 }
 
-/// Empty if the node does not answer; then the rows determine the columns.
-std::vector<std::string> columns_of(const query_options& options) {
-  const auto tables = ask(options, &client::connection::tables);
-  if (tables)
-    for (const auto& each : list_of(*tables))
-      if (text_at(each, "table") == options.table) return fields_in_order(options, each);
-  return {};
+/// Shows times in the zone, and the last change as two more fields.
+void prepare_row(json::value& entry, const table_view& view) {
+  view.localize(entry);
+  const auto* last = member(entry, "last_change");
+  auto* row = entry.is_object() ? entry.get_object().if_contains("row") : nullptr;
+  if (!last || !member(*last, "author") || !row || !row->is_object()) return;
+  const auto time_ms =
+      std::clamp<std::int64_t>(number_at(*last, "time_ms"), 0, contracts::max_datetime_ms);
+  row->get_object()[changed_at_field] = local_datetime(contracts::datetime_text(time_ms));
+  row->get_object()[changed_by_field] = text_at(*last, "author");
 }
 
 void print_row(const json::value& row, std::vector<std::string> names) {
@@ -90,41 +75,30 @@ std::string row_text(const json::value& x, std::string_view side) {
 }
 
 exit_code run_get(const query_options& options, const invocation& args) {
-  const auto answer = ask(options, [&](client::connection& client) {
-    return client.row_details(options.table, key_parts(options.key));
+  auto answer = ask(options, [&](client::connection& client) {
+    return client.row_details(options.table, key_parts(options.key), {last_change_of(options)});
   });
   if (!answer) return report_absence(answer.error());
-  if (args.json())
+  if (args.json()) {
     print_json(*answer);
-  else if (const auto* row = member(*answer, "row"))
-    print_row(*row, columns_of(options));
-  return exit_code::ok;
-}
-
-result<client::parameters> conditions_of(const query_options& options) {
-  client::parameters out;
-  for (const auto& each : options.conditions) {
-    const auto at = each.find_first_of("=<>");
-    if (at == each.npos || at == 0)
-      return make_error(errc::bad_config, "--where is " + each
-                                              + ", expected FIELD=VALUE of an indexed field, "
-                                                "or a range such as 'FIELD>=VALUE'");
-    const bool or_equal = each[at] != '=' && each[at + 1] == '=';
-    const std::string relation = each[at] == '=' ? ".eq" : each[at] == '<' ? ".lt" : ".gt";
-    out.emplace_back(each.substr(0, at) + relation + (or_equal ? "e" : ""),
-                     each.substr(at + (or_equal ? 2 : 1)));
+    return exit_code::ok;
   }
-  return out;
+  const auto view = table_view::ask(options.where, options.table);
+  if (!view) return report(view.error());
+  prepare_row(*answer, *view);
+  if (const auto* row = member(*answer, "row")) print_row(*row, view->fields());
+  return exit_code::ok;
 }
 
 /// Reads pages until --limit rows are found. Returns the rows, the next cursor and, unless an
 /// index selects them, the height of all rows.
-result<json::value> list_rows(const query_options& options) {
+result<json::value> list_rows(const query_options& options, const table_view& view) {
   constexpr std::uint64_t page = 1000; // limit of the gateway
-  TALLYMESH_TRY(const auto conditions, conditions_of(options));
+  TALLYMESH_TRY(const auto conditions, view.conditions(options.conditions));
   json::object all{{"rows", json::array()}, {"next", options.after}};
   for (auto left = options.limit; left > 0;) {
     auto query = conditions;
+    query.push_back(last_change_of(options));
     query.emplace_back("limit", std::min(left, page));
     query.emplace_back("after", unless_empty(text_at(all, "next")));
     if (all.contains("height")) query.emplace_back("at", number_at(all, "height"));
@@ -167,26 +141,54 @@ void print_rows(const json::value& answer, std::vector<std::string> names, outpu
 }
 
 exit_code list_selected_rows(const query_options& options, const invocation& args) {
-  const auto answer = list_rows(options);
+  const auto view = table_view::ask(options.where, options.table);
+  if (!view) return report(view.error());
+  auto answer = list_rows(options, *view);
   if (!answer) return report(answer.error());
+  if (!args.json() || !options.conditions.empty()) view->name_zone();
   if (args.json()) {
     print_json(*answer);
     return exit_code::ok;
   }
-  print_rows(*answer, columns_of(options), args.output);
+  for (auto& each : answer->at("rows").get_array())
+    prepare_row(each, *view);
+  print_rows(*answer, view->fields(), args.output);
   if (const auto next = text_at(*answer, "next"); !next.empty())
     std::cerr << "there are more rows; continue with --after " << printable(next) << '\n';
   return exit_code::ok;
 }
 
-/// Prints the fields of a table with their types.
-void print_fields(const query_options& options, const json::value& about) {
+/// All languages, such as "Amount / 金额".
+std::string label_text(const json::value* label) {
+  std::string text;
+  if (label != nullptr && label->is_object())
+    for (const auto& [language, each] : label->get_object())
+      text += (text.empty() ? "" : " / ") + shown(each);
+  return text;
+}
+
+/// Prints the fields of a table with their types and labels.
+void print_fields(const json::value& about) {
   const auto key = names_in(list_at(about, "key"));
+  const auto* labels = member(about, "labels");
+  const bool has_labels = labels != nullptr && labels->is_object();
+  const table_view view(json::value(json::array(1, about)), text_at(about, "table"));
   std::vector<std::vector<cell>> lines;
-  for (const auto& name : fields_in_order(options, about))
+  for (const auto& name : view.fields()) {
     lines.push_back({name, text_at(*member(about, "fields"), name),
                      std::find(key.begin(), key.end(), name) == key.end() ? "" : "key"});
-  print_table(std::cout, {{"field"}, {"type"}, {""}}, lines);
+    if (!has_labels) continue;
+    lines.back().emplace_back(label_text(member(*labels, name)));
+    for (const auto& [path, label] : labels->get_object())
+      if (path.starts_with(name + "."))
+        lines.push_back(
+            {"", "  " + std::string(path.substr(name.size() + 1)), "", label_text(&label)});
+  }
+  if (const auto title = label_text(member(about, "label")); !title.empty())
+    std::cout << printable(title) << '\n';
+  std::vector<column> columns{{"field"}, {"type"}, {""}};
+  if (has_labels) columns.push_back({"label"});
+  print_table(std::cout, columns, lines);
 }
 
 exit_code run_tables(const query_options& options, const invocation& args) {
@@ -200,7 +202,10 @@ exit_code run_tables(const query_options& options, const invocation& args) {
     std::string indexes;
     for (const auto& index : list_at(each, "indexes"))
       indexes += (indexes.empty() ? "" : "; ") + joined(names_in(list_of(index)));
-    lines.push_back({name, grouped(static_cast<std::uint64_t>(number_at(each, "records"))),
+    const bool is_partial = flag_at(each, "readable") && !flag_at(each, "all_rows", true);
+    lines.push_back({name,
+                     (is_partial ? "some of " : "")
+                         + grouped(static_cast<std::uint64_t>(number_at(each, "records"))),
                      joined(names_in(list_at(each, "key"))), indexes.empty() ? "-" : indexes});
     all.push_back(each);
   }
@@ -213,7 +218,7 @@ exit_code run_tables(const query_options& options, const invocation& args) {
   else if (options.table.empty())
     print_table(std::cout, {{"table"}, {"records", true}, {"key"}, {"indexes"}}, lines);
   else
-    print_fields(options, all.front());
+    print_fields(all.front());
   return exit_code::ok;
 }
 
@@ -227,12 +232,16 @@ exit_code run_history(const query_options& options, const invocation& args) {
     print_json(*answer);
     return exit_code::ok;
   }
+  const auto view = table_view::ask(options.where, options.table);
+  if (!view) return report(view.error());
   std::vector<std::vector<cell>> lines;
-  for (const auto& each : list_at(*answer, "changes"))
+  for (auto each : list_at(*answer, "changes")) {
+    view->localize(each);
     lines.push_back({std::to_string(number_at(each, "height")),
                      time_text(number_at(each, "time_ms")), text_at(each, "author"),
                      text_at(each, "action"), text_at(each, "operation"),
                      row_text(each, "before"), row_text(each, "after")});
+  }
   if (lines.empty())
     std::cout << "no changes\n";
   else
@@ -250,7 +259,7 @@ exit_code run_history(const query_options& options, const invocation& args) {
   return exit_code::ok;
 }
 
-void print_trace(const json::value& trace) {
+void print_trace(const json::value& trace, const json::value& tables) {
   static const json::value nothing;
   const auto part = [&](std::string_view name) -> const json::value& {
     const auto* found = member(trace, name);
@@ -262,6 +271,8 @@ void print_trace(const json::value& trace) {
   auto meaning = text_at(receipt, "description");
   if (const auto detail = text_at(receipt, "detail"); !detail.empty())
     meaning += " (" + detail + ")";
+  if (const auto step = number_at(receipt, "step"); step > 0)
+    meaning += ", in step " + std::to_string(step);
   std::vector<std::vector<cell>> lines = {
       {"operation", text_at(receipt, "id")},
       {"author", text_at(trace, "author", "-")},
@@ -278,7 +289,8 @@ void print_trace(const json::value& trace) {
     lines.push_back({"batch digest", digest});
   print_table(std::cout, {{"what"}, {"value"}}, lines);
   lines.clear();
-  for (const auto& each : list_at(trace, "changes")) {
+  for (auto each : list_at(trace, "changes")) {
+    table_view(tables, text_at(each, "table")).localize(each);
     const auto* key = member(each, "key");
     lines.push_back({text_at(each, "table"), key == nullptr ? "-" : shown(*key),
                      row_text(each, "before"), row_text(each, "after")});
@@ -299,10 +311,13 @@ exit_code run_trace(const query_options& options, const invocation& args) {
     return client.trace(options.operation, {{"author", unless_empty(options.author)}});
   });
   if (!answer) return report_absence(answer.error());
-  if (args.json())
+  if (args.json()) {
     print_json(*answer);
-  else
-    print_trace(*answer);
+    return exit_code::ok;
+  }
+  const auto tables = ask(options, &client::connection::tables);
+  if (!tables) return report(tables.error());
+  print_trace(*answer, *tables);
   return exit_code::ok;
 }
 
@@ -329,6 +344,9 @@ void add_query(command& program) {
   get.argument("TABLE", get_options->table, "contract.table");
   get.argument("KEY", get_options->key, "Key of the row; separate its parts by commas");
 
+  const auto* const last_change_help = "Add when and by whom each row was last changed";
+  get.flag("--last-change", get_options->with_last_change, last_change_help);
+
   const auto list_options = std::make_shared<query_options>();
   auto& list = add_query_command(
       program, "list", "List the rows of a table in key order, or those with given values.",
@@ -340,7 +358,9 @@ void add_query(command& program) {
   list.argument("TABLE", list_options->table, "contract.table");
   list.option("--where", list_options->conditions,
               "FIELD=VALUE, for the first fields of the key or of an index; can be repeated. "
-              "The next field can have a range, with <, <=, > or >=");
+              "The next field can have a range, with <, <=, > or >=. Times are in --zone, and "
+              "a day includes all its times");
+  list.flag("--last-change", list_options->with_last_change, last_change_help);
   list.option("--limit", list_options->limit, "Maximum number of rows", 1, 1'000'000);
   list.option("--after", list_options->after, "Continue after a previous answer");
 

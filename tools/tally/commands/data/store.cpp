@@ -5,6 +5,8 @@
 #include "tools/tally/reconcile/erased_rows.hpp"
 #include "tools/tally/reconcile/lost_zeros.hpp"
 #include "tools/tally/source/rows.hpp"
+#include "tools/tally/storing/edited_rows.hpp"
+#include "tools/tally/storing/row_groups.hpp"
 
 #include <charconv>
 #include <iostream>
@@ -19,10 +21,14 @@ struct store_options {
   place where;
   row_source source;
   std::string table, call, part, refused, corrects;
-  bool all_nodes = false, is_trial = false, allows_erased = false;
+  std::string group_by, lines_table;
+  row_source lines;
+  bool is_atomic = false, all_nodes = false, is_trial = false, allows_erased = false;
   std::uint64_t window = load_settings{}.window;
   std::uint64_t request_rows = load_settings{}.request_rows;
-  std::uint64_t give_up_s = 120, exported_at = 0;
+  std::uint64_t give_up_s = 120, unchanged_since = 0;
+
+  bool has_transactions() const { return is_atomic || !group_by.empty(); }
 };
 
 /// Rows of a file, from `first` up to but not including `last`.
@@ -60,17 +66,25 @@ constexpr std::size_t refused_shown = 10;
 json::array refused_as_json(const load_summary& done) {
   json::array out;
   for (const auto& each : done.first_refused)
-    if (out.size() < refused_shown) out.push_back({{"line", each.line}, {"why", each.why}});
+    if (out.size() < refused_shown && each.is_cause) {
+      json::object row{{"line", each.line}, {"why", each.why}};
+      if (each.is_line) row["in_lines"] = true;
+      out.push_back(std::move(row));
+    }
   return out;
 }
 
 json::value trial_as_json(const store_result& x) {
   const auto& done = x.done;
-  return {{"not_tried", done.stored},  {"new", done.created},
-          {"changed", done.changed},   {"changed_since_export", done.outdated},
-          {"returned", done.returned}, {"unchanged", done.unchanged},
-          {"refused", done.refused},   {"encoding", x.encoding},
-          {"sheet", x.sheet},          {"first_refused", refused_as_json(done)}};
+  return {{"not_tried", done.stored},
+          {"new", done.created},
+          {"changed", done.changed},
+          {"returned", done.returned},
+          {"unchanged", done.unchanged},
+          {"refused", done.refused},
+          {"encoding", x.encoding},
+          {"sheet", x.sheet},
+          {"first_refused", refused_as_json(done)}};
 }
 
 json::value as_json(const store_result& x) {
@@ -88,12 +102,16 @@ json::value as_json(const store_result& x) {
           {"operations_per_second", done.all() * 1000 / static_cast<std::uint64_t>(ms)}};
 }
 
-void print_refused(const load_summary& done, const std::string& file) {
-  const auto shown = std::min(refused_shown, done.first_refused.size());
-  for (std::size_t i = 0; i < shown; ++i)
-    std::cout << "  " << printable(file) << ":" << done.first_refused[i].line << ": "
-              << printable(done.first_refused[i].why) << '\n';
-  if (done.refused > shown) std::cout << "  and " << grouped(done.refused - shown) << " more\n";
+void print_refused(const load_summary& done, const store_options& options) {
+  std::size_t shown = 0;
+  for (const auto& each : done.first_refused)
+    if (each.is_cause && shown < refused_shown) {
+      std::cout << "  " << printable((each.is_line ? options.lines : options.source).name())
+                << ":" << each.line << ": " << printable(each.why) << '\n';
+      ++shown;
+    }
+  if (done.refused > shown && (!options.has_transactions() || shown == refused_shown))
+    std::cout << "  and " << grouped(done.refused - shown) << " more\n";
 }
 
 std::string refused_text(const load_summary& done) {
@@ -115,11 +133,6 @@ void print_trial(const store_result& stored) {
               << painted(colour::yellow,
                          grouped(done.returned)
                              + " stored again after they were deleted or erased");
-  if (done.outdated > 0)
-    std::cout << ", "
-              << painted(colour::yellow, grouped(done.outdated)
-                                             + " set back to what they were before others "
-                                               "changed them");
   if (done.stored > 0)
     std::cout << ", " << grouped(done.stored)
               << " well-formed but not tried, because you may not read all that they depend on";
@@ -186,46 +199,89 @@ std::uint64_t key_hash_of(const contracts::table& table, const input_row& row,
       || !contracts::read_fields(table, row.object, blank_is_missing, fields))
     return 0;
   const auto key = contracts::key_of(table, fields);
-  return key ? std::hash<std::string_view>()(as_text(*key)) | 1 : 0;
+  const std::hash<std::string_view> hash_of;
+  return key ? (hash_of(as_text(*key)) ^ hash_of(table.full_name)) | 1 : 0;
 }
 
-result<store_result> store(const store_options& options) {
-  if (options.table.empty() == options.call.empty())
-    return make_error(errc::bad_config, "use either --table or --call");
-  if (options.is_trial && !options.call.empty())
-    return make_error(errc::bad_config, "--dry-run needs --table; actions cannot be tried");
-  if (options.exported_at > 0 && !options.is_trial)
-    return make_error(errc::bad_config, "--exported-at needs --dry-run");
-  const bool is_file =
-      options.source.name() == options.source.file && options.source.file != "-";
-  if (!options.refused.empty() && !is_file)
-    return make_error(errc::bad_config, "--refused needs a file, which it reads again");
-  auto table = table_name::from_text(options.call.empty() ? options.table : options.call);
-  if (!table) return table.error();
-  TALLYMESH_TRY(auto gateways, chosen_gateways(options));
-  if (!options.corrects.empty()) {
-    TALLYMESH_CHECK(check_discrepancy(options, gateways.front()));
+result<void> check_options(const store_options& options, bool is_file) {
+  const bool has_lines = !options.lines.file.empty();
+  const std::pair<bool, const char*> faults[] = {
+      {options.table.empty() == options.call.empty(), "use either --table or --call"},
+      {options.is_trial && !options.call.empty(),
+       "--dry-run needs --table; actions cannot be tried"},
+      {options.unchanged_since > 0 && !options.call.empty(), "--unchanged-since needs --table"},
+      {!options.refused.empty() && !is_file, "--refused needs a file, which it reads again"},
+      {!options.part.empty() && !is_file, "--part needs a file"},
+      {options.is_atomic && !options.group_by.empty(), "use either --atomic or --group-by"},
+      {has_lines == options.lines_table.empty(), "--lines and --lines-table need each other"},
+      {has_lines && !options.has_transactions(), "--lines needs --group-by or --atomic"},
+      {options.lines.file == "-", "--lines needs a file"},
+      {has_lines && !options.refused.empty(), "--refused cannot copy the rows of --lines"},
+      {options.has_transactions() && !options.part.empty(), "--part would split transactions"},
+      {options.has_transactions() && options.is_trial,
+       "--dry-run tries rows one by one; leave out --atomic and --group-by"}};
+  for (const auto& [is_present, advice] : faults)
+    if (is_present) return make_error(errc::bad_config, advice);
+  return {};
+}
+
+/// The rows of one source, for one table or action.
+class row_feed {
+public:
+  row_feed(client::connection& client, const store_options& options, row_source given)
+      : source(std::move(given)), client_(client), options_(options) {}
+  row_feed(const row_feed&) = delete;
+
+  /// `is_file`: reads it once to find errors before anything is stored, and to count its rows.
+  result<void> open(const table_name& target, bool is_call, bool is_file) {
+    TALLYMESH_TRY(contract_, contract_in_force(client_, target.contract));
+    declared = is_call ? nullptr : contract_.find_table(target.table);
+    if (declared != nullptr)
+      source.fields = declared->fields;
+    else if (const auto* action = contract_.find_action(target.table))
+      source.fields = action->params;
+    if (declared != nullptr && !options_.allows_erased) {
+      TALLYMESH_TRY(erased_, erased_rows::read(client_, *declared));
+    }
+    if (declared != nullptr && options_.unchanged_since > 0) {
+      TALLYMESH_TRY(edited_, edited_rows::read(client_, *declared, options_.unchanged_since));
+    }
+    if (is_file) TALLYMESH_CHECK(count(is_call ? "" : target.contract + "." + target.table));
+    TALLYMESH_TRY(reader, row_reader::open(source));
+    return {};
   }
 
-  client::connection client(targets_of(gateways),
-                            {.retry_for = std::chrono::seconds(options.give_up_s)});
-  TALLYMESH_TRY(const auto contract, contract_in_force(client, table->contract));
-  auto source = options.source;
-  const auto* declared = options.call.empty() ? contract.find_table(table->table) : nullptr;
-  if (declared != nullptr)
-    source.fields = declared->fields;
-  else if (const auto* action = contract.find_action(table->table))
-    source.fields = action->params;
-  erased_rows erased;
-  if (declared != nullptr && !options.allows_erased) {
-    TALLYMESH_TRY(erased, erased_rows::read(client, *declared));
+  /// False if the row need not be sent.
+  result<bool> prepare(input_row& row) {
+    if (declared == nullptr) return true;
+    TALLYMESH_CHECK(erased_.refuse_if_erased(client_, row));
+    if (!options_.is_trial)
+      row.key_hash = key_hash_of(*declared, row, reader->has_blank_cells());
+    if (!edited_ || edited_->reduce(row, reader->has_blank_cells())) return true;
+    ++left_out;
+    return false;
   }
 
-  // Read the file once to find errors before storing anything, and to know the total for the
-  // progress bar.
-  std::uint64_t total = 0;
-  if (is_file) {
-    lost_zeros codes(client, options.table);
+  /// Without rows, the node cannot say that the header is something else.
+  result<void> check_header() const {
+    for (const auto& each : reader->rules())
+      if (find_field(source.fields, each.rule.field) == nullptr)
+        return make_error(errc::bad_config, source.name()
+                                                + " has no rows below its header, and "
+                                                + configs::in_quotes(each.rule.field)
+                                                + " is not a field; is --header-row needed?");
+    return {};
+  }
+
+  row_source source;
+  const contracts::table* declared = nullptr; ///< null for an action
+  std::optional<row_reader> reader;
+  std::uint64_t total = 0;    ///< 0: not known
+  std::uint64_t left_out = 0; ///< unchanged rows that were not sent
+
+private:
+  result<void> count(const std::string& table) {
+    lost_zeros codes(client_, table);
     TALLYMESH_TRY(auto counted, count_rows(source, [&](const auto& rows, const auto& row) {
                     codes.look(rows, row);
                   }));
@@ -233,52 +289,138 @@ result<store_result> store(const store_options& options) {
       std::cerr << "warning: " << printable(warning) << '\n';
     total = counted.rows;
     source.encoding = std::move(counted.encoding); // need not be recognised again
-  } else if (!options.part.empty()) {
-    return make_error(errc::bad_config, "--part needs a file");
+    return {};
   }
-  const auto part = parsed_part(options.part, total);
-  if (!part) return part.error();
-  const auto rows = total == 0 ? 0 : std::min(part->last, total) - part->first;
 
+  client::connection& client_;
+  const store_options& options_;
+  contracts::contract contract_;
+  erased_rows erased_;
+  std::optional<edited_rows> edited_;
+};
+
+result<void> collect(row_feed& feed, bool are_lines, const std::string& field,
+                     row_groups& into) {
+  for (bool is_empty = true;; is_empty = false) {
+    TALLYMESH_TRY(auto row, feed.reader->next());
+    if (!row) return is_empty ? feed.check_header() : result<void>();
+    row->is_line = are_lines;
+    const auto in_file = [&](error failure) {
+      failure.context.insert(0, feed.source.name() + ": ");
+      return failure;
+    };
+    const auto group = group_of(*row, field, feed.source.fields);
+    if (!group) return in_file(group.error());
+    TALLYMESH_TRY(const bool is_needed, feed.prepare(*row));
+    if (!is_needed) continue;
+    const auto is_added = into.add(*group, std::move(*row));
+    if (!is_added) return in_file(is_added.error());
+    feed.left_out += !*is_added;
+  }
+}
+
+/// Small files are distributed over all nodes and connections too.
+load_settings settings_for(const store_options& options, const row_feed& feed,
+                           std::uint64_t operations, std::size_t gateways) {
   load_settings settings;
   settings.calls = !options.call.empty();
   settings.is_trial = options.is_trial;
-  settings.skips_unchanged = declared != nullptr && !options.is_trial;
-  settings.exported_at = options.exported_at;
+  settings.skips_unchanged = feed.declared && !options.is_trial && !options.has_transactions();
   if (!options.refused.empty()) settings.refused_kept = SIZE_MAX;
   settings.window = options.window;
   settings.give_up_after = std::chrono::seconds(options.give_up_s);
-  settings.request_rows = options.request_rows;
-  // Distribute small files over all nodes and connections too.
-  if (rows > 0)
-    settings.request_rows =
-        std::clamp<std::uint64_t>(rows / (2 * gateways.size()), 1, settings.request_rows);
+  settings.request_rows =
+      operations == 0
+          ? options.request_rows
+          : std::clamp<std::uint64_t>(operations / (2 * gateways), 1, options.request_rows);
+  settings.blank_is_missing = feed.reader->has_blank_cells();
+  return settings;
+}
 
-  TALLYMESH_TRY(auto reader, row_reader::open(source));
-  settings.blank_is_missing = reader.has_blank_cells();
-  client::loader sending(targets_of(gateways), *table, settings);
+result<load_summary> send_rows(const store_options& options, const table_name& table,
+                               const std::vector<gateway>& gateways, row_feed& feed) {
+  TALLYMESH_TRY(const auto part, parsed_part(options.part, feed.total));
+  const auto rows = feed.total == 0 ? 0 : std::min(part.last, feed.total) - part.first;
+  const auto settings = settings_for(options, feed, rows, gateways.size());
+  client::loader sending(targets_of(gateways), table, settings);
   progress bar("storing", rows);
-  const auto draw = [&] { bar.update(sending.done()); };
-  std::uint64_t number = 0, sent = 0;
-  for (;; ++number) {
-    TALLYMESH_TRY(auto row, reader.next());
-    if (!row || number >= part->last) break;
-    if (number < part->first) continue;
-    TALLYMESH_CHECK(erased.refuse_if_erased(client, *row));
-    if (settings.skips_unchanged)
-      row->key_hash = key_hash_of(*declared, *row, settings.blank_is_missing);
+  const auto draw = [&] { bar.update(sending.done() + feed.left_out); };
+  std::uint64_t number = 0;
+  for (std::uint64_t sent = 0;; ++number) {
+    TALLYMESH_TRY(auto row, feed.reader->next());
+    if (!row || number >= part.last) break;
+    if (number < part.first) continue;
+    TALLYMESH_TRY(const bool is_needed, feed.prepare(*row));
+    if (!is_needed) continue;
     const auto to = sent++ / settings.request_rows % gateways.size();
     if (!sending.add(to, std::move(*row), draw)) break;
     draw();
   }
-  // Without rows, the node cannot say that the header is something else.
-  for (const auto& each : reader.rules())
-    if (number == 0
-        && std::ranges::count(source.fields, each.rule.field, &contracts::field::name) == 0)
-      return make_error(errc::bad_config, source.name() + " has no rows below its header, and "
-                                              + configs::in_quotes(each.rule.field)
-                                              + " is not a field; is --header-row needed?");
-  TALLYMESH_TRY(auto done, sending.finish(draw));
+  if (number == 0) TALLYMESH_CHECK(feed.check_header());
+  return sending.finish(draw);
+}
+
+row_source source_of_lines(const store_options& options) {
+  auto source = options.lines.file == options.source.file ? options.source : options.lines;
+  source.encoding = options.source.encoding;
+  source.map = options.lines.map;
+  if (!options.lines.sheet.empty()) source.sheet = options.lines.sheet;
+  return source;
+}
+
+result<load_summary> send_transactions(const store_options& options, const table_name& table,
+                                       const std::vector<gateway>& gateways,
+                                       client::connection& client, row_feed& feed) {
+  row_groups collected(options.group_by);
+  TALLYMESH_CHECK(collect(feed, false, options.group_by, collected));
+  table_name lines_table;
+  if (!options.lines_table.empty()) {
+    TALLYMESH_TRY(lines_table, table_name::from_text(options.lines_table));
+    row_feed lines(client, options, source_of_lines(options));
+    TALLYMESH_CHECK(lines.open(lines_table, false, true));
+    TALLYMESH_TRY(const auto field,
+                  group_field_of(*lines.declared, feed.declared, options.group_by));
+    if (lines.reader->has_blank_cells() != feed.reader->has_blank_cells())
+      return make_error(
+          errc::bad_config,
+          "an empty text has another meaning in --lines than in "
+          "the first file; use the same format, and a mapping for both or neither");
+    TALLYMESH_CHECK(collect(lines, true, field, collected));
+    feed.left_out += lines.left_out;
+  }
+  const auto& groups = collected.groups();
+  auto settings = settings_for(options, feed, groups.size(), gateways.size());
+  settings.lines_table = lines_table;
+  client::loader sending(targets_of(gateways), table, settings);
+  std::uint64_t rows = 0;
+  for (const auto& each : groups)
+    rows += each.size();
+  progress bar("storing", rows);
+  const auto draw = [&] { bar.update(sending.done()); };
+  for (std::size_t i = 0; i < groups.size(); ++i, draw())
+    if (!sending.add_transaction(i / settings.request_rows % gateways.size(), groups[i], draw))
+      break;
+  return sending.finish(draw);
+}
+
+result<store_result> store(const store_options& options) {
+  const bool is_file =
+      options.source.name() == options.source.file && options.source.file != "-";
+  TALLYMESH_CHECK(check_options(options, is_file));
+  TALLYMESH_TRY(const auto table,
+                table_name::from_text(options.call.empty() ? options.table : options.call));
+  TALLYMESH_TRY(const auto gateways, chosen_gateways(options));
+  if (!options.corrects.empty()) {
+    TALLYMESH_CHECK(check_discrepancy(options, gateways.front()));
+  }
+  client::connection client(targets_of(gateways),
+                            {.retry_for = std::chrono::seconds(options.give_up_s)});
+  row_feed feed(client, options, options.source);
+  TALLYMESH_CHECK(feed.open(table, !options.call.empty(), is_file));
+  TALLYMESH_TRY(auto done, options.has_transactions()
+                               ? send_transactions(options, table, gateways, client, feed)
+                               : send_rows(options, table, gateways, feed));
+  done.unchanged += feed.left_out;
   for (auto& each : done.first_refused)
     if (each.outcome == "settled")
       each.why += "; find it with `tally settle statement`, then run `tally settle dispute`";
@@ -286,9 +428,9 @@ result<store_result> store(const store_options& options) {
     TALLYMESH_CHECK(link_correction(options.corrects, gateways.front(), done));
   }
   if (!options.refused.empty()) {
-    TALLYMESH_CHECK(write_refused(source, done.first_refused, options.refused));
+    TALLYMESH_CHECK(write_refused(feed.source, done.first_refused, options.refused));
   }
-  return store_result{std::move(done), reader.encoding(), reader.sheet()};
+  return store_result{std::move(done), feed.reader->encoding(), feed.reader->sheet()};
 }
 
 exit_code run_store(const store_options& options, const invocation& args) {
@@ -298,7 +440,7 @@ exit_code run_store(const store_options& options, const invocation& args) {
     print_json(options.is_trial ? trial_as_json(*done) : as_json(*done));
   } else {
     options.is_trial ? print_trial(*done) : print(*done);
-    print_refused(done->done, options.source.name());
+    print_refused(done->done, options);
   }
   return done->done.refused > 0 ? exit_code::differs : exit_code::ok;
 }
@@ -308,7 +450,8 @@ exit_code run_store(const store_options& options, const invocation& args) {
 struct delete_options {
   place where;
   std::string table;
-  std::vector<std::string> keys;
+  std::vector<std::string> keys, expected;
+  bool is_atomic = false;
 };
 
 exit_code run_delete(const delete_options& options, const invocation& args) {
@@ -317,19 +460,31 @@ exit_code run_delete(const delete_options& options, const invocation& args) {
   const auto where = find_gateway(options.where);
   if (!where) return report(where.error());
   client::connection client(where->target);
+  json::object expected;
+  if (const auto read = add_assignments(expected, options.expected); !read)
+    return report(read.error());
+  std::vector<client::operation> operations;
+  for (const auto& key : options.keys) {
+    const auto plain = client::operation::remove(*table, key_parts(key));
+    operations.push_back(expected.empty() ? plain : plain.expecting(expected));
+  }
+  if (options.is_atomic) operations = {client::operation::transaction(operations)};
   json::array receipts;
   bool all_done = true;
-  for (const auto& key : options.keys) {
-    auto receipt = perform(client, client::operation::remove(*table, key_parts(key)));
+  for (std::size_t i = 0; i < operations.size(); ++i) {
+    auto receipt = perform(client, operations[i]);
     if (!receipt) return report(receipt.error());
-    const bool deleted = receipt->ok;
-    all_done = all_done && deleted;
+    all_done = all_done && receipt->ok;
     if (!args.json()) {
-      const auto height = std::to_string(receipt->height);
-      std::cout << printable(options.table + " " + key) << ": "
-                << (deleted ? "deleted at height " + height
-                            : painted(colour::red,
-                                      "not deleted: " + printable(receipt->description)))
+      auto why = receipt->description;
+      if (receipt->outcome == "conflict") why += " (" + receipt->detail + ")";
+      if (receipt->step > 0 && receipt->step <= options.keys.size())
+        why = options.keys[receipt->step - 1] + ": " + why;
+      std::cout << printable(options.table + " "
+                             + (options.is_atomic ? joined(options.keys) : options.keys[i]))
+                << ": "
+                << (receipt->ok ? "deleted at height " + std::to_string(receipt->height)
+                                : painted(colour::red, "not deleted: " + printable(why)))
                 << '\n';
     }
     receipts.push_back(std::move(receipt->document));
@@ -353,6 +508,9 @@ void add_store(command& program) {
        "tally store cities.csv --table divisions.cities --refused again.csv",
        "tally store cities.csv --table divisions.cities --all-nodes",
        "tally store cities.csv --table divisions.cities --node coop --part 2/4",
+       "tally store edited.csv --table divisions.cities --unchanged-since 4711",
+       "tally store heads.csv --table trade.orders --lines lines.csv --lines-table trade.lines "
+       "--group-by order_id",
        "tally store usage.csv --call interconnect.collect",
        "zcat rows.ndjson.gz | tally store - --encoding UTF-8 --table divisions.villages"});
   options->source.declare(store);
@@ -362,10 +520,18 @@ void add_store(command& program) {
   store.flag("--dry-run", options->is_trial,
              "Store nothing; say which rows would be new, changed, unchanged or refused");
   store.option(
-      "--exported-at", options->exported_at,
-      "With --dry-run: height that `tally export` named; counts rows that have changed "
-      "on the chain since",
-      0, INT64_MAX);
+      "--unchanged-since", options->unchanged_since,
+      "Height that `tally export` named. Stores only the fields that you have edited, and "
+      "refuses a row if someone else has changed one of them since",
+      1, INT64_MAX);
+  store.flag("--atomic", options->is_atomic, "Store all rows, at most 1000, or none of them");
+  store.option("--group-by", options->group_by,
+               "Store the rows with the same value of this field together, or none of them");
+  store.option("--lines", options->lines.file,
+               "A second file, whose rows are stored after those of their group in the first");
+  store.option("--lines-table", options->lines_table, "Table for --lines: contract.table");
+  store.option("--lines-sheet", options->lines.sheet, "Sheet of a workbook for --lines");
+  store.option("--lines-map", options->lines.map, "Mapping file for --lines");
   store.option(
       "--refused", options->refused,
       "Write the refused rows with line and reason to this file, to correct and store it");
@@ -391,6 +557,9 @@ void add_store(command& program) {
       {"tally delete divisions.cities 1101", "tally delete divisions.areas 110101 110102"});
   erase.argument("TABLE", deleting->table, "contract.table");
   erase.arguments("KEY", deleting->keys, "Keys of the rows to delete");
+  erase.option("--expect", deleting->expected,
+               "FIELD=VALUE: delete a row only if it has this value; can be repeated");
+  erase.flag("--atomic", deleting->is_atomic, "Delete all these rows, or none of them");
   deleting->where.declare(erase, true);
   erase.on_run([deleting](const invocation& args) { return run_delete(*deleting, args); });
 }

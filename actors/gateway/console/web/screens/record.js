@@ -29,7 +29,10 @@ async function load(name, key, before) {
 const isHidden = (rights, name) => rights.some((x) => x.right === `see ${name}` && !x.given);
 const mayStore = (rights) => rights?.some((x) => x.right === 'store' && x.given);
 
-/** Sends only the fields that were edited, so it keeps what others have changed meanwhile. */
+// Contracts do not know who has created a row, so the right of its author does not allow `expect`.
+const mayExpect = (rights, name) => rights.every(({ right, by }) => !['read', `see ${name}`].includes(right) || !/\bauthor\)?$/.test(by));
+
+/** Sends the edited fields with their old values, so it overwrites nothing that others have changed meanwhile. */
 function Correction({ table, row, rights, contract }) {
   const textOf = (name) => String(fieldOf(row, name) ?? '');
   const editable = table.columns.filter((name) => !table.key.includes(name) && !isHidden(rights, name));
@@ -47,7 +50,9 @@ function Correction({ table, row, rights, contract }) {
   const args = (values) => {
     const edited = Object.keys(values).filter((name) => values[name] !== textOf(name));
     const fields = [...table.key.map((name) => [name, row[name]]), ...edited.map((name) => [name, valueFrom(table.fields[name], values[name])])];
-    return edited.length ? { table: table.table.split('.')[1], row: Object.fromEntries(fields) } : null;
+    const old = edited.filter((name) => mayExpect(rights, name)).map((name) => [name, fieldOf(row, name) ?? null]);
+    const expect = old.length ? { expect: Object.fromEntries(old) } : {};
+    return edited.length ? { table: table.table.split('.')[1], row: Object.fromEntries(fields), ...expect } : null;
   };
   return html`
     <${Action} primary label=${t('correct')} about=${t('correct.about')} call="${contract.contract}.store" signed=${contract.signed}

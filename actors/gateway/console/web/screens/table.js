@@ -59,7 +59,7 @@ function Rows({ table, page, filtered }) {
     html`<span translate=${false}>${name}</span>`,
     ({ key, row }) => {
       const value = html`<${Value} of=${fieldOf(row, name)} />`;
-      return i < key.length ? html`<a href=${toRecord(table.table, key)}>${value}</a>` : value;
+      return i === 0 || table.key.includes(name) ? html`<a href=${toRecord(table.table, key)}>${value}</a>` : value;
     },
     i > 0 && isNumeric(table.fields[name]) ? 'number' : 'clipped',
   ]);

@@ -1,0 +1,35 @@
+// Reads the rows of a table in key order, and skips the keys that the reader may not see. So
+// the time of a scan depends on the reader's own rows. Belongs to one query and one thread.
+#pragma once
+
+#include "actors/gateway/queries/context.hpp"
+#include "contracts/access/key_ranges.hpp"
+#include "storage/ledger.hpp"
+
+namespace tallymesh::gateway {
+
+class row_scan {
+public:
+  row_scan(const query_context& context, const contracts::table& table, block_height height);
+
+  /// True if the reader may see each row that `read` returns.
+  bool is_exact() const { return !depends_on_author_; }
+
+  /// As ledger::rows_at. The caller still asks contracts::visible_rows about each row.
+  result<storage::row_page> read(bytes_view after, std::size_t max_bytes,
+                                 const storage::walk_range& within = {},
+                                 std::size_t limit = SIZE_MAX) const;
+
+private:
+  /// The first of the reader's ranges with a key from `start` on, cut to end at `end`.
+  result<std::optional<contracts::key_range>> next_range(bytes_view start,
+                                                         bytes_view end) const;
+
+  const storage::ledger& ledger_;
+  const std::string& table_;
+  const block_height height_;
+  const bool depends_on_author_;
+  std::optional<contracts::key_ranges> ranges_; ///< none: all keys are read
+};
+
+} // namespace tallymesh::gateway

@@ -1,0 +1,54 @@
+#include "contracts/access/key_ranges.hpp"
+
+#include "contracts/rows/row.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::contracts {
+
+std::vector<value_map> own_rows_of(const table& declared, const std::vector<grantee>& list,
+                                   const actor& actor) {
+  std::vector<value_map> rows;
+  for (const auto& each : list)
+    for (const auto& text : own_values(each, actor))
+      if (auto typed = value_from_text(*declared.find_field(each.name), text))
+        if (value_map row{{each.name, std::move(*typed)}}; std::ranges::count(rows, row) == 0)
+          rows.push_back(std::move(row));
+  return rows;
+}
+
+key_ranges::key_ranges(const table& declared, const std::vector<grantee>& list,
+                       const actor& actor)
+    : table_(declared) {
+  for (const auto& row : own_rows_of(declared, list, actor)) {
+    const auto& [name, own] = row.front();
+    const bool is_first = name == declared.fields[declared.key[0]].name;
+    (is_first ? first_ : second_)
+        .insert(encode_key(declared, {&declared.key[is_first ? 0 : 1], 1}, {&own, 1}));
+  }
+}
+
+std::optional<key_range> key_ranges::range_from(bytes_view key) const {
+  const auto values = decode_key(table_, table_.key, key);
+  if (!values) { // of a row that was deleted before the key was declared anew
+    auto next = to_bytes(key);
+    next.push_back(0);
+    return key_range{next, next};
+  }
+  const auto first = encode_key(table_, table_.key, {values->data(), 1});
+  if (first_.contains(first)) return keys_with(first);
+  if (second_.empty()) {
+    const auto next = first_.upper_bound(first);
+    return next == first_.end() ? std::nullopt : std::optional(keys_with(*next));
+  }
+  const auto second = encode_key(table_, {&table_.key[1], 1}, {&(*values)[1], 1});
+  if (const auto next = second_.lower_bound(second); next != second_.end()) {
+    auto prefix = first;
+    prefix.insert(prefix.end(), next->begin(), next->end());
+    return keys_with(std::move(prefix));
+  }
+  const auto end = keys_with(first).to;
+  return end.empty() ? std::nullopt : std::optional(key_range{end, end});
+}
+
+} // namespace tallymesh::contracts

@@ -1,0 +1,29 @@
+// The keys of a table for which node_in gives an account a right. With them a scan skips the
+// rows of others instead of reading them. Value type; any thread.
+#pragma once
+
+#include "contracts/model/contract.hpp"
+#include "contracts/rows/table_source.hpp"
+
+namespace tallymesh::contracts {
+
+/// Each value for which a node_in entry of `list` covers `actor`, as a row with only this
+/// field.
+std::vector<value_map> own_rows_of(const table& declared, const std::vector<grantee>& list,
+                                   const actor& actor);
+
+class key_ranges {
+public:
+  /// `declared` must outlive it.
+  key_ranges(const table& declared, const std::vector<grantee>& list, const actor& actor);
+
+  /// The first range that does not end before `key`, a stored key. The range can be empty; then
+  /// the search goes on at its end. Nothing if no later key can be in a range.
+  std::optional<key_range> range_from(bytes_view key) const;
+
+private:
+  const table& table_;
+  std::set<bytes, bytes_less> first_, second_; ///< encoded values of the first two fields
+};
+
+} // namespace tallymesh::contracts

@@ -1,0 +1,32 @@
+// For `tally store --unchanged-since`: reduces the rows of an edited export to their edits,
+// each with the old values as its condition. Holds the table in memory. Main thread.
+#pragma once
+
+#include "contracts/model/contract.hpp"
+#include "tools/client/loader.hpp"
+
+#include <unordered_map>
+
+namespace tallymesh::tally {
+
+class edited_rows {
+public:
+  /// `table` must outlive the result. Errors: those of read_snapshot.
+  static result<edited_rows> read(client::connection& client, const contracts::table& table,
+                                  block_height height);
+
+  /// False if nothing is left to store: the row was not edited, or the mesh has its edits.
+  bool reduce(client::input_row& row, bool blank_is_missing);
+
+private:
+  struct versions {
+    bytes exported;              ///< encoded; empty: there was no such row
+    std::optional<bytes> newest; ///< only if it differs
+    std::size_t line = 0;        ///< that has had this key
+  };
+
+  const contracts::table* table_ = nullptr;
+  std::unordered_map<std::string, versions> rows_; ///< by encoded key
+};
+
+} // namespace tallymesh::tally
