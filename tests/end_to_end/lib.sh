@@ -10,7 +10,7 @@ start_test() {
   readonly tally=$1/tally tallyd=$1/tallyd contract=$2
   scratch=$(mktemp -d)
   mesh=$scratch/mesh
-  export TALLYMESH_MESH=$mesh
+  export TALLYMESH_MESH=$mesh TZ=UTC
   background=() # processes that end with the test
   other_meshes=() # mesh directories besides $mesh
   trap clean_up EXIT
@@ -173,3 +173,16 @@ stop_load() {
   rm -f "$scratch/rows"
   background=()
 }
+
+# Faults need the role "control" in node.toml.
+in_shell() { expect 0 "$tally" shell "$1" -c "$2"; }
+# links cut|heal NODE: those to all other nodes.
+links() {
+  local each
+  for each in "${nodes[@]}"; do
+    if [ "$each" != "$2" ]; then in_shell "$2" "fault $1 $each --for 60s"; fi
+  done
+}
+height_at() { status_of "$1" | jq '.[0].height'; }
+# progresses NODE: by ten blocks.
+progresses() { within "$deadline_s" status_satisfies "$1" ".height > $(height_at "$1") + 10"; }
