@@ -20,27 +20,30 @@ return { contract = "c", version = 1, tables = {
   actions = { a = { may = all, params = { k = text{max=20}, u = optional(datetime),
                                          l = optional(list{ record{ n = int64 }, max=2 }) }, run = function() end } } })";
 
-std::shared_ptr<const std::vector<contracts::contract>> contract_list() {
+const contracts::contract_set& known_contracts() {
   static const auto all = [] {
     initialise_crypto();
     auto parsed = contracts::parse(source, "c.lua");
     TALLYMESH_INVARIANT(parsed.has_value());
-    return std::make_shared<const std::vector<contracts::contract>>(std::vector{*parsed});
+    const auto made = contracts::contract_set::make({}, {{*parsed, source, nullptr}});
+    TALLYMESH_INVARIANT(made.has_value());
+    return *made;
   }();
-  return all;
+  return *all;
 }
 
 } // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
-  const auto all = contract_list();
+  const auto& rules = known_contracts();
+  const auto* contract = rules.find_contract("c");
   request request;
   request.content_type = "text/xml";
   request.body.assign(reinterpret_cast<const char*>(data), size);
   (void)soap::token_of(request);
   const auto received = soap::message::read(request);
   const auto translated =
-      received ? soap::translate(*received, all->front()) : received.error();
+      received ? soap::translate(*received, *contract, rules) : received.error();
   if (!translated) {
     TALLYMESH_INVARIANT(!translated.error().context.empty());
     TALLYMESH_INVARIANT(
@@ -54,7 +57,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   if (unchecked == nullptr) return 0;
   static const principal author{"a", "hq", 0, contracts::tier::level1};
   const contracts::operation_reader reader(
-      {[&](auto) { return &all->front(); }, author, 0, {}, 1'700'000'000'000, true});
+      {[&](auto) { return contract; }, author, 0, {}, 1'700'000'000'000, true});
   if (const auto checked = reader.check(*unchecked).content)
     TALLYMESH_INVARIANT(decode<operation>(encode(*checked)));
   return 0;
