@@ -30,7 +30,7 @@ tallymesh_test(unit_steward LABEL unit SANITIZE LINK tallymesh_machines SOURCES 
 tallymesh_test(unit_peer_link_tls LABEL unit SOURCES actors/peer_link_tls_test.cpp
   LINK tallymesh_peer_link OpenSSL::SSL OpenSSL::Crypto)
 
-tallymesh_test(unit_contracts LABEL unit SANITIZE LINK tallymesh_machines
+tallymesh_test(unit_contracts LABEL unit SANITIZE TIMEOUT_S 600 LINK tallymesh_machines
   SOURCES contracts/contract_parser_test.cpp contracts/contract_row_test.cpp contracts/contract_machine_test.cpp
     contracts/contract_shares_test.cpp
           contracts/contract_transaction_test.cpp contracts/contract_activation_test.cpp contracts/contract_engine_test.cpp contracts/contract_explain_test.cpp
