@@ -509,8 +509,8 @@ void add_store(command& program) {
        "tally store cities.csv --table divisions.cities --all-nodes",
        "tally store cities.csv --table divisions.cities --node coop --part 2/4",
        "tally store edited.csv --table divisions.cities --unchanged-since 4711",
-       "tally store heads.csv --table trade.orders --lines lines.csv --lines-table trade.lines "
-       "--group-by order_id",
+       "tally store lines.csv --table trade.lines --group-by order_id",
+       "tally store lines.csv --table trade.lines --atomic",
        "tally store usage.csv --call interconnect.collect",
        "zcat rows.ndjson.gz | tally store - --encoding UTF-8 --table divisions.villages"});
   options->source.declare(store);
