@@ -25,6 +25,8 @@ build, jobs, only = pathlib.Path(sys.argv[1]), int(sys.argv[2]), sys.argv[3]
 @functools.cache
 def foreign_headers(path):
     found = set()
+    if not os.path.isfile(path):  # generated, or not named from the root
+        return frozenset()
     for bracket, name in re.findall(r'^#include ([<"])([^>"]+)', pathlib.Path(path).read_text("utf-8"), re.MULTILINE):
         found |= {name} if bracket == "<" else foreign_headers(name)
     return frozenset(found)
