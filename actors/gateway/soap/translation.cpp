@@ -2,6 +2,7 @@
 
 #include "actors/gateway/routing/route.hpp"
 #include "actors/gateway/soap/schema_values.hpp"
+#include "messages/base/ascii.hpp"
 
 #include <algorithm>
 
