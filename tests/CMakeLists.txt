@@ -9,6 +9,14 @@ target_link_libraries(tallymesh_test_main PUBLIC Boost::unit_test_framework tall
 target_compile_definitions(tallymesh_test_main PUBLIC BOOST_TEST_DYN_LINK
   BOOST_TEST_NO_MAIN BOOST_TEST_ALTERNATIVE_INIT_API)
 
+# Sets NAME to the usual size of a long trial, or to its size with `tools/test --full`.
+function(trial_size name usual full)
+  if(DEFINED ENV{TALLYMESH_FULL_TRIALS})
+    set(usual ${full})
+  endif()
+  set(${name} ${usual} PARENT_SCOPE)
+endfunction()
+
 foreach(folder unit simulation faults fuzz model end_to_end console documents bench sanitizers)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})

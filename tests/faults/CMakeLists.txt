@@ -24,13 +24,13 @@ tallymesh_test(faults_power_loss LABEL faults TIMEOUT_S 600 SOURCES power_loss_t
 add_dependencies(faults_power_loss tally tallyd)
 set_tests_properties(faults_power_loss PROPERTIES RESOURCE_LOCK real_mesh)
 
-# Runs each script in the simulator with a few dozen seeds.
-set(TALLYMESH_FAULT_SEEDS 24 CACHE STRING "Seeds that CTest runs each fault script for")
+# Runs each script in the simulator with several seeds.
+trial_size(fault_seeds 6 24)
 function(fault_scripts)
   foreach(path ${ARGN})
     cmake_path(GET path FILENAME name)
     add_test(NAME faults_${name} COMMAND tally faults run
-      ${CMAKE_CURRENT_SOURCE_DIR}/${path}.fault --seeds ${TALLYMESH_FAULT_SEEDS} --from 1 --jobs 1
+      ${CMAKE_CURRENT_SOURCE_DIR}/${path}.fault --seeds ${fault_seeds} --from 1 --jobs 1
       --keep ${CMAKE_CURRENT_BINARY_DIR}/failures)
     set_tests_properties(faults_${name} PROPERTIES LABELS faults TIMEOUT 300)
   endforeach()

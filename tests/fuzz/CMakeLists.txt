@@ -1,10 +1,10 @@
 # Fuzz targets for everything that a node reads from outside. Only the preset asan builds them, because
-# libFuzzer needs clang. CTest runs each for TALLYMESH_FUZZ_SECONDS with the label fuzz. To run one for longer:
+# libFuzzer needs clang. CTest runs each for some seconds with the label fuzz. To run one for longer:
 #   build/asan/bin/fuzz_wire -max_total_time=600 build/asan/tests/fuzz/corpus/fuzz_wire
 if(NOT TALLYMESH_FUZZ)
   return()
 endif()
-set(TALLYMESH_FUZZ_SECONDS 10 CACHE STRING "How long CTest runs each fuzz target")
+trial_size(fuzz_seconds 5 60)
 
 add_executable(make_corpus make_corpus.cpp)
 tallymesh_target(make_corpus)
@@ -44,10 +44,10 @@ function(tallymesh_fuzz name library max_bytes)
   if(NOT EXISTS ${given})
     set(given "")
   endif()
-  add_test(NAME ${name} COMMAND ${name} -max_total_time=${TALLYMESH_FUZZ_SECONDS}
+  add_test(NAME ${name} COMMAND ${name} -max_total_time=${fuzz_seconds}
     -rss_limit_mb=512 -timeout=5 -max_len=${max_bytes} -print_final_stats=1
     -artifact_prefix=${CMAKE_CURRENT_BINARY_DIR}/${name}- ${found} ${given})
-  math(EXPR timeout_s "${TALLYMESH_FUZZ_SECONDS} + 60")
+  math(EXPR timeout_s "${fuzz_seconds} + 60")
   set_tests_properties(${name} PROPERTIES LABELS fuzz TIMEOUT ${timeout_s}
     FIXTURES_REQUIRED fuzz_corpus
     # Freed memory that ASan keeps counts towards the memory limit, so keep less of it.

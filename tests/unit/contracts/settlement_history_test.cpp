@@ -1,6 +1,7 @@
 // Compares random histories of settlement with a simple reference model, which adds up all
 // entries after each step: the sum stays zero, no limit is exceeded, and netting clears all
 // positions.
+#include "tests/trials.hpp"
 #include "tests/unit/contracts/settlement_fixture.hpp"
 
 #include <random>
@@ -11,7 +12,6 @@ using namespace settlement_test;
 
 namespace {
 
-constexpr int histories = 10'000;
 constexpr int steps = 30;
 
 /// The reference model. It stores only entries, payments and holds, and computes everything
@@ -347,8 +347,8 @@ private:
 BOOST_AUTO_TEST_SUITE(settlement_histories)
 
 BOOST_AUTO_TEST_CASE(random_histories_match_a_simple_reference_model) {
-  for (int seed = 0; seed < histories; ++seed) {
-    history one(static_cast<std::uint64_t>(seed));
+  for (std::uint64_t seed = 0; seed < tallymesh::trial_size(10'000); ++seed) {
+    history one(seed);
     one.run();
     BOOST_TEST_REQUIRE(!one.failed(), "seed " << seed);
   }

@@ -1,0 +1,22 @@
+// The size of long trials. `tools/test --full` runs them in full; see CONTRIBUTING.md. Any
+// thread.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <cstdlib>
+
+namespace tallymesh {
+
+/// How many of `full` seeds or rounds to run.
+inline std::uint64_t trial_size(std::uint64_t full) {
+#ifdef TALLYMESH_SANITIZED
+  constexpr std::uint64_t divisor = 50;
+#else
+  constexpr std::uint64_t divisor = 4;
+#endif
+  if (std::getenv("TALLYMESH_FULL_TRIALS") != nullptr) return full;
+  return std::max<std::uint64_t>(full / divisor, 1);
+}
+
+} // namespace tallymesh
