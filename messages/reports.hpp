@@ -151,6 +151,16 @@ struct expiry_report {
 };
 BOOST_DESCRIBE_STRUCT(expiry_report, (), (account, day, expired))
 
+/// A process of `tally sync`.
+struct sync_report {
+  std::string name, account, state;
+  std::int64_t silent_ms = 0; ///< 0 while it reports
+  std::int64_t oldest_pending_ms = 0, refused = 0, conflicts = 0, rejected = 0;
+};
+BOOST_DESCRIBE_STRUCT(sync_report, (),
+                      (name, account, state, silent_ms, oldest_pending_ms, refused, conflicts,
+                       rejected))
+
 struct account_usage_report {
   std::string account;
   std::int64_t gas_per_second = 0, bytes_per_second = 0, deferred = 0;
@@ -176,6 +186,7 @@ struct tree_report {
   std::string observing_why;
   std::optional<recovery_report> awaited_recovery;
   std::vector<expiry_report> expiring;
+  std::vector<sync_report> syncs;
   std::vector<usage_report> usage;
   std::vector<std::string> contradicting; ///< names of nodes
   process_report process;
@@ -184,7 +195,7 @@ struct tree_report {
 BOOST_DESCRIBE_STRUCT(tree_report, (),
                       (node, now_ms, started_ms, last_block_ms, height, operations_executed,
                        halted, clock, bootstrapping, observing, observing_why, awaited_recovery,
-                       expiring, usage, contradicting, process, actors))
+                       expiring, syncs, usage, contradicting, process, actors))
 
 // --- links
 

@@ -65,6 +65,7 @@ add_library(tallymesh_gateway STATIC
   rest/monitoring.cpp
   rest/openapi.cpp
   rest/operations.cpp
+  rest/syncs.cpp
   rest/tables.cpp
   soap/adapter.cpp
   soap/answers.cpp

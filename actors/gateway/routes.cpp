@@ -23,8 +23,10 @@ sync_handler get_session, get_accounts, renew_token;       // accounts.cpp
 sync_handler get_discrepancies, get_one_discrepancy;       // discrepancies.cpp
 async_handler poll_deliveries, acknowledge_deliveries;     // deliveries.cpp
 sync_handler get_lateness, get_row_deliveries;
-sync_handler stream_events; // events.cpp
-async_handler get_webhooks, post_webhook, delete_webhook, replay, rotate_key, send_test;
+sync_handler get_syncs, post_sync, delete_sync; // syncs.cpp
+sync_handler stream_events;                     // events.cpp
+async_handler poll_events, get_webhooks, post_webhook, delete_webhook, replay, rotate_key,
+    send_test;
 } // namespace rest
 
 namespace {
@@ -156,6 +158,9 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
       {"GET", "/v1/events", {"after", "kinds", "contract", "table", "record"}, readers, quick,
        stream_events,
        "streamEvents", "What happens on the chain, as server-sent events"},
+      {"GET", "/v1/events/page", {"after", "kinds", "contract", "table", "record", "wait_ms"},
+       readers, quick, poll_events,
+       "listEvents", "The next events, for a client that polls"},
       {"GET", "/v1/webhooks", {}, admins, page, get_webhooks,
        "listWebhooks", "Webhooks of this node"},
       {"POST", "/v1/webhooks", {"url", "after", "kinds", "contract", "table", "record"}, admins,
@@ -169,6 +174,13 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
        "rotateWebhookKey", "Replace secret and key. For 24 hours, the former ones sign, too"},
       {"POST", "/v1/webhooks/{id}/test", {}, admins, page, send_test,
        "testWebhook", "Send a test event"},
+
+      {"GET", "/v1/syncs", {}, diagnostic(readers), page, get_syncs,
+       "listSyncs", "What the processes of `tally sync` have reported to this node"},
+      {"POST", "/v1/syncs/{name}", {}, diagnostic(programs), by_body_length, post_sync,
+       "reportSync", "Report the state of a synchronisation"},
+      {"DELETE", "/v1/syncs/{name}", {}, diagnostic(programs), quick, delete_sync,
+       "removeSync", "Forget a synchronisation of this account"},
 
       {"POST", "/v1/session", {}, diagnostic({accounts, session_use::starts}), quick,
        bind_front(console::log_in, sessions),

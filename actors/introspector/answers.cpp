@@ -153,6 +153,10 @@ tree_report tree(const node::context& context) {
   }
   out.clock = board.clock;
   out.expiring = expiring(context);
+  for (const auto& each : context.syncs.all())
+    out.syncs.push_back({each.name, each.account, each.state,
+                         each.is_silent() ? each.age().count() : 0, each.oldest_pending_ms,
+                         each.refused, each.conflicts, each.rejected});
   out.usage = usage(context);
   for (const auto& each : context.evidence->culprits())
     out.contradicting.push_back(each);

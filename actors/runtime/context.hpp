@@ -13,6 +13,7 @@
 #include "actors/runtime/status/expiries.hpp"
 #include "actors/runtime/status/mesh_clock.hpp"
 #include "actors/runtime/status/status.hpp"
+#include "actors/runtime/status/syncs.hpp"
 #include "actors/runtime/status/usage_board.hpp"
 #include "actors/runtime/vote_keys.hpp"
 #include "configs/node_config.hpp"
@@ -126,6 +127,7 @@ struct context {
   child_board children{};                     ///< supervisor
   comparison_board comparisons{};             ///< reconciler
   expiry_board expiries{};                    ///< gateway
+  sync_board syncs{};                         ///< gateway
   usage_board usage{};                        ///< ledger writer
   std::atomic<bool> is_bootstrapping = false; ///< consensus; see bootstrap.hpp
 

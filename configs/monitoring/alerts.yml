@@ -89,6 +89,19 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot deliver to webhook {{ $labels.webhook }}"
           description: Run `tally webhook list`.
+      - alert: TallymeshSyncLate
+        expr: tallymesh_sync_up == 0 or tallymesh_sync_oldest_pending_seconds > 300 or tallymesh_sync_lag_blocks > 1000
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The synchronisation {{ $labels.name }} at {{ $labels.instance }} does not keep up"
+          description: Run `tally sync status` with its file.
+      - alert: TallymeshSyncNeedsPerson
+        expr: tallymesh_sync_refused + tallymesh_sync_conflicts + tallymesh_sync_rejected > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} changes of the synchronisation {{ $labels.name }} at {{ $labels.instance }} wait for a person"
+          description: Run `tally sync status` with its file.
       - alert: TallymeshComparisonFailed
         expr: tallymesh_reconcile_compared == 0 and tallymesh_reconcile_started_seconds > 0
         for: 5m

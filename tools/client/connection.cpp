@@ -263,6 +263,24 @@ result<void> connection::follow(event_filter filter,
   }
 }
 
+result<event_page> connection::poll_events(const event_filter& filter,
+                                           std::chrono::milliseconds wait) {
+  auto query = parameters_of(filter);
+  query.emplace_back("wait_ms", wait.count());
+  TALLYMESH_TRY(auto answer, get("/v1/events/page", query, wait + options_.timeout));
+  event_page page{{},
+                  text_at(answer, "next"),
+                  static_cast<std::uint64_t>(text::number_at(answer, "height"))};
+  auto* events = answer.is_object() ? answer.get_object()["events"].if_array() : nullptr;
+  if (events == nullptr || page.next.empty())
+    return make_error(errc::malformed, target().url() + ": the answer is no page of events");
+  for (auto& each : *events)
+    if (each.is_object())
+      page.events.push_back(
+          {text_at(each, "id"), text_at(each, "kind"), std::move(each.get_object()["data"])});
+  return page;
+}
+
 connection::document connection::add_webhook(std::string_view url, const event_filter& filter) {
   auto query = parameters_of(filter);
   query.emplace_back("url", url);

@@ -70,6 +70,8 @@ public:
   /// Calls `visit` for each event, in order and once, until it returns false. If the stream
   /// breaks, it continues at the next gateway.
   result<void> follow(event_filter filter, const std::function<bool(const event&)>& visit);
+  /// The next events after `filter.after`. Waits up to `wait` if there are none.
+  result<event_page> poll_events(const event_filter& filter, std::chrono::milliseconds wait);
 
   // --- Other queries. /v1/openapi.json of a node describes their parameters and answers.
 
@@ -84,7 +86,12 @@ public:
   document epochs(std::int64_t after) { return get("/v1/epochs", {{"after", after}}); }
   document blocks(const parameters& query) { return get("/v1/blocks", query); }
   document block(std::uint64_t height) { return get("/v1/blocks/" + std::to_string(height)); }
+  document contracts() { return get("/v1/contracts"); }
   document contract(std::string_view name) { return get("/v1/contracts/" + url_encoded(name)); }
+  /// The receipt or the state of an operation of this account.
+  document operation_status(std::string_view id) {
+    return get("/v1/operations/" + url_encoded(id));
+  }
   document trace(std::string_view id, const parameters& query) {
     return get("/v1/operations/" + url_encoded(id) + "/trace", query);
   }
@@ -125,6 +132,14 @@ public:
   document new_login_link() { return administer("/v1/session/link"); }
   document new_token(std::string_view account, const parameters& query) {
     return administer("/v1/accounts/" + url_encoded(account) + "/token", query);
+  }
+  document syncs() { return call({.path = "/v1/syncs"}, retry::at_first); }
+  document report_sync(std::string_view name, std::string report) {
+    return call({http_method::post, "/v1/syncs/" + url_encoded(name), std::move(report)},
+                retry::never);
+  }
+  document remove_sync(std::string_view name) {
+    return call({http_method::remove, "/v1/syncs/" + url_encoded(name)}, retry::never);
   }
   document webhooks() { return call({.path = "/v1/webhooks"}, retry::at_first); }
   document add_webhook(std::string_view url, const event_filter& filter);

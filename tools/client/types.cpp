@@ -94,10 +94,13 @@ session session::from_json(const json::value& answer) {
   std::vector<std::string> roles;
   for (const auto& each : list_at(answer, "roles"))
     if (each.is_string()) roles.emplace_back(each.get_string());
+  std::vector<std::uint64_t> recoveries;
+  for (const auto& each : list_at(answer, "recoveries"))
+    if (each.is_int64()) recoveries.push_back(static_cast<std::uint64_t>(each.get_int64()));
   return {text_at(answer, "name"),  text_at(answer, "home"),
           text_at(answer, "tier"),  static_cast<std::uint16_t>(number_at(answer, "home_index")),
           text_at(answer, "chain"), std::move(roles),
-          flag_at(answer, "admin")};
+          flag_at(answer, "admin"), std::move(recoveries)};
 }
 
 } // namespace tallymesh::client

@@ -85,6 +85,7 @@ struct session {
   std::string chain; ///< identifies the mesh
   std::vector<std::string> roles{};
   bool is_admin = false;
+  std::vector<std::uint64_t> recoveries{}; ///< the last height that each one has kept
 
   static session from_json(const json::value& answer);
   std::string account() const { return name + "@" + home; }
@@ -95,6 +96,12 @@ struct event {
   std::string id;   ///< its place on the chain, the same at all nodes; empty for "behind"
   std::string kind; ///< change, erase, delivery, contract, receipt, block or behind
   json::value data;
+};
+
+struct event_page {
+  std::vector<event> events;
+  std::string next;         ///< for event_filter::after
+  std::uint64_t height = 0; ///< no event of a block up to this one comes after `next`
 };
 
 /// Selects events. An empty member selects all.

@@ -73,6 +73,7 @@ backend backend_of(const node::context_ptr& context, const tokens_ptr& tokens) {
   node.comparisons = [context] { return context->comparisons.all(); };
   node.expiries = [context] { return context->expiries.all(); };
   node.usage = [context] { return context->usage.report(*context->mesh(), wall_clock_ms()); };
+  node.syncs = {context, &context->syncs};
   node.height = [context] { return context->board.height(); };
   node.stale_for = [context] { return context->stale_for(); };
   node.is_replaying = [context] {

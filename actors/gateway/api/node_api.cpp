@@ -237,7 +237,8 @@ result<principal> node_api::reauthenticate(const std::string& token,
 
 void node_api::next_events(std::shared_ptr<event_subscription> subscription,
                            callback<event_batch> done) {
-  read_events(subscription, std::chrono::steady_clock::now() + limits.heartbeat, done);
+  const auto wait = subscription->poll_for.value_or(limits.heartbeat);
+  read_events(subscription, std::chrono::steady_clock::now() + wait, done);
 }
 
 void node_api::read_events(const std::shared_ptr<event_subscription>& subscription,
@@ -251,18 +252,20 @@ void node_api::read_events(const std::shared_ptr<event_subscription>& subscripti
     done(event_batch{.is_last = woken->cause == wakeup::reason::stopping});
   };
   const auto read = [=, this]() -> result<void> {
-    auto& [account, token, filter, at, level] = *subscription;
+    auto& [account, token, filter, at, level, poll_for] = *subscription;
     TALLYMESH_CHECK(reauthenticate(token));
     TALLYMESH_CHECK(check_staleness(level));
     TALLYMESH_TRY(const auto head, node.ledger.head());
     event_batch batch;
     if (at.height <= head.height && head.height - at.height >= far_behind)
       batch.blocks_behind = head.height + 1 - at.height;
-    TALLYMESH_TRY(batch.events, events.read(account, filter, at, limits.stream_part_bytes));
+    TALLYMESH_TRY(batch.events,
+                  events.read(account, filter, at,
+                              poll_for ? limits.poll_bytes : limits.stream_part_bytes));
     if (!batch.events.empty() || batch.blocks_behind > 0 || at.height <= head.height)
       done(std::move(batch));
     else
-      ports_.subscriptions({account, false, at.height,
+      ports_.subscriptions({account, poll_for.has_value(), at.height,
                             std::bind_front(&event_filter::may_match, filter), heartbeat,
                             on_wakeup});
     return {};

@@ -16,7 +16,7 @@ namespace tallymesh::gateway {
 struct api_limits {
   std::size_t request_operations = 10'000;
   std::size_t page_bytes = std::size_t{4} << 20;
-  std::size_t stream_part_bytes = 64 * 1024;
+  std::size_t stream_part_bytes = 64 * 1024, poll_bytes = 1024 * 1024;
   std::chrono::milliseconds heartbeat{15'000};     ///< of a stream without events
   std::size_t requests_in_flight = 512;            ///< the limit of the HTTP server
   std::chrono::milliseconds max_staleness{60'000}; ///< S36.3
@@ -56,6 +56,8 @@ struct event_subscription {
   event_filter filter;
   event_place at;
   consistency level = consistency::bounded; ///< unless it is local, it ends at a stale node
+  /// If set, the client polls: it gets one larger batch, after this time at the latest.
+  std::optional<std::chrono::milliseconds> poll_for{};
 };
 
 struct event_batch {

@@ -6,6 +6,7 @@
 #include "actors/runtime/status/comparisons.hpp"
 #include "actors/runtime/status/expiries.hpp"
 #include "actors/runtime/status/status.hpp"
+#include "actors/runtime/status/syncs.hpp"
 #include "actors/runtime/status/usage_board.hpp"
 #include "configs/tokens.hpp"
 #include "contracts/access/principal.hpp"
@@ -77,6 +78,7 @@ struct backend {
   std::function<std::vector<node::usage_report>()> usage = [] {
     return std::vector<node::usage_report>();
   };
+  std::shared_ptr<node::sync_board> syncs = std::make_shared<node::sync_board>();
 
   /// Of the last block whose rows and contracts queries see. Must be fast.
   std::function<block_height()> height;

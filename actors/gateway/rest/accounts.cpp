@@ -12,7 +12,10 @@ result<response> get_session(const call& handled) {
   out.field("tier", to_string(caller.tier)).field("admin", caller.is_admin);
   write_texts(out, "roles", caller.roles);
   out.field("node", handled.api.node.name).field("chain", handled.api.node.chain.hex());
-  out.end_object();
+  out.key("recoveries").begin_array();
+  for (const auto& each : handled.api.node.recoveries)
+    out.number(each.base_height());
+  out.end_array().end_object();
   return out.finish();
 }
 

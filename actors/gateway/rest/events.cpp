@@ -40,6 +40,33 @@ struct event_stream : event_subscription {
   bool has_failed = false;
 };
 
+result<std::shared_ptr<event_stream>> subscription_in(const call& handled) {
+  const auto stream = std::make_shared<event_stream>();
+  stream->account = handled.caller.full_name();
+  stream->token = handled.token;
+  TALLYMESH_TRY(const auto wanted, handled.freshness());
+  stream->level = wanted.level;
+  const auto& last_seen = handled.request.last_event_id;
+  TALLYMESH_TRY(stream->filter, event_filter_in(handled));
+  TALLYMESH_TRY(stream->at,
+                handled.api.events.begin(last_seen.empty() ? handled.find("after").value_or("")
+                                                           : last_seen));
+  return stream;
+}
+
+response event_page(const backend& node, const event_batch& batch, event_place place) {
+  json_response out;
+  out.begin_object().key("events").begin_array();
+  for (const auto& each : batch.events) {
+    out.begin_object().field("id", each.at.to_text(node.recoveries));
+    write_event(out.field("kind", each.kind()).key("data"), each);
+    out.end_object();
+  }
+  out.end_array().field("next", place.to_text(node.recoveries));
+  out.field("height", place.height - 1).end_object();
+  return out.finish();
+}
+
 void write_webhook(json_out& out, const backend& node, const webhook_status& hook) {
   const auto& filter = hook.filter;
   out.begin_object().field("id", hook.id).field("url", hook.url).field("account", hook.account);
@@ -75,17 +102,8 @@ callback<webhook_status> sending_webhook(const call& handled, const responder& r
 
 result<response> stream_events(const call& handled) {
   auto& api = handled.api;
-  const auto stream = std::make_shared<event_stream>();
-  stream->account = handled.caller.full_name();
-  stream->token = handled.token;
-  TALLYMESH_TRY(const auto wanted, handled.freshness());
-  stream->level = wanted.level;
-  const auto& last_seen = handled.request.last_event_id;
-  TALLYMESH_TRY(stream->filter, event_filter_in(handled));
   TALLYMESH_TRY(const auto head, api.node.ledger.head());
-  TALLYMESH_TRY(
-      stream->at,
-      api.events.begin(last_seen.empty() ? handled.find("after").value_or("") : last_seen));
+  TALLYMESH_TRY(const auto stream, subscription_in(handled));
   response opened{200, "text/event-stream",
                   "retry: 1000\n: " + api.node.name + " is at height "
                       + std::to_string(head.height) + "\n" + mark(api.node, stream->at)};
@@ -100,6 +118,17 @@ result<response> stream_events(const call& handled) {
     });
   };
   return opened;
+}
+
+result<void> poll_events(const call_ptr& handled, const responder& respond) {
+  TALLYMESH_TRY(const auto poll, subscription_in(*handled));
+  TALLYMESH_TRY(const auto wait_ms, handled->number("wait_ms", 0, 0, 60'000));
+  poll->poll_for = std::chrono::milliseconds(wait_ms);
+  handled->api.next_events(poll, respond.after<event_batch>([&node = handled->api.node,
+                                                             poll](const event_batch& batch) {
+    return event_page(node, batch, poll->at);
+  }));
+  return {};
 }
 
 result<void> get_webhooks(const call_ptr& handled, const responder& respond) {

@@ -123,6 +123,28 @@ static void write_usage(metric_writer& out, const std::vector<node::usage_report
              &report::rates::bytes_per_second);
 }
 
+static void write_syncs(metric_writer& out, const std::vector<node::sync_state>& all) {
+  using report = node::sync_state;
+  const auto family = [&](std::string_view name, std::string_view help, auto amount_of) {
+    out.family(name, "gauge", help);
+    for (const auto& each : all)
+      out.sample(name, std::to_string(std::invoke(amount_of, each)),
+                 "name=\"" + each.name + "\",account=\"" + each.account + "\"");
+  };
+  if (all.empty()) return;
+  family("sync_up", "1 if the process of `tally sync` works and reports.", [](const report& x) {
+    return int{!x.is_silent() && (x.state == "running" || x.state == "loading")};
+  });
+  family("sync_lag_blocks", "Blocks that its database lacks.", &report::lag_blocks);
+  family("sync_pending", "Changes in its outbox that are not final.", &report::pending);
+  family("sync_oldest_pending_seconds", "Age of the oldest of them.",
+         [](const report& x) { return x.oldest_pending_ms / 1000; });
+  family("sync_refused", "Refused changes that wait for a person.", &report::refused);
+  family("sync_conflicts", "Conflicts that wait for a person.", &report::conflicts);
+  family("sync_rejected", "Rows of the chain that its database cannot hold.",
+         &report::rejected);
+}
+
 static void write_expiries(metric_writer& out, const std::vector<node::expiry>& all) {
   const auto first = [&](bool of_certificate) -> std::uint64_t {
     for (const auto& each : all)
@@ -175,6 +197,7 @@ result<response> get_metrics(const call& handled) {
                  "code=\"" + std::to_string(i) + "\"");
   write_webhooks(out, counters.webhooks());
   write_comparisons(out, node.comparisons());
+  write_syncs(out, node.syncs->all());
   write_usage(out, node.usage());
   write_expiries(out, node.expiries());
   out.gauge("resident_bytes", resident_bytes(), "Resident memory of the process.");

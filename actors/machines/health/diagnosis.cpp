@@ -119,6 +119,7 @@ private:
       add(weight::harms, facts.name, "wrong_clock", {{"reason", clock}});
     look_at_evidence(facts);
     look_at_expiries(facts);
+    look_at_syncs(facts);
   }
 
   /// Nothing that happens to it stops the mesh.
@@ -138,6 +139,29 @@ private:
         add(weight::harms, x.name, "certificate_expired", {{"day", day}});
       else
         add(weight::note, x.name, "certificate_expires", {{"day", day}});
+    }
+  }
+
+  /// Only notes: any account can send such reports.
+  void look_at_syncs(const node_facts& x) {
+    constexpr std::int64_t late_ms = 60'000;
+    for (const auto& each : x.tree.syncs) {
+      const auto note = [&](std::string_view code, finding::parameter_list more = {}) {
+        more.insert(more.end(), {{"name", each.name}, {"account", each.account}});
+        add(weight::note, x.name, code, std::move(more));
+      };
+      if (each.state == "stopped" || each.silent_ms > 0)
+        note("sync_stopped");
+      else if (each.state == "failing")
+        note("sync_failing");
+      else if (each.state == "paused")
+        note("sync_paused");
+      else if (each.oldest_pending_ms > late_ms)
+        note("sync_late", {{"for_ms", each.oldest_pending_ms}});
+      if (each.refused > 0 || each.conflicts > 0 || each.rejected > 0)
+        note("sync_stuck", {{"refused", each.refused},
+                            {"conflicts", each.conflicts},
+                            {"rejected", each.rejected}});
     }
   }
 

@@ -19,6 +19,8 @@ constexpr std::string_view renew_it = "replace gateway.tls_certificate and send 
 constexpr std::string_view raise_it =
     "see `tally usage`; a quorum can raise it with `tally node budget`";
 
+constexpr std::string_view ask_sync = "run `tally sync status` with its file";
+
 constexpr wording wordings[] = {
     // A node can find these by itself, so the console has texts for them.
     {"disconnected", "is not connected", start_it},
@@ -74,6 +76,17 @@ constexpr wording wordings[] = {
     {"certificate_expired", "its TLS certificate expired on {day}", renew_it},
     {"token_expires", "the token of {account} expires on {day}",
      "if it is still needed, run `tally account token {account}` at that node"},
+    {"sync_stopped", "the synchronisation {name} of {account} does not run",
+     "start `tally sync run`, or end it for good with `tally sync remove`"},
+    {"sync_failing", "the synchronisation {name} of {account} is failing", ask_sync},
+    {"sync_paused", "the synchronisation {name} of {account} asks before it deletes many rows",
+     ask_sync},
+    {"sync_late", "a change has waited for {for_ms} in the synchronisation {name} of {account}",
+     ask_sync},
+    {"sync_stuck",
+     "the synchronisation {name} of {account} needs a person: {refused} refused, {conflicts} "
+     "in conflict, {rejected} rejected by the database",
+     ask_sync},
     {"fetching", "is fetching {batches} missing batches"},
     {"queue_full", "its queue is full: {operations} operations waiting, new ones are refused"},
     {"differs", "computed a different result than {peer} at height {height}",

@@ -151,7 +151,8 @@ BOOST_AUTO_TEST_CASE(no_route_shows_the_rows_of_another_province) {
   for (const auto& each : revealing)
     names += each + " ";
   BOOST_TEST(names
-             == "getDiscrepancy getRow getRowHistory listChanges listRows readSnapshot search "
+             == "getDiscrepancy getRow getRowHistory listChanges listEvents listRows "
+                "readSnapshot search "
                 "sendSoapMessage streamEvents traceOperation ");
 
   // A comparison answers with fingerprints, so its count is checked.

@@ -1,0 +1,118 @@
+// The reports of `tally sync`, which stay at this node.
+#include "actors/gateway/rest/forms.hpp"
+#include "contracts/rows/row.hpp"
+#include "messages/text/json_fields.hpp"
+
+namespace tallymesh::gateway::rest {
+
+namespace {
+
+constexpr std::size_t max_report_bytes = 64 * 1024;
+constexpr std::string_view sync_states[] = {"loading", "running", "paused", "failing",
+                                            "stopped"};
+
+/// Keeps the values that fit their fields.
+node::sync_state::stuck_entry stuck_entry_in(const contracts::contract_set& rules,
+                                             const boost::json::value& given) {
+  const auto word = [&](std::string_view key) {
+    const auto found = text::text_at(given, key);
+    return is_name(found, true) ? found : "";
+  };
+  node::sync_state::stuck_entry entry{text::number_at(given, "number"), word("status"),
+                                      word("reason")};
+  const auto* table = rules.find_table(text::text_at(given, "table"));
+  const auto* row = text::member(given, "row");
+  if (table == nullptr || row == nullptr) return entry;
+  entry.table = table->full_name;
+  for (const auto& field : table->fields)
+    if (const auto* cell = text::member(*row, field.name); cell && cell->is_string())
+      if (auto typed = contracts::value_from_text(field, cell->get_string()))
+        put(entry.row, field.name, std::move(*typed));
+  return entry;
+}
+
+result<node::sync_state> sync_state_in(const call& handled) {
+  if (!is_name(handled.path[0], true))
+    return make_error(errc::malformed, "the name must have up to 64 of a-z, 0-9, - and _");
+  if (handled.request.body.size() > max_report_bytes)
+    return make_error(errc::too_large, "a report has at most 64 KiB");
+  TALLYMESH_TRY(const auto given, text::parse_json(handled.request.body));
+  const auto count = [&](std::string_view key) {
+    return std::max<std::int64_t>(text::number_at(given, key), 0);
+  };
+  node::sync_state report{handled.path[0],
+                          handled.caller.full_name(),
+                          text::text_at(given, "state"),
+                          text::text_at(given, "problem"),
+                          count("lag_blocks"),
+                          count("pending"),
+                          count("oldest_pending_ms"),
+                          count("refused"),
+                          count("conflicts"),
+                          count("rejected")};
+  if (std::ranges::count(sync_states, report.state) == 0)
+    return make_error(errc::malformed,
+                      "state must be loading, running, paused, failing or stopped");
+  const auto rules = handled.api.node.rules();
+  for (const auto& each : text::list_at(given, "entries"))
+    if (report.entries.size() < node::sync_state::max_entries)
+      report.entries.push_back(stuck_entry_in(*rules, each));
+  return report;
+}
+
+/// The fields of the entry that the reader may see.
+std::optional<value_map> visible_values(const query_context& context,
+                                        const node::sync_state::stuck_entry& entry) {
+  const auto* table = context.rules->find_table(entry.table);
+  if (table == nullptr || !context.rights.may_read_all(*table, entry.row)) return std::nullopt;
+  value_map visible;
+  for (contracts::field_number i = 0; i < table->fields.size(); ++i)
+    if (const auto* cell = find(entry.row, table->fields[i].name);
+        cell != nullptr && context.rights.may_select_by(*table, i, entry.row))
+      put(visible, table->fields[i].name, *cell);
+  return visible;
+}
+
+void write_sync(json_out& out, const query_context& context, const node::sync_state& report) {
+  out.begin_object().field("name", report.name).field("account", report.account);
+  out.field("state", report.is_silent() && report.state != "stopped" ? "silent" : report.state);
+  if (report.account == context.reader.full_name()) out.field("problem", report.problem);
+  out.field("age_ms", report.age().count()).field("lag_blocks", report.lag_blocks);
+  out.field("pending", report.pending).field("oldest_pending_ms", report.oldest_pending_ms);
+  out.field("refused", report.refused).field("conflicts", report.conflicts);
+  out.field("rejected", report.rejected).key("entries").begin_array();
+  for (const auto& each : report.entries) {
+    out.begin_object().field("number", each.number).field("status", each.status);
+    out.field("reason", each.reason).field("table", each.table);
+    out.row("row", visible_values(context, each)).end_object();
+  }
+  out.end_array().end_object();
+}
+
+} // namespace
+
+result<response> get_syncs(const call& handled) {
+  const auto context = handled.context();
+  const auto& viewer = handled.caller;
+  json_response out;
+  out.begin_array();
+  for (const auto& each : context.node.syncs->all())
+    if (viewer.administers(context.node.name) || each.account == viewer.full_name())
+      write_sync(out, context, each);
+  out.end_array();
+  return out.finish();
+}
+
+result<response> post_sync(const call& handled) {
+  TALLYMESH_TRY(auto report, sync_state_in(handled));
+  if (handled.api.node.syncs->set(std::move(report))) return response{.body = "{}"};
+  return make_error(errc::too_large,
+                    "an account can report 8 synchronisations, and a node keeps 256");
+}
+
+result<response> delete_sync(const call& handled) {
+  handled.api.node.syncs->remove(handled.caller.full_name(), handled.path[0]);
+  return response{.body = "{}"};
+}
+
+} // namespace tallymesh::gateway::rest
