@@ -3,6 +3,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <editline/readline.h>
+#include <memory>
 #include <sys/stat.h>
 
 namespace tallymesh::tally {
@@ -10,7 +11,7 @@ namespace tallymesh::tally {
 namespace {
 
 constexpr int kept_lines = 1000;
-const shell_session* completing = nullptr;
+const line_editor::completer* completing = nullptr;
 
 /// libedit calls this for each candidate and frees the result.
 char* next_candidate(const char* text, int which) {
@@ -18,10 +19,7 @@ char* next_candidate(const char* text, int which) {
   if (which == 0) {
     const std::string_view line(rl_line_buffer, static_cast<std::size_t>(rl_point));
     const auto typed = std::strlen(text);
-    auto before = line.substr(0, line.size() - std::min(typed, line.size()));
-    if (const auto last = before.rfind(';'); last != before.npos)
-      before.remove_prefix(last + 1);
-    found = candidates(*completing, split_words(before), text);
+    found = (*completing)(line.substr(0, line.size() - std::min(typed, line.size())), text);
   }
   const auto at = static_cast<std::size_t>(which);
   return at < found.size() ? ::strdup(found[at].c_str()) : nullptr;
@@ -34,9 +32,9 @@ char** complete(const char* text, int, int) {
 
 } // namespace
 
-line_editor::line_editor(const shell_session& session, std::filesystem::path history_file)
-    : history_file_(std::move(history_file)) {
-  completing = &session;
+line_editor::line_editor(completer complete_word, std::filesystem::path history_file)
+    : complete_word_(std::move(complete_word)), history_file_(std::move(history_file)) {
+  completing = &complete_word_;
   static char name[] = "tally";
   rl_readline_name = name;
   rl_initialize();

@@ -2,22 +2,31 @@
 // only one instance at a time.
 #pragma once
 
-#include "tools/tally/shell/session.hpp"
+#include <filesystem>
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
 
 namespace tallymesh::tally {
 
 class line_editor {
 public:
-  /// `session` must outlive it. An empty file name disables the history.
-  line_editor(const shell_session& session, std::filesystem::path history_file);
+  /// Returns the words that can complete `typed`. `before`: the line up to that word.
+  using completer =
+      std::function<std::vector<std::string>(std::string_view before, std::string_view typed)>;
+
+  /// With an empty file name, the history stays in memory.
+  line_editor(completer complete_word, std::filesystem::path history_file);
   ~line_editor();
   line_editor(const line_editor&) = delete;
   line_editor& operator=(const line_editor&) = delete;
 
-  /// Returns nothing at the end of the input.
+  /// Returns nothing at the end of the input, or if a signal interrupts it.
   std::optional<std::string> read(const std::string& prompt);
 
 private:
+  completer complete_word_;
   std::filesystem::path history_file_;
 };
 

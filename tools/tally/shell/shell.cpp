@@ -1,6 +1,7 @@
 // `tally shell` and `tally operator`.
 #include "tools/tally/shell/editor.hpp"
 #include "tools/tally/shell/members.hpp"
+#include "tools/tally/shell/session.hpp"
 
 #include <algorithm>
 #include <cstdlib>
@@ -91,7 +92,12 @@ std::string prompt_of(const shell_session& session) {
 
 exit_code converse(shell_session& session) {
   greet(session);
-  line_editor editor(session, history_file());
+  const auto complete_word = [&](std::string_view before, std::string_view typed) {
+    if (const auto last = before.rfind(';'); last != before.npos)
+      before.remove_prefix(last + 1);
+    return candidates(session, split_words(before), typed);
+  };
+  line_editor editor(complete_word, history_file());
   for (;;) {
     for (const auto& each : session.client.take_notices())
       std::cout << painted(colour::yellow, "* " + printable(each)) << '\n';
