@@ -21,6 +21,7 @@ set(layers
   tools/cli tools/tallyd
   tools/client
   tools/tally tools/tally/reconcile tools/tally/storing tools/tally/shell tools/tally/commands
+  tools/tally/sql/values tools/tally/sql/language tools/tally/sql/tables tools/tally/sql
   tools/simulator tools/faults
   tools/tally_lab
 )

@@ -78,6 +78,7 @@ add_dependencies(tests_end_to_end make_workbook)
 mesh_test(own_exports 120 $<TARGET_FILE:make_workbook>)
 mesh_test(trials 120)
 mesh_test(databases 300)
+mesh_test(sql 120)
 mesh_test(discrepancies 300)
 mesh_test(mixed 300 6000) # operations; 200000 by hand
 mesh_test(erasure 240)

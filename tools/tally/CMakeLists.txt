@@ -86,6 +86,26 @@ target_link_libraries(tallymesh_shell
   PUBLIC tallymesh_tally tallymesh_health tallymesh_peer_link
   PRIVATE PkgConfig::libedit spdlog::spdlog)
 
+# `tally sql`. It uses the line editor of the shell.
+add_library(tallymesh_sql STATIC
+  sql/command.cpp
+  sql/language/calls.cpp
+  sql/language/expression.cpp
+  sql/language/select.cpp
+  sql/language/tokens.cpp
+  sql/output.cpp
+  sql/query.cpp
+  sql/tables/schema.cpp
+  sql/tables/selection.cpp
+  sql/tables/table_reader.cpp
+  sql/tables/virtual_table.cpp
+  sql/values/datum.cpp
+  sql/values/functions.cpp
+  sql/values/number.cpp
+)
+tallymesh_target(tallymesh_sql)
+target_link_libraries(tallymesh_sql PRIVATE tallymesh_tally tallymesh_shell PkgConfig::sqlite3)
+
 # One file a group of commands.
 add_executable(tally
   main.cpp
@@ -127,4 +147,4 @@ add_executable(tally
 tallymesh_target(tally)
 target_compile_definitions(tally PRIVATE TALLYMESH_VERSION="${PROJECT_VERSION}")
 target_link_libraries(tally PRIVATE tallymesh_tally tallymesh_shell tallymesh_contracts tallymesh_xml
-  tallymesh_runtime PkgConfig::sodium)
+  tallymesh_runtime tallymesh_sql PkgConfig::sodium)

@@ -1,6 +1,7 @@
 // tally, the command-line client.
 #include "messages/base/keys.hpp"
 #include "tools/tally/mesh.hpp"
+#include "tools/tally/sql.hpp"
 
 #include <cerrno>
 #include <csignal>
@@ -76,6 +77,7 @@ int main(int argc, char** argv) {
     tally::add_call(program);
     tally::add_query(program);
     tally::add_changes(program);
+    tally::add_sql(program);
     tally::add_explain_access(program);
     tally::add_settle(program);
     tally::add_deliveries(program);
