@@ -79,6 +79,15 @@ mesh_test(own_exports 120 $<TARGET_FILE:make_workbook>)
 mesh_test(trials 120)
 mesh_test(databases 300)
 mesh_test(sql 120)
+foreach(database postgresql mariadb sqlite)
+  add_test(NAME end_to_end_sync_${database} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/sync
+    $<TARGET_FILE_DIR:tallyd> ${CMAKE_CURRENT_SOURCE_DIR}/sync.lua ${database})
+endforeach()
+trial_size(kills 10 100)
+add_test(NAME end_to_end_sync_kills COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/sync_kills
+  $<TARGET_FILE_DIR:tallyd> ${CMAKE_CURRENT_SOURCE_DIR}/sync.lua ${kills})
+set_tests_properties(end_to_end_sync_postgresql end_to_end_sync_mariadb end_to_end_sync_sqlite end_to_end_sync_kills
+  PROPERTIES LABELS end_to_end TIMEOUT 600)
 mesh_test(discrepancies 300)
 mesh_test(mixed 300 6000) # operations; 200000 by hand
 mesh_test(erasure 240)

@@ -106,6 +106,8 @@ add_library(tallymesh_sql STATIC
 tallymesh_target(tallymesh_sql)
 target_link_libraries(tallymesh_sql PRIVATE tallymesh_tally tallymesh_shell PkgConfig::sqlite3)
 
+add_subdirectory(sync)
+
 # One file a group of commands.
 add_executable(tally
   main.cpp
@@ -147,4 +149,4 @@ add_executable(tally
 tallymesh_target(tally)
 target_compile_definitions(tally PRIVATE TALLYMESH_VERSION="${PROJECT_VERSION}")
 target_link_libraries(tally PRIVATE tallymesh_tally tallymesh_shell tallymesh_contracts tallymesh_xml
-  tallymesh_runtime tallymesh_sql PkgConfig::sodium)
+  tallymesh_runtime tallymesh_sql tallymesh_sync PkgConfig::sodium)

@@ -2,6 +2,7 @@
 #include "messages/base/keys.hpp"
 #include "tools/tally/mesh.hpp"
 #include "tools/tally/sql.hpp"
+#include "tools/tally/sync.hpp"
 
 #include <cerrno>
 #include <csignal>
@@ -67,6 +68,7 @@ int main(int argc, char** argv) {
     tally::add_compare(program);
     tally::add_console(program);
     tally::add_store(program);
+    tally::add_sync(program);
     tally::add_reconcile(program);
     tally::add_export(program);
     tally::add_certificate(program);

@@ -6,20 +6,46 @@
 #include <algorithm>
 #include <charconv>
 #include <cmath>
+#include <cstdlib>
 
 namespace tallymesh::tally::database {
 
+/// The kind of the database, and what follows "://".
+static std::pair<std::string_view, std::string_view> split_target(std::string_view target) {
+  const auto end = std::min(target.find("://"), target.size());
+  return {target.substr(0, end), target.substr(std::min(end + 3, target.size()))};
+}
+
 result<std::unique_ptr<connection>> connect(std::string_view target,
                                             const std::string& password) {
-  const auto end = std::min(target.find("://"), target.size());
-  const auto kind = target.substr(0, end);
-  const auto settings = target.substr(std::min(end + 3, target.size()));
+  const auto [kind, settings] = split_target(target);
   if (kind == "postgresql" || kind == "postgres") return connect_postgresql(settings, password);
   if (kind == "mariadb" || kind == "mysql") return connect_mariadb(settings, password);
   if (kind == "sqlite3" || kind == "sqlite") return connect_sqlite(settings);
   if (kind == "odbc") return connect_odbc(settings, password);
   return make_error(errc::bad_config,
                     "--db must begin with postgresql://, mysql://, sqlite3:// or odbc://");
+}
+
+result<std::unique_ptr<session>> open_session(std::string_view target,
+                                              const std::string& password) {
+  const auto [kind, settings] = split_target(target);
+  if (kind == "postgresql" || kind == "postgres") return open_postgresql(settings, password);
+  if (kind == "mariadb" || kind == "mysql") return open_mariadb(settings, password);
+  if (kind == "sqlite3" || kind == "sqlite") return open_sqlite(settings);
+  return make_error(errc::bad_config,
+                    "the connection must begin with postgresql://, mysql:// or sqlite3://");
+}
+
+result<std::string> password_in(const std::string& file) {
+  if (file.empty()) {
+    const char* const given = std::getenv("TALLY_DB_PASSWORD");
+    return std::string(given == nullptr ? "" : given);
+  }
+  TALLYMESH_TRY(auto text, configs::read_bounded(file, 4096));
+  while (text.ends_with('\n') || text.ends_with('\r'))
+    text.pop_back();
+  return text;
 }
 
 bool begins_like_select(std::string_view sql) {
@@ -48,6 +74,16 @@ error connection_failed(std::string_view message) {
 
 error query_failed(std::string_view message) {
   return make_error(errc::unavailable, "the query failed: " + one_line(message));
+}
+
+error statement_failed(std::string_view sql_state, std::string_view message) {
+  const auto is_among = [&](std::initializer_list<std::string_view> classes) {
+    return std::ranges::any_of(classes, [&](auto each) { return sql_state.starts_with(each); });
+  };
+  const auto code = is_among({"22", "23", "27", "44", "45", "54", "P0"}) ? errc::refused
+                    : is_among({"40", "55P03"})                          ? errc::overloaded
+                                                                         : errc::unavailable;
+  return make_error(code, "database: " + valid_utf8(one_line(message)));
 }
 
 error not_a_select() {
@@ -103,6 +139,17 @@ static cell cell_of_float(Float number) {
 
 cell float_cell(float number) { return cell_of_float(number); }
 cell float_cell(double number) { return cell_of_float(number); }
+
+template <class Float>
+static cell cell_of_float_text(std::string_view text) {
+  Float number = 0;
+  const auto [end, failure] = std::from_chars(text.begin(), text.end(), number);
+  return failure == std::errc() && end == text.end() ? float_cell(number) : decimal_cell(text);
+}
+
+cell float_cell(std::string_view text, bool is_double) {
+  return is_double ? cell_of_float_text<double>(text) : cell_of_float_text<float>(text);
+}
 
 cell time_cell(cell_type type, std::string_view text) {
   const auto point = std::min(text.find('.'), text.size());

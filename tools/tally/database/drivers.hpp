@@ -1,8 +1,9 @@
-// What the drivers of this folder share: settings, errors, and the forms of cells. Private to
+// What the drivers of this folder share: settings and errors. Private to
 // the folder. One thread for each connection.
 #pragma once
 
-#include "tools/tally/database/connection.hpp"
+#include "tools/tally/database/cells.hpp"
+#include "tools/tally/database/session.hpp"
 
 namespace tallymesh::tally::database {
 
@@ -14,6 +15,12 @@ result<std::unique_ptr<connection>> connect_mariadb(std::string_view settings,
 result<std::unique_ptr<connection>> connect_sqlite(std::string_view settings);
 result<std::unique_ptr<connection>> connect_odbc(std::string_view settings,
                                                  const std::string& password);
+
+result<std::unique_ptr<session>> open_postgresql(std::string_view settings,
+                                                 const std::string& password);
+result<std::unique_ptr<session>> open_mariadb(std::string_view settings,
+                                              const std::string& password);
+result<std::unique_ptr<session>> open_sqlite(std::string_view settings);
 
 template <auto release>
 struct releaser {
@@ -29,22 +36,9 @@ bool begins_like_select(std::string_view sql);
 /// `message`: of the client library.
 error connection_failed(std::string_view message);
 error query_failed(std::string_view message);
+/// Of a session, by the class of its SQLSTATE.
+error statement_failed(std::string_view sql_state, std::string_view message);
 error not_a_select();
 error password_in_target();
-
-/// Unreadable unless it is UTF-8.
-cell text_cell(std::string_view text);
-cell bytes_cell(std::string_view raw);
-/// Unreadable unless it is written like -12.50.
-cell decimal_cell(std::string_view text);
-/// The shortest decimal number that identifies the float, such as 0.1. If the float is too
-/// coarse to determine the last digit of that, its exact value: 1234567.25, not 1234567.2.
-cell float_cell(float number);
-cell float_cell(double number);
-/// `type`: date, local_datetime or datetime. `text`: "2026-11-05" or "2026-11-05 08:30:00.25".
-/// Unreadable unless it is a day of the years 1 to 9999.
-cell time_cell(cell_type type, std::string_view text);
-/// A cell of a type that is not read. `type_name`: as the database calls it.
-cell unsupported_cell(std::string_view type_name);
 
 } // namespace tallymesh::tally::database

@@ -7,6 +7,7 @@
 #include <iomanip>
 #include <map>
 #include <mysql.h>
+#include <mysqld_error.h>
 #include <sstream>
 
 namespace tallymesh::tally::database {
@@ -184,10 +185,67 @@ result<std::map<std::string, std::string>> mariadb_settings(std::string_view tex
   return all;
 }
 
-} // namespace
+class mariadb_writer final : public session {
+public:
+  explicit mariadb_writer(handle<MYSQL, mysql_close> link) : link_(std::move(link)) {}
 
-result<std::unique_ptr<connection>> connect_mariadb(std::string_view settings,
-                                                    const std::string& password) {
+  product kind() const override {
+    return mariadb_connection(link_.get()) != 0 ? product::mariadb : product::mysql;
+  }
+
+  result<std::uint64_t> execute(const std::string& sql, const row_visitor& visit) override {
+    if (mysql_real_query(link_.get(), sql.data(), sql.size()) != 0) return failure();
+    if (mysql_field_count(link_.get()) == 0) return mysql_affected_rows(link_.get());
+    const handle<MYSQL_RES, mysql_free_result> found(mysql_use_result(link_.get()));
+    if (!found) return failure();
+    std::vector<std::optional<std::string_view>> values(mysql_num_fields(found.get()));
+    while (const auto* const texts = mysql_fetch_row(found.get())) {
+      const auto* const lengths = mysql_fetch_lengths(found.get());
+      for (std::size_t i = 0; i < values.size(); ++i)
+        values[i] =
+            texts[i] ? std::optional(std::string_view(texts[i], lengths[i])) : std::nullopt;
+      if (visit) visit(values);
+    }
+    if (mysql_errno(link_.get()) != 0) return failure();
+    return 0;
+  }
+
+  result<bool> try_lock() override {
+    bool is_taken = false;
+    TALLYMESH_CHECK(execute("select get_lock(concat('tally sync ', left(database(), 50)), 0)",
+                            [&](row found) { is_taken = found[0] == "1"; }));
+    return is_taken;
+  }
+
+private:
+  /// Some errors have no SQLSTATE that fits.
+  error failure() const {
+    std::string_view state = mysql_sqlstate(link_.get());
+    switch (mysql_errno(link_.get())) {
+    case ER_LOCK_WAIT_TIMEOUT:
+    case ER_CHECKREAD:
+      state = "40001";
+      break;
+    case ER_TOO_BIG_ROWSIZE:
+    case WARN_DATA_TRUNCATED:
+    case ER_NO_DEFAULT_FOR_FIELD:
+    case ER_TRUNCATED_WRONG_VALUE_FOR_FIELD:
+    case ER_CANT_AGGREGATE_2COLLATIONS: // a text that the column's character set lacks
+    case 3819:                          // MySQL: a CHECK constraint
+    case 3988:                          // MySQL: another character set
+      state = "22000";
+      break;
+    default:
+      break;
+    }
+    return statement_failed(state, mysql_error(link_.get()));
+  }
+
+  handle<MYSQL, mysql_close> link_;
+};
+
+result<handle<MYSQL, mysql_close>> mariadb_link(std::string_view settings,
+                                                const std::string& password) {
   TALLYMESH_TRY(auto given, mariadb_settings(settings));
   const auto text = [&](const char* key) {
     return given[key].empty() ? nullptr : given[key].c_str();
@@ -214,7 +272,27 @@ result<std::unique_ptr<connection>> connect_mariadb(std::string_view settings,
       || mysql_set_character_set(session.get(), "utf8mb4")
              != 0) // a server can ignore the option
     return connection_failed(mysql_error(session.get()));
-  return std::unique_ptr<connection>(std::make_unique<mariadb>(std::move(session)));
+  return session;
+}
+
+} // namespace
+
+result<std::unique_ptr<connection>> connect_mariadb(std::string_view settings,
+                                                    const std::string& password) {
+  TALLYMESH_TRY(auto link, mariadb_link(settings, password));
+  return std::unique_ptr<connection>(std::make_unique<mariadb>(std::move(link)));
+}
+
+result<std::unique_ptr<session>> open_mariadb(std::string_view settings,
+                                              const std::string& password) {
+  TALLYMESH_TRY(auto link, mariadb_link(settings, password));
+  std::unique_ptr<session> opened = std::make_unique<mariadb_writer>(std::move(link));
+  TALLYMESH_CHECK(opened->execute(
+      "set time_zone = '+00:00', sql_select_limit = 18446744073709551615, autocommit = 1,"
+      " sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES,STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO,"
+      "NO_ENGINE_SUBSTITUTION', innodb_lock_wait_timeout = 2, lock_wait_timeout = 2"));
+  TALLYMESH_CHECK(opened->execute("set session transaction isolation level read committed"));
+  return opened;
 }
 
 } // namespace tallymesh::tally::database

@@ -68,13 +68,6 @@ pg_kind pg_kind_of(std::string_view name, std::string_view category) {
   return category == "E" || category == "S" ? text : other;
 }
 
-template <class Float>
-cell pg_float(std::string_view text) {
-  Float number = 0;
-  const auto [end, failure] = std::from_chars(text.begin(), text.end(), number);
-  return failure == std::errc() && end == text.end() ? float_cell(number) : decimal_cell(text);
-}
-
 /// In each locale, the digits of an amount are those of the stored integer.
 cell pg_money(std::string_view text, std::size_t decimals) {
   std::string number;
@@ -155,9 +148,8 @@ private:
     case pg_kind::decimal:
       return decimal_cell(text);
     case pg_kind::float4:
-      return pg_float<float>(text);
     case pg_kind::float8:
-      return pg_float<double>(text);
+      return float_cell(text, described.kind == pg_kind::float8);
     case pg_kind::money:
       return pg_money(text, money_decimals_);
     case pg_kind::bits: // 0101 could mean the number 5, or the text
@@ -186,10 +178,72 @@ private:
   bool at_end_ = false;
 };
 
-} // namespace
+class postgresql_session final : public session {
+public:
+  explicit postgresql_session(handle<PGconn, PQfinish> link) : link_(std::move(link)) {
+    PQsetNoticeProcessor(
+        link_.get(), [](void*, const char*) {}, nullptr);
+  }
 
-result<std::unique_ptr<connection>> connect_postgresql(std::string_view settings,
-                                                       const std::string& password) {
+  product kind() const override { return product::postgresql; }
+
+  result<std::uint64_t> execute(const std::string& sql, const row_visitor& visit) override {
+    if (PQsendQuery(link_.get(), sql.c_str()) == 0) return failure(nullptr);
+    if (visit) PQsetSingleRowMode(link_.get());
+    return finish(visit);
+  }
+
+  result<void> copy(const std::string& sql, std::string_view lines) override {
+    const pg_result started(PQexec(link_.get(), sql.c_str()));
+    if (PQresultStatus(started.get()) != PGRES_COPY_IN) return failure(started.get());
+    if (PQputCopyData(link_.get(), lines.data(), static_cast<int>(lines.size())) != 1
+        || PQputCopyEnd(link_.get(), nullptr) != 1)
+      return failure(nullptr);
+    TALLYMESH_CHECK(finish({}));
+    return {};
+  }
+
+  result<bool> try_lock() override {
+    bool is_taken = false;
+    TALLYMESH_CHECK(execute(
+        "select pg_try_advisory_lock(hashtext('tally sync'), hashtext(current_schema()))",
+        [&](row found) { is_taken = found[0] == "t"; }));
+    return is_taken;
+  }
+
+private:
+  error failure(const PGresult* answer) const {
+    const auto* state = PQresultErrorField(answer, PG_DIAG_SQLSTATE);
+    const auto* message = PQresultErrorField(answer, PG_DIAG_MESSAGE_PRIMARY);
+    return statement_failed(state != nullptr ? state : "",
+                            message != nullptr ? message : PQerrorMessage(link_.get()));
+  }
+
+  /// Reads all results, also after an error, so that the session stays usable.
+  result<std::uint64_t> finish(const row_visitor& visit) {
+    result<std::uint64_t> written = 0;
+    std::vector<std::optional<std::string_view>> values;
+    while (const pg_result answer{PQgetResult(link_.get())}) {
+      const auto status = PQresultStatus(answer.get());
+      if (status == PGRES_SINGLE_TUPLE) {
+        values.assign(PQnfields(answer.get()), std::nullopt);
+        for (int i = 0; i < std::ssize(values); ++i)
+          if (PQgetisnull(answer.get(), 0, i) == 0) values[i] = PQgetvalue(answer.get(), 0, i);
+        visit(values);
+      } else if (written && (status == PGRES_COMMAND_OK || status == PGRES_TUPLES_OK)) {
+        written = std::strtoull(PQcmdTuples(answer.get()), nullptr, 10);
+      } else if (written) {
+        written = failure(answer.get());
+      }
+    }
+    return written;
+  }
+
+  handle<PGconn, PQfinish> link_;
+};
+
+result<handle<PGconn, PQfinish>> pg_link(std::string_view settings,
+                                         const std::string& password) {
   // libpq takes "host=db dbname=erp" as well as a URI.
   const bool is_uri = settings.find('=') >= settings.find('?');
   const auto target = (is_uri ? "postgresql://" : "") + std::string(settings);
@@ -200,14 +254,35 @@ result<std::unique_ptr<connection>> connect_postgresql(std::string_view settings
       return password_in_target();
   // Later entries override earlier ones, and `dbname` is expanded.
   const char* const keys[] = {
-      "connect_timeout",           "dbname", "password", "client_encoding",
-      "fallback_application_name", nullptr};
-  const char* const values[] = {"30",   target.c_str(), password.c_str(),
-                                "UTF8", "tally",        nullptr};
+      "connect_timeout", "keepalives_idle",           "dbname", "password",
+      "client_encoding", "fallback_application_name", nullptr};
+  const char* const values[] = {"30",   "30",    target.c_str(), password.c_str(),
+                                "UTF8", "tally", nullptr};
   handle<PGconn, PQfinish> session(PQconnectdbParams(keys, values, 1));
   if (PQstatus(session.get()) != CONNECTION_OK)
     return connection_failed(PQerrorMessage(session.get()));
-  return std::unique_ptr<connection>(std::make_unique<postgresql>(std::move(session)));
+  return session;
+}
+
+} // namespace
+
+result<std::unique_ptr<connection>> connect_postgresql(std::string_view settings,
+                                                       const std::string& password) {
+  TALLYMESH_TRY(auto link, pg_link(settings, password));
+  return std::unique_ptr<connection>(std::make_unique<postgresql>(std::move(link)));
+}
+
+result<std::unique_ptr<session>> open_postgresql(std::string_view settings,
+                                                 const std::string& password) {
+  TALLYMESH_TRY(auto link, pg_link(settings, password));
+  std::unique_ptr<session> opened = std::make_unique<postgresql_session>(std::move(link));
+  // It waits for locks less than deadlock_timeout, so an application is rarely the victim.
+  TALLYMESH_CHECK(opened->execute(
+      "set TimeZone = 'UTC'; set DateStyle = 'ISO, YMD'; set extra_float_digits = 3;"
+      "set bytea_output = 'hex'; set standard_conforming_strings = on; set jit = off;"
+      "set default_transaction_isolation = 'read committed'; set synchronous_commit = on;"
+      "set statement_timeout = 0; set lock_timeout = '500ms'; set tcp_keepalives_idle = 30"));
+  return opened;
 }
 
 } // namespace tallymesh::tally::database

@@ -1,7 +1,10 @@
 // SQLite. Each value has a type of its own, whatever its column declares.
+#include "messages/base/file_descriptor.hpp"
 #include "tools/tally/database/drivers.hpp"
 
+#include <fcntl.h>
 #include <sqlite3.h>
+#include <sys/file.h>
 
 namespace tallymesh::tally::database {
 
@@ -70,19 +73,79 @@ private:
   statement statement_;
 };
 
-} // namespace
+class sqlite_session final : public session {
+public:
+  explicit sqlite_session(handle<sqlite3, sqlite3_close> file) : file_(std::move(file)) {}
 
-result<std::unique_ptr<connection>> connect_sqlite(std::string_view settings) {
-  constexpr int lock_timeout_ms = 30'000;
+  product kind() const override { return product::sqlite; }
+
+  result<std::uint64_t> execute(const std::string& sql, const row_visitor& visit) override {
+    sqlite3_stmt* prepared = nullptr;
+    int code = sqlite3_prepare_v2(file_.get(), sql.c_str(), -1, &prepared, nullptr);
+    const handle<sqlite3_stmt, sqlite3_finalize> statement(prepared);
+    if (code != SQLITE_OK) return failure(code);
+    std::vector<std::optional<std::string_view>> values(sqlite3_column_count(prepared));
+    while ((code = sqlite3_step(prepared)) == SQLITE_ROW) {
+      for (int i = 0; i < std::ssize(values); ++i) {
+        const auto* text = reinterpret_cast<const char*>(sqlite3_column_text(prepared, i));
+        values[i].reset();
+        if (text != nullptr) values[i].emplace(text, sqlite3_column_bytes(prepared, i));
+      }
+      if (visit) visit(values);
+    }
+    if (code != SQLITE_DONE) return failure(code);
+    return static_cast<std::uint64_t>(sqlite3_changes64(file_.get()));
+  }
+
+  /// Not on the database file: closing a descriptor of it would end SQLite's own locks.
+  result<bool> try_lock() override {
+    const auto path = std::string(sqlite3_db_filename(file_.get(), "main")) + "-tally";
+    lock_ = file_descriptor(::open(path.c_str(), O_RDONLY | O_CREAT | O_CLOEXEC, 0644));
+    if (!lock_) return connection_failed(path + " cannot be created");
+    return ::flock(lock_.get(), LOCK_EX | LOCK_NB) == 0;
+  }
+
+private:
+  error failure(int code) const {
+    const bool is_of_value =
+        code == SQLITE_CONSTRAINT || code == SQLITE_MISMATCH || code == SQLITE_TOOBIG;
+    return statement_failed(is_of_value           ? "23000"
+                            : code == SQLITE_BUSY ? "40001"
+                                                  : "",
+                            sqlite3_errmsg(file_.get()));
+  }
+
+  handle<sqlite3, sqlite3_close> file_;
+  file_descriptor lock_;
+};
+
+result<handle<sqlite3, sqlite3_close>> sqlite_file(std::string_view settings, int flags,
+                                                   int lock_timeout_ms) {
   const std::string path(settings);
   sqlite3* opened = nullptr;
-  const int code = sqlite3_open_v2(path.c_str(), &opened, SQLITE_OPEN_READONLY, nullptr);
+  const int code = sqlite3_open_v2(path.c_str(), &opened, flags, nullptr);
   handle<sqlite3, sqlite3_close> file(opened);
   if (code != SQLITE_OK) return connection_failed(path + ": " + sqlite3_errstr(code));
   sqlite3_busy_timeout(opened, lock_timeout_ms);
   // Otherwise a misspelt "column" is taken for a text, and every row has it as its value.
   sqlite3_db_config(opened, SQLITE_DBCONFIG_DQS_DML, 0, nullptr);
+  return file;
+}
+
+} // namespace
+
+result<std::unique_ptr<connection>> connect_sqlite(std::string_view settings) {
+  TALLYMESH_TRY(auto file, sqlite_file(settings, SQLITE_OPEN_READONLY, 30'000));
   return std::unique_ptr<connection>(std::make_unique<sqlite>(std::move(file)));
+}
+
+result<std::unique_ptr<session>> open_sqlite(std::string_view settings) {
+  TALLYMESH_TRY(auto file,
+                sqlite_file(settings, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, 2000));
+  std::unique_ptr<session> opened = std::make_unique<sqlite_session>(std::move(file));
+  TALLYMESH_CHECK(opened->execute("pragma synchronous = full"));
+  TALLYMESH_CHECK(opened->execute("pragma secure_delete = on"));
+  return opened;
 }
 
 } // namespace tallymesh::tally::database

@@ -1,24 +1,11 @@
 #include "tools/tally/source/query.hpp"
 
-#include "configs/document.hpp"
-
-#include <cstdlib>
+#include "tools/tally/database/session.hpp"
 
 namespace tallymesh::tally {
 
-static result<std::string> password_of(const database_query& query) {
-  if (query.password_file.empty()) {
-    const char* const given = std::getenv("TALLY_DB_PASSWORD");
-    return std::string(given == nullptr ? "" : given);
-  }
-  TALLYMESH_TRY(auto text, configs::read_bounded(query.password_file, 4096));
-  while (text.ends_with('\n') || text.ends_with('\r'))
-    text.pop_back();
-  return text;
-}
-
 result<query_reader> query_reader::open(const database_query& query) {
-  TALLYMESH_TRY(const auto password, password_of(query));
+  TALLYMESH_TRY(const auto password, database::password_in(query.password_file));
   query_reader out;
   TALLYMESH_TRY(out.connection_, database::connect(query.connection, password));
   TALLYMESH_TRY(out.columns_, out.connection_->query(query.sql));

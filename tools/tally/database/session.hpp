@@ -1,0 +1,47 @@
+// A session that can write, in PostgreSQL, MariaDB, MySQL or SQLite. Its time zone is UTC, it
+// reads what is committed, and it follows standard SQL in quotes: "name" and 'text', without
+// backslash escapes. One thread at a time.
+#pragma once
+
+#include "messages/base/result.hpp"
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+
+namespace tallymesh::tally::database {
+
+enum class product { postgresql, mariadb, mysql, sqlite };
+
+/// Errors of statements: refused (a value or a constraint; other rows may still fit),
+/// overloaded (a lock or a deadlock; roll back and try again), unavailable.
+class session {
+public:
+  /// Values as texts; nothing for NULL. They are valid during the call, which must not use the
+  /// session.
+  using row = std::span<const std::optional<std::string_view>>;
+  using row_visitor = std::function<void(row)>;
+
+  virtual ~session() = default;
+  virtual product kind() const = 0;
+
+  /// Runs one statement, and streams its rows. Returns the number of rows that it has written.
+  virtual result<std::uint64_t> execute(const std::string& sql,
+                                        const row_visitor& visit = {}) = 0;
+  /// Runs COPY … FROM STDIN. Errors: unsupported, except in PostgreSQL.
+  virtual result<void> copy(const std::string& /*sql*/, std::string_view /*lines*/) {
+    return make_error(errc::unsupported, "this database has no COPY");
+  }
+  /// Takes a lock that only one session can have in this database, until the session ends.
+  virtual result<bool> try_lock() = 0;
+};
+
+/// `target`: as for `connect`. Errors: bad_config, unavailable.
+result<std::unique_ptr<session>> open_session(std::string_view target,
+                                              const std::string& password);
+
+/// The content of the file, or with an empty name TALLY_DB_PASSWORD. Errors: not_found.
+result<std::string> password_in(const std::string& file);
+
+} // namespace tallymesh::tally::database
