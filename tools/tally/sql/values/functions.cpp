@@ -47,8 +47,8 @@ result<datum> calculate(datum_view left_value, char symbol, datum_view right_val
   if (right.units == 0)
     return invalid("division by zero; x / nullif(y, 0) gives NULL for such rows");
   if (symbol == '%') return checked_datum(type, remainder(left, right));
-  if (type == kind::integer) return make_datum(type, number{left.units / right.units});
-  return checked_datum(type, divide(left, right));
+  // Types belong to values here, not to expressions, so truncating integers would be erratic.
+  return checked_datum(kind::decimal, divide(left, right));
 }
 
 /// arithmetic('+-', a, b, c) is a + b - c.
