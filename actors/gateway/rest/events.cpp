@@ -54,7 +54,8 @@ result<std::shared_ptr<event_stream>> subscription_in(const call& handled) {
   return stream;
 }
 
-response event_page(const backend& node, const event_batch& batch, event_place place) {
+result<response> event_page(const backend& node, const event_batch& batch, event_place place) {
+  TALLYMESH_TRY(const auto head, node.ledger.head());
   json_response out;
   out.begin_object().key("events").begin_array();
   for (const auto& each : batch.events) {
@@ -63,7 +64,7 @@ response event_page(const backend& node, const event_batch& batch, event_place p
     out.end_object();
   }
   out.end_array().field("next", place.to_text(node.recoveries));
-  out.field("height", place.height - 1).end_object();
+  out.field("height", std::min(place.height - 1, head.height)).end_object();
   return out.finish();
 }
 

@@ -80,9 +80,10 @@ error statement_failed(std::string_view sql_state, std::string_view message) {
   const auto is_among = [&](std::initializer_list<std::string_view> classes) {
     return std::ranges::any_of(classes, [&](auto each) { return sql_state.starts_with(each); });
   };
-  const auto code = is_among({"22", "23", "27", "44", "45", "54", "P0"}) ? errc::refused
-                    : is_among({"40", "55P03"})                          ? errc::overloaded
-                                                                         : errc::unavailable;
+  const auto code = is_among({"22", "23", "27", "428C9", "44", "45", "54", "P0"})
+                        ? errc::refused
+                    : is_among({"40", "55P03"}) ? errc::overloaded
+                                                : errc::unavailable;
   return make_error(code, "database: " + valid_utf8(one_line(message)));
 }
 

@@ -224,6 +224,7 @@ private:
     switch (mysql_errno(link_.get())) {
     case ER_LOCK_WAIT_TIMEOUT:
     case ER_CHECKREAD:
+    case 3572: // MySQL: NOWAIT
       state = "40001";
       break;
     case ER_TOO_BIG_ROWSIZE:
@@ -292,6 +293,8 @@ result<std::unique_ptr<session>> open_mariadb(std::string_view settings,
       " sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES,STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO,"
       "NO_ENGINE_SUBSTITUTION', innodb_lock_wait_timeout = 2, lock_wait_timeout = 2"));
   TALLYMESH_CHECK(opened->execute("set session transaction isolation level read committed"));
+  // It would refuse tables with 200 texts. MySQL needs a privilege for this setting.
+  std::ignore = opened->execute("set innodb_strict_mode = off");
   return opened;
 }
 

@@ -276,11 +276,14 @@ result<std::unique_ptr<session>> open_postgresql(std::string_view settings,
                                                  const std::string& password) {
   TALLYMESH_TRY(auto link, pg_link(settings, password));
   std::unique_ptr<session> opened = std::make_unique<postgresql_session>(std::move(link));
+  // Statistics of a queue are always out of date, so plans must prefer the order of an index.
   // It waits for locks less than deadlock_timeout, so an application is rarely the victim.
   TALLYMESH_CHECK(opened->execute(
       "set TimeZone = 'UTC'; set DateStyle = 'ISO, YMD'; set extra_float_digits = 3;"
       "set bytea_output = 'hex'; set standard_conforming_strings = on; set jit = off;"
       "set default_transaction_isolation = 'read committed'; set synchronous_commit = on;"
+      "set row_security = off;" // an error instead of a part of the rows
+      "set enable_sort = off; set max_parallel_workers_per_gather = 0;"
       "set statement_timeout = 0; set lock_timeout = '500ms'; set tcp_keepalives_idle = 30"));
   return opened;
 }

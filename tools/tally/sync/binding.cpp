@@ -93,7 +93,9 @@ database::cell cell_for(const bound_field& bound, const value_map& row) {
   const auto kind = bound.rule.values ? field_kind::text : bound.field->kind;
   auto text = own_text(bound.rule, *held);
   const bool is_dynamic = column == column_kind::dynamic;
-  if (kind == field_kind::bytes && (is_dynamic || column == column_kind::bytes))
+  // A row can be of a newer version than the field, and bytes are not escaped.
+  if (held->as<bytes>() != nullptr && !bound.rule.values
+      && (is_dynamic || column == column_kind::bytes))
     return {cell_type::bytes, std::move(text)};
   if (kind == field_kind::boolean && (is_dynamic || column == column_kind::number))
     return number_cell(text == "true" ? 1 : 0);
@@ -206,18 +208,20 @@ result<value_map> typed_key(const contracts::table& declared, const json::value&
 
 result<json::value> parse_exactly(std::string_view text) {
   std::string quoted;
-  for (std::size_t at = 0, end; at < text.size(); at = end) {
-    end = at + 1;
-    const bool is_number = text[at] == '-' || configs::is_digit(text[at]);
-    if (is_number) end = std::min(text.find_first_not_of("0123456789+-.eE", at), text.size());
+  std::size_t copied = 0;
+  for (std::size_t at = 0; at < text.size(); ++at) {
     if (text[at] == '"') {
-      while (end < text.size() && text[end] != '"')
-        end += text[end] == '\\' ? 2 : 1;
-      ++end;
+      while (++at < text.size() && text[at] != '"')
+        at += text[at] == '\\' ? 1 : 0;
+    } else if (text[at] == '-' || configs::is_digit(text[at])) {
+      const auto end = std::min(text.find_first_not_of("0123456789+-.eE", at), text.size());
+      quoted.append(text.substr(copied, at - copied)) += '"';
+      quoted.append(text.substr(at, end - at)) += '"';
+      copied = end;
+      at = end - 1;
     }
-    quoted.append(is_number, '"').append(text.substr(at, end - at)).append(is_number, '"');
   }
-  return parse_json(quoted);
+  return parse_json(quoted.append(text.substr(copied)));
 }
 
 result<std::string> row_key_of(const contracts::table& declared, const value_map& row) {

@@ -5,6 +5,12 @@
 
 namespace tallymesh::tally::sync {
 
+/// With a range, no planner prefers the primary key and reads all other entries.
+std::string oldest_with(const std::string& status, std::size_t count) {
+  return "status between '" + status + "' and '" + status + "' order by status, number limit "
+         + std::to_string(count);
+}
+
 database::cell text_or_null(std::string text) {
   return {text.empty() ? database::cell_type::null : database::cell_type::text,
           std::move(text)};

@@ -68,6 +68,9 @@ private:
   std::unique_ptr<dialect> dialect_;
 };
 
+/// The end of a SELECT for the first entries of the outbox with this status.
+std::string oldest_with(const std::string& status, std::size_t count);
+
 /// NULL for an empty text.
 database::cell text_or_null(std::string text);
 database::cell number_cell(std::uint64_t number);

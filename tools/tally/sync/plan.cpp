@@ -70,7 +70,8 @@ private:
     const auto create = [&](const std::string& name, const std::string& columns,
                             const std::vector<std::string>& indexes) -> result<void> {
       all.push_back("create table if not exists " + name + " (\n  " + columns + ")"
-                    + sql_.words.table_options);
+                    + sql_.words.table_options
+                    + (name == "tally_outbox" ? sql_.words.outbox_options : ""));
       TALLYMESH_TRY(const auto present, own_.describe(name));
       for (const auto& each : indexes)
         if (const auto index = name + "_" + each.substr(0, each.find(','));
@@ -91,7 +92,8 @@ private:
                    + text + ", height bigint, chain_row " + text
                    + ",\n  own_table varchar(128), operation_id varchar(32), request " + text
                    + ", row_key " + key + ", old_key " + key
-                   + ",\n  decision varchar(16), is_split smallint not null default 0",
+                   + ",\n  decision varchar(16), is_split smallint not null default 0, "
+                     "attempts integer not null default 0",
                {"status, number", "height"}));
     TALLYMESH_CHECK(create("tally_history",
                            "height bigint, number bigint, chain_table varchar(200), row_key "
@@ -103,6 +105,7 @@ private:
     all.push_back(own_.state_statement("erased_through", std::to_string(height)));
     all.push_back(
         own_.state_statement("recoveries", std::to_string(chain_.self.recoveries.size())));
+    all.push_back(own_.state_statement("instance", client::new_operation_id().substr(26)));
     all.push_back(own_.state_statement("chain", chain_.self.chain));
     out_.set_up.push_back(
         {"create tally_outbox, tally_state, tally_held and tally_history", all});
@@ -119,6 +122,7 @@ private:
         wanted.receives() && bound.declared != nullptr && may_read_some(*bound.declared);
     const auto obstacle = wanted.sends() ? plan_capture(bound) : plan_mirror(bound);
     if (!obstacle.empty()) out_.obstacles.push_back(wanted.own + ": " + obstacle);
+    if (!obstacle.empty() && wanted.sends()) out_.can_send = false;
     if (obstacle.empty() && !bound.fields.empty()) out_.tables.push_back(std::move(bound));
     if (!obstacle.empty() && wanted.receives() && state_.contains("captured:" + wanted.own))
       set_state("unverified:" + wanted.own, "it has missed changes of the chain");
@@ -158,7 +162,7 @@ private:
     for (const auto& field : declared.fields) {
       if (is_secret(declared, field)) {
         out_.notes.push_back(declared.full_name + ": the field " + field.name
-                             + " is hidden, so it gets no column");
+                             + " is hidden, so it is left out");
         continue;
       }
       auto column = sql_.column_for(declared, field);
@@ -241,7 +245,10 @@ private:
     const auto wanted = bound.capture().columns;
     for (const auto& each : table.columns) {
       const auto same = std::ranges::find(wanted, each.name, &own_column::name);
-      if (same == wanted.end() || same->type != each.type)
+      if (same == wanted.end() && each.is_in_view)
+        out_.notes.push_back(table.name + ": the column " + each.name
+                             + " stays without values, because a view uses it");
+      else if (same == wanted.end() || same->type != each.type)
         all.push_back(alter + " drop column " + identifier(each.name));
     }
     for (const auto& each : wanted) {
@@ -252,7 +259,10 @@ private:
           !comment.empty() && (is_new ? "" : present->comment) != each.comment)
         out_.after_load.push_back({{}, std::move(comment)});
     }
-    table.columns = wanted;
+    std::erase_if(table.columns, [&](const own_column& each) {
+      return !each.is_in_view || std::ranges::count(wanted, each.name, &own_column::name) > 0;
+    });
+    table.columns.insert(table.columns.end(), wanted.begin(), wanted.end());
     if (!all.empty())
       out_.with_load.push_back({"change " + table.name + " to version "
                                     + std::to_string(bound.contract->version) + " of "
@@ -282,7 +292,17 @@ private:
       const auto* present = bound.table.find(each.column.name);
       return !each.column.is_key || (present != nullptr && present->type == each.column.type);
     };
-    if (bound.table.key == key_columns(bound) && std::ranges::all_of(bound.fields, has_type)) {
+    const bool keeps_key =
+        bound.table.key == key_columns(bound) && std::ranges::all_of(bound.fields, has_type);
+    for (const auto& each : bound.fields)
+      if (const auto* present = bound.table.find(each.column.name);
+          present != nullptr && present->is_in_view
+          && (!keeps_key || present->type != each.column.type)) {
+        emptied_.push_back("delete from " + sql_.table(name));
+        return "it is empty, because a view keeps its column " + present->name
+               + " from following the contract; drop the view, and create it again afterwards";
+      }
+    if (keeps_key) {
       plan_columns(bound);
     } else {
       if (exists)
@@ -508,7 +528,7 @@ private:
     out_.load_version = derived_name(loaded);
     out_.version = derived_name(loaded + all);
     if (!emptied_.empty() && state_.text("loaded_for") != out_.load_version)
-      out_.with_load.push_back({"empty the mirrors that may no longer be read", emptied_});
+      out_.with_load.push_back({"empty the mirrors that cannot follow the chain", emptied_});
   }
 
   const settings& chosen_;
@@ -586,7 +606,8 @@ std::string usable_name(const std::string& wanted,
   if (!is_ambiguous && wanted.size() <= max_name_bytes
       && std::ranges::count(system_columns, lower) == 0)
     return wanted;
-  return wanted.substr(0, max_name_bytes - 13) + derived_name(wanted).substr(5);
+  return wanted.substr(0, max_name_bytes - 13) + "$"
+         + derived_name(wanted).substr(6); // no field has a $
 }
 
 } // namespace tallymesh::tally::sync

@@ -14,7 +14,8 @@ struct step {
 
 struct plan {
   std::vector<binding> tables;        ///< without those that have an obstacle
-  std::vector<std::string> obstacles; ///< while there is one, nothing is sent
+  std::vector<std::string> obstacles; ///< those of a mirror stop only that mirror
+  bool can_send = true;
   std::vector<std::string> notes;
 
   std::vector<step> set_up;

@@ -24,8 +24,8 @@ result<status> read_status(own_database& own, bool with_finished) {
     now.split += number_in(each[2]);
   }
   TALLYMESH_TRY(now.oldest_pending_ms,
-                own.number("select max(" + own.sql().words.age_ms
-                           + ") from tally_outbox where status in ('pending', 'loading')"));
+                own.number("select " + own.sql().words.age_ms() + " from tally_outbox where "
+                           + oldest_with(now.count("loading") > 0 ? "loading" : "pending", 1)));
   TALLYMESH_TRY(
       const auto stuck,
       own.rows(

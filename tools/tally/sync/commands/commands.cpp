@@ -45,13 +45,23 @@ struct examined {
 };
 
 outcome check(const settings& chosen, const invocation& args, bool as_sql) {
-  TALLYMESH_TRY(const auto both, examined::open(chosen));
+  TALLYMESH_TRY(auto both, examined::open(chosen));
   const auto& planned = both.planned;
   auto steps = planned.set_up;
   for (const auto* more : {&planned.with_load, &planned.after_load})
     steps.insert(steps.end(), more->begin(), more->end());
   if (as_sql && !planned.obstacles.empty())
     return make_error(errc::bad_config, join(planned.obstacles, std::identity(), "; "));
+  if (as_sql && !steps.empty()) {
+    std::vector<std::string> owned{"tally_state", "tally_held", "tally_outbox",
+                                   "tally_history"},
+        used;
+    for (const auto& each : planned.tables)
+      (each.chosen.sends() ? used : owned).push_back(each.chosen.own);
+    TALLYMESH_TRY(auto grants, both.own.sql().hand_over(both.own.session(), owned, used));
+    steps.push_back({"the user of `tally sync` must be able to change all these tables",
+                     std::move(grants)});
+  }
   if (as_sql)
     std::cout << script_of(both.own.sql(), steps);
   else
@@ -228,8 +238,10 @@ process_view view_from_gateway(const settings& chosen) {
   return view;
 }
 
-outcome show_status(const settings& chosen, const status& now, const invocation& args) {
-  const auto view = view_from_gateway(chosen);
+outcome show_status(const settings& chosen, const status& now, const invocation& args,
+                    bool has_run = false) {
+  auto view = view_from_gateway(chosen);
+  if (has_run) view.state = "finished";
   auto node = connect_gateway(chosen);
   auto readable = now;
   if (node) {
@@ -253,7 +265,7 @@ void add_run(command& parent) {
                 [once](const settings& chosen, const invocation& args) -> outcome {
                   if (*once) {
                     TALLYMESH_TRY(const auto now, run_once(chosen));
-                    return show_status(chosen, now, args);
+                    return show_status(chosen, now, args, true);
                   }
                   TALLYMESH_CHECK(run_continuously(chosen));
                   return exit_code::ok;
@@ -337,7 +349,7 @@ outcome verify_all(const settings& chosen, const std::string& source, const invo
     TALLYMESH_TRY(verdicts.emplace_back(),
                   verify(each, chosen, both.planned, both.own, both.chain, how));
   }
-  print_verdicts(chosen, verdicts, args);
+  print_verdicts(chosen, verdicts, how != repair::none, args);
   return std::ranges::any_of(verdicts, &table_verdict::differences) ? exit_code::differs
                                                                     : exit_code::ok;
 }

@@ -37,6 +37,14 @@ void log_line(const std::string& text) {
   std::cerr << time_text(wall_clock_ms()) + " " + printable(text) + "\n";
 }
 
+/// The server ends the session of a frozen process, which releases its locks.
+result<own_database> open_watched(const settings& chosen) {
+  TALLYMESH_TRY(auto own, own_database::open(chosen));
+  for (const auto& each : own.sql().words.limit_idleness)
+    std::ignore = own.run(each);
+  return own;
+}
+
 /// For an account that was disabled.
 result<void> empty_mirrors(own_database& own) {
   TALLYMESH_TRY(const auto state, own.state());
@@ -67,11 +75,18 @@ public:
       return obstacle();
     for (const auto& each : plan_.set_up) {
       if (!each.description.empty()) log_line(each.description);
-      TALLYMESH_CHECK(own_.run_all(each.sql));
+      auto done = own_.run_all(each.sql);
+      if (!done && done.error().code == errc::unavailable)
+        return make_error(errc::unavailable,
+                          done.error().context
+                              + "; an administrator can do the set-up with `tally sync check "
+                              + chosen_.file + " --sql`");
+      if (!done) return done;
     }
     TALLYMESH_TRY(const bool was_recovered, notice_recovery(own_, chain_, plan_));
     if (was_recovered)
       log_line("the mesh was recovered: sending lost changes again, and loading all tables");
+    TALLYMESH_CHECK(notice_restore(own_, chain_, plan_, chosen_.keep_days));
     TALLYMESH_CHECK(sender_.start());
     TALLYMESH_CHECK(send_first_load());
     return load_tables();
@@ -104,28 +119,32 @@ public:
       if (!sender_.delay().empty()) std::this_thread::sleep_for(250ms);
     }
     TALLYMESH_TRY(const auto head, head_height(chain_.node, true));
-    while (applier_ && applier_->height() < head && !is_stopping) {
+    TALLYMESH_CHECK(tidy_up());
+    while (applier_ && !applier_->has_read(head) && !is_stopping) {
       TALLYMESH_CHECK(applier_->advance(100ms));
     }
     if (is_stopping) return make_error(errc::unavailable, "stopped by a signal");
     if (applier_) {
       TALLYMESH_CHECK(applier_->fetch_all_held());
     }
-    TALLYMESH_CHECK(apply_erasures(own_, chain_));
-    TALLYMESH_CHECK(remove_old_entries(own_, plan_, chosen_.keep_days));
     return read_status(own_, true);
   }
 
   /// A report that fails is left out: the gateway notices the silence.
   void report_state(std::string_view state, std::string_view problem = {}) {
     if (!has_lock_) return;
+    const auto started = steady::now();
     if (auto now = read_status(own_, false)) last_status_ = std::move(*now);
+    if (state == "stopped") last_status_.stuck.clear(); // their rows could be erased later
     if (state == "running" && last_status_.count("paused") > 0) state = "paused";
     const auto head = head_height(chain_.node, false);
     std::ignore = chain_.node.report_sync(
         chosen_.name,
         json::serialize(report_of(last_status_, state, problem, head ? *head : 0)));
-    next_upkeep_ = steady::now() + upkeep_interval;
+    // Counting a long outbox must not take much of the time.
+    next_upkeep_ =
+        steady::now()
+        + std::clamp<steady::duration>(30 * (steady::now() - started), upkeep_interval, 30s);
   }
 
   /// After an error, which can leave a transaction or locked tables behind.
@@ -151,12 +170,11 @@ private:
     TALLYMESH_TRY(const auto total,
                   own_.number("select count(*) from tally_outbox where status = 'loading'"));
     progress bar("sending rows", total);
-    for (bool has_more = total > 0 && plan_.obstacles.empty();
+    for (bool has_more = total > 0 && plan_.can_send;
          has_more && sender_.is_loading() && !is_stopping;) {
       TALLYMESH_TRY(has_more, sender_.round());
-      if (steady::now() < next_upkeep_) continue;
-      report_state("loading");
-      bar.update(total - std::min(total, last_status_.count("loading")));
+      bar.update(std::min(total, sender_.finished()));
+      if (steady::now() >= next_upkeep_) report_state("loading");
     }
     return {};
   }
@@ -166,7 +184,7 @@ private:
       return {};
     for (const auto& each : plan_.with_load)
       log_line(each.description);
-    TALLYMESH_TRY(auto second, own_database::open(chosen_));
+    TALLYMESH_TRY(auto second, open_watched(chosen_));
     TALLYMESH_TRY(auto node, connect_gateway(chosen_));
     applier_.emplace(plan_, std::move(second), std::move(node), chain_.self);
     progress bar("loading rows", 0);
@@ -193,7 +211,7 @@ private:
     for (auto pause = min_poll_pause; !is_stopping;) {
       if (applying.valid() && applying.wait_for(0s) == std::future_status::ready) break;
       auto has_changed = steady::now() >= next_upkeep_ ? upkeep()
-                         : plan_.obstacles.empty()     ? sender_.round()
+                         : plan_.can_send              ? sender_.round()
                                                        : false;
       if (!has_changed && has_changed.error().code != errc::overloaded)
         return has_changed.error();
@@ -205,15 +223,21 @@ private:
     return {};
   }
 
-  result<bool> upkeep() {
-    next_upkeep_ = steady::now() + upkeep_interval;
+  /// Errors: also expired, if a new plan is needed.
+  result<void> tidy_up() {
     TALLYMESH_TRY(const auto now, make_plan(chosen_, own_, chain_));
     if (now.version != plan_.version || !now.set_up.empty())
       return make_error(errc::expired, "contracts, rights or tables have changed");
     TALLYMESH_CHECK(apply_erasures(own_, chain_));
-    TALLYMESH_CHECK(remove_old_entries(own_, plan_, chosen_.keep_days));
-    const auto problem =
-        plan_.obstacles.empty() ? sender_.delay() : "nothing is sent: " + obstacle().context;
+    return remove_old_entries(own_, plan_, chosen_.keep_days);
+  }
+
+  result<bool> upkeep() {
+    next_upkeep_ = steady::now() + upkeep_interval;
+    TALLYMESH_CHECK(tidy_up());
+    const auto problem = plan_.obstacles.empty()
+                             ? sender_.delay()
+                             : (plan_.can_send ? "" : "nothing is sent: ") + obstacle().context;
     report_state(plan_.obstacles.empty() ? "running" : "failing", problem);
     const auto news =
         !problem.empty() ? problem
@@ -240,7 +264,7 @@ private:
 result<void> with_synchronisation(const settings& chosen,
                                   const std::function<result<void>(synchronisation&)>& work) {
   TALLYMESH_TRY(auto node, connect_gateway(chosen));
-  auto own = own_database::open(chosen);
+  auto own = open_watched(chosen);
   if (!own) {
     std::ignore = node.report_sync(
         chosen.name, json::serialize(report_of({}, "failing", own.error().context, 0)));

@@ -101,7 +101,7 @@ void print_summary(const settings& chosen, const status& now, const process_view
   std::cout << '\n';
   if (now.split > 0)
     std::cout << "not atomic:     " << grouped(now.split)
-              << " changes, whose transactions were too large for one operation\n";
+              << " changes, whose transactions were too large or not known\n";
 }
 
 } // namespace
@@ -166,10 +166,10 @@ void print_status(const settings& chosen, const status& now, const process_view&
 }
 
 void print_verdicts(const settings& chosen, const std::vector<table_verdict>& verdicts,
-                    const invocation& args) {
+                    bool is_repair, const invocation& args) {
   json::array all;
   std::vector<std::vector<cell>> lines, rows;
-  std::uint64_t differences = 0, repaired = 0;
+  std::uint64_t differences = 0, repaired = 0, deleted = 0;
   for (const auto& each : verdicts) {
     json::array first;
     for (const auto& [kind, row] : each.first) {
@@ -184,6 +184,7 @@ void print_verdicts(const settings& chosen, const std::vector<table_verdict>& ve
                                {"in_outbox", each.in_outbox},
                                {"of_others", each.of_others},
                                {"repaired", each.repaired},
+                               {"deleted", each.deleted},
                                {"first", std::move(first)}});
     lines.push_back(
         {each.own,
@@ -195,6 +196,7 @@ void print_verdicts(const settings& chosen, const std::vector<table_verdict>& ve
          grouped(each.of_others)});
     differences += each.differences;
     repaired += each.repaired;
+    deleted += each.deleted;
   }
   if (args.json()) return print_json(all);
   print_table(std::cout,
@@ -204,14 +206,16 @@ void print_verdicts(const settings& chosen, const std::vector<table_verdict>& ve
                {"equal", true},
                {"differ", true},
                {"in outbox", true},
-               {"of others", true}},
+               {"rows of others", true}},
               lines);
   if (differences == 0) return;
   std::cout << '\n';
   print_table(std::cout, {{"table"}, {"difference"}, {"row"}}, rows);
-  if (repaired > 0)
+  if (is_repair)
     std::cout << "\n`tally sync run` will repair " << grouped(repaired) << " of "
-              << grouped(differences) << " rows\n";
+              << grouped(differences) << " rows"
+              << (deleted > 0 ? ", and delete " + grouped(deleted) + " of them on the chain\n"
+                              : "\n");
   else
     print_lines("to repair, name the side that is right:",
                 {"tally sync verify " + chosen.file + " --repair-from chain|own"});

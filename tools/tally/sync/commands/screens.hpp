@@ -16,7 +16,7 @@ void print_plan(const plan& planned, const std::vector<step>& steps, const invoc
 void print_status(const settings& chosen, const status& now, const process_view& process,
                   const invocation& args);
 void print_verdicts(const settings& chosen, const std::vector<table_verdict>& verdicts,
-                    const invocation& args);
+                    bool is_repair, const invocation& args);
 
 /// "trade.orders A-17", or the row_key itself if the mesh cannot explain it.
 std::string readable_key(chain_view& chain, const std::string& row_key);

@@ -130,14 +130,23 @@ private:
     return own_.hold(keys);
   }
 
+  bool has_other_source() const {
+    return std::ranges::any_of(plan_.tables, [&](const binding& each) {
+      return &each != &bound_ && each.chosen.sends() && each.chosen.chain == out_.chain;
+    });
+  }
+
   /// Writes an entry as an application would. It neither brings an erased row back, nor deletes
   /// the row of another account. Returns whether it is a delete.
   result<bool> send_row(const differing_row& differing) {
     TALLYMESH_TRY(const auto key, key_in(*bound_.declared, differing.row_key));
-    TALLYMESH_TRY(const auto present, lock_own_row(own_, {&bound_, differing.row_key, key}));
+    TALLYMESH_TRY(const auto locked, lock_own_row(own_, {&bound_, differing.row_key, key}));
+    if (!locked) return false;
+    const auto& present = *locked;
     const auto row = present.size() == 1 ? bound_.read(present[0][0]) : key;
     const bool is_delete = present.empty();
-    if (!row || present.size() > 1 || (is_delete && !differing.is_of_this_account))
+    if (!row || present.size() > 1
+        || (is_delete && (!differing.is_of_this_account || has_other_source())))
       return false;
     if (!differing.on_chain) {
       TALLYMESH_TRY(const auto last, last_change_of(chain_.node, *bound_.declared, key));
@@ -155,7 +164,7 @@ private:
 
   result<void> send_again(const settings& chosen) {
     return own_.transaction([&]() -> result<void> {
-      std::uint64_t deletes = 0;
+      auto& deletes = out_.deleted;
       for (const auto& each : differing_) {
         TALLYMESH_TRY(const bool is_delete, send_row(each));
         deletes += is_delete ? 1 : 0;

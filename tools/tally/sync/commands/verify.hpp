@@ -21,6 +21,7 @@ struct table_verdict {
   std::uint64_t of_others =
       0; ///< rows of a captured table that only the chain has, from other accounts
   std::uint64_t differences = 0, repaired = 0;
+  std::uint64_t deleted = 0; ///< on the chain, by the repair
   std::vector<difference> first{};
 };
 

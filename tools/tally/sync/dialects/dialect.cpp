@@ -6,9 +6,13 @@ namespace tallymesh::tally::sync {
 
 static std::string in_doubled(char quote, std::string_view content) {
   std::string out(1, quote);
-  for (const char c : content)
-    out.append(c == quote ? 2 : 1, c);
-  return out += quote;
+  out.reserve(content.size() + 2);
+  for (auto at = content.find(quote); at != content.npos; at = content.find(quote)) {
+    out.append(content.substr(0, at + 1)) += quote;
+    content.remove_prefix(at + 1);
+  }
+  out.append(content) += quote;
+  return out;
 }
 
 std::string identifier(std::string_view name) { return in_doubled('"', name); }

@@ -31,7 +31,8 @@ struct own_column {
   std::string type{}; ///< as the catalog writes it
   column_kind kind = column_kind::unsupported;
   std::string comment{};
-  bool is_key = false;
+  bool is_key = false, is_generated = false;
+  bool is_in_view = false; ///< so it cannot be dropped
 };
 
 struct own_table {
@@ -59,14 +60,20 @@ struct trigger_set {
 
 /// Pieces of SQL that need no arguments.
 struct phrases {
-  std::string serial_key, key_text, long_text, created_at, table_options;
-  std::string age_ms;                      ///< of the column created_at
-  std::string begin, lock_rows;            ///< start a transaction that writes; end a SELECT
-  statements begin_snapshot, begin_load;   ///< start one that only reads, or copies, one state
-  statements begin_applying, end_applying; ///< between these, triggers capture nothing
-  statements prepare;                      ///< once, before the first table is created
-  bool commits_definitions = false;        ///< CREATE and ALTER end a transaction
-  std::string script_start;                ///< makes a client read SQL as a session does
+  std::string serial_key, key_text, long_text, created_at, table_options, outbox_options;
+  std::string created_ms, now_ms; ///< the column created_at and the clock, since 1970
+  std::string begin;              ///< a transaction that writes
+  std::string lock_rows;          ///< ends a SELECT, which fails if a row is locked already
+  std::string overriding;         ///< lets an INSERT set a column that numbers itself
+  statements begin_snapshot,
+      begin_load;                   ///< a transaction that only reads, or copies, one state
+  statements check_constraints;     ///< at once, not at the commit
+  statements limit_idleness;        ///< ends the session of a frozen process; each may fail
+  statements prepare;               ///< once, before the first table is created
+  bool commits_definitions = false; ///< CREATE and ALTER end a transaction
+  std::string script_start;         ///< makes a client read SQL as a session does
+
+  std::string age_ms() const { return "(" + now_ms + " - " + created_ms + ")"; }
 };
 
 class dialect {
@@ -113,6 +120,13 @@ public:
   virtual std::string definition(const own_column& column) const = 0;
   virtual statements comment(const std::string& on_table, const own_column& column) const = 0;
   virtual statements comment_table(const std::string& name, const std::string& label) const = 0;
+  /// For an administrator's script: gives the user of the session these tables, and rights to
+  /// the others.
+  virtual result<statements> hand_over(database::session&,
+                                       const std::vector<std::string>& /*owned*/,
+                                       const std::vector<std::string>& /*used*/) const {
+    return statements();
+  }
   virtual std::string index_part(const own_column& column) const;
   virtual std::string drop_index(const std::string& on_table,
                                  const std::string& name) const = 0;
@@ -123,6 +137,9 @@ public:
   /// Drops the table's triggers and creates the new ones, so that no change is missed.
   virtual statements replace_triggers(const own_table& present,
                                       const trigger_set& wanted) const = 0;
+  /// Until the next such statement in this transaction, the triggers of the table capture
+  /// nothing. The last one must have an empty name.
+  virtual std::string mute_triggers(const std::string& table) const = 0;
   /// Whether triggers know which changes belong to one transaction.
   virtual bool knows_transactions() const { return true; }
 };
@@ -137,7 +154,7 @@ std::string identifier(std::string_view name);
 std::string derived_name(std::string_view content);
 /// The start of the statement with which triggers fill the outbox.
 inline const std::string outbox_columns =
-    " (own_table, target, action, arguments, expect, transaction_id) ";
+    " (own_table, target, action, arguments, expect, transaction_id, is_split) ";
 
 /// The results of `text_of` for all items, with a separator between them.
 std::string join(const auto& items, const auto& text_of, std::string_view separator = ", ") {

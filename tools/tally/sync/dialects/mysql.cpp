@@ -53,13 +53,13 @@ public:
              .long_text = "longtext",
              .created_at = "datetime(3) not null default (utc_timestamp(3))",
              .table_options = " engine = InnoDB row_format = dynamic" + exact_,
-             .age_ms = "timestampdiff(microsecond, created_at, utc_timestamp(3)) div 1000",
+             .created_ms = "(timestampdiff(microsecond, '1970-01-01', created_at) div 1000)",
+             .now_ms = "(timestampdiff(microsecond, '1970-01-01', utc_timestamp(3)) div 1000)",
              .begin = "begin",
-             .lock_rows = " for update",
+             .lock_rows = " for update nowait",
              .begin_snapshot = {repeatable, "start transaction with consistent snapshot"},
              .begin_load = {repeatable, "begin"},
-             .begin_applying = {"set @tally_applying = 1"},
-             .end_applying = {"set @tally_applying = null"},
+             .limit_idleness = {"set wait_timeout = 60"},
              .commits_definitions = true,
              .script_start = "set names utf8mb4;\nset sql_mode = "
                              "'ANSI_QUOTES,NO_BACKSLASH_ESCAPES,STRICT_ALL_TABLES';\n"};
@@ -95,15 +95,16 @@ public:
         visit(std::string(row[0].value_or("")), row);
       });
     };
-    TALLYMESH_CHECK(each_row("select column_name, column_type, data_type, column_comment"
-                             " from information_schema.columns"
-                                 + where("table_schema") + " order by ordinal_position",
-                             [&](std::string column, database::session::row row) {
-                               found.columns.push_back(
-                                   {std::move(column),
-                                    std::string(row[1] == "bigint(20)" ? "bigint" : *row[1]),
-                                    kind_in_mysql(*row[2]), std::string(*row[3])});
-                             }));
+    TALLYMESH_CHECK(each_row(
+        "select column_name, column_type, data_type, column_comment, "
+        "coalesce(generation_expression, '') <> ''"
+        " from information_schema.columns"
+            + where("table_schema") + " order by ordinal_position",
+        [&](std::string column, database::session::row row) {
+          found.columns.push_back(
+              {std::move(column), std::string(row[1] == "bigint(20)" ? "bigint" : *row[1]),
+               kind_in_mysql(*row[2]), std::string(*row[3]), false, row[4] == "1"});
+        }));
     TALLYMESH_CHECK(each_row("select column_name from information_schema.statistics"
                                  + where("table_schema")
                                  + " and index_name = 'PRIMARY' order by seq_in_index",
@@ -215,17 +216,23 @@ public:
       // If a column is gone (1054), the application goes on, and the outbox shows the loss.
       all.create.push_back(
           "create trigger " + all.names.back() + " after " + action + " on "
-          + table(source.table.name) + " for each row\nif @tally_applying is null then begin\n"
+          + table(source.table.name) + " for each row\nif not (@tally_muted <=> '"
+          + derived_name(source.table.name) + "') then begin\n"
           + "  declare new_row, old_row longtext" + exact_
-          + ";\n  declare exit handler for 1054\n    " + insert("null, null, null")
+          + ";\n  declare exit handler for 1054\n    " + insert("null, null, null, 0")
           + "  set new_row = " + arguments + ";\n  set old_row = " + expect
           + ";\n  if not (new_row <=> old_row) then\n" + transaction_id(source) + "    "
-          + insert("new_row, old_row, @tally_transaction") + "  end if;\nend; end if");
+          + insert("new_row, old_row, @tally_transaction, @tally_split")
+          + "  end if;\nend; end if");
     };
     add("insert", new_row, "null");
     add("update", new_row, old_row);
     add("delete", "null", old_row);
     return all;
+  }
+
+  std::string mute_triggers(const std::string& name) const override {
+    return "set @tally_muted = '" + derived_name(name) + "'";
   }
 
   /// TRUNCATE fires no trigger. An empty table that refers to this one makes it fail.
@@ -252,23 +259,29 @@ public:
 
 private:
   /// Sets @tally_transaction. MariaDB has no number for a transaction, but counts their ends.
-  /// Reading the counters is slow, so it happens once for each statement.
+  /// Reading the counters is slow, so it happens once for each statement. If MySQL does not
+  /// tell the number (1142), the entries are marked as not atomic.
   std::string transaction_id(const capture& source) const {
-    std::string number = "now(6)";
-    if (source.is_atomic && is_mariadb_)
-      number = "if(@@in_transaction = 0, now(6), (select sum(variable_value) from "
-               "information_schema.session_status\n"
-               "        where variable_name in ('COM_BEGIN', 'COM_COMMIT', 'COM_ROLLBACK', "
-               "'COM_XA_START')))";
-    else if (source.is_atomic)
-      number =
-          "coalesce((select event_id from performance_schema.events_transactions_current\n"
-          "        where thread_id = ps_current_thread_id() and state = 'ACTIVE'), now(6))";
-    return "    if not (@tally_statement <=> now(6)) then\n"
+    const std::string number =
+        !source.is_atomic ? "now(6)"
+        : is_mariadb_
+            ? "if(@@in_transaction = 0, now(6), (select sum(variable_value) from "
+              "information_schema.session_status\n"
+              "          where variable_name in ('COM_BEGIN', 'COM_COMMIT', 'COM_ROLLBACK', "
+              "'COM_XA_START')))"
+            : "(select event_id from performance_schema.events_transactions_current\n"
+              "          where thread_id = ps_current_thread_id() and state = 'ACTIVE')";
+    return "    if not (@tally_statement <=> now(6)) then begin\n"
+           "      declare continue handler for 1142 begin end;\n"
            "      set @tally_statement = now(6), @tally_session = coalesce(@tally_session, "
-           "uuid());\n"
-           "      set @tally_transaction = concat(@tally_session, ' ', "
-           + number + ");\n    end if;\n";
+           "uuid()), @tally_number = null;\n"
+           "      set @tally_number = "
+           + number
+           + ";\n"
+             "      set @tally_split = (@tally_number is null),\n"
+             "        @tally_transaction = concat(@tally_session, ' ', coalesce(@tally_number, "
+             "now(6)));\n"
+             "    end; end if;\n";
   }
 
   const bool is_mariadb_;

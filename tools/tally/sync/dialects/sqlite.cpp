@@ -13,13 +13,12 @@ public:
              .key_text = "text",
              .long_text = "text",
              .created_at = "text not null default (strftime('%Y-%m-%d %H:%M:%f', 'now'))",
-             .age_ms = "cast((julianday('now') - julianday(created_at)) * 86400000 as integer)",
+             .created_ms =
+                 "cast(round((julianday(created_at) - 2440587.5) * 86400000) as integer)",
+             .now_ms = "cast(round((julianday('now') - 2440587.5) * 86400000) as integer)",
              .begin = "begin immediate",
              .begin_snapshot = {"begin"},
              .begin_load = {"begin immediate"},
-             // No other connection sees this row, because it is never committed.
-             .begin_applying = {"insert into tally_state values ('applying', '')"},
-             .end_applying = {"delete from tally_state where name = 'applying'"},
              // Otherwise each look at the outbox could make a write of the application fail.
              .prepare = {"pragma journal_mode = wal"}};
   }
@@ -47,10 +46,19 @@ public:
     own_table found{name};
     const auto info = " from pragma_table_xinfo(" + text(name) + ")";
     TALLYMESH_CHECK(
-        session.execute("select name, lower(type)" + info, [&](database::session::row row) {
-          found.columns.push_back(
-              {std::string(*row[0]), std::string(*row[1]), column_kind::dynamic});
-        }));
+        session.execute("select c.name, lower(c.type), hidden > 1, exists (select 1 from "
+                        "sqlite_master where type = 'view'"
+                        " and instr(lower(sql), lower(c.name)) and instr(lower(sql), lower("
+                            + text(name) + ")))" + info + " c",
+                        [&](database::session::row row) {
+                          found.columns.push_back({std::string(*row[0]),
+                                                   std::string(*row[1]),
+                                                   column_kind::dynamic,
+                                                   {},
+                                                   false,
+                                                   row[2] == "1",
+                                                   row[3] == "1"});
+                        }));
     TALLYMESH_CHECK(
         session.execute("select name" + info + " where pk > 0 order by pk",
                         [&](database::session::row row) { found.key.emplace_back(*row[0]); }));
@@ -104,7 +112,7 @@ public:
                             const std::string& expect) {
       return "  insert into tally_outbox" + outbox_columns + "\n  select "
              + text(source.table.name) + ", " + text(source.target) + ", " + action
-             + ", new_row, old_row, '~' || total_changes()\n  from (select " + arguments
+             + ", new_row, old_row, '~' || total_changes(), 0\n  from (select " + arguments
              + " as new_row, " + expect + " as old_row) where new_row is not old_row;\n"
              + forget;
     };
@@ -115,8 +123,8 @@ public:
       all.names.push_back(stem + suffix);
       all.create.push_back(
           "create trigger " + stem + suffix + " " + when + " on " + on
-          + "\nwhen not exists (select 1 from tally_state where name = 'applying') begin\n"
-          + body + "end");
+          + "\nwhen not exists (select 1 from tally_state where name = 'muted' and value = "
+          + text(source.table.name) + ") begin\n" + body + "end");
     };
     add("_replace", "before insert", note);
     add("_insert", "after insert",
@@ -124,6 +132,12 @@ public:
     add("_update", "after update", insert("'update'", new_row, old_row));
     add("_delete", "after delete", insert("'delete'", "null", old_row));
     return all;
+  }
+
+  /// No other connection sees this row, because it is gone before the commit.
+  std::string mute_triggers(const std::string& name) const override {
+    return name.empty() ? "delete from tally_state where name = 'muted'"
+                        : "replace into tally_state values ('muted', " + text(name) + ")";
   }
 
   statements replace_triggers(const own_table& present,

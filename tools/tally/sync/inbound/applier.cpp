@@ -38,7 +38,15 @@ result<row_change> change_in(const binding& bound, const json::value& data) {
 result<std::optional<std::set<std::string>>>
 open_keys(own_database& own, const plan& planned, std::uint64_t at,
           const std::vector<std::string>* row_keys) {
-  constexpr std::size_t max_unread = 20'000;
+  constexpr std::size_t max_unread = 20'000, max_listed = 2000;
+  if (row_keys != nullptr && row_keys->size() > max_listed) { // a statement has a limited size
+    const auto middle = row_keys->begin() + std::ssize(*row_keys) / 2;
+    const std::vector first(row_keys->begin(), middle), second(middle, row_keys->end());
+    TALLYMESH_TRY(auto keys, open_keys(own, planned, at, &first));
+    TALLYMESH_TRY(auto more, keys ? open_keys(own, planned, at, &second) : keys);
+    if (more) more->merge(*keys);
+    return more;
+  }
   std::string selected;
   if (row_keys != nullptr) {
     const auto list = own.text_list(*row_keys);
@@ -91,12 +99,9 @@ client::event_filter applier::filter(std::string after) const {
 }
 
 result<void> applier::applying(const std::function<result<void>()>& work) {
-  const auto& words = own_.sql().words;
   return own_.transaction([&]() -> result<void> {
-    TALLYMESH_CHECK(own_.run_all(words.begin_applying));
-    const auto done = work();
-    const auto ended = own_.run_all(words.end_applying);
-    return done ? ended : done;
+    TALLYMESH_CHECK(own_.run_all(own_.sql().words.check_constraints));
+    return work();
   });
 }
 
@@ -105,7 +110,7 @@ result<void> applier::applying(const std::function<result<void>()>& work) {
 result<void> applier::start(const progress_report& report) {
   TALLYMESH_TRY(auto state, own_.state());
   if (state.text("loaded_for") != plan_.load_version) {
-    TALLYMESH_CHECK(applying([&] { return load(state, report); }));
+    TALLYMESH_CHECK(load(state, report));
     TALLYMESH_TRY(state, own_.state());
   }
   for (const auto& each : plan_.after_load) {
@@ -118,24 +123,45 @@ result<void> applier::start(const progress_report& report) {
 }
 
 result<void> applier::load(const sync_state& state, const progress_report& report) {
-  if (!plan_.with_load.empty()) {
-    for (const auto& each : plan_.with_load) {
-      TALLYMESH_CHECK(own_.run_all(each.sql));
-    }
-    if (own_.sql().words.commits_definitions) {
-      TALLYMESH_CHECK(own_.run(own_.sql().words.begin));
-    }
-  }
   TALLYMESH_TRY(const auto at, head_height(node_, true));
+  // The oldest height that a table of the application can have.
+  const auto earliest = state.contains("height")       ? state.number("height")
+                        : state.contains("first_load") ? state.number("first_load")
+                                                       : at;
+  TALLYMESH_CHECK(own_.run_all({own_.state_statement("loaded_for", ""),
+                                own_.state_statement("first_load", std::to_string(earliest))}));
   std::uint64_t rows = 0;
+  const auto count = [&](std::size_t more) { return report(rows += more); };
+  TALLYMESH_CHECK(hold_deleted(earliest, at));
   for (const auto& each : plan_.tables)
-    if (each.receives) {
-      TALLYMESH_CHECK(
-          load_table(each, at, [&](std::size_t more) { return report(rows += more); }));
+    if (each.receives && each.chosen.sends()) {
+      TALLYMESH_CHECK(load_table(each, at, count));
     }
-  if (state.contains("height")) {
-    TALLYMESH_CHECK(hold_deleted(state.number("height"), at));
+  return applying([&] { return load_mirrors(at, count); });
+}
+
+/// In a short transaction, because the application uses these rows.
+result<void> applier::merge(const std::vector<row_change>& changes, std::uint64_t at,
+                            const std::function<bool(std::size_t)>& report) {
+  for (;;) {
+    const auto done = applying([&] { return write(changes, at); });
+    if (done || done.error().code != errc::overloaded || !report(0)) return done;
   }
+}
+
+result<void> applier::load_mirrors(std::uint64_t at,
+                                   const std::function<bool(std::size_t)>& report) {
+  for (const auto& each : plan_.with_load) {
+    TALLYMESH_CHECK(own_.run_all(each.sql));
+  }
+  if (!plan_.with_load.empty() && own_.sql().words.commits_definitions) {
+    TALLYMESH_CHECK(own_.run(own_.sql().words.begin));
+  }
+  for (const auto& each : plan_.tables)
+    if (!each.chosen.sends()) {
+      TALLYMESH_CHECK(own_.run("delete from " + own_.sql().table(each.chosen.own)));
+      TALLYMESH_CHECK(load_table(each, at, report));
+    }
   TALLYMESH_TRY(const auto start, node_.poll_events(filter(""), 0ms));
   const bool has_history = std::ranges::any_of(plan_.tables, [](const binding& each) {
     return each.receives && each.chosen.keeps_history;
@@ -153,12 +179,9 @@ result<void> applier::load(const sync_state& state, const progress_report& repor
 result<void> applier::load_table(const binding& bound, std::uint64_t at,
                                  const std::function<bool(std::size_t)>& report) {
   const bool is_mirror = !bound.chosen.sends();
-  if (is_mirror) {
-    TALLYMESH_CHECK(own_.run("delete from " + own_.sql().table(bound.chosen.own)));
-  }
+  const std::size_t rows_at_once = is_mirror ? 5000 : 200;
   const auto finished =
       read_snapshot(node_, bound.chosen.chain, at, [&](const table_page& page) -> result<void> {
-        constexpr std::size_t rows_at_once = 5000;
         for (std::span rest(page.rows); !rest.empty();
              rest = rest.subspan(std::min(rest.size(), rows_at_once))) {
           std::vector<row_change> changes;
@@ -169,10 +192,10 @@ result<void> applier::load_table(const binding& bound, std::uint64_t at,
             change.row_key = bound.chosen.chain + ":" + to_hex(key);
             TALLYMESH_TRY(change.key, key_in(*bound.declared, change.row_key));
           }
-          const auto count = changes.size();
+
           TALLYMESH_CHECK(is_mirror ? write_mirror(own_, changes, true)
-                                    : write(std::move(changes), at));
-          if (!report(count)) return make_error(errc::expired, "the load was stopped");
+                                    : merge(changes, at, report));
+          if (!report(changes.size())) return make_error(errc::expired, "the load was stopped");
         }
         return {};
       });
@@ -344,7 +367,7 @@ result<void> applier::write_history(std::span<const client::event> events) {
 result<void> applier::write(std::vector<row_change> changes, std::uint64_t at) {
   std::map<const binding*, std::vector<row_change>> mirrored;
   std::vector<std::pair<row_change, std::vector<text_row>>> shared;
-  std::vector<std::string> keys;
+  std::vector<std::string> keys, locked;
   for (auto& each : changes) {
     if (!each.bound->chosen.sends()) {
       mirrored[each.bound].push_back(std::move(each));
@@ -352,13 +375,14 @@ result<void> applier::write(std::vector<row_change> changes, std::uint64_t at) {
       if (each.row && !each.bound->has_constants(*each.row, false)) each.row.reset();
       // With the lock, each change of this row by the application is in the outbox.
       TALLYMESH_TRY(auto present, lock_own_row(own_, each));
-      keys.push_back(each.row_key);
-      shared.emplace_back(std::move(each), std::move(present));
+      (present ? keys : locked).push_back(each.row_key);
+      if (present) shared.emplace_back(std::move(each), std::move(*present));
     }
   }
   for (const auto& [bound, all] : mirrored) {
     TALLYMESH_CHECK(write_mirror(own_, all, false));
   }
+  TALLYMESH_CHECK(own_.hold(locked));
   if (keys.empty()) return {};
   TALLYMESH_TRY(const auto open, open_keys(own_, plan_, at, &keys));
   const auto is_open = [&](const std::string& key) { return !open || open->contains(key); };

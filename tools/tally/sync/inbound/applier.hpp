@@ -32,11 +32,14 @@ public:
   /// Fetches all held rows that can be fetched, also rejected ones.
   result<void> fetch_all_held();
 
-  /// The tables are as they were after this block.
-  std::uint64_t height() const { return height_; }
+  /// Whether tables and history have this block.
+  bool has_read(std::uint64_t height) const { return number_in(position_) > height; }
 
 private:
   result<void> load(const sync_state& state, const progress_report& report);
+  result<void> load_mirrors(std::uint64_t at, const std::function<bool(std::size_t)>& report);
+  result<void> merge(const std::vector<row_change>& changes, std::uint64_t at,
+                     const std::function<bool(std::size_t)>& report);
   result<void> load_table(const binding& bound, std::uint64_t at,
                           const std::function<bool(std::size_t)>& report);
   result<void> hold_deleted(std::uint64_t after, std::uint64_t through);

@@ -23,8 +23,9 @@ std::vector<std::string> names_of(const std::vector<const bound_field*>& columns
   return names;
 }
 
-std::string insert_target(const dialect& sql, const binding& bound) {
-  return sql.table(bound.chosen.own) + " (" + join(names_of(bound.columns()), identifier) + ")";
+std::string insert_target(const dialect& sql, const binding& bound,
+                          const std::vector<const bound_field*>& columns) {
+  return sql.table(bound.chosen.own) + " (" + join(names_of(columns), identifier) + ")";
 }
 
 result<void> delete_mirrored(own_database& own, std::span<const row_change* const> changes) {
@@ -46,7 +47,8 @@ result<void> store_mirrored(own_database& own, std::span<const row_change* const
   if (changes.empty()) return {};
   const auto& bound = *changes.front()->bound;
   TALLYMESH_TRY(const auto problem, own.attempt([&] {
-    return is_load ? own.sql().load(own.session(), insert_target(own.sql(), bound), rows)
+    return is_load ? own.sql().load(own.session(),
+                                    insert_target(own.sql(), bound, bound.columns()), rows)
                    : own.upsert(bound.chosen.own, names_of(bound.columns()),
                                 bound.declared->key.size(), rows);
   }));
@@ -76,9 +78,18 @@ std::optional<error> difference(const row_change& change, const std::string& own
   const auto wanted = bound.project(*change.row);
   for (std::size_t i = 0; i < wanted.size(); ++i)
     if (i >= held->size() || (*held)[i] != wanted[i])
-      return rejected("the column " + bound.fields[i].column.name
-                      + " does not keep the value of " + wanted[i].first);
+      return rejected("the column " + bound.fields[i].column.name + " ("
+                      + bound.fields[i].column.type
+                      + ") would have another value than the chain");
   return std::nullopt;
+}
+
+/// The rows that have exactly the key of the change.
+std::ptrdiff_t count_same(const row_change& change, const std::vector<text_row>& present) {
+  return std::ranges::count_if(present, [&](const text_row& row) {
+    const auto key = change.bound->read(row[0], true);
+    return key && *key == change.key;
+  });
 }
 
 result<void> write_own_row(own_database& own, const row_change& change,
@@ -87,30 +98,69 @@ result<void> write_own_row(own_database& own, const row_change& change,
   const auto& sql = own.sql();
   const auto table = sql.table(bound.chosen.own),
              where = " where " + bound.key_condition(sql, change.key);
-  const auto is_this_row = [&](const text_row& row) {
-    const auto key = bound.read(row[0], true);
-    return key && *key == change.key;
-  };
-  const auto same = std::ranges::count_if(present, is_this_row);
+  const auto same = count_same(change, present);
   if (!change.row && same == 0) return {};
   if (present.size() > 1 || std::cmp_not_equal(same, present.size()))
     return rejected("the database takes the key of another row for the same");
   if (!change.row) return own.run_all({"delete from " + table + where});
   auto columns = bound.columns();
+  std::erase_if(columns, [](const auto* each) { return each->column.is_generated; });
   if (present.empty()) {
-    TALLYMESH_CHECK(sql.insert(own.session(), insert_target(sql, bound),
+    TALLYMESH_CHECK(sql.insert(own.session(),
+                               insert_target(sql, bound, columns) + sql.words.overriding,
                                std::array{cells_of(columns, *change.row)}));
   } else {
     std::erase_if(columns, [](const auto* each) { return each->column.is_key; });
-    if (columns.empty()) return {};
     const auto assignment = [&](const bound_field* each) {
       return identifier(each->column.name) + " = " + sql.literal(cell_for(*each, *change.row));
     };
-    TALLYMESH_CHECK(own.run("update " + table + " set " + join(columns, assignment) + where));
+    if (!columns.empty()) {
+      TALLYMESH_CHECK(own.run("update " + table + " set " + join(columns, assignment) + where));
+    }
   }
   TALLYMESH_TRY(const auto written, own_rows_like(own, change));
   if (written.size() != 1) return rejected("the database changes the key of the row");
   if (auto changed = difference(change, written[0][0])) return *changed;
+  return {};
+}
+
+result<void>
+write_in_passes(own_database& own,
+                std::vector<std::pair<row_change, std::vector<text_row>>> changes) {
+  constexpr int max_passes = 4; // a constraint can need a row that comes later
+  std::erase_if(changes, [](const auto& each) {
+    const auto& [change, present] = each;
+    return change.row ? present.size() == 1 && !difference(change, present[0][0])
+                      : present.empty();
+  });
+  const binding* muted = nullptr; // what its own triggers write to other tables is captured
+  for (int pass = 1; !changes.empty(); ++pass) {
+    decltype(changes) failed;
+    std::vector<std::string> problems;
+    for (auto& each : changes) {
+      if (std::exchange(muted, each.first.bound) != each.first.bound) {
+        TALLYMESH_CHECK(own.run(own.sql().mute_triggers(muted->chosen.own)));
+      }
+      TALLYMESH_TRY(auto problem,
+                    own.attempt([&] { return write_own_row(own, each.first, each.second); }));
+      if (!problem) continue;
+      TALLYMESH_TRY(auto present, lock_own_row(own, each.first));
+      if (!present
+          || (each.second.empty()
+              && count_same(each.first, *present) > 0)) { // the application was faster
+        TALLYMESH_CHECK(own.hold({each.first.row_key}));
+        continue;
+      }
+      failed.emplace_back(std::move(each.first), std::move(*present));
+      problems.push_back(std::move(*problem));
+    }
+    const bool is_last = pass == max_passes || (pass > 1 && failed.size() == changes.size());
+    changes = std::move(failed);
+    for (std::size_t i = 0; is_last && i < changes.size(); ++i) {
+      TALLYMESH_CHECK(own.hold({changes[i].first.row_key}, problems[i]));
+    }
+    if (is_last) break;
+  }
   return {};
 }
 
@@ -130,11 +180,15 @@ result<void> write_mirror(own_database& own, std::span<const row_change> changes
   return store_mirrored(own, stored, rows, is_load);
 }
 
-result<std::vector<text_row>> lock_own_row(own_database& own, const row_change& change) {
-  std::vector<text_row> found;
+result<std::optional<std::vector<text_row>>> lock_own_row(own_database& own,
+                                                          const row_change& change) {
+  std::optional found{std::vector<text_row>()};
   // A key that does not fit the column is an error in some databases.
   TALLYMESH_CHECK(own.attempt([&]() -> result<void> {
-    TALLYMESH_TRY(found, own_rows_like(own, change));
+    auto rows = own_rows_like(own, change);
+    if (!rows && rows.error().code == errc::overloaded) found.reset();
+    if (!rows) return found ? rows.error() : rejected("it is locked");
+    found = std::move(*rows);
     return {};
   }));
   return found;
@@ -142,31 +196,9 @@ result<std::vector<text_row>> lock_own_row(own_database& own, const row_change& 
 
 result<void> write_own(own_database& own,
                        std::vector<std::pair<row_change, std::vector<text_row>>> changes) {
-  constexpr int max_passes = 4; // a constraint can need a row that comes later
-  std::erase_if(changes, [](const auto& each) {
-    const auto& [change, present] = each;
-    return change.row ? present.size() == 1 && !difference(change, present[0][0])
-                      : present.empty();
-  });
-  for (int pass = 1; !changes.empty(); ++pass) {
-    decltype(changes) failed;
-    std::vector<std::string> problems;
-    for (auto& each : changes) {
-      TALLYMESH_TRY(auto problem,
-                    own.attempt([&] { return write_own_row(own, each.first, each.second); }));
-      if (!problem) continue;
-      TALLYMESH_TRY(each.second, lock_own_row(own, each.first));
-      failed.push_back(std::move(each));
-      problems.push_back(std::move(*problem));
-    }
-    const bool is_last = pass == max_passes || (pass > 1 && failed.size() == changes.size());
-    changes = std::move(failed);
-    for (std::size_t i = 0; is_last && i < changes.size(); ++i) {
-      TALLYMESH_CHECK(own.hold({changes[i].first.row_key}, problems[i]));
-    }
-    if (is_last) break;
-  }
-  return {};
+  const auto written = write_in_passes(own, std::move(changes));
+  const auto ended = own.run_all({own.sql().mute_triggers("")});
+  return written ? ended : written;
 }
 
 } // namespace tallymesh::tally::sync

@@ -11,7 +11,9 @@ namespace tallymesh::tally::sync {
 result<void> write_mirror(own_database& own, std::span<const row_change> changes, bool is_load);
 
 /// The rows that the database takes for equal to the key of the change, as JSON. Locks them.
-result<std::vector<text_row>> lock_own_row(own_database& own, const row_change& change);
+/// Nothing if another transaction has one locked.
+result<std::optional<std::vector<text_row>>> lock_own_row(own_database& own,
+                                                          const row_change& change);
 
 /// For tables of the application. Reads each row back. `present`: what lock_own_row has
 /// returned for each change.

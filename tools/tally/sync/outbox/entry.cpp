@@ -132,9 +132,12 @@ result<json::value> arguments_of_change(entry& written, const contracts::table& 
 
 } // namespace
 
-const std::string entry::columns =
-    "number, own_table, target, action, arguments, expect, transaction_id, "
-    "operation_id, request, row_key, old_key, decision, is_split";
+std::string entry::columns(const dialect& sql) {
+  return "number, own_table, target, action, arguments, expect, transaction_id, operation_id, "
+         "request, row_key,"
+         " old_key, decision, is_split, attempts, "
+         + sql.words.created_ms;
+}
 
 entry entry::from(const text_row& row) {
   return {number_in(row[0]),
@@ -149,7 +152,9 @@ entry entry::from(const text_row& row) {
           row[9],
           row[10],
           row[11],
-          row[12] == "1"};
+          row[12] == "1",
+          number_in(row[13]),
+          number_in(row[14])};
 }
 
 result<void> translate_captured(entry& change, const binding& bound) {
@@ -182,7 +187,8 @@ result<void> translate_captured(entry& change, const binding& bound) {
     steps.push_back(overwrites                ? step_text(bound, true, row, {})
                     : before.key == after.key ? update_step(bound, *before.row, row)
                                               : step_text(bound, true, row, "absent"));
-  if (change.action == "load") change.trial = step_text(bound, true, row, {});
+  if (change.action == "load" || (overwrites && !after.key.empty()))
+    change.trial = step_text(bound, true, row, {});
   change.request = "[" + join(steps, std::identity(), ",") + "]";
   return {};
 }
@@ -210,6 +216,15 @@ result<void> translate_written(entry& written, const contracts::contract* contra
                           {"arguments", std::move(arguments)}};
   written.request = "[" + json::serialize(step) + "]";
   return {};
+}
+
+std::string operation_id_of(const entry& first, const std::string& instance) {
+  bytes time(6);
+  for (std::size_t i = 0; i < time.size(); ++i)
+    time[i] = static_cast<std::uint8_t>(first.created_ms >> (40 - 8 * i));
+  const auto name = std::to_string(first.number) + " " + std::to_string(first.attempts);
+  return (to_hex(time) + instance + hash(digest_kind::record, as_bytes(name)).hex())
+      .substr(0, 32);
 }
 
 std::string operation_text(std::span<entry* const> entries) {

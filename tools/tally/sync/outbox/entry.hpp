@@ -15,14 +15,16 @@ struct entry {
   std::string row_key, old_key; ///< `old_key` only if the key has changed
   std::string decision;         ///< of a person: retry, overwrite, confirm or discard
   bool is_split = false;        ///< its transaction does not fit into one operation
+  std::uint64_t attempts = 0;   ///< operations that have ended without effect
+  std::uint64_t created_ms = 0;
 
   // Not stored:
-  std::string trial{};    ///< of a first load: its step without the condition
+  std::string trial{};    ///< of a first load or an overwrite: its store without a condition
   bool is_ordered = true; ///< its outcome can depend on other rows
   bool lacks_column = false;
 
   /// The columns of the members above, for a SELECT.
-  static const std::string columns;
+  static std::string columns(const dialect& sql);
   static entry from(const text_row& row);
 
   bool is_delete() const {
@@ -40,6 +42,10 @@ inline constexpr std::string_view no_key = "-";
 result<void> translate_captured(entry& change, const binding& bound);
 /// The same for the entry of an application. `contract`: that of its target, or null.
 result<void> translate_written(entry& written, const contracts::contract* contract);
+
+/// The id of the operation that begins with this entry: its time, the six digits of `instance`,
+/// and a digest. A restored database derives the same id again, so nothing is executed twice.
+std::string operation_id_of(const entry& first, const std::string& instance);
 
 /// A line for POST /v1/operations.
 std::string operation_text(std::span<entry* const> entries);

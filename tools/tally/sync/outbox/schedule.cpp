@@ -35,9 +35,23 @@ std::vector<unit> transactions_of(std::span<entry> entries) {
 }
 
 /// A transaction can change a row only after the one before it has committed. So all entries of
-/// that one have lower numbers than its last entry.
+/// that one have lower numbers than its last entry. An entry that an application has written
+/// comes after the captured changes around it, which can be of its own transaction.
 void sort_by_commit(std::vector<unit>& units) {
-  std::ranges::sort(units, {}, [](const unit& entries) { return entries.back()->number; });
+  std::ranges::sort(units, {}, [](const unit& entries) { return entries.front()->number; });
+  std::vector<std::pair<std::tuple<std::uint64_t, bool, std::uint64_t>, unit>> ranked;
+  std::uint64_t last_captured = 0;
+  for (auto& each : units) {
+    const auto last = each.back()->number;
+    const bool is_written = each.front()->own_table.empty();
+    if (!is_written) last_captured = std::max(last_captured, last);
+    ranked.emplace_back(
+        std::tuple(is_written ? std::max(last, last_captured) : last, is_written, last),
+        std::move(each));
+  }
+  std::ranges::sort(ranked, {}, [](const auto& each) { return each.first; });
+  for (std::size_t i = 0; i < units.size(); ++i)
+    units[i] = std::move(ranked[i].second);
 }
 
 void scheduler::block(const std::string& key, std::uint64_t number) {
@@ -50,8 +64,8 @@ void scheduler::block(const unit& entries) {
     each_key(*each, [&](const auto& key) { block(key, each->number); });
 }
 
-scheduler::verdict scheduler::decide(const unit& entries, bool can_go) {
-  bool is_blocked = false;
+scheduler::verdict scheduler::decide(const unit& entries, bool is_frozen) {
+  bool is_blocked = false, can_go = !is_frozen;
   for (const auto* each : entries) {
     each_key(*each, [&](const auto& key) {
       const auto stuck = blocked_.find(key);
@@ -68,7 +82,7 @@ scheduler::verdict scheduler::decide(const unit& entries, bool can_go) {
   }
   for (const auto* each : entries)
     each_key(*each, [&](const auto& key) { busy_.insert(key); });
-  has_deferred_ = has_deferred_ || !can_go;
+  has_deferred_ = has_deferred_ || (!can_go && !is_frozen);
   return can_go ? verdict::go : verdict::later;
 }
 

@@ -32,8 +32,8 @@ public:
   /// An entry with this key and number waits for a person.
   void block(const std::string& key, std::uint64_t number);
   void block(const unit& entries);
-  /// `can_go`: false if something else holds it up.
-  verdict decide(const unit& entries, bool can_go);
+  /// `is_frozen`: its contract takes no operations now.
+  verdict decide(const unit& entries, bool is_frozen);
 
 private:
   std::unordered_map<std::string, std::uint64_t> blocked_; ///< the lowest number for each key

@@ -10,7 +10,7 @@ namespace tallymesh::tally::sync {
 namespace {
 
 constexpr std::size_t min_window = 200, max_window = 10'000, max_window_bytes = 32 << 20;
-constexpr std::size_t max_request_operations = 5000, max_request_bytes = 4 << 20;
+constexpr std::size_t max_request_operations = 10'000, max_request_bytes = 4 << 20;
 /// With fewer, a table that has become empty does not make it ask.
 constexpr std::size_t min_emptying_deletes = 10;
 
@@ -51,6 +51,8 @@ std::string contract_of(const entry& change) {
 
 result<void> sender::start() {
   window_ = min_window;
+  TALLYMESH_TRY(const auto state, own_.state());
+  instance_ = state.text("instance");
   TALLYMESH_TRY(newest_at_start_, own_.number("select max(number) from tally_outbox"));
   return release_waiting(own_);
 }
@@ -69,7 +71,7 @@ result<bool> sender::round() {
   erased_.clear();
   TALLYMESH_TRY(const auto units, form_units(entries));
   TALLYMESH_CHECK(choose(units));
-  TALLYMESH_CHECK(try_first_loads());
+  TALLYMESH_CHECK(try_stores());
   std::size_t taken = 0;
   for (const auto& each : outgoing_) {
     taken += each.size();
@@ -90,11 +92,9 @@ result<bool> sender::round() {
 result<std::vector<entry>> sender::read_window() {
   std::vector<entry> entries;
   std::size_t size = 0;
-  const std::string status = is_loading_ ? "'loading'" : "'pending'";
-  // With a range, no planner prefers the primary key and reads all finished entries.
   TALLYMESH_CHECK(own_.session().execute(
-      "select " + entry::columns + " from tally_outbox where status between " + status + " and "
-          + status + " order by status, number limit " + std::to_string(window_),
+      "select " + entry::columns(own_.sql()) + " from tally_outbox where "
+          + oldest_with(is_loading_ ? "loading" : "pending", window_),
       [&](database::session::row row) {
         if (size >= max_window_bytes) return;
         text_row texts;
@@ -218,6 +218,10 @@ result<std::optional<sender::verdict>> sender::translate(const unit& entries) {
     }
     if (each->lacks_column && each->number > newest_at_start_)
       return make_error(errc::expired, "the columns of " + each->own_table + " have changed");
+    if (each->lacks_column && incomplete_tables_.insert(each->own_table).second) {
+      TALLYMESH_CHECK(own_.set_state("unverified:" + each->own_table,
+                                     "changes were captured without a column"));
+    }
     if (!done && !refusal)
       refusal = {entries, "refused", std::string(done.error().name()), done.error().context,
                  0,       each};
@@ -261,14 +265,15 @@ result<void> sender::choose(const std::vector<unit>& units) {
         entries, [&](auto* each) { return chain_.is_frozen(contract_of(*each)); });
     if (frozen != entries.end())
       delay_ = "the contract " + contract_of(**frozen) + " is frozen";
-    const auto decided = order.decide(entries, frozen == entries.end());
+    const auto decided = order.decide(entries, frozen != entries.end());
     if (decided == scheduler::verdict::wait)
       verdicts_.push_back({entries, "waiting", "earlier_entry",
                            "an earlier change of its row waits for a person"});
     if (decided != scheduler::verdict::go) continue;
     if (!entries.front()->operation.empty()) resent_.insert(entries.front());
-    const auto id = resent_.contains(entries.front()) ? entries.front()->operation
-                                                      : client::new_operation_id();
+    const auto id = resent_.contains(entries.front())
+                        ? entries.front()->operation
+                        : operation_id_of(*entries.front(), instance_);
     std::size_t unit_bytes = 0;
     for (auto* each : entries) {
       each->operation = id;
@@ -309,36 +314,54 @@ result<std::vector<json::value>> sender::post(const std::vector<std::string>& li
   return make_error(errc::malformed, node.target().url() + " has not answered each operation");
 }
 
-/// Keeps rows off the chain that it has already, has with other values, or has deleted.
-result<void> sender::try_first_loads() {
+/// Asks what stores without a condition would do. So a first load adds nothing to the chain for
+/// rows that it knows, and an overwrite does not bring an erased row back.
+result<void> sender::try_stores() {
   std::vector<std::string> lines;
-  std::vector<unit*> tried;
-  for (auto& each : outgoing_)
-    if (const auto& first = *each.front();
-        !first.trial.empty() && first.decision != "overwrite") {
-      lines.push_back("{\"id\":\"" + first.operation + "\"," + first.trial.substr(1));
-      tried.push_back(&each);
-    }
+  std::vector<std::pair<unit*, const entry*>> tried;
+  for (auto& entries : outgoing_)
+    for (const auto* each : entries)
+      if (!each->trial.empty() && lines.size() < max_request_operations) {
+        lines.push_back("{\"id\":\"" + client::new_operation_id() + "\","
+                        + each->trial.substr(1));
+        tried.emplace_back(&entries, each);
+      }
   if (lines.empty()) return {};
   TALLYMESH_TRY(const auto answers,
                 post(lines, {{"trial", "true"}, {"consistency", "latest"}}));
   TALLYMESH_CHECK(head_height(chain_.node, false));
   for (std::size_t i = 0; i < answers.size(); ++i) {
-    const auto effect = text_at(answers[i], "effect");
-    const auto* only = tried[i]->front();
-    const bool wins = plan_.of_own(only->own_table)->chosen.on_conflict == conflict_rule::own;
-    if (effect == "unchanged") {
-      verdicts_.push_back({std::exchange(*tried[i], {}), "done", "no_change"});
-    } else if (effect == "returned" || (effect == "changed" && !wins)) {
-      const auto why = effect == "changed" ? "the chain has this row with other values"
-                                           : "this row was deleted on the chain";
-      TALLYMESH_TRY(verdicts_.emplace_back(),
-                    judge_failure({std::exchange(*tried[i], {}), "conflict", "conflict", why,
-                                   chain_.node.min_height(), only}));
-    }
+    const auto [entries, change] = tried[i];
+    if (entries->empty()) continue;
+    TALLYMESH_TRY(auto decided, judge_trial(*entries, *change, text_at(answers[i], "effect")));
+    if (!decided) continue;
+    verdicts_.push_back(std::move(*decided));
+    entries->clear();
   }
   std::erase(outgoing_, unit());
   return {};
+}
+
+/// Nothing if the unit is to be sent.
+result<std::optional<sender::verdict>>
+sender::judge_trial(const unit& entries, const entry& change, const std::string& effect) {
+  const auto& bound = *plan_.of_own(change.own_table);
+  const bool is_load = change.action == "load" && change.decision != "overwrite";
+  if (is_load && effect == "unchanged") return verdict{entries, "done", "no_change"};
+  bool is_conflict =
+      is_load
+      && (effect == "returned"
+          || (effect == "changed" && bound.chosen.on_conflict != conflict_rule::own));
+  if (!is_conflict && effect == "returned" && change.action != "insert") {
+    TALLYMESH_TRY(const auto key, key_in(*bound.declared, change.row_key));
+    TALLYMESH_TRY(const auto found, last_change_of(chain_.node, *bound.declared, key));
+    is_conflict = found.is_erased;
+  }
+  if (!is_conflict) return std::nullopt;
+  const auto* why = effect == "changed" ? "the chain has this row with other values"
+                                        : "this row was deleted on the chain";
+  return judge_failure(
+      {entries, "conflict", "conflict", why, chain_.node.min_height(), &change});
 }
 
 result<void> sender::send() {
@@ -360,7 +383,8 @@ result<void> sender::send() {
 /// `has_gap`: an earlier operation of the request was not executed.
 result<std::optional<sender::verdict>> sender::judge(const unit& entries, json::value answer,
                                                      bool has_gap) {
-  if (text_at(answer, "status") == "refused" && resent_.contains(entries.front())) {
+  if (text_at(answer, "status") == "refused" && text_at(answer, "code") != "conflict"
+      && resent_.contains(entries.front())) {
     // Contract or rights may have changed since it was executed.
     auto earlier = chain_.node.operation_status(entries.front()->operation);
     if (!earlier && earlier.error().code != errc::not_found) return earlier.error();
@@ -437,9 +461,11 @@ result<sender::verdict> sender::judge_failure(verdict failed) {
   }
   // Where transactions are not known, the unit may hold changes that have nothing to do with
   // it.
-  const auto* bound = failed.cause ? plan_.of_own(failed.cause->own_table) : nullptr;
-  if (failed.status == "conflict" && bound != nullptr
-      && bound->chosen.on_conflict == conflict_rule::chain
+  const auto yields = [&](const entry* each) {
+    const auto* bound = plan_.of_own(each->own_table);
+    return bound != nullptr && bound->chosen.on_conflict == conflict_rule::chain;
+  };
+  if (failed.status == "conflict" && std::ranges::all_of(entries, yields)
       && (entries.size() == 1 || own_.sql().knows_transactions()))
     failed.status = "discarded";
   return failed;
@@ -447,8 +473,9 @@ result<sender::verdict> sender::judge_failure(verdict failed) {
 
 result<void> sender::write(std::span<const verdict> all) {
   static const std::string columns[] = {
-      "number",         "status",       "reason",  "detail",  "height",  "chain_row",
-      "transaction_id", "operation_id", "request", "row_key", "old_key", "is_split"};
+      "number",    "status",         "reason",       "detail",  "height",
+      "chain_row", "transaction_id", "operation_id", "request", "row_key",
+      "old_key",   "is_split",       "attempts"};
   if (all.empty()) return {};
   std::vector<cell_row> rows;
   std::map<std::uint64_t, unit> plainly_done; // by height; most are, and they need less work
@@ -457,6 +484,7 @@ result<void> sender::write(std::span<const verdict> all) {
   bool has_decision = false;
   for (const auto& [entries, status, reason, detail, height, cause, chain_row] : all)
     for (auto* each : entries) {
+      finished_ += is_one_of(status, {"pending", "loading"}) ? 0 : 1;
       has_decision = has_decision || !each->decision.empty();
       const auto* bound = plan_.of_own(each->own_table);
       if (erased_.contains(each)) erased.push_back(each);
@@ -479,7 +507,8 @@ result<void> sender::write(std::span<const verdict> all) {
                       text_or_null(is_cause ? chain_row : ""), text_or_null(each->transaction),
                       text_or_null(is_new ? "" : each->operation), text_or_null(each->request),
                       text_or_null(each->row_key), text_or_null(each->old_key),
-                      number_cell(each->is_split ? 1 : 0)});
+                      number_cell(each->is_split ? 1 : 0),
+                      number_cell(each->attempts + (is_new ? 1 : 0))});
     }
   return own_.transaction([&]() -> result<void> {
     TALLYMESH_CHECK(own_.upsert("tally_outbox", columns, 1, rows));

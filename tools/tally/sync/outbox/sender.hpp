@@ -24,6 +24,8 @@ public:
   result<bool> round();
 
   bool is_loading() const { return is_loading_; }
+  /// Entries that have got an outcome.
+  std::uint64_t finished() const { return finished_; }
   /// Why pending entries were not sent in the last round; empty if nothing holds them up.
   const std::string& delay() const { return delay_; }
 
@@ -44,7 +46,9 @@ private:
   result<std::optional<verdict>> translate(const unit& entries);
   result<void> choose(const std::vector<unit>& units);
   result<void> find_blockers(const std::vector<unit>& units, scheduler& order);
-  result<void> try_first_loads();
+  result<void> try_stores();
+  result<std::optional<verdict>> judge_trial(const unit& entries, const entry& change,
+                                             const std::string& effect);
   result<std::vector<json::value>> post(const std::vector<std::string>& lines,
                                         const client::parameters& query);
   result<void> send();
@@ -59,8 +63,9 @@ private:
   chain_view& chain_;
   bool is_loading_ = true, is_paused_ = true;
   std::size_t window_ = 0; ///< entries to read
-  std::uint64_t newest_at_start_ = 0;
-  std::string delay_;
+  std::uint64_t newest_at_start_ = 0, finished_ = 0;
+  std::string instance_, delay_;
+  std::set<std::string> incomplete_tables_;
 
   // Of the present round:
   bool is_cut_ = false; ///< there can be more entries than were read

@@ -6,6 +6,7 @@ namespace tallymesh::tally::sync {
 
 namespace {
 
+constexpr std::uint64_t day_ms = 86'400'000;
 const std::string pending_again =
     "status = 'pending', reason = null, detail = null, height = null, chain_row = null";
 
@@ -49,7 +50,7 @@ result<void> purge_entries(own_database& own, const std::string& condition) {
       "update tally_outbox set arguments = null, expect = null, request = null, chain_row = "
       "null, detail = null,"
       " reason = 'erased', status = case status when 'done' then 'done' else 'discarded' end"
-      " where status not in ('pending', 'loading', 'paused') and ("
+      " where status not in ('pending', 'loading', 'paused') and reason <> 'erased' and ("
       + condition + ")"));
   return release_waiting(own);
 }
@@ -71,12 +72,13 @@ result<void> apply_erasures(own_database& own, chain_view& chain) {
                                         return true;
                                       }));
   if (through == 0) return {};
-  // The receipt of an operation that is on its way can be older than the erasure.
+  // These get their keys or their height later, so the erasures must be applied again then.
   TALLYMESH_TRY(
-      const bool has_unanswered,
-      own.has(
-          "tally_outbox where status in ('pending', 'loading') and operation_id is not null"));
-  if (has_unanswered) return {};
+      const bool is_incomplete,
+      own.has("tally_outbox where status = 'paused' or status in ('pending', 'loading')"
+              " and (operation_id is not null or decision is not null)"));
+  TALLYMESH_CHECK(
+      own.run("delete from tally_state where name = 'replaced'")); // of SQLite's triggers
   for (std::span rest(orders); !rest.empty();
        rest = rest.subspan(std::min(rest.size(), orders_at_once))) {
     std::vector<std::string> conditions;
@@ -85,6 +87,7 @@ result<void> apply_erasures(own_database& own, chain_view& chain) {
     }
     TALLYMESH_CHECK(purge_entries(own, join(conditions, std::identity(), " or ")));
   }
+  if (is_incomplete) return {};
   return own.set_state("erased_through", std::to_string(through));
 }
 
@@ -113,24 +116,55 @@ result<bool> notice_recovery(own_database& own, chain_view& chain, const plan& p
   return true;
 }
 
+result<void> notice_restore(own_database& own, chain_view& chain, const plan& planned,
+                            std::uint64_t keep_days) {
+  TALLYMESH_TRY(const auto state, own.state());
+  TALLYMESH_TRY(const auto now_ms, own.number("select " + own.sql().words.now_ms));
+  for (const auto& each : planned.tables) {
+    if (each.chosen.way != direction::capture) continue; // the others get their changes back
+    const auto page =
+        chain.node.changes(each.chosen.chain, {{"author", chain.self.account()}, {"limit", 1}});
+    if (!page && page.error().code != errc::forbidden) return page.error();
+    if (!page || list_at(*page, "changes").empty()) continue;
+    const auto& newest = list_at(*page, "changes").front();
+    const auto id = text_at(newest, "operation"), noticed = "restored:" + each.chosen.own;
+    if (id.size() != 32 || id.substr(12, 6) != state.text("instance")
+        || id == state.text(noticed)
+        || std::strtoull(id.substr(0, 12).c_str(), nullptr, 16) + keep_days * day_ms <= now_ms)
+      continue;
+    TALLYMESH_TRY(const bool is_known,
+                  own.has("tally_outbox where operation_id = " + own.sql().text(id)
+                          + " and (status in ('pending', 'loading') or height = "
+                          + std::to_string(number_at(newest, "height")) + ")"));
+    if (is_known) continue;
+    TALLYMESH_CHECK(own.set_state("unverified:" + each.chosen.own,
+                                  "the database was restored from an older copy"));
+    TALLYMESH_CHECK(own.set_state(noticed, id));
+  }
+  return {};
+}
+
 result<void> remove_old_entries(own_database& own, const plan& planned, std::uint64_t days) {
+  const auto is_old = own.sql().words.age_ms() + " >= " + std::to_string(days * day_ms);
+  TALLYMESH_TRY(
+      const bool has_old,
+      own.has("(select created_at from tally_outbox order by number limit 1) oldest where "
+              + is_old));
+  if (!has_old) return {};
   TALLYMESH_TRY(const auto state, own.state());
   // The applier knows its own changes by their entries.
   const auto is_applied =
       std::ranges::none_of(planned.tables, &binding::receives)
           ? ""
           : " and coalesce(height, 0) <= " + std::to_string(state.number("height"));
-  for (const std::string status : {"'done'", "'discarded'"}) {
-    TALLYMESH_TRY(const auto last,
-                  own.number("select max(number) from (select number, created_at from "
-                             "tally_outbox where status between "
-                             + status + " and " + status
-                             + " order by status, number limit 20000) oldest where "
-                             + own.sql().words.age_ms + " > "
-                             + std::to_string(days * 86'400'000)));
+  for (const std::string status : {"done", "discarded"}) {
+    TALLYMESH_TRY(
+        const auto last,
+        own.number("select max(number) from (select number, created_at from tally_outbox where "
+                   + oldest_with(status, 20'000) + ") oldest where " + is_old));
     if (last == 0) continue;
-    TALLYMESH_CHECK(own.run("delete from tally_outbox where status = " + status
-                            + " and number <= " + std::to_string(last) + is_applied));
+    TALLYMESH_CHECK(own.run("delete from tally_outbox where status = '" + status
+                            + "' and number <= " + std::to_string(last) + is_applied));
   }
   return {};
 }
@@ -151,9 +185,10 @@ result<std::uint64_t> decide(own_database& own, const selection& chosen,
   }
   std::uint64_t count = 0;
   const auto mark = [&](const std::string& with, const std::string& condition) -> result<void> {
-    TALLYMESH_TRY(const auto marked, own.run("update tally_outbox set " + pending_again
-                                             + ", operation_id = null, decision = '" + with
-                                             + "' where " + condition));
+    TALLYMESH_TRY(const auto marked,
+                  own.run("update tally_outbox set " + pending_again
+                          + ", operation_id = null, attempts = attempts + 1, decision = '"
+                          + with + "' where " + condition));
     count += marked;
     return {};
   };

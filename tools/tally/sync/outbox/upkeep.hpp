@@ -18,6 +18,9 @@ result<void> apply_erasures(own_database& own, chain_view& chain);
 /// After a recovery of the mesh, sends the entries again whose blocks may be lost. They keep
 /// their ids, so none is executed twice. Returns whether there was one.
 result<bool> notice_recovery(own_database& own, chain_view& chain, const plan& planned);
+/// Asks for a comparison if the chain has a newer operation of this outbox than the outbox.
+result<void> notice_restore(own_database& own, chain_view& chain, const plan& planned,
+                            std::uint64_t keep_days);
 /// Removes some finished entries that are older than this.
 result<void> remove_old_entries(own_database& own, const plan& planned, std::uint64_t days);
 
