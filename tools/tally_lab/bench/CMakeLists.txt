@@ -5,7 +5,7 @@ target_link_libraries(tallymesh_bench PRIVATE tallymesh_chart tallymesh_tally lm
 # Optional, because tools/demo does not install them.
 pkg_check_modules(bench_clients QUIET IMPORTED_TARGET libpq libnghttp2)
 if(bench_clients_FOUND)
-  target_sources(tallymesh_bench PRIVATE etcd.cpp postgres.cpp)
+  target_sources(tallymesh_bench PRIVATE etcd.cpp postgres.cpp sync.cpp)
   target_link_libraries(tallymesh_bench PRIVATE PkgConfig::bench_clients)
 else()
   target_sources(tallymesh_bench PRIVATE no_clients.cpp)

@@ -80,6 +80,18 @@ comparison compare(const options& chosen, const workload& workload, const std::s
   return out;
 }
 
+comparison compare_sync(const options& chosen) {
+  comparison out{"sync", "", {{"tallymesh"}, {"postgres"}}};
+  for (std::uint64_t run = 0; run < chosen.runs; ++run) {
+    auto [own, theirs] = measure_sync(chosen);
+    out.systems[0].runs.push_back(std::move(own));
+    out.systems[1].runs.push_back(std::move(theirs));
+  }
+  for (auto& each : out.systems)
+    each.median = median_of(each.runs);
+  return out;
+}
+
 void print(const comparison& measured) {
   constexpr std::pair<const char*, const char*> labels[] = {
       {"operations_per_s", "operations/s"},
@@ -96,8 +108,16 @@ void print(const comparison& measured) {
       {"disk_bytes", "disk bytes/operation/node"},
       {"syncs", "syncs/operation/node"},
       {"client_cpu_us", "client CPU µs/operation"},
-      {"cpu_us", "CPU µs/operation/node"}};
-  std::vector<column> columns{{measured.workload + ", rate " + measured.rate}};
+      {"cpu_us", "CPU µs/operation/node"},
+      {"paced_per_s", "  at changes/s"},
+      {"single_per_s", "changes/s, 1 in a transaction"},
+      {"grouped_per_s", "changes/s, 100 in a transaction"},
+      {"insert_us", "an insert of the application, µs"},
+      {"capture_load_s", "first load to the chain, s"},
+      {"load_s", "first load of the mirror, or COPY, s"},
+      {"load_memory_mib", "  peak memory, MiB"}};
+  std::vector<column> columns{
+      {measured.workload + (measured.rate.empty() ? "" : ", rate " + measured.rate)}};
   std::set<std::string> known;
   for (const auto& each : measured.systems) {
     columns.push_back({each.system, true});
@@ -163,7 +183,8 @@ const workload& workload_named(const std::string& name) {
 
 void check_options(const options& chosen) {
   for (const auto& name : chosen.workloads)
-    if (workload_named(name).is_mesh_only && chosen.nodes < 4) fail(name + " needs four nodes");
+    if (name != "sync" && workload_named(name).is_mesh_only && chosen.nodes < 4)
+      fail(name + " needs four nodes");
   for (const auto& system : split(chosen.against))
     if (is_mesh(system) && !fs::exists(fs::path(system) / "tallyd"))
       fail("--against " + system
@@ -190,6 +211,12 @@ exit_code run(options chosen, const invocation& args) {
   json::array results;
   std::vector<chart> charts;
   for (const auto& name : chosen.workloads) {
+    if (name == "sync") {
+      const auto done = compare_sync(chosen);
+      if (!args.json()) print(done);
+      add_json(results, done);
+      continue;
+    }
     chart picture{name, "operations/s", "latency of a request, ms"};
     std::map<std::string, double> saturated;
     for (const auto& rate : split(chosen.rates)) {
@@ -220,7 +247,7 @@ void tallymesh::tally::add_bench(command& program) {
                    "tally bench random --against lmdb"});
   added.optional_arguments("WORKLOAD", chosen->workloads,
                            "bulk, single, one (these three by default), random, reads, lua, "
-                           "latest, signed, catch-up, leader-kill");
+                           "latest, signed, catch-up, leader-kill, sync");
   added.option("--against", chosen->against,
                "List of postgres, etcd, lmdb, and directories of other builds");
   added.option("--programs", chosen->programs,

@@ -42,6 +42,7 @@ class mesh_database : public database {
 public:
   /// Signs in advance, because real clients have processors of their own.
   virtual void sign(record_range records) = 0;
+  virtual fs::path directory() const = 0;
   virtual bool last_node_leads() = 0;
   virtual void kill_last_node() = 0;
   virtual void restart_killed() = 0;

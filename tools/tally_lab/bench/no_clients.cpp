@@ -1,5 +1,5 @@
-// Replaces postgres.cpp and etcd.cpp if their client libraries are not installed.
-#include "tools/tally_lab/bench/database.hpp"
+// Replaces postgres.cpp, sync.cpp and etcd.cpp if their client libraries are not installed.
+#include "tools/tally_lab/bench/workloads.hpp"
 
 namespace tallymesh::tally::bench {
 
@@ -7,5 +7,6 @@ constexpr auto advice = "install libpq-dev and libnghttp2-dev, run CMake and bui
 
 std::unique_ptr<database> start_postgres(std::size_t) { fail(advice); }
 std::unique_ptr<database> start_etcd(std::size_t) { fail(advice); }
+std::pair<figures, figures> measure_sync(const settings&) { fail(advice); }
 
 } // namespace tallymesh::tally::bench

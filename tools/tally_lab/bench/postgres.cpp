@@ -1,19 +1,15 @@
 // PostgreSQL: a primary whose commits wait until all standbys have applied them. Clients use
 // prepared statements.
+#include "tools/tally_lab/bench/postgres.hpp"
+
 #include "tools/tally_lab/bench/database.hpp"
 
 #include <fstream>
-#include <libpq-fe.h>
 
 namespace tallymesh::tally::bench {
 
-namespace {
-
-using pg_connection = std::unique_ptr<PGconn, decltype(&PQfinish)>;
-using pg_result = std::unique_ptr<PGresult, decltype(&PQclear)>;
-
 /// The newest version that Debian has installed. Otherwise empty, so that PATH is searched.
-fs::path postgres_programs() {
+static fs::path postgres_programs() {
   fs::path newest;
   std::error_code missing;
   for (const auto& each : fs::directory_iterator("/usr/lib/postgresql", missing))
@@ -28,6 +24,35 @@ pg_result checked(PGresult* raw) {
   return out;
 }
 
+void create_cluster(workspace& space, const std::string& name, const std::string& more) {
+  space.run({postgres_programs() / "initdb", "-D", name, "-U", "bench", "-A", "trust", "-E",
+             "UTF8", "--locale=C", "--no-sync"});
+  std::ofstream(space / name / "postgresql.conf", std::ios::app)
+      << "listen_addresses = '127.0.0.1'\nunix_socket_directories = ''\n"
+      << "max_connections = 600\nshared_buffers = 512MB\nmax_wal_size = 4GB\n"
+      << more;
+}
+
+std::string start_server(workspace& space, const std::string& name) {
+  const auto port = std::to_string(free_port());
+  const auto address =
+      "host=127.0.0.1 user=bench dbname=postgres sslmode=disable gssencmode=disable port="
+      + port;
+  space.start({postgres_programs() / "postgres", "-D", name, "-p", port});
+  wait_until("PostgreSQL", [&] { return PQping(address.c_str()) == PQPING_OK; });
+  return address;
+}
+
+pg_connection connect_postgres(const std::string& address) {
+  pg_connection out(PQconnectdb(address.c_str()), PQfinish);
+  if (PQstatus(out.get()) != CONNECTION_OK) fail(PQerrorMessage(out.get()));
+  PQsetNoticeProcessor(
+      out.get(), [](void*, const char*) {}, nullptr);
+  return out;
+}
+
+namespace {
+
 std::string insert_statement(std::uint64_t rows) {
   std::string text = "INSERT INTO calls VALUES ($1";
   for (std::uint64_t i = 1; i < 6 * rows; ++i)
@@ -38,25 +63,18 @@ std::string insert_statement(std::uint64_t rows) {
 class postgres : public database {
 public:
   explicit postgres(std::size_t count) {
-    const auto programs = postgres_programs();
-    space_.run({programs / "initdb", "-D", "n0", "-U", "bench", "-A", "trust", "-E", "UTF8",
-                "--locale=C", "--no-sync"});
-    std::ofstream(space_ / "n0/postgresql.conf", std::ios::app)
-        << "listen_addresses = '127.0.0.1'\nunix_socket_directories = ''\n"
-        << "max_connections = 600\nshared_buffers = 512MB\nmax_wal_size = 4GB\n"
-        << "synchronous_commit = remote_apply\nmax_wal_senders = " << count + 2 << '\n'
-        << (count > 1 ? "synchronous_standby_names = '" + std::to_string(count - 1) + " (*)'\n"
-                      : "");
+    create_cluster(space_, "n0",
+                   "synchronous_commit = remote_apply\nmax_wal_senders = "
+                       + std::to_string(count + 2) + '\n'
+                       + (count > 1 ? "synchronous_standby_names = '"
+                                          + std::to_string(count - 1) + " (*)'\n"
+                                    : ""));
     for (std::size_t i = 0; i < count; ++i) {
-      const auto name = "n" + std::to_string(i), port = std::to_string(free_port());
-      addresses_.push_back(
-          "host=127.0.0.1 user=bench dbname=postgres sslmode=disable gssencmode=disable port="
-          + port);
+      const auto name = "n" + std::to_string(i);
       if (i > 0)
-        space_.run({programs / "pg_basebackup", "-d", addresses_[0], "-D", name, "-R", "-c",
-                    "fast", "--no-sync"});
-      space_.start({programs / "postgres", "-D", name, "-p", port});
-      wait_until("PostgreSQL", [&] { return PQping(addresses_[i].c_str()) == PQPING_OK; });
+        space_.run({postgres_programs() / "pg_basebackup", "-d", addresses_[0], "-D", name,
+                    "-R", "-c", "fast", "--no-sync"});
+      addresses_.push_back(start_server(space_, name));
     }
     wait_until("the standbys", [&] {
       return count_of(0, "pg_stat_replication WHERE sync_state = 'sync'") == count - 1;
@@ -125,11 +143,7 @@ public:
   usage used() override { return space_.used(); }
 
 private:
-  pg_connection open(std::size_t node) const {
-    pg_connection out(PQconnectdb(addresses_[node].c_str()), PQfinish);
-    if (PQstatus(out.get()) != CONNECTION_OK) fail(PQerrorMessage(out.get()));
-    return out;
-  }
+  pg_connection open(std::size_t node) const { return connect_postgres(addresses_[node]); }
 
   std::uint64_t count_of(std::size_t node, const std::string& rows) const {
     const auto found =

@@ -171,6 +171,8 @@ public:
     }
   }
 
+  fs::path directory() const override { return space_ / "mesh"; }
+
   bool last_node_leads() override {
     return text_at(value_of(nodes_[0].http.status()), "leader") == nodes_.back().name;
   }

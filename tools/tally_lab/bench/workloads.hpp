@@ -31,4 +31,8 @@ bool supports(const std::string& system, const workload& workload);
 figures measure(const std::string& system, const workload& workload, const settings& chosen,
                 double rate);
 
+/// `tally sync` between two PostgreSQL servers. Returns its figures, and those of PostgreSQL's
+/// own means: logical replication, COPY, and a table without triggers.
+std::pair<figures, figures> measure_sync(const settings& chosen);
+
 } // namespace tallymesh::tally::bench
