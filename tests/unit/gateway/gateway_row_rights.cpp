@@ -98,6 +98,7 @@ BOOST_AUTO_TEST_CASE(no_route_shows_the_rows_of_another_province) {
       {"{id}", text_of(opened.json().at("events").at(0).at("what"), "discrepancy")},
       {"{height}", "1"},
       {"{contract}", "crm"},
+      {"{name}", "erp"},
       {"{account}", "reader"}};
   for (const auto& [name, entry] : node.rules->contracts())
     for (const auto& table : entry.declared.tables)
