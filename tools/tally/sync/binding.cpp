@@ -151,7 +151,8 @@ std::vector<const bound_field*> binding::columns() const {
   std::vector<const bound_field*> all;
   for (const auto& each : fields)
     if (!each.column.name.empty()) all.push_back(&each);
-  std::ranges::stable_partition(all, [](const auto* each) { return each->column.is_key; });
+  std::stable_partition(all.begin(), all.end(),
+                        [](const auto* each) { return each->column.is_key; });
   return all;
 }
 

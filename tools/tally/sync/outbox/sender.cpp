@@ -147,13 +147,13 @@ result<std::vector<unit>> sender::form_units(std::span<entry> entries) {
     if (!is_whole(each) && !is_too_large) continue;
     TALLYMESH_TRY(is_paused_, pauses_at(each, is_whole(each)));
     if (is_paused_) return std::vector<unit>();
-    const auto discarded = std::ranges::stable_partition(
-        each, [](const entry* x) { return x->decision != "discard"; });
-    for (auto* one : discarded) {
+    const auto is_discarded = [](const entry* one) { return one->decision == "discard"; };
+    for (auto* one : each) {
+      if (!is_discarded(one)) continue;
       TALLYMESH_CHECK(translate({one})); // for its keys
       verdicts_.push_back({{one}, "discarded", "by_person"});
     }
-    each.erase(discarded.begin(), discarded.end());
+    std::erase_if(each, is_discarded);
     if (each.empty()) continue;
     if (is_too_large || (!is_sent && !chosen_.is_atomic && !each.front()->own_table.empty())) {
       for (auto* one : each) {
