@@ -142,8 +142,8 @@ public:
                         const contracts::field& field) const override {
     using enum contracts::field_kind;
     constexpr std::int64_t max_short = 255, max_key_characters = 700;
-    const auto length = [&](const contracts::field& of) {
-      return of.kind == one_of ? 64 : std::clamp<std::int64_t>(of.max, 1, max_short);
+    const auto length = [&](const contracts::field& sized) {
+      return sized.kind == one_of ? 64 : std::clamp<std::int64_t>(sized.max, 1, max_short);
     };
     bool is_key = false;
     std::int64_t key_characters = 0;
