@@ -299,7 +299,7 @@ private:
           present != nullptr && present->is_in_view
           && (!keeps_key || present->type != each.column.type)) {
         emptied_.push_back("delete from " + sql_.table(name));
-        return "it is empty, because a view keeps its column " + present->name
+        return "a view keeps its column " + present->name
                + " from following the contract; drop the view, and create it again afterwards";
       }
     if (keeps_key) {
@@ -458,7 +458,7 @@ private:
     return {};
   }
 
-  /// In one snapshot of all new tables. What the triggers have captured before it is in it.
+  /// Copies all new tables in one snapshot, which includes the changes captured before it.
   void plan_first_load() {
     std::vector<const binding*> left;
     for (const auto& each : out_.tables)

@@ -222,7 +222,7 @@ void add_check(command& parent) {
       .flag("--sql", *as_sql, "Print the statements, for an administrator who runs them");
 }
 
-/// What the process has reported; null if the gateway does not know it or cannot be reached.
+/// What the process has reported. The state is "unknown" if the gateway cannot be reached.
 process_view view_from_gateway(const settings& chosen) {
   process_view view;
   auto node = connect_gateway(chosen);

@@ -22,6 +22,9 @@ constexpr auto upkeep_interval = 2s, max_retry_pause = 5s;
 /// commits of the application wait for each other.
 constexpr auto min_poll_pause = 2ms, max_poll_pause = 50ms;
 
+/// After a round in which the mesh has not taken all operations.
+constexpr auto resend_pause = 250ms;
+
 std::atomic<bool> is_stopping = false;
 
 /// A second signal ends the process at once, which loses nothing either.
@@ -116,7 +119,7 @@ public:
       if (sender_.delay().empty()) last_change = steady::now();
       if (steady::now() - last_change > 20s)
         return make_error(errc::unavailable, sender_.delay());
-      if (!sender_.delay().empty()) std::this_thread::sleep_for(250ms);
+      if (!sender_.delay().empty()) std::this_thread::sleep_for(resend_pause);
     }
     TALLYMESH_TRY(const auto head, head_height(chain_.node, true));
     TALLYMESH_CHECK(tidy_up());
@@ -218,7 +221,7 @@ private:
       const bool is_busy = has_changed && *has_changed;
       pause = is_busy ? min_poll_pause : std::min(pause + 1ms, max_poll_pause);
       if (!is_busy || !sender_.delay().empty())
-        std::this_thread::sleep_for(sender_.delay().empty() ? pause : 5 * max_poll_pause);
+        std::this_thread::sleep_for(sender_.delay().empty() ? pause : resend_pause);
     }
     return {};
   }
