@@ -111,6 +111,10 @@ struct node_config {
   std::filesystem::path starts_file() const { return vote_key_file.string() + ".used"; }
   /// The handovers of all epochs (S29).
   std::filesystem::path epochs_file() const { return link_key_file.parent_path() / "epochs"; }
+  /// Opens the encrypted fields of which the node is a reader.
+  std::filesystem::path encryption_key_file() const {
+    return link_key_file.parent_path() / "encryption.key";
+  }
 };
 
 /// All current values with their sources, for display. Contains no private keys or tokens.

@@ -1,5 +1,5 @@
 # The built-in contracts are compiled in byte for byte.
-foreach(name settlement distribution lifecycle erasure reconciliation)
+foreach(name settlement distribution lifecycle erasure reconciliation encryption)
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS builtin/${name}.lua)
   file(READ builtin/${name}.lua ${name}_lua)
 endforeach()
@@ -17,6 +17,8 @@ add_library(tallymesh_contracts STATIC
   rows/overlay.cpp
   rows/row.cpp
   rows/row_view.cpp
+  encryption/arguments.cpp
+  encryption/cipher.cpp
   comparison/comparison.cpp
   comparison/set_sketch.cpp
   lua/arena.cpp
@@ -48,6 +50,7 @@ add_library(tallymesh_contracts STATIC
   builtin/accounts.cpp
   builtin/builtins.cpp
   builtin/distribution.cpp
+  builtin/encryption.cpp
   builtin/erasure.cpp
   builtin/lifecycle.cpp
   builtin/membership.cpp
@@ -60,7 +63,7 @@ add_library(tallymesh_contracts STATIC
   ${CMAKE_CURRENT_BINARY_DIR}/builtin/sources.cpp
 )
 tallymesh_target(tallymesh_contracts)
-target_link_libraries(tallymesh_contracts PUBLIC tallymesh_messages PRIVATE lua::cxx)
+target_link_libraries(tallymesh_contracts PUBLIC tallymesh_messages PRIVATE lua::cxx PkgConfig::sodium)
 
 # What clients may read, and their operations and rows in JSON.
 add_library(tallymesh_json STATIC access/key_ranges.cpp access/principal.cpp access/read_rights.cpp json/json_in.cpp)

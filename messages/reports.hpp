@@ -161,6 +161,23 @@ BOOST_DESCRIBE_STRUCT(sync_report, (),
                       (name, account, state, silent_ms, oldest_pending_ms, refused, conflicts,
                        rejected))
 
+/// Counts data keys of one encrypted field.
+struct key_holder_report {
+  std::string node;
+  std::int64_t held = 0;
+  std::int64_t alone = 0;   ///< no other node has them
+  std::int64_t missing = 0; ///< it is a reader, and another node has them
+};
+BOOST_DESCRIBE_STRUCT(key_holder_report, (), (node, held, alone, missing))
+
+struct encrypted_field_report {
+  std::string field; ///< "contract.table.field"
+  std::int64_t keys = 0;
+  std::int64_t lost = 0; ///< no node has them
+  std::vector<key_holder_report> nodes;
+};
+BOOST_DESCRIBE_STRUCT(encrypted_field_report, (), (field, keys, lost, nodes))
+
 struct account_usage_report {
   std::string account;
   std::int64_t gas_per_second = 0, bytes_per_second = 0, deferred = 0;
@@ -187,6 +204,7 @@ struct tree_report {
   std::optional<recovery_report> awaited_recovery;
   std::vector<expiry_report> expiring;
   std::vector<sync_report> syncs;
+  std::vector<encrypted_field_report> encryption; ///< only what needs attention
   std::vector<usage_report> usage;
   std::vector<std::string> contradicting; ///< names of nodes
   process_report process;
@@ -195,7 +213,7 @@ struct tree_report {
 BOOST_DESCRIBE_STRUCT(tree_report, (),
                       (node, now_ms, started_ms, last_block_ms, height, operations_executed,
                        halted, clock, bootstrapping, observing, observing_why, awaited_recovery,
-                       expiring, syncs, usage, contradicting, process, actors))
+                       expiring, syncs, encryption, usage, contradicting, process, actors))
 
 // --- links
 

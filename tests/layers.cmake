@@ -3,15 +3,15 @@
 # From the lowest to the highest. A folder counts with its subfolders, unless they are listed too.
 set(layers
   messages/base messages
-  contracts/model contracts/rows contracts/comparison contracts/lua contracts/execution contracts/builtin
-  contracts/access contracts/json
+  contracts/model contracts/rows contracts/encryption contracts/comparison contracts/lua contracts/execution
+  contracts/builtin contracts/access contracts/json
   storage
   configs
   actors/machines
   actors/runtime
   actors/peer_link
-  actors/gateway/scheduling actors/gateway/queries actors/gateway/events actors/gateway/api
-  actors/gateway/webhooks actors/gateway/http actors/gateway/routing
+  actors/gateway/scheduling actors/gateway/queries actors/gateway/encryption actors/gateway/events
+  actors/gateway/api actors/gateway/webhooks actors/gateway/http actors/gateway/routing
   actors/gateway/rest actors/gateway/soap actors/gateway/xml actors/gateway/console
   actors/gateway actors/gateway/actors
   actors/consensus actors/mempool actors/contract_executor actors/ledger_writer actors/steward

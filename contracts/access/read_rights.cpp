@@ -3,6 +3,7 @@
 #include "contracts/access/key_ranges.hpp"
 #include "contracts/builtin/distribution.hpp"
 #include "contracts/builtin/reconciliation.hpp"
+#include "contracts/encryption/unreadable.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/lua/host.hpp"
 #include "contracts/rows/row.hpp"
@@ -58,6 +59,13 @@ bool read_rights::may_select_by(const table& declared, field_number field,
 bool read_rights::may_use_index(const table& declared, const field_numbers& index,
                                 const value_map& row) const {
   return hidden_field_of(declared, index, reader.actor(), row) == nullptr;
+}
+
+bool read_rights::may_know(const table& declared, field_number field,
+                           const value_map& row) const {
+  const auto* column = declared.find_encrypted(declared.fields[field].name);
+  return may_read_all(declared, row) && may_select_by(declared, field, row)
+         && (column == nullptr || column->has_reader(reader.node, reader.tier, row));
 }
 
 bool read_rights::may_follow(const table& declared, field_number field) const {
@@ -235,6 +243,14 @@ std::optional<value_map> visible_rows::fields(row_identity row, bytes_view conte
     std::erase_if(visible,
                   [&](const auto& each) { return table_.find_field(each.first) == nullptr; });
   hide_fields(table_, visible, reader_, is_owner, granted.owners);
+  for (const auto& each : table_.encrypted) {
+    const auto& type = table_.fields[each.number];
+    if (const auto* stored = find(visible, type.name))
+      put(visible, type.name,
+          each.has_reader(reader_.node, reader_.at, owners_in(table_, row.key))
+              ? rights_.origins.decrypt(table_, type, row.key, *stored)
+              : encryption::unreadable(encryption::not_a_reader));
+  }
   if (table_.full_name == reconciliation::discrepancies_table) {
     // Keys can be confidential, too.
     const auto* subject = rights_.rules.find_table(text_in(visible, "subject"));
@@ -251,7 +267,8 @@ visible_rows::fields_if_any(row_identity row, const std::optional<shared_bytes>&
 
 std::optional<shared_bytes> visible_rows::encoded(row_identity row,
                                                   const shared_bytes& content) {
-  if (has_present_fields_ && rights_on(row.key).has_all_fields) return content;
+  if (has_present_fields_ && table_.encrypted.empty() && rights_on(row.key).has_all_fields)
+    return content;
   auto visible = fields(row, content);
   if (!visible) return std::nullopt;
   for (const auto& name : hidden_fields(row, content))

@@ -9,8 +9,8 @@
 
 namespace tallymesh::contracts {
 
-/// What the rights need to know of the past. Nothing if it cannot be read, which grants
-/// nothing.
+/// What the rights need from the node: its past and its keys. Nothing if it cannot be read,
+/// which grants nothing.
 class row_origins {
 public:
   virtual ~row_origins() = default;
@@ -20,6 +20,10 @@ public:
                                                   block_height height) const = 0;
   /// The height from which the present version of the contract is in force.
   virtual std::optional<block_height> activation_of(const std::string& contract) const = 0;
+  /// The clear value of `stored`, or why it is unreadable (encryption/unreadable.hpp). It does
+  /// not check rights.
+  virtual value decrypt(const table& declared, const field& type, bytes_view key,
+                        const value& stored) const = 0;
 };
 
 /// The three objects must outlive it.
@@ -46,6 +50,8 @@ struct read_rights {
                      const value_map& row = {}) const;
   bool may_use_index(const table& declared, const field_numbers& index,
                      const value_map& row = {}) const;
+  /// Whether the reader gets the clear values of the field, whoever has created the row.
+  bool may_know(const table& declared, field_number field, const value_map& row) const;
   /// True if the reader sees the field at least in its own rows.
   bool may_follow(const table& declared, field_number field) const;
 
@@ -87,7 +93,7 @@ public:
   /// Also true for a row that concerns the reader.
   bool has(const change& changed);
 
-  /// The visible fields; none if the row is not visible.
+  /// The visible fields, decrypted; none if the row is not visible.
   std::optional<value_map> fields(row_identity row, bytes_view content);
   /// The same for a row that may not exist.
   std::optional<value_map> fields_if_any(row_identity row,

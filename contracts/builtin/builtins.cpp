@@ -1,6 +1,7 @@
 #include "contracts/execution/builtins.hpp"
 
 #include "contracts/builtin/distribution.hpp"
+#include "contracts/builtin/encryption.hpp"
 #include "contracts/builtin/erasure.hpp"
 #include "contracts/builtin/lifecycle.hpp"
 #include "contracts/builtin/reconciliation.hpp"
@@ -13,9 +14,9 @@ namespace tallymesh::contracts {
 
 std::span<const builtin> builtins() {
   // Guards are called in this order, so new contracts go to the end.
-  static const std::vector<builtin> all{settlement::contract(), distribution::contract(),
-                                        lifecycle::contract(), erasure::contract(),
-                                        reconciliation::contract()};
+  static const std::vector<builtin> all{
+      settlement::contract(), distribution::contract(),   lifecycle::contract(),
+      erasure::contract(),    reconciliation::contract(), encryption::contract_of_keys()};
   return all;
 }
 

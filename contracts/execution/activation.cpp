@@ -1,5 +1,6 @@
 #include "contracts/execution/activation.hpp"
 
+#include "contracts/encryption/arguments.hpp"
 #include "contracts/lua/loading/reading.hpp"
 #include "contracts/lua/vm_gas.hpp"
 #include "messages/encoding.hpp"
@@ -10,9 +11,9 @@ namespace tallymesh::contracts {
 
 std::string_view to_string(activation_fault x) {
   static constexpr std::string_view names[] = {
-      "not_parsed",       "other_contract",     "built_in",        "cannot_run",
-      "closed_rows",      "contradicts_others", "table_has_rows",  "row_does_not_fit",
-      "key_would_change", "too_much_work",      "migration_failed"};
+      "not_parsed",       "other_contract",     "built_in",         "cannot_run",
+      "closed_rows",      "contradicts_others", "table_has_rows",   "row_does_not_fit",
+      "key_would_change", "too_much_work",      "migration_failed", "encryption_changed"};
   return names[static_cast<std::size_t>(x)];
 }
 
@@ -178,6 +179,8 @@ private:
       if (each.check_upgrade != nullptr)
         if (const auto good = each.check_upgrade(before, next.declared); !good)
           return refused(activation_fault::closed_rows, good.error().context);
+    if (auto obstacle = encryption::upgrade_obstacle(before, next.declared))
+      return refused(activation_fault::encryption_changed, std::move(*obstacle));
     if (auto why = check_dropped_tables(before, next.declared)) return why;
     auto rules = tx_.rules().with(std::move(next));
     if (!rules) return refused(activation_fault::contradicts_others, rules.error().context);

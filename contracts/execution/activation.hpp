@@ -19,6 +19,7 @@ enum class activation_fault : std::uint8_t {
   key_would_change,   ///< the key of `row` in `table` would change
   too_much_work,      ///< `table` has too many or too large rows to convert
   migration_failed,   ///< `cause`
+  encryption_changed, ///< it encrypts, decrypts or narrows a field or a parameter
 };
 std::string_view to_string(activation_fault x);
 

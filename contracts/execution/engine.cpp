@@ -110,7 +110,7 @@ result<value_map, refusal> convert_expected(const table& table, const value_map&
     if (declared == nullptr) return refuse(outcome::unknown_field, name);
     converted.emplace_back(name, value());
     if (expected.is_null() && declared->optional) continue;
-    TALLYMESH_TRY(converted.back().second, convert(*declared, expected));
+    TALLYMESH_TRY(converted.back().second, convert_stored(*declared, expected));
   }
   return converted;
 }
@@ -152,6 +152,12 @@ result<value, refusal> store_row(transaction& tx, const contract& contract,
   const auto actor = acting(tx.facts());
   TALLYMESH_CHECK(tx.charge_rights(table.storers));
   if (!may_store(table, actor, row)) return refuse(outcome::forbidden, table.name);
+  // A calling contract could pass only ciphertexts of other places, which do not open here.
+  for (const auto& each :
+       tx.facts().caller.empty() ? std::span<const encrypted_field>() : table.encrypted)
+    if (const auto* content = find(row, table.fields[each.number].name);
+        content && !content->is_null())
+      return refuse(outcome::wrong_type, table.fields[each.number].name);
   if (expected != nullptr) TALLYMESH_CHECK(check_expected(tx, table, *expected, row, row));
   TALLYMESH_CHECK(tx.charge_rights(table.readers));
   TALLYMESH_CHECK(tx.charge_hiding(table, 1));
@@ -187,6 +193,7 @@ result<void, refusal> charge_nested(transaction& tx, const field& type, const va
     }
   if (const auto* map = given->as<value_map>(); map && type.kind == field_kind::record) {
     TALLYMESH_CHECK(tx.charge_validation(type.members));
+    TALLYMESH_CHECK(tx.charge(2 * prices.visited * map->size())); // its members are copied
     for (const auto& member : type.members)
       if (member.is_nested())
         TALLYMESH_CHECK(charge_nested(tx, member, find(*map, member.name)));
@@ -279,7 +286,7 @@ result<value, refusal> engine::run_declared(transaction& tx, const contract_entr
   TALLYMESH_CHECK(tx.charge_validation(action.params));
   for (const auto& each : action.params)
     if (each.is_nested()) TALLYMESH_CHECK(charge_nested(tx, each, find(arguments, each.name)));
-  TALLYMESH_TRY(const auto params, convert_params(action, arguments));
+  TALLYMESH_TRY(auto params, convert_params(action, arguments));
   if (depth_ == max_call_depth) return refuse(outcome::too_deep, contract.declared.name);
   struct level {
     int& depth;
@@ -295,6 +302,7 @@ result<value, refusal> engine::run_declared(transaction& tx, const contract_entr
   const auto code = program_of(contract);
   if (!code) return refuse(outcome::contract_error, contract.declared.name);
   transaction_host host(*this, tx, contract);
+  TALLYMESH_CHECK(host.take_ciphertexts(action, params));
   auto ended = (*code)->run(action.name, params, host);
   if (!ended.ok()) return refusal_of(std::move(ended));
   return std::move(ended.returned);

@@ -14,8 +14,7 @@ bool is_present(const mesh_facts& mesh, std::string_view node) {
 
 bool is_staying(const mesh_facts& mesh, std::string_view node) {
   const auto number = mesh.index_of(node);
-  return number && mesh.nodes[*number].is_present()
-         && mesh.nodes[*number].role != node_role::leaving;
+  return number && mesh.nodes[*number].is_staying();
 }
 
 mesh_facts projected(mesh_facts mesh, bool all_start) {

@@ -1,9 +1,11 @@
 #include "contracts/execution/test_runner.hpp"
 
+#include "contracts/encryption/unreadable.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/execution/engine.hpp"
 #include "contracts/execution/transaction_host.hpp"
 #include "contracts/rows/memory_source.hpp"
+#include "messages/encoding.hpp"
 
 #include <algorithm>
 
@@ -111,9 +113,15 @@ public:
   std::int64_t time_ms() const override { return time_ms_; }
 
   operation_result perform(std::string_view contract, std::string_view action,
-                           const value_map& params) override {
+                           const value_map& given) override {
     if (below_.size_bytes() > max_test_rows_bytes)
       return {.why = outcome::out_of_memory, .detail = "rows", .returned = {}};
+    auto params = given;
+    if (const auto done = encrypt(contract, action, params); !done)
+      return {.why = done.error().why,
+              .detail = done.error().detail,
+              .returned = {},
+              .step = done.error().step};
     over_.begin_block(++height_);
     operation_result outcome;
     contract_set_ptr next;
@@ -143,7 +151,9 @@ public:
 
   result<std::optional<shared_bytes>, refusal> get(std::string_view table,
                                                    const value_list& key) override {
-    return read([&](host& host) { return host.get(table, key); });
+    TALLYMESH_TRY(const auto stored, read([&](host& host) { return host.get(table, key); }));
+    if (!stored || table_named(table).encrypted.empty()) return stored;
+    return std::optional(shared_bytes(encode(decrypted(table, {stored_row(*stored)}).front())));
   }
   result<std::optional<value_map>, refusal> visible(std::string_view name,
                                                     const value_list& key) override {
@@ -156,19 +166,80 @@ public:
     if (!stored || !may_read(*table, reader, owners)) return std::optional<value_map>();
     auto row = stored_row(*stored);
     hide_fields(*table, row, reader, false, owners);
+    for (const auto& each : table->encrypted)
+      if (const auto& field = table->fields[each.number].name;
+          tallymesh::find(row, field) && !each.has_reader(reader.node, reader.at, owners))
+        put(row, field, encryption::unreadable(encryption::not_a_reader));
     return std::optional(std::move(row));
   }
 
   result<std::vector<value_map>, refusal> find(std::string_view table, const value_map& where,
                                                page wanted) override {
-    return read([&](host& host) { return host.find(table, where, wanted); });
+    TALLYMESH_TRY(auto rows, read([&](host& host) { return host.find(table, where, wanted); }));
+    return decrypted(table, std::move(rows));
   }
   result<std::vector<value_map>, refusal> range(std::string_view table, const value_list& from,
                                                 const value_list& to, page wanted) override {
-    return read([&](host& mesh) { return mesh.range(table, from, to, wanted); });
+    TALLYMESH_TRY(auto rows,
+                  read([&](host& mesh) { return mesh.range(table, from, to, wanted); }));
+    return decrypted(table, std::move(rows));
   }
 
 private:
+  /// Tests give and get clear values, like clients. Key and salt are fixed, so that tests are
+  /// repeatable, and equal values have equal ciphertexts.
+  result<void, refusal> encrypt(std::string_view contract, std::string_view action,
+                                value_map& arguments) {
+    const auto author = facts().author;
+    const auto find_contract = [&](std::string_view name) {
+      return rules_->find_contract(name);
+    };
+    for (const auto& each :
+         encryption::find_arguments(find_contract, contract, action, arguments)) {
+      auto clear = convert(each.type(), *each.content);
+      if (each.member == "expect"
+          && !each.column->has_reader(author.node, author.at,
+                                      owners_in(*each.table, each.row_key)))
+        clear = refuse(outcome::forbidden, each.name);
+      if (!clear)
+        return refusal{clear.error().why, std::string(each.name),
+                       static_cast<std::uint16_t>(each.step)};
+      *each.content = encryption::encrypt({}, each.place_on({}), *clear, {});
+      used_ += cipher_gas(*each.content->as<bytes>());
+    }
+    return {};
+  }
+
+  std::vector<value_map> decrypted(std::string_view name, std::vector<value_map> rows) {
+    const auto& table = table_named(name);
+    const digest chain;
+    for (auto& row : rows)
+      for (const auto& each : table.encrypted) {
+        const auto& type = table.fields[each.number];
+        const auto* stored = tallymesh::find(row, type.name);
+        if (stored == nullptr) continue;
+        const auto& ciphertext = *stored->as<bytes>();
+        const auto key = *key_of(table, row);
+        const encryption::place where{chain, table.full_name, type.name, key};
+        used_ += cipher_gas(ciphertext);
+        put(row, type.name,
+            encryption::decrypt(encryption::value_key_of({}, where, ciphertext), where, type,
+                                ciphertext)
+                .value_or(value()));
+      }
+    return rows;
+  }
+
+  static std::uint64_t cipher_gas(const bytes& ciphertext) {
+    return 4'000 + 4 * ciphertext.size();
+  }
+
+  /// Only for a name that a read has accepted.
+  const table& table_named(std::string_view name) const {
+    const auto* other = rules_->find_table(name);
+    return other ? *other : *rules_->find_contract(tested_)->find_table(name);
+  }
+
   void use_rules(contract_set_ptr next) {
     rules_ = std::move(next);
     entries_.clear();

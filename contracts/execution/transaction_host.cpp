@@ -1,6 +1,7 @@
 #include "contracts/execution/transaction_host.hpp"
 
 #include "messages/encoding.hpp"
+#include <algorithm>
 
 namespace tallymesh::contracts {
 
@@ -90,11 +91,52 @@ result<std::vector<value_map>, refusal> transaction_host::range(std::string_view
   return visible(*definition, std::move(rows));
 }
 
+// --- encrypted values
+
+result<void, refusal> transaction_host::take_ciphertexts(const action& called,
+                                                         value_map& params) {
+  if (called.encrypted.empty()) return {};
+  TALLYMESH_CHECK(
+      tx_.charge((prices.look_up + prices.comparison * max_fields) * called.encrypted.size()));
+  ciphertexts_ = encryption::find_arguments([&](auto) { return &running_.declared; },
+                                            running_.declared.name, called.name, params);
+  if (!caller_.empty() && !ciphertexts_.empty())
+    return refuse(outcome::wrong_type, ciphertexts_.front().name);
+  return {};
+}
+
+/// Refuses an encrypted value unless the row has it already, or it was encrypted for this
+/// place. Nobody could read any other.
+result<value_map, refusal> transaction_host::with_ciphertexts(const table& to, value_map row) {
+  TALLYMESH_TRY(const auto key, key_of(to, row));
+  TALLYMESH_TRY(const auto held, tx_.held(to, key));
+  const auto stored = held.row ? row_view(*held.row) : row_view();
+  for (auto& [name, given] : row) {
+    const auto* declared = to.find_field(name);
+    if (declared == nullptr || !declared->is_encrypted || given.is_null()) continue;
+    TALLYMESH_CHECK(
+        tx_.charge(prices.value + prices.comparison * (ciphertexts_.size() + stored.size())));
+    // Lua cannot tell bytes from text.
+    if (const auto* text = given.as<std::string>()) given = to_bytes(as_bytes(*text));
+    const auto is_given = [&, &content = given](const encryption::argument& each) {
+      return &each.type() == declared && each.row_key == key && *each.content == content;
+    };
+    if (std::ranges::none_of(ciphertexts_, is_given) && stored.value_of(name) != given)
+      return refuse(outcome::wrong_type, name);
+  }
+  return row;
+}
+
 // --- effects
 
 result<void, refusal> transaction_host::store(std::string_view table, const value_map& row) {
   TALLYMESH_TRY(const auto to, own(table));
-  TALLYMESH_CHECK(tx_.put(*to, row));
+  if (to->encrypted.empty()) {
+    TALLYMESH_CHECK(tx_.put(*to, row));
+    return {};
+  }
+  TALLYMESH_TRY(const auto checked, with_ciphertexts(*to, row));
+  TALLYMESH_CHECK(tx_.put(*to, checked));
   return {};
 }
 

@@ -2,6 +2,7 @@
 // contract can make. One object for each run; one thread.
 #pragma once
 
+#include "contracts/encryption/arguments.hpp"
 #include "contracts/execution/engine.hpp"
 #include "contracts/lua/host.hpp"
 
@@ -17,6 +18,10 @@ public:
                    reader reads_as = reader::contract)
       : engine_(engine), tx_(tx), running_(running), caller_(tx.facts().caller),
         reads_as_(reads_as) {}
+
+  /// Lets the action store its encrypted parameters at their places. `params` must outlive the
+  /// run. Refusal: wrong_type, if they come from another contract.
+  result<void, refusal> take_ciphertexts(const action& called, value_map& params);
 
   std::uint64_t left() const override { return tx_.gas_limit() - tx_.gas_used(); }
   result<void, refusal> charge(std::uint64_t gas) override { return tx_.charge(gas); }
@@ -47,12 +52,14 @@ private:
   result<std::vector<value_map>, refusal> visible(const table& table,
                                                   std::vector<value_map> rows) const;
   result<const table*, refusal> own(std::string_view name) const;
+  result<value_map, refusal> with_ciphertexts(const table& to, value_map row);
 
   engine& engine_;
   transaction& tx_;
   const contract_entry& running_;
   std::string_view caller_;
   reader reads_as_;
+  std::vector<encryption::argument> ciphertexts_;
 };
 
 } // namespace tallymesh::contracts

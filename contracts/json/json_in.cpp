@@ -1,5 +1,6 @@
 #include "contracts/json/json_in.hpp"
 
+#include "contracts/encryption/arguments.hpp"
 #include "contracts/lua/loading/explain_access.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/base/json_keys.hpp"
@@ -133,9 +134,25 @@ result<void> spelled(const contracts::field& field, std::string_view text,
   return {};
 }
 
+/// Reads {"ciphertext": HEX}. It becomes a list with the bytes, because a clear value can be
+/// bytes, too.
+result<void> read_ciphertext(const contracts::field& field, const json::object& given,
+                             value& out) {
+  const auto* member = given.size() == 1 ? given.if_contains("ciphertext") : nullptr;
+  if (member == nullptr) return wrong(field, "an object");
+  auto raw =
+      member->is_string() ? from_hex(std::string_view(member->get_string())) : std::nullopt;
+  if (!raw || !is_ciphertext_size(field, raw->size()))
+    return wrong(field, "this ciphertext, which has a wrong length");
+  out = value_list{std::move(*raw)};
+  return {};
+}
+
 result<void> typed_json(const contracts::field& field, const json::value& given,
                         bool blank_is_missing, value& out) {
   constexpr double beyond_int64 = 9223372036854775808.0;
+  if (field.is_encrypted && given.is_object())
+    return read_ciphertext(field, given.get_object(), out);
   switch (given.kind()) {
   case json::kind::string: {
     TALLYMESH_CHECK(spelled(field, given.get_string(), blank_is_missing, out));
@@ -318,7 +335,33 @@ private:
     TALLYMESH_CHECK(check_right(action.may, "call", action.name, nullptr));
     TALLYMESH_CHECK(typed_members(action.params, out_.contract + "." + action.name, *arguments_,
                                   rules_.blank_is_missing, out_.arguments));
+    for (const auto& each : action.encrypted) {
+      table_ = contract_->find_table(each.table);
+      if (const auto key = key_of(*table_, out_.arguments); !key) return bad_key(key.error());
+    }
+    if (out_.contract == "reconciliation" && action.name == "attach")
+      TALLYMESH_CHECK(check_attached_values());
     return check_right(action.may, "call", action.name, &out_.arguments);
+  }
+
+  /// Every node stores them as they are.
+  result<void> check_attached_values() const {
+    const std::string_view subject = *find(out_.arguments, "subject")->as<std::string>();
+    const auto dot = std::min(subject.find('.'), subject.size() - 1);
+    const auto* owner = rules_.find_contract(subject.substr(0, dot));
+    const auto* table = owner ? owner->find_table(subject.substr(dot + 1)) : nullptr;
+    if (table == nullptr || table->encrypted.empty()) return {};
+    json::error_code failure;
+    const auto values = json::parse(*find(out_.arguments, "values")->as<std::string>(), failure,
+                                    {}, strict_options());
+    if (!values.is_object())
+      return make_refusal(outcome::wrong_type, "\"values\" must be a JSON object");
+    for (const auto& each : values.get_object())
+      if (table->find_encrypted(each.key()) != nullptr)
+        return make_refusal(outcome::forbidden,
+                            table->full_name + "." + std::string(each.key())
+                                + " is encrypted, so its values cannot be attached");
+    return {};
   }
 
   /// Reads the argument "table", exactly these others, and perhaps "expect".
@@ -504,8 +547,9 @@ private:
 /// Reads the members of one operation. Stops at the first error.
 class draft {
 public:
-  draft(const reading_rules& rules, operation& out, std::optional<operation_id>& client_id)
-      : rules_(rules), out_(out), client_id_(client_id) {}
+  draft(const reading_rules& rules, checked_operation& out)
+      : rules_(rules), out_(*out.content), client_id_(out.client_id),
+        encrypted_values_(out.encrypted_values) {}
 
   result<void> read(const json::object& object) {
     TALLYMESH_CHECK(read_id(object));
@@ -517,6 +561,7 @@ public:
     if (is_guest()) out_.home = rules_.author.home;
     TALLYMESH_CHECK(check_validity());
     TALLYMESH_CHECK(steps_ ? read_steps() : read_arguments(only_step_));
+    if (has_encrypted_fields_) TALLYMESH_CHECK(check_encrypted_values());
     return check_signature();
   }
 
@@ -627,6 +672,31 @@ private:
   result<void> read_arguments(step_reader& reader) {
     TALLYMESH_CHECK(reader.read_arguments());
     if (reader.contract().author_signs) signed_contract_ = &reader.contract();
+    has_encrypted_fields_ = has_encrypted_fields_ || reader.contract().has_encrypted_fields();
+    return {};
+  }
+
+  result<void> check_encrypted_values() {
+    const auto& author = rules_.author;
+    for (const auto& each : encryption::find_arguments(rules_.find_contract, out_)) {
+      const auto name = [&] { return each.table->full_name + "." + each.type().name; };
+      if (each.member == "expect"
+          && !each.column->has_reader(author.node, author.tier,
+                                      owners_in(*each.table, each.row_key)))
+        return make_refusal(outcome::forbidden,
+                            author.full_name() + " may not expect a value of " + name()
+                                + ", because " + author.node + " cannot decrypt it");
+      auto* ciphertext = each.content->as<value_list>();
+      if ((ciphertext != nullptr) != out_.author_signature.has_value())
+        return make_refusal(outcome::wrong_type,
+                            name()
+                                + (ciphertext
+                                       ? " needs a clear value, unless the operation is signed"
+                                       : " needs a ciphertext, because the signature must "
+                                         "cover it; get one with prepare=true"));
+      if (ciphertext != nullptr) *each.content = value(std::move(ciphertext->front()));
+      ++encrypted_values_;
+    }
     return {};
   }
 
@@ -634,6 +704,7 @@ private:
 
   result<void> check_signature() const {
     if (!out_.author_signature) {
+      if (rules_.is_before_signing) return {};
       if (is_guest())
         return make_refusal(
             outcome::unsigned_operation,
@@ -660,7 +731,8 @@ private:
   const reading_rules& rules_;
   operation& out_;
   std::optional<operation_id>& client_id_;
-  bool given_validity_ = false;
+  std::size_t& encrypted_values_;
+  bool given_validity_ = false, has_encrypted_fields_ = false;
   step_reader only_step_{rules_, out_};
   const json::value* steps_ = nullptr;
   const contracts::contract* signed_contract_ = nullptr; ///< one that needs a signature
@@ -674,7 +746,7 @@ checked_operation check_members(const reading_rules& rules, const json::object& 
                                 bool can_be_too_large) {
   checked_operation checked;
   auto& content = *checked.content;
-  if (auto valid = draft(rules, content, checked.client_id).read(members); !valid)
+  if (auto valid = draft(rules, checked).read(members); !valid)
     checked.content = std::move(valid).error();
   else if (can_be_too_large && encode(content).size() > limits::max_operation_bytes)
     checked.content = oversized();
@@ -762,7 +834,10 @@ result<void> read_fields(const contracts::table& table, std::string_view object,
   const auto tree = json::parse({object.data(), object.size()}, failure, {}, strict_options());
   const auto* fields = tree.if_object();
   if (failure || !fields) return make_error(errc::malformed, "expected a JSON object");
-  return typed_fields(table, *fields, blank_is_missing, out);
+  TALLYMESH_CHECK(typed_fields(table, *fields, blank_is_missing, out));
+  for (const auto& [name, each] : out)
+    if (each.as<value_list>()) return wrong(*table.find_field(name), "a ciphertext");
+  return {};
 }
 
 operation_id make_operation_id(std::int64_t now_ms) {

@@ -29,6 +29,8 @@ struct reading_rules {
   bool blank_is_missing = false;
   /// What is wrong with the clock of `now_ms`, if anything. Added to errors about times.
   std::function<std::string()> clock_problem = [] { return std::string(); };
+  /// The operations will be signed later, so they need no signature yet.
+  bool is_before_signing = false;
 };
 
 constexpr std::int64_t default_validity_ms = 3'600'000;
@@ -46,6 +48,9 @@ struct checked_operation {
   result<operation> content;
   /// If the client has chosen the id. Otherwise `content` has a new one.
   std::optional<operation_id> client_id{};
+  /// The number of its values for encrypted fields. Unless `content` is signed they are still
+  /// clear, and it must not leave the gateway like this.
+  std::size_t encrypted_values = 0;
 };
 
 /// Checks everything that needs no table: form, names, types, rights and size. Reuses its

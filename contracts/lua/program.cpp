@@ -277,7 +277,7 @@ static result<value, refusal> convert_param(const field& type, const value& give
     return value(std::move(*members));
   }
   if (type.kind != field_kind::list) {
-    auto converted = convert(type, given);
+    auto converted = convert_stored(type, given);
     return converted ? converted : refuse(converted.error().why, "");
   }
   // Lua cannot tell an empty list from an empty map.

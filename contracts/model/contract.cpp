@@ -40,6 +40,11 @@ std::vector<const field*> in_declared_order(const std::vector<field>& fields) {
 const field* table::find_field(std::string_view wanted) const {
   return find_named(fields, wanted);
 }
+const encrypted_field* table::find_encrypted(std::string_view wanted) const {
+  const auto found = std::ranges::find_if(
+      encrypted, [&](const auto& each) { return fields[each.number].name == wanted; });
+  return found == encrypted.end() ? nullptr : &*found;
+}
 const table* contract::find_table(std::string_view wanted) const {
   return find_named(tables, wanted);
 }
@@ -90,6 +95,10 @@ bool covers(const grantee& grantee, const actor& actor, const value_map& row) {
 
 bool covered(const std::vector<grantee>& list, const actor& actor, const value_map& row) {
   return std::ranges::any_of(list, [&](const grantee& x) { return covers(x, actor, row); });
+}
+
+bool encrypted_field::has_reader(std::string_view node, tier at, const value_map& row) const {
+  return covered(readers, {.account = {}, .node = node, .at = at}, row);
 }
 
 std::vector<std::string> own_values(const grantee& grantee, const actor& actor) {
@@ -179,6 +188,8 @@ void for_each_rights(
       visit(subject, *list);
     for (const auto& [field, list] : table.hidden)
       visit(subject, list);
+    for (const auto& each : table.encrypted)
+      visit(subject, each.readers);
   }
   for (const auto& action : x.actions)
     visit("action " + action.name, action.may);
@@ -191,6 +202,10 @@ bool contract::has_code() const {
   return !actions.empty() || has_migrate || !tests.empty()
          || std::any_of(tables.begin(), tables.end(),
                         [](const table& x) { return x.has_check; });
+}
+
+bool contract::has_encrypted_fields() const {
+  return std::ranges::any_of(tables, [](const table& x) { return !x.encrypted.empty(); });
 }
 
 /// Not datetime: its text is converted, so a text with another offset would name the same row.
@@ -246,8 +261,9 @@ static std::string options_text(const field& field) {
 std::string field::type_text() const {
   static constexpr std::string_view names[] = {"text",   "int64", "decimal",  "bool", "bytes",
                                                "one_of", "date",  "datetime", "list", "record"};
-  const auto text =
+  auto text =
       std::string(names[static_cast<std::size_t>(kind)]) + "{" + options_text(*this) + "}";
+  if (is_encrypted) text = "encrypted(" + text + ")";
   return optional ? "optional(" + text + ")" : text;
 }
 

@@ -45,10 +45,13 @@ struct field {
   /// Of a record: ascending by name. Of a list: one, the type of its elements.
   std::vector<field> members = {};
   std::uint16_t place = 0; ///< among its siblings in the contract file, from 0
+  /// Rows and operations on the chain have a ciphertext, and all else describes the clear
+  /// value.
+  bool is_encrypted = false;
 
   bool is_nested() const { return kind == field_kind::list || kind == field_kind::record; }
 
-  /// As written in a contract file: "text{max=32}", "optional(decimal{scale=2})".
+  /// As written in a contract file: "text{max=32}", "optional(encrypted(date{}))".
   std::string type_text() const;
 };
 
@@ -117,6 +120,15 @@ struct reference {
   std::uint8_t index = 0; ///< an index over `fields`, to find the rows that refer to a row
 };
 
+/// encryption.md
+struct encrypted_field {
+  field_number number = 0;
+  std::vector<grantee> readers; ///< the nodes that get the keys: tiers, nodes and node_in
+
+  /// `row`: as for `covers`.
+  bool has_reader(std::string_view node, tier at, const value_map& row = {}) const;
+};
+
 struct table {
   std::string name;
   std::string full_name;     ///< "contract.table", as in change::table
@@ -135,8 +147,16 @@ struct table {
   std::vector<std::pair<field_number, std::vector<grantee>>> hidden;
   std::uint8_t owner_fields = 0; ///< the key begins with so many fields that node_in names
   label_map labels = {};
+  std::vector<encrypted_field> encrypted = {}; ///< ascending
 
   const field* find_field(std::string_view wanted) const;
+  /// Null unless the table has this field, and it is encrypted.
+  const encrypted_field* find_encrypted(std::string_view wanted) const;
+};
+
+/// It is encrypted for a field of the row whose key is in the parameters of the same names.
+struct encrypted_param {
+  std::string param, table, field; ///< `table`: without the contract
 };
 
 /// An action that the contract implements in Lua, beside the native store, delete, erase and
@@ -147,6 +167,7 @@ struct action {
   std::vector<grantee> may;  ///< empty: no one
   std::vector<field> params; ///< ascending by name
   label_map labels = {};
+  std::vector<encrypted_param> encrypted = {};
 };
 
 struct contract {
@@ -163,6 +184,7 @@ struct contract {
   const action* find_action(std::string_view wanted) const;
   /// Whether it has functions: actions, checks, a migration or tests.
   bool has_code() const;
+  bool has_encrypted_fields() const;
 };
 
 // `row`: values by the name of their field, or the arguments of an action. Only those that

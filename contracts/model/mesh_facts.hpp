@@ -70,6 +70,7 @@ struct mesh_facts {
     }
     /// Its accounts can act, and it confirms deliveries and erasures.
     bool is_present() const { return votes() || role == node_role::observer; }
+    bool is_staying() const { return is_present() && role != node_role::leaving; }
   };
   std::vector<node> nodes; ///< by node_index; none is ever removed
   /// The roster of genesis, or the last one that was sealed. Roles change when it is sealed,

@@ -160,6 +160,29 @@ result<value, refusal> convert(const field& x, const value& given) {
   return given;
 }
 
+bool is_ciphertext_size(const field& x, std::size_t size_bytes) {
+  const auto max_clear_bytes = x.kind == field_kind::text ? 4 * static_cast<std::size_t>(x.max)
+                               : x.kind == field_kind::bytes  ? static_cast<std::size_t>(x.max)
+                               : x.kind == field_kind::one_of ? limits::max_name_bytes
+                                                              : datetime_bytes;
+  return size_bytes > ciphertext_overhead_bytes
+         && (size_bytes - ciphertext_overhead_bytes) % padding_bytes == 0
+         && size_bytes <= ciphertext_overhead_bytes + max_clear_bytes + padding_bytes;
+}
+
+/// All nodes must get the same result without keys, so only the length can be checked.
+static result<void, refusal> check_ciphertext(const field& x, const given_value& given) {
+  const auto* raw = given.as<bytes_view>();
+  if (raw != nullptr && is_ciphertext_size(x, raw->size())) return {};
+  return refuse(outcome::wrong_type, x.name);
+}
+
+result<value, refusal> convert_stored(const field& x, const value& given) {
+  if (!x.is_encrypted) return convert(x, given);
+  TALLYMESH_CHECK(check_ciphertext(x, given));
+  return given;
+}
+
 static std::optional<value> read_text(const field& field, std::string_view text) {
   switch (field.kind) {
   case field_kind::int64: {
@@ -289,13 +312,13 @@ result<void, refusal> row_merge::take_given(const field& declared, forms& form) 
     if (!declared.optional) return refuse(outcome::missing_field, declared.name);
     return {};
   }
-  if (is_converted(declared)) {
+  if (is_converted(declared) && !declared.is_encrypted) {
     TALLYMESH_TRY(form.units, convert_to_units(declared, *form.given));
     form.origin = source::converted;
     return {};
   }
   form.origin = source::given;
-  return check_fit(declared, *form.given);
+  return (declared.is_encrypted ? check_ciphertext : check_fit)(declared, *form.given);
 }
 
 void row_merge::count(const field& declared, const forms& form) {

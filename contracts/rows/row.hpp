@@ -29,6 +29,14 @@ struct refusal {
 /// datetime becomes UTC. Refusals: wrong_type, out_of_range.
 result<value, refusal> convert(const field& x, const value& given);
 
+/// The same for what an operation on the chain gives: an encrypted field takes a ciphertext.
+result<value, refusal> convert_stored(const field& x, const value& given);
+
+/// A ciphertext has this overhead, and its value with 1 to `padding_bytes` of padding.
+constexpr std::size_t ciphertext_overhead_bytes = 80, padding_bytes = 32;
+/// Whether the ciphertext of a value of this type can have this length (encryption.md).
+bool is_ciphertext_size(const field& x, std::size_t size_bytes);
+
 /// Parses a value from a URL, a command line or a CSV cell: bool as true or false, bytes as
 /// hexadecimal. For an optional field, empty text is null. Errors: malformed.
 result<value> value_from_text(const field& x, std::string_view text);

@@ -5,7 +5,7 @@
 
 namespace tallymesh::contracts {
 
-/// The size of an encoded value with its kind. Rows contain neither lists nor maps.
+/// The size of an encoded value with its kind. Stored rows contain neither lists nor maps.
 static std::size_t value_bytes(bytes_view raw) {
   constexpr std::size_t kind = 1, size = 4;
   switch (raw[0]) {
@@ -21,6 +21,11 @@ static std::size_t value_bytes(bytes_view raw) {
   case value_kind<bytes>:
     TALLYMESH_INVARIANT(raw.size() >= kind + size);
     return kind + size + read_little_endian<std::uint32_t>(raw.data() + kind);
+  case value_kind<value_map>: { // an encrypted value that a gateway cannot read
+    const row_view::cursor only(row_view(raw.subspan(kind)));
+    TALLYMESH_INVARIANT(only.at() != nullptr);
+    return kind + size + size + only.at()->name.size() + only.at()->encoded.size();
+  }
   default:
     TALLYMESH_INVARIANT(!"no field has this type");
     return 0;

@@ -299,8 +299,44 @@ std::optional<field> type_at(lua_State* lua, int at, const made_types& types) {
   return std::nullopt;
 }
 
+/// Returns a table with the two arguments under these names.
+static int make_entry(lua_State* lua, const char* first, const char* second) {
+  lua_settop(lua, 2);
+  lua_createtable(lua, 0, 2);
+  lua_insert(lua, 1);
+  lua_setfield(lua, 1, second);
+  lua_setfield(lua, 1, first);
+  return 1;
+}
+
+static int make_encrypted(lua_State* lua) {
+  check_reading(lua);
+  if (lua_gettop(lua) != 2 || !type_at(lua, 1, types_of(lua)) || !lua_istable(lua, 2))
+    fail_at_line(lua, "encrypted takes a type, and the nodes that can read it: write "
+                      "encrypted(text{max=20}, { \"hq\" })");
+  return make_entry(lua, "encrypted", "readers");
+}
+
+static int make_encrypted_for(lua_State* lua) {
+  check_reading(lua);
+  if (lua_gettop(lua) != 2 || lua_type(lua, 1) != LUA_TSTRING
+      || lua_type(lua, 2) != LUA_TSTRING)
+    fail_at_line(lua, "encrypted_for takes a table and its field: write "
+                      "encrypted_for(\"customers\", \"phone\")");
+  return make_entry(lua, "encrypted_for", "field");
+}
+
+static bool is_encrypted_at(lua_State* lua, int at) {
+  if (!lua_istable(lua, at)) return false;
+  const bool is_field = lua_getfield(lua, at, "encrypted") != LUA_TNIL,
+             is_param = lua_getfield(lua, at, "encrypted_for") != LUA_TNIL;
+  lua_pop(lua, 2);
+  return is_field || is_param;
+}
+
 static int make_optional(lua_State* lua) {
   check_reading(lua);
+  if (lua_gettop(lua) == 1 && is_encrypted_at(lua, 1)) return make_entry(lua, "optional", "");
   auto field = lua_gettop(lua) == 1 ? type_at(lua, 1, types_of(lua)) : std::nullopt;
   if (!field) fail_at_line(lua, "optional takes one type: write optional(text{max=64})");
   field->optional = true;
@@ -362,16 +398,6 @@ static int make_record(lua_State* lua) {
 }
 
 // --- entries of rights
-
-/// Returns a table with the two arguments under these names.
-static int make_entry(lua_State* lua, const char* first, const char* second) {
-  lua_settop(lua, 2);
-  lua_createtable(lua, 0, 2);
-  lua_insert(lua, 1);
-  lua_setfield(lua, 1, second);
-  lua_setfield(lua, 1, first);
-  return 1;
-}
 
 static int make_node_in(lua_State* lua) {
   check_reading(lua);
@@ -462,14 +488,22 @@ static int refuse_global(lua_State* lua) {
 }
 
 void open_constructors(lua_State* lua, made_types& types) {
-  static constexpr luaL_Reg constructors[] = {
-      {"text", &make_text},         {"int64", &make_int64},
-      {"decimal", &make_decimal},   {"bool", &make_bool},
-      {"bytes", &make_bytes},       {"one_of", &make_one_of},
-      {"date", &make_date},         {"datetime", &make_datetime},
-      {"optional", &make_optional}, {"list", &make_list},
-      {"record", &make_record},     {"node_in", &make_node_in},
-      {"role", &make_role},         {nullptr, nullptr}};
+  static constexpr luaL_Reg constructors[] = {{"text", &make_text},
+                                              {"int64", &make_int64},
+                                              {"decimal", &make_decimal},
+                                              {"bool", &make_bool},
+                                              {"bytes", &make_bytes},
+                                              {"one_of", &make_one_of},
+                                              {"date", &make_date},
+                                              {"datetime", &make_datetime},
+                                              {"optional", &make_optional},
+                                              {"list", &make_list},
+                                              {"record", &make_record},
+                                              {"node_in", &make_node_in},
+                                              {"role", &make_role},
+                                              {"encrypted", &make_encrypted},
+                                              {"encrypted_for", &make_encrypted_for},
+                                              {nullptr, nullptr}};
   luaL_newmetatable(lua, type_metatable);
   lua_pop(lua, 1);
   lua_pushglobaltable(lua);

@@ -1,7 +1,8 @@
 // The functions that create field types in a contract file: text{…}, int64{…}, decimal{…},
 // bool{…}, bytes{…}, one_of{…}, date{…}, datetime{…}, list{…}, record{…} and optional(…). To
-// Lua a type is an opaque value that refers to `made_types`. node_in(…) and role(…) return
-// plain tables, which the parser checks. Only inside sandbox::run; one thread.
+// Lua a type is an opaque value that refers to `made_types`. node_in(…), role(…), encrypted(…)
+// and encrypted_for(…) return plain tables, which the parser checks. Only inside sandbox::run;
+// one thread.
 #pragma once
 
 #include "contracts/model/contract.hpp"

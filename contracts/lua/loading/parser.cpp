@@ -70,7 +70,15 @@ private:
 
   table read_table(const std::string& contract_name, const std::string& name);
   std::vector<field> read_fields(const std::string& path);
-  field read_field(const std::string& path, const std::string& name);
+  /// Calls `inspect` with the table that encrypted or encrypted_for has returned, if the type
+  /// is one. `constructor` is its name. The argument says whether optional(…) is around it.
+  void if_encrypted(const char* constructor, const std::function<void(bool)>& inspect);
+  /// `type`: if it is known already.
+  field read_field(const std::string& path, const std::string& name,
+                   std::optional<field> type = {});
+  void read_encrypted(table& into, const std::string& path);
+  void read_param(action& into, const contract& owner, const std::string& path,
+                  const std::string& name);
   enum class use { key, index, fields };
   field_numbers read_key(const table& into, const std::string& path, use key_use) const;
   std::size_t read_list_size(const std::string& path, std::size_t max_count,
@@ -97,7 +105,7 @@ private:
   label_map read_labels(const std::string& path, const std::vector<field>& fields);
   void count_mapped_text(const std::string& path);
   bool read_function(const std::string& path, const char* example) const;
-  action read_action(const std::string& name);
+  action read_action(const contract& owner, const std::string& name);
   void read_code(contract& into);
   bool read_flag(const std::string& path) const;
 
@@ -168,12 +176,24 @@ name_list declaration_parser::text_list(const std::string& path, std::size_t max
   return list;
 }
 
-field declaration_parser::read_field(const std::string& path, const std::string& name) {
+void declaration_parser::if_encrypted(const char* constructor,
+                                      const std::function<void(bool)>& inspect) {
+  const auto visit = [&](bool is_optional) {
+    bool is_such = false;
+    if (lua_istable(lua_, -1)) with(constructor, [&] { is_such = !lua_isnil(lua_, -1); });
+    if (is_such) inspect(is_optional);
+    return is_such;
+  };
+  if (!visit(false) && lua_istable(lua_, -1)) with("optional", [&] { visit(true); });
+}
+
+field declaration_parser::read_field(const std::string& path, const std::string& name,
+                                     std::optional<field> type) {
   if (!is_identifier(name, true))
     fail(path,
          in_quotes(name)
              + " is no field name: use letters, digits and _, at most 64, a letter first");
-  auto field = type_at(lua_, -1, types_);
+  auto field = type ? std::move(type) : type_at(lua_, -1, types_);
   if (!field)
     fail(path + "." + name, "is not a type: write " + name
                                 + " = text{max=64}, or int64, decimal, bool, bytes, one_of, "
@@ -191,7 +211,20 @@ std::vector<field> declaration_parser::read_fields(const std::string& path) {
   std::vector<field> fields;
   need_table(path, example);
   for (const auto& name : keys(path, max_fields, example))
-    with(name, [&] { fields.push_back(read_field(path, name)); });
+    with(name, [&] {
+      std::optional<field> type;
+      if_encrypted("encrypted", [&](bool is_optional) {
+        with("encrypted", [&] { type = type_at(lua_, -1, types_); });
+        if (!type) return;
+        type->is_encrypted = true;
+        type->optional = type->optional || is_optional;
+      });
+      if_encrypted("encrypted_for", [&](bool) {
+        fail(path + "." + name, "encrypted_for is only for parameters: write "
+                                "encrypted(text{max=20}, { \"hq\" })");
+      });
+      fields.push_back(read_field(path, name, std::move(type)));
+    });
   if (fields.empty()) fail(path, std::string("names no field: write ") + example);
   for (const auto& each : fields)
     if (each.is_nested())
@@ -208,6 +241,10 @@ field_numbers declaration_parser::read_key(const table& into, const std::string&
     const auto* found = into.find_field(name);
     if (found == nullptr)
       fail(path, "there is no field " + in_quotes(name) + " in this table's fields");
+    if (found->is_encrypted)
+      fail(path, name
+                     + " is encrypted, so it cannot be in a key, an index, unique or a "
+                       "reference; use another field");
     if (found->optional && key_use == use::key)
       fail(path, "a field of the key cannot be optional: take optional away from " + name);
     const auto number = static_cast<field_number>(found - into.fields.data());
@@ -349,6 +386,29 @@ void declaration_parser::read_hidden(table& into, const std::string& path) {
   }
 }
 
+/// Reads the readers from the table of fields on top. node_in needs the key, so this comes
+/// later.
+void declaration_parser::read_encrypted(table& into, const std::string& path) {
+  for (field_number number = 0; number < into.fields.size(); ++number) {
+    const auto& name = into.fields[number].name;
+    const auto here = path + "." + name;
+    const auto read_readers = [&] {
+      into.encrypted.push_back({number, read_grantees(here, {into.fields, &into})});
+    };
+    with(name,
+         [&] { if_encrypted("encrypted", [&](bool) { with("readers", read_readers); }); });
+    if (!into.fields[number].is_encrypted) continue;
+    const auto& readers = into.encrypted.back().readers;
+    using enum grantee::kind;
+    if (readers.empty() || std::ranges::any_of(readers, [](const grantee& each) {
+          return !each.role.empty()
+                 || (each.type != tier && each.type != node && each.type != node_in);
+        }))
+      fail(here, "only nodes have keys, so encrypted needs a list of tiers, nodes or node_in; "
+                 "use read and hide to choose among their accounts");
+  }
+}
+
 /// The maximum size of a field in a key. A character has up to 4 bytes, and escaping doubles
 /// bytes.
 static std::size_t widest_key_bytes(const field& x) {
@@ -442,6 +502,7 @@ grantee declaration_parser::read_node_in(const std::string& path, const rights_o
   if (owner == nullptr)
     fail(path, "node_in names " + in_quotes(entry.name) + ", but there is no such "
                    + (subject.declared ? "field" : "parameter"));
+  if (owner->is_encrypted) fail(path, "node_in cannot read the encrypted " + owner->name);
   const bool is_number = owner->kind == field_kind::int64;
   if (!is_number && owner->kind != field_kind::text && owner->kind != field_kind::one_of)
     fail(path, "node_in needs a text, a one_of or an int64, and " + owner->name + " is none");
@@ -611,6 +672,7 @@ table declaration_parser::read_table(const std::string& contract_name,
     table.has_check = read_function(path + ".check", "check = function(row) return … end");
   });
   with("hide", [&] { read_hidden(table, path + ".hide"); });
+  with("fields", [&] { read_encrypted(table, path + ".fields"); });
   table.has_wide_index =
       std::any_of(table.indexes.begin(), table.indexes.end(),
                   [&](const field_numbers& index) { return is_wide(table, index); });
@@ -638,7 +700,31 @@ bool declaration_parser::read_function(const std::string& path, const char* exam
   return true;
 }
 
-action declaration_parser::read_action(const std::string& name) {
+void declaration_parser::read_param(action& into, const contract& owner,
+                                    const std::string& path, const std::string& name) {
+  std::optional<field> type;
+  if_encrypted("encrypted", [&](bool) {
+    fail(path + "." + name, "a parameter is encrypted for a field: write "
+                            "encrypted_for(\"customers\", \"phone\")");
+  });
+  if_encrypted("encrypted_for", [&](bool is_optional) {
+    auto& target = into.encrypted.emplace_back(encrypted_param{name, {}, {}});
+    const auto text = [&] {
+      return lua_type(lua_, -1) == LUA_TSTRING ? text_at(lua_, -1) : "";
+    };
+    with("encrypted_for", [&] { target.table = text(); });
+    with("field", [&] { target.field = text(); });
+    const auto* to = owner.find_table(target.table);
+    if (to == nullptr || to->find_encrypted(target.field) == nullptr)
+      fail(path + "." + name, "this contract has no table " + in_quotes(target.table)
+                                  + " with an encrypted field " + in_quotes(target.field));
+    type = *to->find_field(target.field);
+    type->optional = is_optional;
+  });
+  into.params.push_back(read_field(path, name, std::move(type)));
+}
+
+action declaration_parser::read_action(const contract& owner, const std::string& name) {
   static constexpr char example[] =
       "{ may = {\"level2\"}, params = { code = text{max=12} }, run = function(ctx, p) … end }";
   const auto path = "actions." + name;
@@ -656,8 +742,19 @@ action declaration_parser::read_action(const std::string& name) {
     if (lua_isnil(lua_, -1)) return;
     need_table(path + ".params", "params = { code = text{max=12} }");
     for (const auto& param : keys(path + ".params", max_fields, "code = text{max=12}"))
-      with(param, [&] { action.params.push_back(read_field(path + ".params", param)); });
+      with(param, [&] { read_param(action, owner, path + ".params", param); });
   });
+  for (const auto& each : action.encrypted) {
+    const auto& to = *owner.find_table(each.table);
+    for (const auto number : to.key)
+      if (const auto* param = find_field(action.params, to.fields[number].name);
+          param == nullptr || param->optional || param->is_encrypted
+          || !are_comparable(param->kind, to.fields[number].kind))
+        fail(path + ".params", each.param + " is encrypted for one row of " + to.name
+                                   + ", so the action needs its key: add "
+                                   + to.fields[number].name + " = "
+                                   + to.fields[number].type_text());
+  }
   order_.apply(action.params, name);
   action.labels = read_labels(path, action.params);
   with("may", [&] { action.may = read_grantees(path + ".may", {action.params}); });
@@ -682,7 +779,7 @@ void declaration_parser::read_code(contract& into) {
     if (lua_isnil(lua_, -1)) return;
     need_table("actions", example);
     for (const auto& name : keys("actions", max_actions, example))
-      with(name, [&] { into.actions.push_back(read_action(name)); });
+      with(name, [&] { into.actions.push_back(read_action(into, name)); });
   });
   with("migrate",
        [&] { into.has_migrate = read_function("migrate", "migrate = function(ctx) … end"); });
@@ -715,8 +812,8 @@ contract declaration_parser::read_contract() {
       fail("contract", "must be the contract's name, of a-z, 0-9 and _, at most 64: write "
                        "contract = \"orders\"");
     parsed.name = text_at(lua_, -1);
-    static constexpr std::string_view kept[] = {"mesh", "settlement", "distribution",
-                                                "erasure"};
+    static constexpr std::string_view kept[] = {"mesh", "settlement", "distribution", "erasure",
+                                                "encryption"};
     if (!options_.builtin
         && std::find(std::begin(kept), std::end(kept), parsed.name) != std::end(kept))
       fail("contract", in_quotes(parsed.name) + " is built into the mesh; choose another name");

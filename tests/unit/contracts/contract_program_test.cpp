@@ -536,7 +536,7 @@ BOOST_AUTO_TEST_SUITE(contract_vm)
 BOOST_AUTO_TEST_CASE(the_linked_lua_has_the_version_that_the_vm_needs) {
   const auto fit = check_lua();
   BOOST_TEST(fit.has_value(), fit.error().context);
-  BOOST_TEST(vm_version().starts_with("Lua 5.4.4, gas table 18, "));
+  BOOST_TEST(vm_version().starts_with("Lua 5.4.4, gas table 20, "));
 }
 
 BOOST_AUTO_TEST_CASE(the_digest_of_the_gas_table_is_fixed) {
@@ -544,7 +544,7 @@ BOOST_AUTO_TEST_CASE(the_digest_of_the_gas_table_is_fixed) {
   // then update the digest here and in configs/examples.
 #ifdef __x86_64__
   BOOST_TEST(vm_digest().hex()
-             == "bc541f33039723310aecd95e839fc3088a03a9c4ca72db076a200d4c82362c5a");
+             == "7cff777c9062e883218d94b41b821205483378c8a95f2470d57a57a8a35088de");
 #endif
 }
 

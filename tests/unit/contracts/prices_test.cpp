@@ -1,5 +1,6 @@
 // Searches for the worst ratio of processor time to gas: in every built-in action, in
 // activations, and in hostile Lua code. `--log_level=message` prints the ratios.
+#include "contracts/builtin/encryption.hpp"
 #include "tests/unit/contracts/priced_mesh.hpp"
 
 namespace price_tests {
@@ -278,6 +279,26 @@ void add_reconciliation(priced_mesh& mesh, examples& all) {
   add(all, "reconciliation.close", {{"id", own}});
 }
 
+constexpr char vault_source[] = R"(return { contract = "vault", version = 1, tables = { rows = {
+  key = {"id"}, fields = { id = int64, pin = encrypted(int64, {"level1", "level3"}) } } } })";
+
+void add_encryption(priced_mesh& mesh, examples& all) {
+  const encryption::node_key key({1});
+  const auto publication = [&](std::size_t node, std::size_t keys) {
+    return encryption::publication(node_name(node), encryption::keyring(keys, key),
+                                   key_named(node_name(node)));
+  };
+  std::vector<encryption::recipient> readers;
+  for (std::size_t i = 1; i < mesh.rules().mesh().nodes.size(); ++i)
+    if (mesh.rules().mesh().nodes[i].is_staying()) {
+      mesh.apply(i, mesh.make("encryption.publish", publication(i, 64), "node"));
+      readers.push_back({node_name(i), key.public_part()});
+    }
+  all.emplace("encryption.publish", example{publication(0, 64), "node"});
+  all.emplace("encryption.share",
+              example{*encryption::sharing({}, {{}, "vault.rows", "pin", {}}, readers)});
+}
+
 /// The largest values of a parameter, in several shapes.
 std::vector<value> extremes(const field& param) {
   const auto max = static_cast<std::size_t>(param.max);
@@ -304,10 +325,10 @@ std::vector<example> variants(const example& original, const action* declared) {
 }
 
 void search_built_in_actions(mesh_size size) {
-  priced_mesh mesh(size, {contract_with("")});
+  priced_mesh mesh(size, {contract_with(""), vault_source});
   examples all;
-  for (const auto prepare :
-       {add_rows, add_settlement, add_reconciliation, add_lifecycle, add_membership})
+  for (const auto prepare : {add_rows, add_settlement, add_reconciliation, add_lifecycle,
+                             add_membership, add_encryption})
     prepare(mesh, all);
   for (const auto& entry : builtin_entries())
     for (const auto& action : entry.declared.actions)

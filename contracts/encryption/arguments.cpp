@@ -1,0 +1,144 @@
+#include "contracts/encryption/arguments.hpp"
+
+#include "contracts/rows/row.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::contracts::encryption {
+
+namespace {
+
+value* member_of(value_map& map, std::string_view name) {
+  return const_cast<value*>(find(map, name));
+}
+
+template <class T>
+T* member_as(value_map& map, std::string_view name) {
+  auto* found = member_of(map, name);
+  return found ? found->as<T>() : nullptr;
+}
+
+struct argument_finder {
+  std::vector<argument> found;
+  std::size_t step = 0;
+
+  void add_step(const contract* declared, std::string_view action_name, value_map& arguments) {
+    if (declared == nullptr) return;
+    if (action_name == "store" || action_name == "delete")
+      return add_native(*declared, action_name == "store", arguments);
+    const auto* action = declared->find_action(action_name);
+    if (action == nullptr) return;
+    for (const auto& each : action->encrypted) {
+      auto* given = member_of(arguments, each.param);
+      if (given == nullptr || given->is_null()) continue;
+      const auto& to = *declared->find_table(each.table);
+      if (auto key = key_of(to, arguments))
+        found.push_back(
+            {&to, to.find_encrypted(each.field), std::move(*key), given, {}, each.param, step});
+    }
+  }
+
+  void add_native(const contract& declared, bool is_store, value_map& arguments) {
+    const auto* name = member_as<std::string>(arguments, "table");
+    const auto* to = name ? declared.find_table(*name) : nullptr;
+    if (to == nullptr || to->encrypted.empty()) return;
+    auto* row = is_store ? member_as<value_map>(arguments, "row") : nullptr;
+    const auto* values = is_store ? nullptr : member_as<value_list>(arguments, "key");
+    if (row == nullptr && values == nullptr) return;
+    const auto key = row ? key_of(*to, *row) : key_of(*to, *values);
+    if (!key) return;
+    add_fields(*to, *key, "expect", member_as<value_map>(arguments, "expect"));
+    add_fields(*to, *key, "row", row);
+  }
+
+  void add_fields(const table& to, const bytes& key, std::string_view member,
+                  value_map* fields) {
+    if (fields == nullptr) return;
+    for (const auto& column : to.encrypted) {
+      const auto& name = to.fields[column.number].name;
+      if (auto* given = member_of(*fields, name); given && !given->is_null())
+        found.push_back({&to, &column, key, given, member, name, step});
+    }
+  }
+};
+
+/// Whether each value of `now` is one of `next`.
+bool accepts_all(const field& next, const field& now) {
+  return next.kind == now.kind && next.scale == now.scale && next.min <= now.min
+         && next.max >= now.max && std::ranges::all_of(now.choices, [&](const auto& each) {
+              return std::ranges::count(next.choices, each) > 0;
+            });
+}
+
+std::optional<std::string> changed_encryption(const std::string& owner,
+                                              const std::vector<field>& now,
+                                              const std::vector<field>& next) {
+  for (const auto& before : now) {
+    const auto* after = find_field(next, before.name);
+    if (after == nullptr || (!before.is_encrypted && !after->is_encrypted)) continue;
+    if (before.is_encrypted != after->is_encrypted || !accepts_all(*after, before))
+      return owner + "." + before.name + " cannot change from " + before.type_text() + " to "
+             + after->type_text()
+             + ", because no node can convert encrypted values; declare it under a new name";
+  }
+  return std::nullopt;
+}
+
+} // namespace
+
+const bytes* argument::ciphertext() const {
+  const auto* raw = content->as<bytes>();
+  return raw && is_ciphertext_size(type(), raw->size()) ? raw : nullptr;
+}
+
+std::string argument::pointer() const {
+  return (step > 0 ? "/steps/" + std::to_string(step - 1) : "") + "/arguments/"
+         + (member.empty() ? "" : std::string(member) + "/") + std::string(name);
+}
+
+std::vector<argument> find_arguments(const contract_finder& find_contract,
+                                     std::string_view contract, std::string_view action,
+                                     value_map& arguments) {
+  argument_finder finder;
+  if (!contract.empty() || action != transaction_action) {
+    finder.add_step(find_contract(contract), action, arguments);
+    return std::move(finder.found);
+  }
+  for (const auto& each : transaction_steps(arguments)) {
+    ++finder.step;
+    // They are part of `arguments`.
+    finder.add_step(find_contract(each.contract), each.action,
+                    const_cast<value_map&>(each.arguments));
+  }
+  return std::move(finder.found);
+}
+
+bytes scope_key_of(const table& declared, bytes_view row_key) {
+  if (declared.owner_fields == 0) return {};
+  const auto values = decode_key(declared, declared.key, row_key);
+  TALLYMESH_INVARIANT(values.has_value());
+  return encode_key(declared, declared.key, std::span(*values).first(declared.owner_fields));
+}
+
+value_map owners_of_scope(const table& declared, bytes_view scope_key) {
+  for (std::size_t count = 1; count <= std::min(declared.key.size(), max_owner_fields); ++count)
+    if (const auto values =
+            decode_key(declared, std::span(declared.key).first(count), scope_key))
+      return owners_in(declared, *values);
+  return {};
+}
+
+std::optional<std::string> upgrade_obstacle(const contract& now, const contract& next) {
+  for (const auto& before : now.tables)
+    if (const auto* after = next.find_table(before.name))
+      if (auto obstacle = changed_encryption(before.full_name, before.fields, after->fields))
+        return obstacle;
+  for (const auto& before : now.actions)
+    if (const auto* after = next.find_action(before.name))
+      if (auto obstacle =
+              changed_encryption(now.name + "." + before.name, before.params, after->params))
+        return obstacle;
+  return std::nullopt;
+}
+
+} // namespace tallymesh::contracts::encryption
