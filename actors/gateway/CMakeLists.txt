@@ -13,14 +13,20 @@ add_library(tallymesh_api STATIC
   queries/cursor.cpp
   queries/deliveries.cpp
   queries/discrepancies.cpp
+  queries/executed_operations.cpp
   queries/row_scan.cpp
   queries/rows.cpp
   queries/search.cpp
   queries/selection.cpp
   queries/trial.cpp
+  queries/unwrapped_keys.cpp
   queries/whole_tables.cpp
+  encryption/author_keys.cpp
+  encryption/custody.cpp
+  encryption/encryptor.cpp
   events/event_reader.cpp
   events/event_source.cpp
+  api/encrypting.cpp
   api/json_forms.cpp
   api/node_api.cpp
   api/submissions.cpp
@@ -59,6 +65,7 @@ add_library(tallymesh_gateway STATIC
   rest/contracts.cpp
   rest/deliveries.cpp
   rest/discrepancies.cpp
+  rest/encryption.cpp
   rest/events.cpp
   rest/forms.cpp
   rest/metrics.cpp

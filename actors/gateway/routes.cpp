@@ -27,6 +27,8 @@ sync_handler get_syncs, post_sync, delete_sync; // syncs.cpp
 sync_handler stream_events;                     // events.cpp
 async_handler poll_events, get_webhooks, post_webhook, delete_webhook, replay, rotate_key,
     send_test;
+sync_handler get_encryption, get_share_plan, get_disclosure, check_disclosure; // encryption.cpp
+async_handler post_share;
 } // namespace rest
 
 namespace {
@@ -82,8 +84,8 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
        "getDescription", "This description"},
 
       {"POST", "/v1/operations",
-       {"wait", "timeout_ms", "blank", "unchanged", "trial", "consistency", "min_height"}, writers,
-       submission_workload, submit_operations,
+       {"wait", "timeout_ms", "blank", "unchanged", "trial", "prepare", "consistency", "min_height"},
+       writers, submission_workload, submit_operations,
        "submitOperation", "Submit one operation, or several as NDJSON"},
       {"POST", "/v1/import", {"blank"}, programs, bulk, import_operations,
        "importOperations", "Execute any number of operations in order, while they arrive",
@@ -143,6 +145,20 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
        "listDiscrepancies", "What differs between this node's own data and the chain"},
       {"GET", "/v1/discrepancies/{id}", {"after"}, readers, page, get_one_discrepancy,
        "getDiscrepancy", "One discrepancy, with the values of up to 100 of its rows"},
+
+      {"GET", "/v1/encryption", {}, readers, scan, get_encryption,
+       "getEncryption", "Which nodes have the data keys of encrypted fields"},
+      {"GET", "/v1/encryption/readers/{node}", {"all", "after"}, reading(admins), page,
+       get_share_plan,
+       "planSharing", "The next data keys that a reader lacks"},
+      {"POST", "/v1/encryption/readers/{node}", {"all", "after", "reader_key"}, reading(admins),
+       page, post_share,
+       "shareKeys", "Give a reader the next data keys that it lacks"},
+      {"GET", "/v1/tables/{table}/rows/{key}/disclosure", {"field", "at"}, readers, page,
+       get_disclosure,
+       "discloseValue", "One encrypted value, with the key that opens only this one"},
+      {"POST", "/v1/encryption/disclosure", {}, reading(programs), page, check_disclosure,
+       "checkDisclosure", "Open a value on the chain with the key of a disclosure"},
 
       {"GET", "/v1/deliveries", {"after", "limit", "wait_ms", "table"}, readers, page,
        poll_deliveries,

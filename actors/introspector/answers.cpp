@@ -104,6 +104,18 @@ hello_report hello(const node::context& context, const configs::node_operator& i
   return out;
 }
 
+static std::vector<encrypted_field_report> keys_at_risk(const node::context& context) {
+  constexpr std::size_t max_fields = 10, max_nodes = 40;
+  auto fields = context.data_keys.all();
+  for (auto& field : fields) {
+    std::erase_if(field.nodes, [](const auto& each) { return each.alone + each.missing == 0; });
+    field.nodes.resize(std::min(field.nodes.size(), max_nodes));
+  }
+  std::erase_if(fields, [](const auto& each) { return each.lost == 0 && each.nodes.empty(); });
+  fields.resize(std::min(fields.size(), max_fields));
+  return fields;
+}
+
 static std::vector<expiry_report> expiring(const node::context& context) {
   constexpr std::size_t max_listed = 10; // the log has all
   std::vector<expiry_report> out;
@@ -157,6 +169,7 @@ tree_report tree(const node::context& context) {
     out.syncs.push_back({each.name, each.account, each.state,
                          each.is_silent() ? each.age().count() : 0, each.oldest_pending_ms,
                          each.refused, each.conflicts, each.rejected});
+  out.encryption = keys_at_risk(context);
   out.usage = usage(context);
   for (const auto& each : context.evidence->culprits())
     out.contradicting.push_back(each);

@@ -22,6 +22,7 @@ add_library(tallymesh_node STATIC
   ../steward/confirm_deliveries.cpp
   ../steward/duties.cpp
   ../steward/erasing.cpp
+  ../steward/keeping_keys.cpp
   ../steward/taking_part.cpp
   ../steward/verify_proposals.cpp
 )

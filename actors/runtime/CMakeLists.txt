@@ -6,6 +6,7 @@ add_library(tallymesh_runtime STATIC
   context.cpp
   epochs.cpp
   inspection/log_tap.cpp
+  keyring.cpp
   messaging/remote_actor.cpp
   messaging/switchboard.cpp
   status/evidence_log.cpp

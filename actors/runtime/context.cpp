@@ -4,6 +4,7 @@
 #include "actors/runtime/tables/ledger_tables.hpp"
 #include "contracts/execution/rules_in_force.hpp"
 
+#include "actors/runtime/keyring.hpp"
 #include "actors/runtime/log.hpp"
 #include "messages/base/clock.hpp"
 #include <chrono>
@@ -292,13 +293,20 @@ result<context_ptr> open_context(configs::node_config config, const start_listen
   TALLYMESH_TRY(auto votes,
                 open_votes(config, ended.empty() ? mesh.epoch : ended.back().next.epoch,
                            keys.vote, head->height > 0));
+  auto keyring = open_keyring(config.encryption_key_file(), keys.link.public_part());
+  if (!keyring && keyring.error().code != errc::storage) return keyring.error();
+  if (!keyring) {
+    spdlog::warn("{}. Until this is fixed, the node cannot read encrypted fields",
+                 keyring.error().context);
+    keyring.emplace();
+  }
   auto evidence =
       std::make_unique<evidence_log>(config.data_directory / "evidence.log",
                                      [](const std::string& line) { spdlog::warn(line); });
-  auto created =
-      context_ptr(new context{config, keys.link, std::move(executor), std::move(*ledger),
-                              std::move(*batches), std::move(votes.log), std::move(evidence),
-                              now(), vote_keys(config), operators(config.operators)});
+  auto created = context_ptr(
+      new context{config, keys.link, std::move(*keyring), std::move(executor),
+                  std::move(*ledger), std::move(*batches), std::move(votes.log),
+                  std::move(evidence), now(), vote_keys(config), operators(config.operators)});
   created->is_bootstrapping = is_bootstrapping;
   if (!votes.lost.empty()) TALLYMESH_CHECK(begin_bootstrap(*created));
   created->board.executed(head->height, head->time_ms, {});

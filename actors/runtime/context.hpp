@@ -11,6 +11,7 @@
 #include "actors/runtime/status/comparisons.hpp"
 #include "actors/runtime/status/evidence_log.hpp"
 #include "actors/runtime/status/expiries.hpp"
+#include "actors/runtime/status/key_board.hpp"
 #include "actors/runtime/status/mesh_clock.hpp"
 #include "actors/runtime/status/status.hpp"
 #include "actors/runtime/status/syncs.hpp"
@@ -18,6 +19,7 @@
 #include "actors/runtime/vote_keys.hpp"
 #include "configs/node_config.hpp"
 #include "configs/tokens.hpp"
+#include "contracts/encryption/cipher.hpp"
 #include "storage/batch_store.hpp"
 #include "storage/ledger.hpp"
 #include "storage/vote_log.hpp"
@@ -111,6 +113,7 @@ struct context {
   // Settings and stores: set at the start.
   const configs::node_config config;
   const signing_key link_key;
+  const contracts::encryption::keyring keyring;
   const contract_executor::machine executor;
   const std::unique_ptr<storage::ledger> ledger;
   const std::unique_ptr<storage::batch_store> batches;
@@ -128,6 +131,7 @@ struct context {
   comparison_board comparisons{};             ///< reconciler
   expiry_board expiries{};                    ///< gateway
   sync_board syncs{};                         ///< gateway
+  key_board data_keys{};                      ///< steward
   usage_board usage{};                        ///< ledger writer
   std::atomic<bool> is_bootstrapping = false; ///< consensus; see bootstrap.hpp
 

@@ -207,11 +207,15 @@ void learn(self_ptr self, const execution& x) {
         [&](const operation_id& id) { return fate_of(*state.context, id); });
   bool any = state.machine->executed(x) || has_gap;
   if (any) state.due.assign(state.due.size(), true);
-  for (std::size_t i = 0; i < state.duties.size(); ++i)
-    for (const auto& table : state.duties[i].tables)
-      if (std::any_of(x.changes.begin(), x.changes.end(),
-                      [&](const change& each) { return each.table == table; }))
-        any = state.due[i] = true;
+  const auto has_changed = [&](const std::string& table) {
+    return std::ranges::any_of(x.changes,
+                               [&](const change& each) { return each.table == table; });
+  };
+  for (std::size_t i = 0; i < state.duties.size(); ++i) {
+    if (!has_gap && std::ranges::none_of(state.duties[i].tables, has_changed)) continue;
+    state.duties[i].on_change();
+    any = state.due[i] = true;
+  }
   if (any) look_soon(self);
 }
 

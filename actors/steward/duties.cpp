@@ -1,6 +1,7 @@
 #include "actors/steward/certifying.hpp"
 #include "actors/steward/confirm_deliveries.hpp"
 #include "actors/steward/erasing.hpp"
+#include "actors/steward/keeping_keys.hpp"
 #include "actors/steward/taking_part.hpp"
 #include "actors/steward/verify_proposals.hpp"
 #include "contracts/execution/members.hpp"
@@ -8,8 +9,9 @@
 namespace tallymesh::steward {
 
 std::vector<duty> duties_of(node::context& context) {
-  return {taking_part(context), confirm_deliveries(), erasing(), certifying(),
-          verify_proposals()};
+  return {taking_part(context),   confirm_deliveries(), erasing(),
+          certifying(),           verify_proposals(),   publishing_keys(),
+          surveying_keys(context)};
 }
 
 credentials signer_for(const node::context& context, const value_map& order) {

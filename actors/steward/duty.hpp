@@ -31,6 +31,8 @@ struct duty {
   /// For work that other nodes can cause at will. If true, `look` is not called again before it
   /// has rested as long as it has worked, however often its tables change.
   bool rests = false;
+  /// Called when one of `tables` may have changed. Long work can then be out of date.
+  std::function<void()> on_change = [] {};
 };
 
 std::vector<duty> duties_of(node::context& context);

@@ -188,7 +188,7 @@ result<receipt> connection::wait_for_receipt(const http_request& request, const 
 result<receipt> connection::submit(const operation& request) {
   const auto plain = request.to_json();
   const auto& signer = gateways_.front().target().signer;
-  const auto body = signer ? signer->sign(*this, plain) : plain;
+  TALLYMESH_TRY(const auto body, signer ? signer->sign(*this, plain) : plain);
   return wait_for_receipt({.method = http_method::post,
                            .path = "/v1/operations?wait=finalized&timeout_ms=30000",
                            .body = body,
@@ -200,6 +200,17 @@ result<http_response> connection::submit_lines(std::string lines, const paramete
                                                std::chrono::milliseconds timeout) {
   return gateways_.front().send({http_method::post, with_query("/v1/operations", query),
                                  std::move(lines), "application/x-ndjson", timeout});
+}
+
+result<std::string> connection::prepare(std::string lines, bool blank_is_missing) {
+  parameters query{{"prepare", "true"}};
+  if (blank_is_missing) query.emplace_back("blank", "missing");
+  auto& gateway = gateways_[current_];
+  TALLYMESH_TRY(auto answer,
+                gateway.send({http_method::post, with_query("/v1/operations", query),
+                              std::move(lines), "application/x-ndjson", receipt_timeout}));
+  if (answer.status != 200) return error_in(answer, gateway.target());
+  return std::move(answer.body);
 }
 
 // --- Rows

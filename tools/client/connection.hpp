@@ -53,6 +53,10 @@ public:
   result<http_response> submit_lines(std::string lines, const parameters& query,
                                      std::chrono::milliseconds timeout);
 
+  /// Has the node that `whoami` has last named encrypt the values of operations, one in each
+  /// line. Returns a line for each. request_signer uses it.
+  result<std::string> prepare(std::string lines, bool blank_is_missing);
+
   // --- Rows. `table` is "contract.table".
 
   /// Nothing if there is no such row.
@@ -116,6 +120,16 @@ public:
   document access(std::string_view table, const row_key& key, std::string_view account) {
     return get(table_path(table, key) + "/access", {{"account", account}});
   }
+  document encryption() { return get("/v1/encryption", {}, scan_timeout); }
+  document disclose(std::string_view table, const row_key& key, const parameters& query) {
+    return get(table_path(table, key) + "/disclosure", query);
+  }
+  /// The disclosure as the chain has it. The reason is "mismatch" if its key opens nothing.
+  document check_disclosure(std::string disclosure) {
+    return call(
+        {http_method::post, read_path("/v1/encryption/disclosure", {}), std::move(disclosure)},
+        retry::anywhere);
+  }
   /// An encoded table_page.
   result<std::string> snapshot_page(std::string_view table, const parameters& query);
   /// Sends an encoded comparison::question, and returns the encoded answer. `height`: that of
@@ -132,6 +146,13 @@ public:
   document new_login_link() { return administer("/v1/session/link"); }
   document new_token(std::string_view account, const parameters& query) {
     return administer("/v1/accounts/" + url_encoded(account) + "/token", query);
+  }
+  /// A page of the data keys that a reader lacks. `gives`: also share them.
+  document share_keys(std::string_view reader, const parameters& query, bool gives) {
+    return call({.method = gives ? http_method::post : http_method::get,
+                 .path = read_path("/v1/encryption/readers/" + url_encoded(reader), query),
+                 .timeout = scan_timeout},
+                retry::at_first);
   }
   document syncs() { return call({.path = "/v1/syncs"}, retry::at_first); }
   document report_sync(std::string_view name, std::string report) {

@@ -235,8 +235,10 @@ result<http_response> loader::post(connection& node, const chunk& rows, bool is_
   const auto& signer = node.target().signer;
   std::string lines;
   for (const auto& each : rows)
-    (lines += signer ? signer->sign(node, each.text, settings_.blank_is_missing) : each.text) +=
-        '\n';
+    (lines += each.text) += '\n';
+  if (signer) {
+    TALLYMESH_TRY(lines, signer->sign(node, lines, settings_.blank_is_missing));
+  }
   parameters query{{"wait", "finalized"}, {"timeout_ms", wait_for_receipts.count()}};
   if (settings_.blank_is_missing) query.emplace_back("blank", "missing");
   if (settings_.is_trial) {
@@ -270,7 +272,9 @@ bool loader::send(lane& mine, connection& node, chunk& rows) {
     }
     const auto why = answer ? error_in(*answer, mine.gateway) : answer.error();
     // Retry if the gateway is overloaded or restarting. Other refusals are permanent.
-    if (answer && why.code != errc::overloaded && answer->status < 500) {
+    const bool is_unsignable =
+        why.code == errc::forbidden || why.code == errc::refused || why.code == errc::damaged;
+    if (answer ? why.code != errc::overloaded && answer->status < 500 : is_unsignable) {
       const std::lock_guard lock(mutex_);
       if (!failure_) failure_ = why;
       changed_.notify_all();

@@ -1,12 +1,16 @@
 #include "tools/client/request_signer.hpp"
 
+#include "contracts/encryption/arguments.hpp"
 #include "contracts/json/json_in.hpp"
+#include "contracts/rows/row.hpp"
 #include "messages/base/clock.hpp"
 #include "tools/client/declaration.hpp"
 
 namespace tallymesh::client {
 
 namespace {
+
+namespace encryption = contracts::encryption;
 
 constexpr std::int64_t valid_for_ms = 3'600'000;
 
@@ -15,12 +19,83 @@ std::string with_member(std::string object, std::string_view name, const std::st
   return object + ",\"" + std::string(name) + "\":" + text + "}";
 }
 
+std::string_view take_line(std::string_view& lines) {
+  const auto line = lines.substr(0, lines.find('\n'));
+  lines.remove_prefix(std::min(line.size() + 1, lines.size()));
+  return line;
+}
+
+/// Preparing reveals the values to the node at which the account is a guest.
+result<void> check_host(const session& guest,
+                        const std::vector<encryption::argument>& arguments) {
+  const auto tier = contracts::tier_named(guest.node_tier);
+  for (const auto& each : arguments)
+    if (!tier
+        || !each.column->has_reader(guest.node, *tier,
+                                    contracts::owners_in(*each.table, each.row_key)))
+      return make_error(errc::forbidden, guest.node + " is no reader of "
+                                             + each.table->full_name + "." + each.type().name
+                                             + ", so it must not see this value; use "
+                                             + guest.home);
+  return {};
+}
+
+/// Puts the ciphertexts of `answer` in place of the clear values, if they hold the same.
+result<void> take_ciphertexts(const std::vector<encryption::argument>& arguments,
+                              const json::value& answer, const digest& chain,
+                              json::value& request) {
+  if (text::text_at(answer, "status") != "prepared")
+    return error{text::text_at(answer, "code") == "unavailable"  ? errc::unavailable
+                 : text::text_at(answer, "code") == "overloaded" ? errc::overloaded
+                                                                 : errc::refused,
+                 text::text_at(answer, "detail"), text::text_at(answer, "code")};
+  const auto substituted =
+      make_error(errc::damaged, "the node has encrypted other values than it was given, so "
+                                "nothing was signed");
+  const auto& values = text::list_at(answer, "values");
+  if (values.size() != arguments.size()) return substituted;
+  for (std::size_t i = 0; i < values.size(); ++i) {
+    const auto& each = arguments[i];
+    auto ciphertext = from_hex(text::text_at(values[i], "ciphertext"));
+    const auto raw_key = from_hex(text::text_at(values[i], "value_key"));
+    encryption::secret key;
+    if (!ciphertext || !is_ciphertext_size(each.type(), ciphertext->size()) || !raw_key
+        || raw_key->size() != key.size())
+      return substituted;
+    std::ranges::copy(*raw_key, key.begin());
+    if (encryption::decrypt(key, each.place_on(chain), each.type(), *ciphertext)
+        != *each.content)
+      return substituted;
+    request.at_pointer(each.pointer()) = json::object{{"ciphertext", to_hex(*ciphertext)}};
+    *each.content = std::move(*ciphertext);
+  }
+  return {};
+}
+
 } // namespace
 
 struct request_signer::known_facts {
   contracts::principal self;
   digest chain;
-  std::vector<contracts::contract> contracts;
+  std::map<std::string, std::shared_ptr<const contracts::contract>, std::less<>> contracts;
+};
+
+struct request_signer::draft {
+  std::string text;
+  std::optional<tallymesh::operation> typed{}; ///< none: it is not signed
+  /// Those of its steps, as they were when it was read.
+  std::vector<std::shared_ptr<const contracts::contract>> contracts{};
+  bool has_clear_values = false;
+  std::optional<error> refusal{};
+
+  const contracts::contract* find_contract(std::string_view name) const {
+    const auto found =
+        std::ranges::find_if(contracts, [&](const auto& each) { return each->name == name; });
+    return found == contracts.end() ? nullptr : found->get();
+  }
+  std::vector<encryption::argument> arguments() {
+    return encryption::find_arguments(std::bind_front(&draft::find_contract, this), *typed);
+  }
 };
 
 request_signer::request_signer(signing_key key) : key_(std::move(key)) {}
@@ -31,41 +106,111 @@ result<void> request_signer::learn(connection& node, const std::string& contract
     TALLYMESH_TRY(const auto self, node.whoami());
     const auto chain = from_hex(self.chain);
     known_facts facts{principal_of(self)};
-    facts.self.key = key_.public_part();
     if (!chain || chain->size() != facts.chain.raw.size())
       return make_error(errc::malformed, "/v1/session has no chain");
     std::copy(chain->begin(), chain->end(), facts.chain.raw.begin());
     known_ = std::make_unique<known_facts>(std::move(facts));
   }
-  for (const auto& each : known_->contracts)
-    if (each.name == contract) return {};
+  if (known_->contracts.contains(contract)) return {};
   TALLYMESH_TRY(auto declared, contract_in_force(node, contract));
-  declared.author_signs = false; // the reader would ask for the signature that is made here
-  known_->contracts.push_back(std::move(declared));
+  known_->contracts[contract] =
+      std::make_shared<const contracts::contract>(std::move(declared));
   return {};
 }
 
-std::string request_signer::sign(connection& node, std::string plain, bool blank_is_missing) {
-  const auto read = text::parse_json(plain);
-  if (!read) return plain;
+result<request_signer::draft> request_signer::read(connection& node, std::string_view line,
+                                                   bool blank_is_missing) {
+  draft out{std::string(line)};
+  const auto given = text::parse_json(line);
+  if (!given) return out;
   const std::lock_guard guard(mutex_);
-  const auto& steps = text::list_at(*read, "steps");
+  const auto& steps = text::list_at(*given, "steps");
   for (const auto& step :
-       steps.empty() ? std::span(&*read, 1) : std::span(steps.data(), steps.size()))
-    if (!learn(node, text::text_at(step, "contract"))) return plain;
+       steps.empty() ? std::span(&*given, 1) : std::span(steps.data(), steps.size())) {
+    const auto name = text::text_at(step, "contract");
+    const auto learnt = learn(node, name);
+    if (!learnt && learnt.error().code != errc::not_found) return learnt.error();
+    if (learnt && !out.find_contract(name)) out.contracts.push_back(known_->contracts.at(name));
+  }
+  if (out.contracts.empty()) return out;
   const auto now_ms = wall_clock_ms();
-  auto text = with_member(plain, "valid_until", std::to_string(now_ms + valid_for_ms));
-  const auto find_contract = [&all = known_->contracts](std::string_view name) {
-    const auto found = std::ranges::find(all, name, &contracts::contract::name);
-    return found == all.end() ? nullptr : &*found;
+  auto text = with_member(out.text, "valid_until", std::to_string(now_ms + valid_for_ms));
+  auto checked = contracts::operation_reader(
+                     {.find_contract = std::bind_front(&draft::find_contract, &out),
+                      .author = known_->self,
+                      .lane = known_->self.home,
+                      .chain = known_->chain,
+                      .now_ms = now_ms,
+                      .blank_is_missing = blank_is_missing,
+                      .is_before_signing = true})
+                     .read_json(text);
+  if (!checked.content) out.refusal = checked.content.error();
+  if (!checked.content || !checked.client_id) return out;
+  out.text = std::move(text);
+  out.typed = std::move(*checked.content);
+  out.has_clear_values = checked.encrypted_values > 0;
+  return out;
+}
+
+result<void> request_signer::encrypt(connection& node, std::vector<draft>& drafts,
+                                     bool blank_is_missing) {
+  const auto is_confidential = [](const draft& each) {
+    return each.has_clear_values
+           || (each.refusal && std::ranges::any_of(each.contracts, [](const auto& declared) {
+                 return declared->has_encrypted_fields();
+               }));
   };
-  contracts::operation_reader reader({find_contract, known_->self, known_->self.home,
-                                      known_->chain, now_ms, blank_is_missing});
-  const auto [typed, client_id] = reader.read_json(text);
-  if (!typed || !client_id) return plain;
-  const auto digest = author_signing_digest(known_->chain, known_->self.home, *typed);
-  return with_member(std::move(text), "signature",
-                     '"' + to_hex(key_.sign(digest.raw).raw) + '"');
+  if (std::ranges::none_of(drafts, is_confidential)) return {};
+  TALLYMESH_TRY(const auto session, node.whoami());
+  std::string lines;
+  for (auto& each : drafts) {
+    if (session.node != session.home && is_confidential(each)) {
+      if (each.refusal) return *each.refusal;
+      TALLYMESH_CHECK(check_host(session, each.arguments()));
+    }
+    if (each.has_clear_values) (lines += each.text) += '\n';
+  }
+  if (lines.empty()) return {};
+  TALLYMESH_TRY(const auto answers, node.prepare(std::move(lines), blank_is_missing));
+  std::string_view rest = answers;
+  for (auto& each : drafts) {
+    if (!each.has_clear_values) continue;
+    TALLYMESH_TRY(const auto answer, text::parse_json(take_line(rest)));
+    TALLYMESH_TRY(auto request, text::parse_json(each.text));
+    TALLYMESH_CHECK(take_ciphertexts(each.arguments(), answer, known_->chain, request));
+    each.text = json::serialize(request);
+  }
+  return {};
+}
+
+result<std::string> request_signer::sign(connection& node, std::string_view lines,
+                                         bool blank_is_missing) {
+  const bool ends_lines = lines.ends_with('\n');
+  std::vector<draft> drafts;
+  for (bool has_learnt_again = false; !lines.empty();) {
+    const auto line = take_line(lines);
+    TALLYMESH_TRY(auto next, read(node, line, blank_is_missing));
+    if (next.refusal && !std::exchange(has_learnt_again, true)) { // perhaps a new version
+      {
+        const std::lock_guard guard(mutex_);
+        known_->contracts.clear();
+      }
+      TALLYMESH_TRY(next, read(node, line, blank_is_missing));
+    }
+    drafts.push_back(std::move(next));
+  }
+  TALLYMESH_CHECK(encrypt(node, drafts, blank_is_missing));
+  std::string out;
+  for (auto& each : drafts) {
+    if (each.typed) {
+      const auto digest = author_signing_digest(known_->chain, known_->self.home, *each.typed);
+      each.text = with_member(std::move(each.text), "signature",
+                              '"' + to_hex(key_.sign(digest.raw).raw) + '"');
+    }
+    out += each.text;
+    if (ends_lines || &each != &drafts.back()) out += '\n';
+  }
+  return out;
 }
 
 } // namespace tallymesh::client

@@ -14,16 +14,24 @@ public:
   explicit request_signer(signing_key key);
   ~request_signer();
 
-  /// Adds `valid_until` and `signature` to an operation in JSON that has an id. The result is
-  /// valid at every node that accepts the account. `node` is asked for the declaration of the
-  /// contract, because the signature covers typed values. An operation that the contract does
-  /// not allow is returned unchanged: the node explains what is wrong with it.
-  /// `blank_is_missing`: as the gateway is asked to read it (`blank=missing`).
-  std::string sign(connection& node, std::string operation, bool blank_is_missing = false);
+  /// Adds `valid_until` and `signature` to operations in JSON, one in each line, that have an
+  /// id. The result is valid at every node that accepts the account. `node` is asked for the
+  /// declaration of the contract, because the signature covers typed values. An operation that
+  /// the contract does not allow is returned unchanged: the node explains what is wrong with
+  /// it. `blank_is_missing`: as the gateway is asked to read it (`blank=missing`).
+  ///
+  /// `node` encrypts the values of encrypted fields, and they are checked before they are
+  /// signed. Errors, only for such contracts: forbidden (`node` must not see a value), damaged
+  /// (it has encrypted something else), refusals, and those of connection.
+  result<std::string> sign(connection& node, std::string_view lines,
+                           bool blank_is_missing = false);
 
 private:
   struct known_facts;
+  struct draft;
   result<void> learn(connection& node, const std::string& contract);
+  result<draft> read(connection& node, std::string_view line, bool blank_is_missing);
+  result<void> encrypt(connection& node, std::vector<draft>& drafts, bool blank_is_missing);
 
   const signing_key key_;
   std::mutex mutex_; ///< guards the next

@@ -100,7 +100,8 @@ session session::from_json(const json::value& answer) {
   return {text_at(answer, "name"),  text_at(answer, "home"),
           text_at(answer, "tier"),  static_cast<std::uint16_t>(number_at(answer, "home_index")),
           text_at(answer, "chain"), std::move(roles),
-          flag_at(answer, "admin"), std::move(recoveries)};
+          flag_at(answer, "admin"), std::move(recoveries),
+          text_at(answer, "node"),  text_at(answer, "node_tier")};
 }
 
 } // namespace tallymesh::client

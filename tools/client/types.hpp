@@ -86,6 +86,7 @@ struct session {
   std::vector<std::string> roles{};
   bool is_admin = false;
   std::vector<std::uint64_t> recoveries{}; ///< the last height that each one has kept
+  std::string node{}, node_tier{};         ///< of the gateway; a guest has another home
 
   static session from_json(const json::value& answer);
   std::string account() const { return name + "@" + home; }

@@ -65,25 +65,39 @@ node_api::node_api(backend backing, api_limits chosen, api_ports ports)
       scans_(std::max<std::size_t>(limits.requests_in_flight / 3, 1)) {}
 
 contracts::operation_reader node_api::make_reader(const principal& author,
-                                                  bool blank_is_missing) const {
+                                                  bool blank_is_missing,
+                                                  bool is_before_signing) const {
   return contracts::operation_reader(
       {[rules = node.rules()](std::string_view name) { return rules->find_contract(name); },
        author, node.lane, node.chain, wall_clock_ms(), blank_is_missing,
-       [this] { return node.status().clock; }});
+       [this] { return node.status().clock; }, is_before_signing});
 }
 
 void node_api::submit(const principal& author,
                       std::vector<contracts::checked_operation> operations, wait_options wait,
                       callback<submission_result> done) {
   if (auto allowed = check_role(node, operations); !allowed) return done(allowed.error());
+  if (std::ranges::all_of(operations,
+                          [](const auto& each) { return each.encrypted_values == 0; }))
+    return submit_encrypted(author, {std::move(operations)}, wait, std::move(done));
+  encrypt(author, std::move(operations), wait.timeout, false,
+          [=, this](result<encrypted_operations> encrypted) {
+            if (!encrypted) return done(encrypted.error());
+            submit_encrypted(author, std::move(*encrypted), wait, done);
+          });
+}
+
+void node_api::submit_encrypted(const principal& author, encrypted_operations encrypted,
+                                wait_options wait, callback<submission_result> done) {
+  auto& operations = encrypted.operations;
   const auto client = std::make_shared<waiting_client>();
-  client->account = author.full_name();
+  client->clear_requests = std::move(encrypted.clear_requests);
   client->author = author.id();
   client->result.operations.resize(operations.size());
   client->requests.resize(operations.size());
   client->operations.resize(operations.size());
   for (std::size_t i = 0; i < operations.size(); ++i) {
-    auto& [content, client_id] = operations[i];
+    auto& [content, client_id, encrypted_values] = operations[i];
     auto& status = client->result.operations[i];
     if (!content) {
       status = {client_id, operation_state::refused, std::move(content).error()};
@@ -93,7 +107,7 @@ void node_api::submit(const principal& author,
     if (client_id) client->requests[i] = request_digest(*content);
     client->operations[i] = std::move(*content);
   }
-  hand_over(client, wait, std::move(done));
+  hand_over(author, client, wait, std::move(done));
 }
 
 void node_api::submit_one(const principal& author, contracts::checked_operation operation,
@@ -111,14 +125,13 @@ void node_api::find_operation(const principal& reader, const account_id& author,
       !stored && stored.error().code != errc::not_found)
     return done(stored.error());
   const auto client = std::make_shared<waiting_client>();
-  client->account = reader.full_name();
   client->author = author;
   client->is_lookup = true;
   client->result.operations = {{id}};
   client->requests.resize(1);
   auto unknown = make_error(errc::not_found, account_name(node.rules()->mesh(), author)
                                                  + " has no operation " + id.hex());
-  hand_over(client, wait,
+  hand_over(reader, client, wait,
             [done, unknown = std::move(unknown)](result<submission_result> found) {
               if (found) return done(only_status(std::move(*found)));
               done(found.error().code == errc::not_found ? unknown : found.error());
@@ -126,29 +139,32 @@ void node_api::find_operation(const principal& reader, const account_id& author,
 }
 
 /// Reads the receipts of repeated operations on the worker, because there can be many.
-void node_api::hand_over(const waiting_client_ptr& client, wait_options wait,
-                         callback<submission_result> done) {
+void node_api::hand_over(const principal& caller, const waiting_client_ptr& client,
+                         wait_options wait, callback<submission_result> done) {
   const auto head = node.ledger.head();
   if (!head) return done(head.error());
+  client->account = caller.full_name();
   client->checked_height = head->height;
   client->until = wait.until;
   client->deadline = std::chrono::steady_clock::now() + wait.timeout;
   client->find_executed(node.ledger, false, [&](std::size_t index, const receipt& executed) {
     client->keep(index, executed, limits.submissions.event_bytes);
   });
-  client->done = [this, done, account = client->account,
+  client->done = [this, done, caller,
                   author = client->author](result<submission_result> finished) {
     if (!finished) return done(std::move(finished));
     const bool is_long = finished->operations.size() > max_quick_operations
-                         || finished->event_bytes > max_quick_bytes;
-    const auto answer = [this, done, author,
+                         || finished->event_bytes > max_quick_bytes
+                         || !finished->repeated.empty();
+    const auto answer = [this, done, caller, author,
                          moved = std::make_shared<submission_result>(std::move(*finished))] {
       done.guard([&] {
+        if (!moved->repeated.empty()) check_repeated(caller, *moved);
         complete_receipts(author, *moved);
         done(std::move(*moved));
       });
     };
-    is_long ? offload(account, answer) : answer();
+    is_long ? offload(caller.full_name(), answer) : answer();
   };
   for (std::size_t i = 0; i < client->requests.size(); ++i)
     if (client->is_open(i)) return ports_.submissions(client);

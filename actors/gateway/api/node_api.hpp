@@ -7,6 +7,7 @@
 #include "actors/gateway/api/submissions.hpp"
 #include "actors/gateway/api/subscriptions.hpp"
 #include "actors/gateway/api/webhook_requests.hpp"
+#include "actors/gateway/encryption/encryptor.hpp"
 #include "actors/gateway/events/event_source.hpp"
 #include "actors/gateway/queries/hashed_tables.hpp"
 #include "actors/gateway/scheduling/workload.hpp"
@@ -66,6 +67,13 @@ struct event_batch {
   bool is_last = false;              ///< the node is stopping
 };
 
+struct encrypted_operations {
+  std::vector<contracts::checked_operation> operations;
+  std::vector<std::optional<digest>> clear_requests{}; ///< as in waiting_client
+  std::vector<std::vector<prepared_value>>
+      values{}; ///< of each operation, if it is to be signed
+};
+
 /// 503, although the reason is "overloaded": the client has not exceeded a share of its own.
 error too_busy();
 
@@ -83,8 +91,15 @@ public:
   // --- operations
 
   /// Checks operations of `author`, which must outlive it.
-  contracts::operation_reader make_reader(const principal& author, bool blank_is_missing) const;
-  /// Operations that hold an error are reported as refused. Errors: unavailable, overloaded.
+  contracts::operation_reader make_reader(const principal& author, bool blank_is_missing,
+                                          bool is_before_signing = false) const;
+  /// Encrypts the values for encrypted fields. If they need new keys, it waits until these are
+  /// on the chain. Errors: unavailable, overloaded.
+  void encrypt(const principal& author, std::vector<contracts::checked_operation> operations,
+               std::chrono::milliseconds timeout, bool is_for_signing,
+               const callback<encrypted_operations>& done);
+  /// Encrypts first. Operations that hold an error are reported as refused. Errors:
+  /// unavailable, overloaded.
   void submit(const principal& author, std::vector<contracts::checked_operation> operations,
               wait_options wait, callback<submission_result> done);
   /// The status is never `refused`: that is an error here.
@@ -141,8 +156,17 @@ public:
 
 private:
   using time_point = std::chrono::steady_clock::time_point;
-  void hand_over(const waiting_client_ptr& client, wait_options wait,
+  struct encryption_job;
+  void continue_encrypting(const std::shared_ptr<encryption_job>& job,
+                           const callback<encrypted_operations>& done);
+  void share_keys(std::vector<operation> sharings, time_point deadline,
+                  const callback<void>& done);
+  void submit_encrypted(const principal& author, encrypted_operations encrypted,
+                        wait_options wait, callback<submission_result> done);
+  void hand_over(const principal& caller, const waiting_client_ptr& client, wait_options wait,
                  callback<submission_result> done);
+  /// Refuses those of `result.repeated` that differ from their first attempt.
+  void check_repeated(const principal& author, submission_result& result) const;
   void complete_receipts(const account_id& author, submission_result& result) const;
   result<void> check_staleness(consistency level) const;
   void await_height(block_height height, time_point deadline, const callback<void>& done);
@@ -151,6 +175,7 @@ private:
 
   const api_ports ports_;
   fair_quota pages_, scans_;
+  author_keys author_keys_;
 };
 
 } // namespace tallymesh::gateway

@@ -34,6 +34,12 @@ struct submission_result {
   std::vector<operation_status> operations; ///< in the order of the submission
   std::size_t event_bytes = 0;              ///< size of the events in all receipts
   bool is_stopping = false;                 ///< the node has stopped waiting for pending ones
+  /// Operations whose receipt has other ciphertexts, or is that of another operation: their
+  /// indexes and clear_request_digest. node_api finds out which, and empties this.
+  std::vector<std::pair<std::size_t, digest>> repeated{};
 };
+
+/// The account has used this id for another operation.
+error id_taken(const operation_id& id);
 
 } // namespace tallymesh::gateway

@@ -5,13 +5,13 @@
 
 namespace tallymesh::gateway {
 
-namespace {
-
 error id_taken(const operation_id& id) {
   return make_error(errc::conflict,
                     "this account has already used the id " + id.hex()
                         + " for another operation; send this one with a new id");
 }
+
+namespace {
 
 error refusal_of(admission verdict, const operation_id& id) {
   switch (verdict) {
@@ -62,8 +62,11 @@ bool waiting_client::is_open(std::size_t index) const {
 void waiting_client::keep(std::size_t index, const receipt& executed,
                           std::size_t max_event_bytes) {
   auto& status = result.operations[index];
-  if (requests[index] && *requests[index] != executed.request)
-    return refuse(status, id_taken(*status.id));
+  if (status.receipt) return; // from the ledger, and then from its block
+  if (requests[index] && *requests[index] != executed.request) {
+    if (!is_encrypted(index)) return refuse(status, id_taken(*status.id));
+    result.repeated.emplace_back(index, *clear_requests[index]);
+  }
   status.state = operation_state::finalized;
   status.receipt = executed;
   if (result.event_bytes > max_event_bytes)
@@ -98,7 +101,7 @@ void submissions::recent_operations::add(const waiting_client& client, std::size
     young_.clear();
   }
   young_.try_emplace({*client.result.operations[index].id, client.author},
-                     client.requests[index]);
+                     client.identity(index));
 }
 
 const std::optional<digest>* submissions::recent_operations::find(const waiting_client& client,
@@ -146,7 +149,7 @@ void submissions::refuse_reused_ids(waiting_client& client) const {
     if (!client.requests[i] || !client.is_open(i)) continue;
     auto& status = client.result.operations[i];
     if (const auto* earlier = recent_.find(client, i);
-        earlier && *earlier && *earlier != client.requests[i])
+        earlier && *earlier && *earlier != client.identity(i))
       refuse(status, id_taken(*status.id));
   }
 }
@@ -171,6 +174,8 @@ void submissions::admitted(const waiting_client_ptr& client,
     auto& status = client->result.operations[index];
     if (status.state != operation_state::pending) continue; // its receipt has arrived first
     const auto verdict = verdicts[i];
+    // The mempool compares ciphertexts. Only the receipt leads to the first attempt.
+    if (verdict == admission::conflict && client->is_encrypted(index)) continue;
     if (verdict == admission::accepted || verdict == admission::known) {
       status.state = operation_state::accepted;
       recent_.add(*client, index);

@@ -32,6 +32,8 @@ struct waiting_client {
   /// For each operation whose id the client chose: its request_digest, because the client may
   /// have used the id before.
   std::vector<std::optional<digest>> requests;
+  /// Empty, or for those of them with encrypted values, their clear_request_digest.
+  std::vector<std::optional<digest>> clear_requests;
   std::vector<operation> operations; ///< one for each status; empty after they are passed on
   block_height checked_height = 0; ///< the ledger had no receipts of open operations up to here
   callback<submission_result> done;
@@ -44,6 +46,13 @@ struct waiting_client {
   fair_quota::share places; ///< one for each open operation
 
   bool is_open(std::size_t index) const;
+  bool is_encrypted(std::size_t index) const {
+    return !clear_requests.empty() && clear_requests[index];
+  }
+  /// The same for each attempt to send the operation.
+  const std::optional<digest>& identity(std::size_t index) const {
+    return (is_encrypted(index) ? clear_requests : requests)[index];
+  }
   /// Takes the receipt, or refuses the operation if the receipt is that of another one.
   void keep(std::size_t index, const receipt& executed, std::size_t max_event_bytes);
   /// The receipts that the ledger has of open operations, by their index. `all`: also of those
@@ -90,7 +99,7 @@ private:
   class recent_operations {
   public:
     void add(const waiting_client& client, std::size_t index);
-    /// Null if it is unknown; otherwise its entry of waiting_client::requests.
+    /// Null if it is unknown; otherwise its waiting_client::identity.
     const std::optional<digest>* find(const waiting_client& client, std::size_t index) const;
 
   private:

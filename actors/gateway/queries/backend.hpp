@@ -2,6 +2,7 @@
 #pragma once
 
 #include "actors/gateway/queries/cursor.hpp"
+#include "actors/gateway/queries/unwrapped_keys.hpp"
 #include "actors/gateway/scheduling/callback.hpp"
 #include "actors/runtime/status/comparisons.hpp"
 #include "actors/runtime/status/expiries.hpp"
@@ -42,6 +43,8 @@ struct backend {
   std::vector<recovery_plan> recoveries = {};
   /// If it is the same after a restart, clients can continue to use their cursors.
   cursor_key cursors = random_cursor_key();
+  std::shared_ptr<unwrapped_keys> keys =
+      std::make_shared<unwrapped_keys>(contracts::encryption::keyring());
 
   /// The contracts in force, with nodes and accounts. A new node is not among these nodes until
   /// it has caught up.

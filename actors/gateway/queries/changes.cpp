@@ -1,11 +1,10 @@
 // The changes of a row, of a table and of an operation.
+#include "actors/gateway/queries/executed_operations.hpp"
 #include "actors/gateway/queries/queries.hpp"
 #include "messages/text/json_out.hpp"
-#include "storage/batch_store.hpp"
 #include "storage/ledger.hpp"
 
 #include <algorithm>
-#include <map>
 
 namespace tallymesh::gateway {
 
@@ -14,56 +13,25 @@ namespace {
 /// Changes to other authors' rows that a query for a row's history may skip.
 constexpr std::size_t max_skipped_changes = 1000;
 
-/// Finds which action an operation called. Receipts do not hold it, so it is read from the
-/// operation's batch.
+/// Finds which action an operation called.
 class call_finder {
 public:
   call_finder(const query_context& context, bool is_wanted)
-      : context_(context), is_wanted_(is_wanted && context.node.batches != nullptr) {}
+      : context_(context), is_wanted_(is_wanted),
+        operations_(context.node, std::size_t{8} << 20) {}
 
   /// Empty if the reader may not know it, or after this object has read 8 MiB of batches.
   std::string call_of(const receipt& executed) {
-    const auto batch = is_wanted_ ? batch_of(executed) : nullptr;
-    if (!batch) return {};
-    const auto& operations = batch->content.operations;
-    for (std::size_t i = 0; i < operations.size(); ++i) {
-      const auto& each = operations[i];
-      if (each.id != executed.id || batch->request_of(i) != executed.request) continue;
-      if (!context_.rights.may_know_action(each, executed)) break;
-      return is_transaction(each) ? each.action : valid_utf8(each.contract + "." + each.action);
-    }
-    return {};
+    const auto* found = is_wanted_ ? operations_.find(executed) : nullptr;
+    if (found == nullptr || !context_.rights.may_know_action(*found, executed)) return {};
+    return is_transaction(*found) ? found->action
+                                  : valid_utf8(found->contract + "." + found->action);
   }
 
 private:
-  batch_ptr batch_of(const receipt& executed) {
-    constexpr std::size_t max_bytes = std::size_t{8} << 20;
-    auto& last = last_[executed.lane];
-    if (last && last->content.seq == executed.seq) return last;
-    if (read_bytes_ >= max_bytes) return nullptr;
-    const auto stored = context_.node.ledger.block(executed.height);
-    if (!stored) return nullptr;
-    const auto tip = std::ranges::find(stored->full_cut, executed.lane, &lane_tip::lane);
-    if (tip == stored->full_cut.end()) return nullptr;
-    // A lane can fork, so only the path from the block's cut identifies the batch.
-    auto start = *tip;
-    if (last && last->content.seq > executed.seq && last->content.seq <= start.seq)
-      start = {executed.lane, last->content.seq - 1, last->content.parent};
-    const auto path =
-        context_.node.batches->descend(start, executed.seq - 1, max_bytes - read_bytes_,
-                                       SIZE_MAX, storage::batch_store::contents::sealed);
-    if (!path) return nullptr;
-    for (const auto& each : *path)
-      read_bytes_ += each->body.size();
-    if (path->back()->content.seq != executed.seq) return nullptr;
-    const auto opened = open_batch(path->back()->body, path->back()->signed_by);
-    return last = opened ? *opened : nullptr;
-  }
-
   const query_context& context_;
   const bool is_wanted_;
-  std::map<node_index, batch_ptr> last_; ///< of each lane
-  std::size_t read_bytes_ = 0;
+  executed_operations operations_;
 };
 
 std::size_t json_size(const visible_change& changed) {

@@ -1,5 +1,7 @@
 #include "actors/gateway/queries/context.hpp"
 
+#include "actors/runtime/tables/encryption_keys.hpp"
+#include "contracts/encryption/unreadable.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/json/json_in.hpp"
 #include "contracts/rows/row.hpp"
@@ -43,6 +45,36 @@ std::string query_context::cursor_at(bytes_view position, bytes_view binding) co
 result<bytes> query_context::position_of(const std::optional<std::string>& cursor,
                                          bytes_view binding) const {
   return cursor ? read_cursor(node.cursors, *cursor, binding) : bytes();
+}
+
+const std::optional<contracts::encryption::data_key>&
+query_context::data_key_of(bytes_view ciphertext) const {
+  const auto [known, is_new] =
+      data_keys_.try_emplace(contracts::encryption::key_id_of(ciphertext));
+  if (!is_new) return known->second;
+  // Otherwise a vote that makes the node of a guest a reader would disclose earlier values.
+  if (reader.node != node.name) {
+    const auto is_given = node::key_directory(node.ledger, *rules)
+                              .was_given(reader.node, known->first, node.name);
+    if (!is_given || !*is_given) return known->second;
+  }
+  known->second = node.keys->find(node.ledger, *rules, node.chain, node.name, known->first);
+  return known->second;
+}
+
+value query_context::decrypt(const contracts::table& declared, const contracts::field& type,
+                             bytes_view key, const value& stored) const {
+  using namespace contracts::encryption;
+  // An earlier version can have had a clear field of this name.
+  const auto* ciphertext = stored.as<bytes>();
+  if (ciphertext == nullptr || !is_ciphertext_size(type, ciphertext->size()))
+    return unreadable(invalid);
+  const auto& found = data_key_of(*ciphertext);
+  if (!found) return unreadable(no_key);
+  const place where{node.chain, declared.full_name, type.name, key};
+  auto clear = contracts::encryption::decrypt(value_key_of(*found, where, *ciphertext), where,
+                                              type, *ciphertext);
+  return clear ? std::move(*clear) : unreadable(invalid);
 }
 
 std::optional<account_id> query_context::author_of(change_place change) const {

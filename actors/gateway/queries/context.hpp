@@ -36,11 +36,22 @@ public:
   std::string cursor_at(bytes_view position, bytes_view binding) const;
   result<bytes> position_of(const std::optional<std::string>& cursor, bytes_view binding) const;
 
+  // They check no rights.
+  value decrypt(const contracts::table& declared, const contracts::field& type, bytes_view key,
+                const value& stored) const override;
+  /// Nothing if this node does not have it, or the own node of a guest.
+  const std::optional<contracts::encryption::data_key>&
+  data_key_of(bytes_view ciphertext) const;
+
 private:
   std::optional<account_id> author_of(change_place change) const override;
   std::optional<change_place> creation_of(const contracts::table& declared, bytes_view key,
                                           block_height height) const override;
   std::optional<block_height> activation_of(const std::string& contract) const override;
+
+  mutable std::map<contracts::encryption::key_id,
+                   std::optional<contracts::encryption::data_key>>
+      data_keys_;
 };
 
 /// `parts`: a text for each field of the key. Errors: malformed.

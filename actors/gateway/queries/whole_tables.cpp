@@ -3,6 +3,7 @@
 #include "actors/gateway/queries/hashed_tables.hpp"
 #include "actors/gateway/queries/queries.hpp"
 #include "actors/gateway/queries/row_scan.hpp"
+#include "contracts/builtin/encryption.hpp"
 #include "contracts/comparison/comparison.hpp"
 #include "contracts/rows/dates.hpp"
 #include "messages/encoding.hpp"
@@ -88,12 +89,16 @@ result<shared_bytes> add_last_change(const query_context& context, bytes_view ro
   return shared_bytes(encode(fields));
 }
 
-/// Changes with the rights of the reader.
-digest rights_digest(const query_context& context, const std::string& table) {
+/// Changes with the rights of the reader, and with the keys that its node has got.
+result<digest> rights_digest(const query_context& context, const std::string& table) {
   std::string roles(context.reader.is_admin ? contracts::admin_role : "");
   for (const auto& each : context.reader.roles)
     roles += "," + each;
   const auto* contract = context.rules->find_contract(table.substr(0, table.find('.')));
+  TALLYMESH_TRY(const auto counts, context.node.ledger.tables());
+  const auto keys = std::ranges::find(counts, contracts::encryption::keys_table,
+                                      &storage::table_count::table);
+  if (keys != counts.end()) roles += " " + std::to_string(keys->records);
   return hash(digest_kind::request, {contract->source.raw, as_bytes(roles)});
 }
 
@@ -178,9 +183,9 @@ result<bytes> compare_rows(const query_context& context, const std::string& tabl
   const bool is_first = question.after.empty();
   TALLYMESH_TRY(auto after, is_first ? bytes() : context.position_of(question.after, binding));
   TALLYMESH_TRY(const auto erased_through, ledger.erased_through()); // erasing changes the past
-  const auto name =
-      hash(digest_kind::request, {encode(question.subject), binding, encode(erased_through),
-                                  rights_digest(context, table).raw});
+  TALLYMESH_TRY(const auto rights, rights_digest(context, table));
+  const auto name = hash(digest_kind::request, {encode(question.subject), binding,
+                                                encode(erased_through), rights.raw});
   if (const auto known = is_first && !question.wants_fingerprints ? hashed.find(name) : nullptr)
     return answer_from_hashes(context, *declared, question, height, *known, binding);
   contracts::visible_rows visible(context.rights, *declared, height);

@@ -12,6 +12,9 @@ result<response> get_session(const call& handled) {
   out.field("tier", to_string(caller.tier)).field("admin", caller.is_admin);
   write_texts(out, "roles", caller.roles);
   out.field("node", handled.api.node.name).field("chain", handled.api.node.chain.hex());
+  const auto rules = handled.api.node.rules();
+  if (const auto lane = handled.api.node.lane; lane < rules->mesh().nodes.size())
+    out.field("node_tier", to_string(rules->mesh().nodes[lane].at));
   out.key("recoveries").begin_array();
   for (const auto& each : handled.api.node.recoveries)
     out.number(each.base_height());

@@ -24,6 +24,12 @@ result<page_request> page_in(const call& handled, std::string_view cursor_name,
   return page_request{limit, handled.find(cursor_name)};
 }
 
+result<std::optional<block_height>> height_in(const call& handled) {
+  if (!handled.find("at")) return std::optional<block_height>();
+  TALLYMESH_TRY(const auto height, handled.number("at", 0, 0, INT64_MAX));
+  return std::optional(height);
+}
+
 row_name row_in(const call& handled) { return {handled.path[0], handled.key}; }
 
 result<event_filter> event_filter_in(const call& handled) {

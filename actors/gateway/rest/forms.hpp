@@ -14,6 +14,8 @@ result<std::optional<account_id>> author_in(const call& handled);
 result<page_request> page_in(const call& handled, std::string_view cursor_name,
                              std::size_t default_limit = default_page_rows);
 row_name row_in(const call& handled);
+/// Reads `at`.
+result<std::optional<block_height>> height_in(const call& handled);
 /// Errors: those of make_event_filter.
 result<event_filter> event_filter_in(const call& handled);
 

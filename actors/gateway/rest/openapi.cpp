@@ -130,6 +130,17 @@ json::object row_schema(const contracts::table& x) {
   return labels.labelled(schema_of(fields, labels));
 }
 
+/// In responses, a marker replaces each value that the account cannot decrypt.
+json::object with_unreadable_values(json::object row, const contracts::table& table) {
+  for (const auto& each : table.encrypted) {
+    auto& property = row["properties"].as_object()[table.fields[each.number].name];
+    json::object either;
+    either["oneOf"] = json::array{property, reference_to("unreadable")};
+    property = std::move(either);
+  }
+  return row;
+}
+
 /// The schema `operation` with fixed contract and action, and typed arguments.
 json::object operation_schema(const json::object& general, const std::string& contract,
                               std::string_view action, json::object arguments) {
@@ -154,8 +165,10 @@ public:
   void write() {
     for (const auto& table : contract_.tables) {
       const auto row = table.name + "_row";
-      schemas_[row] = row_schema(table);
-      if (!table.storers.empty()) add_store(table, row);
+      const auto stored = table.encrypted.empty() ? row : row + "_to_store";
+      schemas_[row] = with_unreadable_values(row_schema(table), table);
+      if (stored != row) schemas_[stored] = row_schema(table);
+      if (!table.storers.empty()) add_store(table, stored);
       if (!table.deleters.empty()) add_delete(table);
       add_path("/v1/tables/{table}/rows", "listRows", table, row);
       add_path("/v1/tables/{table}/rows/{key}", "getRow", table, row);

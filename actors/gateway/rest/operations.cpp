@@ -50,9 +50,10 @@ operation_lines take_lines(contracts::operation_reader& reader, std::string_view
   return taken;
 }
 
-result<operation_lines> read_operations(const call& handled, bool is_ndjson) {
+result<operation_lines> read_operations(const call& handled, bool is_ndjson,
+                                        bool is_before_signing) {
   TALLYMESH_TRY(const bool blank_is_missing, handled.flag("blank", "missing"));
-  auto reader = handled.api.make_reader(handled.caller, blank_is_missing);
+  auto reader = handled.api.make_reader(handled.caller, blank_is_missing, is_before_signing);
   std::string_view text = handled.request.body;
   operation_lines lines;
   if (!is_ndjson) {
@@ -135,11 +136,22 @@ std::vector<skipped_line> take_unchanged(operation_lines& lines,
   return skipped;
 }
 
+result<unchanged_rows> unchanged_among(const query_context& context,
+                                       const operation_lines& lines, std::size_t max_found) {
+  if (std::ranges::none_of(lines.operations, has_clear_values))
+    return find_unchanged(context, lines.operations, max_found);
+  auto encrypted = encrypted_for_trial(context, lines.operations);
+  // An operation that could not be tried may still change a row that a later one names.
+  for (std::size_t i = 0; i < encrypted.size(); ++i)
+    if (!encrypted[i].content && lines.operations[i].content) encrypted.resize(i);
+  return find_unchanged(context, encrypted, max_found);
+}
+
 /// Asks the quorum only if some rows are equal here, so that new rows do not wait for it. If it
 /// does not answer, all rows are submitted.
 result<void> submit_changed_lines(const call_ptr& handled, operation_lines lines,
                                   wait_options wait, const responder& respond) {
-  TALLYMESH_TRY(const auto here, find_unchanged(handled->context(), lines.operations, 1));
+  TALLYMESH_TRY(const auto here, unchanged_among(handled->context(), lines, 1));
   if (here.indexes.empty()) {
     submit_lines(*handled, std::move(lines), wait, respond);
     return {};
@@ -148,9 +160,8 @@ result<void> submit_changed_lines(const call_ptr& handled, operation_lines lines
   handled->api.await_tables({consistency::latest}, [=](const result<void>& fresh) {
     continue_on(workload::bulk, handled, respond, [=]() -> result<void> {
       TALLYMESH_TRY(const auto renewed, reauthenticated(*handled));
-      TALLYMESH_TRY(
-          const auto unchanged,
-          find_unchanged(renewed->context(), waiting->operations, fresh ? SIZE_MAX : 0));
+      TALLYMESH_TRY(const auto unchanged,
+                    unchanged_among(renewed->context(), *waiting, fresh ? SIZE_MAX : 0));
       auto skipped = take_unchanged(*waiting, unchanged);
       submit_lines(*renewed, std::move(*waiting), wait, respond, std::move(skipped));
       return {};
@@ -160,10 +171,12 @@ result<void> submit_changed_lines(const call_ptr& handled, operation_lines lines
 }
 
 result<response> try_out(const call& handled, const operation_lines& lines) {
-  TALLYMESH_TRY(const auto effects, try_operations(handled.context(), lines.operations));
+  const auto context = handled.context();
+  TALLYMESH_TRY(const auto effects,
+                try_operations(context, encrypted_for_trial(context, lines.operations)));
   json_response out(200, ndjson_type);
   for (std::size_t i = 0; i < effects.size(); ++i) {
-    const auto& [content, client_id] = lines.operations[i];
+    const auto& [content, client_id, encrypted_values] = lines.operations[i];
     if (!effects[i]) {
       write_refused(out, content ? content->id : client_id, effects[i].error(),
                     lines.numbers[i]);
@@ -174,6 +187,40 @@ result<response> try_out(const call& handled, const operation_lines& lines) {
     out.end_line();
   }
   return out.finish();
+}
+
+result<response> prepared_lines(const encrypted_operations& prepared,
+                                const std::vector<std::size_t>& numbers, bool is_ndjson) {
+  json_response out(200, is_ndjson ? ndjson_type : "application/json");
+  for (std::size_t i = 0; i < numbers.size(); ++i) {
+    const auto& checked = prepared.operations[i];
+    if (!checked.content) {
+      if (!is_ndjson) return checked.content.error();
+      write_refused(out, checked.client_id, checked.content.error(), numbers[i]);
+      out.end_line();
+      continue;
+    }
+    out.begin_object().field("id", checked.content->id.hex()).field("status", "prepared");
+    out.key("values").begin_array();
+    for (const auto& each : prepared.values[i]) {
+      out.begin_object()
+          .field("pointer", each.pointer)
+          .field("ciphertext", to_hex(each.ciphertext));
+      out.field("value_key", to_hex(each.value_key)).end_object();
+    }
+    out.end_array().end_object().end_line();
+  }
+  return out.finish();
+}
+
+void prepare_lines(const call& handled, operation_lines lines, wait_options wait,
+                   bool is_ndjson, const responder& respond) {
+  handled.api.encrypt(
+      handled.caller, std::move(lines.operations), wait.timeout, true,
+      respond.after<encrypted_operations>(
+          [is_ndjson, numbers = std::move(lines.numbers)](const auto& prepared) {
+            return prepared_lines(prepared, numbers, is_ndjson);
+          }));
 }
 
 /// Only one part of an import is in memory.
@@ -280,8 +327,14 @@ static result<void> submit_or_try(const call_ptr& handled, const responder& resp
   TALLYMESH_TRY(const bool skips_unchanged, handled->flag("unchanged", "skip"));
   if (skips_unchanged && type != ndjson_type)
     return make_error(errc::malformed, "unchanged=skip needs application/x-ndjson");
-  TALLYMESH_TRY(auto lines, read_operations(*handled, type == ndjson_type));
-  if (is_trial)
+  TALLYMESH_TRY(const bool prepares, handled->flag("prepare"));
+  if (prepares && (is_trial || skips_unchanged))
+    return make_error(errc::malformed,
+                      "prepare=true cannot be combined with trial or unchanged");
+  TALLYMESH_TRY(auto lines, read_operations(*handled, type == ndjson_type, prepares));
+  if (prepares)
+    prepare_lines(*handled, std::move(lines), wait, type == ndjson_type, respond);
+  else if (is_trial)
     respond(try_out(*handled, lines));
   else if (type != ndjson_type)
     handled->api.submit_one(handled->caller, std::move(lines.operations.front()), wait,

@@ -68,7 +68,7 @@ std::optional<value_map> visible_values(const query_context& context,
   value_map visible;
   for (contracts::field_number i = 0; i < table->fields.size(); ++i)
     if (const auto* cell = find(entry.row, table->fields[i].name);
-        cell != nullptr && context.rights.may_select_by(*table, i, entry.row))
+        cell != nullptr && context.rights.may_know(*table, i, entry.row))
       put(visible, table->fields[i].name, *cell);
   return visible;
 }

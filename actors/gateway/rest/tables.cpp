@@ -10,12 +10,6 @@ namespace {
 
 constexpr std::size_t stream_part_bytes = 128 * 1024;
 
-result<std::optional<block_height>> height_in(const call& handled) {
-  if (!handled.find("at")) return std::optional<block_height>();
-  TALLYMESH_TRY(const auto height, handled.number("at", 0, 0, INT64_MAX));
-  return std::optional(height);
-}
-
 result<row_query> row_query_in(const call& handled) {
   row_query query{handled.path[0]};
   TALLYMESH_TRY(query.page, page_in(handled, "after"));

@@ -1,6 +1,8 @@
 #include "actors/gateway/soap/answers.hpp"
 
 #include "actors/gateway/routing/route.hpp"
+#include "actors/gateway/soap/translation.hpp"
+#include "contracts/encryption/unreadable.hpp"
 #include "contracts/rows/dates.hpp"
 #include "messages/text/json_out.hpp"
 
@@ -92,6 +94,24 @@ result<response> answer_of(const answer_form& form,
   return make_error(errc::malformed, failed_element);
 }
 
+void write_row(xml_out& out, const contracts::table& table,
+               const std::vector<const contracts::field*>& fields, const visible_row& row) {
+  std::vector<std::pair<std::string_view, std::string_view>> unreadable;
+  out.open("row");
+  for (const auto* field : fields) {
+    const auto* given = find(row.fields, field->name);
+    if (given == nullptr || given->is_null()) continue;
+    if (const auto cause = contracts::encryption::unreadable_cause(*given); !cause.empty())
+      unreadable.emplace_back(field->name, cause);
+    else
+      out.element(field->name, given->to_text());
+  }
+  const auto element = unreadable.empty() ? std::string() : encrypted_element(table);
+  for (const auto& [name, cause] : unreadable)
+    out.open(element).element("field", name).element("cause", cause).close();
+  out.close();
+}
+
 /// `page`: null for a single row.
 response rows_answer(const answer_form& form, const std::string& table,
                      std::span<const visible_row> rows, const row_page* page) {
@@ -99,13 +119,8 @@ response rows_answer(const answer_form& form, const std::string& table,
   const auto fields = in_declared_order(declared.fields);
   auto answer = answer_of(form, [&](xml_out& out) {
     if (page) out.open("page");
-    for (const auto& row : rows) {
-      out.open("row");
-      for (const auto* field : fields)
-        if (const auto* given = find(row.fields, field->name); given && !given->is_null())
-          out.element(field->name, given->to_text());
-      out.close();
-    }
+    for (const auto& row : rows)
+      write_row(out, declared, fields, row);
     if (!page) return;
     if (!page->next.empty()) out.element("next", page->next);
     if (page->height) out.element("height", std::to_string(*page->height));
@@ -121,7 +136,7 @@ response rows_answer(const answer_form& form, const std::string& table,
   const auto& field = answer.error().context;
   const auto failed = std::ranges::find_if(rows, [&](const visible_row& row) {
     const auto* given = find(row.fields, field);
-    return given && !text::is_xml_text(given->to_text());
+    return given && !given->as<value_map>() && !text::is_xml_text(given->to_text());
   });
   const auto key = failed == rows.end() ? std::string() : text::text_of(failed->key);
   return fault_message(not_representable("field " + field + " of the row " + key), form.is_1_2,

@@ -126,10 +126,15 @@ private:
 
   /// A list is its element, repeated.
   result<value_map> fields_in(const text::xml_element& parent,
-                              const std::vector<contracts::field>& declared) const {
+                              const std::vector<contracts::field>& declared,
+                              std::string_view ignored = {}) const {
     value_map fields;
     std::map<std::string, value_list> lists;
     for (const auto& each : parent.children) {
+      if (!ignored.empty() && each.name == ignored) {
+        TALLYMESH_CHECK(budget_.take(each));
+        continue;
+      }
       const auto* type = find_field(declared, each.name);
       if (type != nullptr && type->kind == field_kind::list) {
         TALLYMESH_TRY(lists[each.name].emplace_back(), value_of(each, &type->members.front()));
@@ -178,7 +183,9 @@ private:
     const auto* row = operation_.child("row");
     if (row == nullptr)
       return make_refusal(outcome::missing_field, operation_.name + " needs the element row");
-    TALLYMESH_TRY(auto fields, fields_in(message_.target(*row), table.fields));
+    // A client can send a row back as it has read it. Unreadable values then stay as they are.
+    const auto ignored = table.encrypted.empty() ? std::string() : encrypted_element(table);
+    TALLYMESH_TRY(auto fields, fields_in(message_.target(*row), table.fields, ignored));
     value_map arguments{{"row", std::move(fields)}, {"table", table.name}};
     TALLYMESH_TRY(const auto others, add_expect(table, false, arguments));
     // A misspelt condition must not be ignored.

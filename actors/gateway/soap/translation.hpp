@@ -24,6 +24,14 @@ inline bool is_freshness_element(const contracts::table& table, std::string_view
   return std::ranges::count(freshness_elements, name) > 0 && table.find_field(name) == nullptr;
 }
 
+/// A row has one for each value that the account cannot decrypt. No field has this name.
+inline std::string encrypted_element(const contracts::table& table) {
+  std::string name = "encrypted";
+  while (table.find_field(name) != nullptr)
+    name += '_';
+  return name;
+}
+
 /// `contract`: as the client knows it. `rules`: for steps of other contracts. Errors: refused,
 /// malformed, too_large.
 result<translation> translate(const message& received, const contracts::contract& contract,

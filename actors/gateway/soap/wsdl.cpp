@@ -250,6 +250,11 @@ private:
       write_element("time", "xsd:dateTime");
       write_element("author", "xsd:string");
     });
+    if (!contract_.has_encrypted_fields()) return;
+    write_type("EncryptedValue", [&] {
+      write_element("field", "xsd:string");
+      write_element("cause", "xsd:string");
+    });
   }
 
   void write_table(const contracts::table& table) {
@@ -257,8 +262,14 @@ private:
     auto fields = table.fields;
     for (const auto& [number, readers] : table.hidden)
       fields[number].optional = true;
-    write_type(
-        row, [&] { write_fields(fields, table.labels); }, &table.labels);
+    for (const auto& each : table.encrypted)
+      fields[each.number].optional = true;
+    const auto write_content = [&] {
+      write_fields(fields, table.labels);
+      if (!table.encrypted.empty())
+        write_element(encrypted_element(table), "tns:EncryptedValue", true, true);
+    };
+    write_type(row, write_content, &table.labels);
     if (table.readers.empty()) return;
     write_type("Expect_" + table.name, [&] {
       for (const auto* each : in_declared_order(table.fields))

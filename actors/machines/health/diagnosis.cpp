@@ -120,6 +120,7 @@ private:
     look_at_evidence(facts);
     look_at_expiries(facts);
     look_at_syncs(facts);
+    look_at_keys(facts);
   }
 
   /// Nothing that happens to it stops the mesh.
@@ -162,6 +163,24 @@ private:
         note("sync_stuck", {{"refused", each.refused},
                             {"conflicts", each.conflicts},
                             {"rejected", each.rejected}});
+    }
+  }
+
+  /// All nodes count the same keys, so the first one that has findings is enough.
+  void look_at_keys(const node_facts& x) {
+    if (x.tree.encryption.empty() || std::exchange(has_seen_keys_, true)) return;
+    for (const auto& field : x.tree.encryption) {
+      if (field.lost > 0)
+        add(weight::note, "", "keys_lost", {{"field", field.field}, {"keys", field.lost}});
+      for (const auto& each : field.nodes) {
+        const auto note = [&](std::string_view code, std::int64_t keys) {
+          if (keys > 0)
+            add(weight::note, "", code,
+                {{"reader", each.node}, {"field", field.field}, {"keys", keys}});
+        };
+        note("only_reader", each.alone);
+        note("keys_missing", each.missing);
+      }
     }
   }
 
@@ -508,6 +527,7 @@ private:
   std::map<std::string, std::set<std::string>> cut_;
   std::set<std::pair<std::string, std::string>> fenced_;
   std::set<std::string> accused_, twins_;
+  bool has_seen_keys_ = false;
   diagnosis out_;
 };
 

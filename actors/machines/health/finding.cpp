@@ -76,6 +76,13 @@ constexpr wording wordings[] = {
     {"certificate_expired", "its TLS certificate expired on {day}", renew_it},
     {"token_expires", "the token of {account} expires on {day}",
      "if it is still needed, run `tally account token {account}` at that node"},
+    {"only_reader", "only {reader} can still read some values of {field} (data keys: {keys})",
+     "back up its encryption.key, or give the keys to a second reader with `tally encryption "
+     "share`"},
+    {"keys_missing", "{reader} may read {field}, but lacks data keys: {keys}",
+     "an administrator of another reader runs `tally encryption share {reader}`"},
+    {"keys_lost", "no node can read some values of {field} (data keys: {keys})",
+     "restore the encryption.key of a reader from a backup, or store the values again"},
     {"sync_stopped", "the synchronisation {name} of {account} does not run",
      "start `tally sync run`, or end it for good with `tally sync remove`"},
     {"sync_failing", "the synchronisation {name} of {account} is failing", ask_sync},

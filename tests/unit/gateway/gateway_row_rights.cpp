@@ -99,6 +99,7 @@ BOOST_AUTO_TEST_CASE(no_route_shows_the_rows_of_another_province) {
       {"{height}", "1"},
       {"{contract}", "crm"},
       {"{name}", "erp"},
+      {"{node}", "hq"},
       {"{account}", "reader"}};
   for (const auto& [name, entry] : node.rules->contracts())
     for (const auto& table : entry.declared.tables)

@@ -35,11 +35,11 @@ std::string operation_line(const std::string& id, std::uint64_t size_bytes) {
 static std::string signed_line(const std::string& id, std::uint64_t size_bytes,
                                const client::http_target& at) {
   client::connection over(at);
-  return at.signer->sign(over,
-                         R"({"id":")" + id
-                             + R"(","contract":"faults","action":"add","arguments":{"id":")"
-                             + id + R"(","filler":")" + filler(size_bytes) + "\"}}")
-         + '\n';
+  const auto line = R"({"id":")" + id
+                    + R"(","contract":"faults","action":"add","arguments":{"id":")" + id
+                    + R"(","filler":")" + filler(size_bytes) + "\"}}\n";
+  const auto signed_text = at.signer->sign(over, line);
+  return signed_text ? *signed_text : line; // the node is down
 }
 
 clients::clients(const script& script, std::uint64_t seed,

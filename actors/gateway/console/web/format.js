@@ -34,6 +34,10 @@ export function t(key, parameters = {}) {
   });
 }
 
+/** The gateway sends {encrypted: cause} in place of a value that the account cannot decrypt. */
+export const isUnreadable = (value) => typeof value?.encrypted === 'string';
+export const unreadableText = ({ encrypted }) => t(hasText(`value.encrypted.${encrypted}`) ? `value.encrypted.${encrypted}` : 'value.encrypted');
+
 export const number = (x) => format('NumberFormat').format(x);
 export function size(bytes) {
   const power = Math.min(Math.floor(Math.log2(bytes || 1) / 10), 5);

@@ -1,5 +1,5 @@
 // The elements of all screens. A `tone` is "good", "warn", "bad" or "plain".
-import { hasText, number, t } from '../format.js';
+import { hasText, isUnreadable, number, t, unreadableText } from '../format.js';
 import { live } from '../live.js';
 import { currentRoute, to } from '../routes.js';
 import { html, useLayoutEffect } from '../ui.js';
@@ -42,6 +42,7 @@ export const Empty = ({ icon = 'plain', hint, children }) => html`
 /** A value of a row, exactly as it is stored. */
 export function Value({ of }) {
   if (of === undefined || of === null) return html`<i class="muted">${t('value.none')}</i>`;
+  if (isUnreadable(of)) return html`<i class="muted">${unreadableText(of)}</i>`;
   if (of === '') return html`<i class="muted">${t('value.empty')}</i>`;
   return typeof of === 'boolean' ? t(`value.${of}`) : html`<bdi class="value" translate=${false}>${of}</bdi>`;
 }

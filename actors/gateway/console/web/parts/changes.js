@@ -1,5 +1,5 @@
 // Changes of rows: one line for each field that differs.
-import { t, time } from '../format.js';
+import { isUnreadable, t, time } from '../format.js';
 import { toOperation } from '../routes.js';
 import { html, useState } from '../ui.js';
 import { Badge, Value } from './basics.js';
@@ -16,16 +16,17 @@ export function Diff({ before, after }) {
   const names = Object.keys({ ...before, ...after }).filter((name) => fieldOf(before, name) !== fieldOf(after, name));
   if (names.length === 0) return html`<p class="muted">${t('diff.none')}</p>`;
   const shown = expanded ? names : names.slice(0, firstLines);
+  const isUnknown = (name) => isUnreadable(fieldOf(before, name)) && fieldOf(before, name).encrypted === fieldOf(after, name)?.encrypted;
   return html`
     <ul class="diff">
       ${shown.map((name) => html`
         <li>
           <code>${name}</code>
-          <span>
+          ${isUnknown(name) ? html`<span><${Value} of=${after[name]} /> <span class="muted">${t('diff.unknown')}</span></span>` : html`<span>
             ${before && html`<del><${Value} of=${fieldOf(before, name)} /></del>`}
             ${before && after && ' → '}
             ${after && html`<ins><${Value} of=${fieldOf(after, name)} /></ins>`}
-          </span>
+          </span>`}
         </li>`)}
     </ul>
     ${shown.length < names.length && html`

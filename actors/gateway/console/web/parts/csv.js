@@ -1,5 +1,6 @@
 // Saves all rows of a selection as a CSV file (RFC 4180).
 import { Failure, get, rowPath, send, tablePath, withQuery } from '../api.js';
+import { isUnreadable, unreadableText } from '../format.js';
 import { fieldOf } from './changes.js';
 import { isNumeric } from './fields.js';
 
@@ -7,6 +8,7 @@ import { isNumeric } from './fields.js';
 const unsafe = /(?![\t\n]|\r\n)[\p{Cc}\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ufff9-\ufffb]/gu;
 
 function cell(value, numeric) {
+  if (isUnreadable(value)) return cell(`[${unreadableText(value)}]`);
   // Other organisations write these texts, and a spreadsheet would run them as formulas.
   const text = (!numeric && /^\s*[=+\-@＝＋－＠]/.test(value) ? "'" : '') + `${value ?? ''}`.replace(unsafe, '\ufffd');
   return /[",;\t\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;

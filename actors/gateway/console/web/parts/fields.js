@@ -4,9 +4,9 @@ import { html } from '../ui.js';
 
 const patterns = { int64: '-?[0-9]+', decimal: '-?[0-9]+([.][0-9]+)?', bytes: '([0-9a-fA-F]{2})*' };
 
-/** Reads a type such as "optional(text{max=32})". */
+/** Reads a type such as "optional(encrypted(text{max=32}))". */
 export function typeOf(text) {
-  const [, optional, kind] = text.match(/^(optional\()?(\w+)/);
+  const [, optional, kind] = text.match(/^(optional\()?(?:encrypted\()?(\w+)/);
   return { optional: Boolean(optional), kind };
 }
 

@@ -23,6 +23,11 @@ export function findingsOf(node, why) {
   });
 }
 
+/** Lists {what, advice} for the keys of encrypted fields. These findings belong to no node. */
+export const keyFindings = (why) => (why?.findings ?? [])
+  .filter(({ code }) => ['keys_lost', 'only_reader', 'keys_missing'].includes(code))
+  .map(({ code, parameters }) => ({ what: t(`finding.${code}`, parameters), advice: withCode(t(`advice.${code}`, parameters)) }));
+
 /** Returns [tone, sentence]. */
 function verdictOf(mesh, sick) {
   if (mesh.verdict !== 'idle' && mesh.verdict !== 'finalizes') return ['bad', t(`verdict.${mesh.verdict}`)];

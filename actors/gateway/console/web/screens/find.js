@@ -1,6 +1,6 @@
 // All tables, or the results of the search box.
 import { get } from '../api.js';
-import { t } from '../format.js';
+import { isUnreadable, t, unreadableText } from '../format.js';
 import { useLoad } from '../live.js';
 import { Badge, Card, Empty, Line, Loaded, Page } from '../parts/basics.js';
 import { to, toOperation, toRecord } from '../routes.js';
@@ -27,7 +27,8 @@ function Tables() {
     <//>`;
 }
 
-const preview = ({ row, key }) => Object.values(row).filter((x) => !key.includes(x)).slice(0, 6).join(' · ').slice(0, 200);
+const preview = ({ row, key }) => Object.values(row).filter((x) => !key.includes(x)).slice(0, 6)
+  .map((x) => (isUnreadable(x) ? unreadableText(x) : x)).join(' · ').slice(0, 200);
 
 // A line for each kind of result of /v1/search.
 const lineOf = {

@@ -2,7 +2,7 @@
 import { duration, number, t, time } from '../format.js';
 import { live, now, useLive } from '../live.js';
 import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Page, Unknown } from '../parts/basics.js';
-import { findingsOf, sickFirst, toneOf, Verdict } from '../parts/health.js';
+import { findingsOf, keyFindings, sickFirst, toneOf, Verdict } from '../parts/health.js';
 import { Usage } from '../parts/usage.js';
 import { to } from '../routes.js';
 import { html } from '../ui.js';
@@ -33,7 +33,8 @@ function briefly(node, mesh) {
 }
 
 export function Mesh() {
-  const { mesh, session } = useLive();
+  const { mesh, session, why } = useLive();
+  const keys = keyFindings(why);
   const dense = mesh?.nodes.length > mostLargeTiles;
   return html`
     <${Page} title=${t('mesh')} actions=${html`<span class="muted">${t('mesh.about', session)}</span>`}>
@@ -46,6 +47,8 @@ export function Mesh() {
               ${dense ? html`<small>${briefly(node, mesh)}</small>` : html`<${Facts} of=${factsOf(node, mesh)} />`}
             </a>`)}
         </div>`}
+      ${keys.length > 0 && html`
+        <${Card} title=${t('keys')}>${keys.map((x) => html`<div class="change"><b>${x.what}</b><p>${x.advice}</p></div>`)}<//>`}
       <${Usage} />
       ${mesh?.height > 0 && html`
         <p class="muted">${t('block.last')} <${BlockLink} height=${mesh.height} />${mesh.last_block_ms > 0 && ` · ${time(mesh.last_block_ms)}`}</p>`}

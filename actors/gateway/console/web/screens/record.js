@@ -1,6 +1,6 @@
 // One row: its value, history, deliveries and rights.
 import { describeTable, get, rowPath, rowsOf } from '../api.js';
-import { t, time } from '../format.js';
+import { isUnreadable, t, time, unreadableText } from '../format.js';
 import { live, useLoad } from '../live.js';
 import { Action } from '../parts/action.js';
 import { Badge, Card, Empty, Facts, Loaded, Page, Pager, Value, withCode } from '../parts/basics.js';
@@ -34,7 +34,9 @@ const mayExpect = (rights, name) => rights.every(({ right, by }) => !['read', `s
 
 /** Sends the edited fields with their old values, so it overwrites nothing that others have changed meanwhile. */
 function Correction({ table, row, rights, contract }) {
-  const textOf = (name) => String(fieldOf(row, name) ?? '');
+  // The input for an unreadable value starts empty, so the value can be replaced, but not cleared.
+  const isKnown = (name) => !isUnreadable(fieldOf(row, name));
+  const textOf = (name) => (isKnown(name) ? String(fieldOf(row, name) ?? '') : '');
   const editable = table.columns.filter((name) => !table.key.includes(name) && !isHidden(rights, name));
   const Form = ({ values, set }) => editable.map((name) => {
     const { optional, kind } = typeOf(table.fields[name]);
@@ -43,14 +45,15 @@ function Correction({ table, row, rights, contract }) {
       <label>
         <span><code>${name}</code> <span class="muted">${t(`type.${kind}`)}</span></span>
         <${FieldInput} name="field-${name}" type=${table.fields[name]} value=${text} multiline=${textOf(name).includes('\n')}
-          required=${!optional && kind !== 'text' && kind !== 'bytes'} onText=${(typed) => set(name, typed)} />
+          placeholder=${isKnown(name) ? null : unreadableText(row[name])}
+          required=${isKnown(name) && !optional && kind !== 'text' && kind !== 'bytes'} onText=${(typed) => set(name, typed)} />
         ${text !== textOf(name) && html`<small>${t('correct.was')} <${Value} of=${fieldOf(row, name)} /></small>`}
       </label>`;
   });
   const args = (values) => {
     const edited = Object.keys(values).filter((name) => values[name] !== textOf(name));
     const fields = [...table.key.map((name) => [name, row[name]]), ...edited.map((name) => [name, valueFrom(table.fields[name], values[name])])];
-    const old = edited.filter((name) => mayExpect(rights, name)).map((name) => [name, fieldOf(row, name) ?? null]);
+    const old = edited.filter((name) => isKnown(name) && mayExpect(rights, name)).map((name) => [name, fieldOf(row, name) ?? null]);
     const expect = old.length ? { expect: Object.fromEntries(old) } : {};
     return edited.length ? { table: table.table.split('.')[1], row: Object.fromEntries(fields), ...expect } : null;
   };

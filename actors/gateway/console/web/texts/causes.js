@@ -11,6 +11,7 @@ export default {
   'cause.only whitespace, letter case or character width differ': ['only whitespace, letter case or character width differ',
     '仅空格、大小写或全半角不同'],
   'cause.only leading zeros differ': ['only leading zeros differ', '仅前导零不同'],
+  'cause.the value on the chain cannot be decrypted': ['the value on the chain cannot be decrypted', '链上的值无法解密'],
   'cause.only in yours': ['Only in the data of {from}', '{from} 有此记录，链上没有'],
   'cause.only in yours, probably without leading zeros': ['Only in the data of {from}, probably without leading zeros',
     '{from} 有此记录，链上没有，可能丢失了前导零'],

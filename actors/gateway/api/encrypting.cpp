@@ -1,0 +1,135 @@
+// The parts of node_api that encrypt operations, and that recognise repeated ones.
+#include "actors/gateway/api/node_api.hpp"
+#include "actors/gateway/queries/executed_operations.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::gateway {
+
+namespace {
+
+/// A reader that runs publishes its key within a few blocks.
+constexpr std::chrono::seconds reader_patience{3};
+/// A key is refused if its readers change before it is shared.
+constexpr int max_sharing_rounds = 5;
+constexpr std::size_t max_repeated_batch_bytes = std::size_t{256} << 20;
+
+error unshared_key(const std::string& cause) {
+  return make_error(errc::unavailable, "a new data key has not reached its readers (" + cause
+                                           + "), so nothing was submitted; try again later");
+}
+
+} // namespace
+
+struct node_api::encryption_job {
+  principal author;
+  bool is_for_signing;
+  time_point deadline, readers_deadline;
+  encrypted_operations output;
+  int sharing_rounds = 0;
+  bool is_latest = false; ///< it has waited for consistency=latest
+};
+
+void node_api::encrypt(const principal& author,
+                       std::vector<contracts::checked_operation> operations,
+                       std::chrono::milliseconds timeout, bool is_for_signing,
+                       const callback<encrypted_operations>& done) {
+  const auto now = std::chrono::steady_clock::now();
+  const auto job = std::make_shared<encryption_job>(encryption_job{
+      author,
+      is_for_signing,
+      now + reader_patience + std::max<std::chrono::milliseconds>(timeout, reader_patience),
+      now + reader_patience,
+      {std::move(operations)}});
+  continue_encrypting(job, done);
+}
+
+void node_api::continue_encrypting(const std::shared_ptr<encryption_job>& job,
+                                   const callback<encrypted_operations>& done) {
+  const auto resume = [=, this](const auto&) {
+    run(workload::bulk, job->author.full_name(), done,
+        [=, this] { continue_encrypting(job, done); });
+  };
+  const auto height = node.height();
+  const auto context = query_as(job->author);
+  auto& [operations, requests, values] = job->output;
+  encryptor attempt(context, &author_keys_,
+                    std::chrono::steady_clock::now() >= job->readers_deadline || is_stopping);
+  std::vector<std::pair<std::size_t, error>> refusals;
+  for (std::size_t i = 0; i < operations.size(); ++i)
+    if (has_clear_values(operations[i]))
+      if (auto added = attempt.add(operations[i]); !added)
+        refusals.emplace_back(i, std::move(added).error());
+  if (attempt.awaits_reader()) return await_height(height + 1, job->readers_deadline, resume);
+  if (attempt.expects_other_value() && !std::exchange(job->is_latest, true))
+    return await_tables({consistency::latest}, resume);
+  if (auto sharings = attempt.take_sharings(); !sharings.empty()) {
+    if (++job->sharing_rounds > max_sharing_rounds)
+      return done(unshared_key("they keep changing"));
+    return share_keys(std::move(sharings), job->deadline, [=](const result<void>& shared) {
+      shared ? resume(shared) : done(shared.error());
+    });
+  }
+  for (auto& [index, refusal] : refusals)
+    operations[index].content = std::move(refusal);
+  requests.resize(operations.size());
+  for (std::size_t i = 0; i < operations.size(); ++i)
+    if (auto& each = operations[i]; each.content && each.client_id && each.encrypted_values > 0)
+      requests[i] = clear_request_digest(context, *each.content, !has_clear_values(each));
+  std::map<const operation*, std::vector<prepared_value>> prepared;
+  attempt.apply(job->is_for_signing ? &prepared : nullptr);
+  for (std::size_t i = 0; job->is_for_signing && i < operations.size(); ++i)
+    values.push_back(operations[i].content ? std::move(prepared[&*operations[i].content])
+                                           : std::vector<prepared_value>());
+  done(std::move(job->output));
+}
+
+/// Requests that need the same key submit the same operation, so it is executed once.
+void node_api::share_keys(std::vector<operation> sharings, time_point deadline,
+                          const callback<void>& done) {
+  encrypted_operations own;
+  for (auto& each : sharings) {
+    const auto id = each.id;
+    own.operations.push_back({std::move(each), id});
+  }
+  const auto left =
+      std::chrono::ceil<std::chrono::milliseconds>(deadline - std::chrono::steady_clock::now());
+  submit_encrypted(
+      {.name = std::string(contracts::node_account), .node = node.name, .home = node.lane},
+      std::move(own), {wait_for::finalized, left},
+      done.after<submission_result>([this](const submission_result& shared) {
+        result<void> all;
+        for (const auto& each : shared.operations)
+          if (each.receipt)
+            author_keys_.shared(*each.id, each.receipt->ok());
+          else if (each.state == operation_state::refused)
+            all = each.refusal;
+          else
+            all = unshared_key("the mesh makes no progress");
+        return all;
+      }));
+}
+
+void node_api::check_repeated(const principal& author, submission_result& result) const {
+  const auto context = query_as(author);
+  executed_operations executed(node, max_repeated_batch_bytes);
+  std::ranges::sort(result.repeated, std::greater(), [&](const auto& each) {
+    return result.operations[each.first].receipt->seq;
+  });
+  for (const auto& [index, request] : std::exchange(result.repeated, {})) {
+    auto& status = result.operations[index];
+    const auto* found = executed.find(*status.receipt);
+    if (found && found->erased) continue;
+    auto first = found ? *found : operation();
+    bool is_unknown = !found;
+    if (found && clear_request_digest(context, first, true, &is_unknown) == request) continue;
+    status = {status.id, operation_state::refused,
+              !is_unknown
+                  ? id_taken(*status.id)
+                  : make_error(errc::unavailable,
+                               "an operation with this id has been executed, and this "
+                               "node cannot decrypt it to compare; ask for its receipt")};
+  }
+}
+
+} // namespace tallymesh::gateway

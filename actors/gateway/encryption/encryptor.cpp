@@ -1,0 +1,169 @@
+#include "actors/gateway/encryption/encryptor.hpp"
+
+#include "contracts/encryption/unreadable.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::gateway {
+
+namespace encryption = contracts::encryption;
+
+namespace {
+
+/// A short value grows to 112 bytes.
+constexpr std::size_t max_request_values = 200'000;
+/// Of the stored rows that a request reads to compare its values.
+constexpr std::size_t max_compared_bytes = std::size_t{64} << 20;
+/// For each place: the stored one, and the newest of the request.
+constexpr std::size_t max_known_values = 4;
+
+std::vector<encryption::argument> arguments_of(const query_context& context,
+                                               operation& request) {
+  return encryption::find_arguments(
+      [&](std::string_view name) { return context.rules->find_contract(name); }, request);
+}
+
+bool may_know(const query_context& context, const encryption::argument& given) {
+  return context.rights.may_know(*given.table, given.column->number,
+                                 contracts::owners_in(*given.table, given.row_key));
+}
+
+} // namespace
+
+bool has_clear_values(const contracts::checked_operation& checked) {
+  return checked.content && checked.encrypted_values > 0 && !checked.content->author_signature;
+}
+
+digest clear_request_digest(const query_context& context, operation& request, bool is_encrypted,
+                            bool* lacks_key) {
+  std::vector<std::pair<value*, value>> replaced;
+  for (const auto& each : arguments_of(context, request)) {
+    const bool is_known = may_know(context, each);
+    if (is_known && !is_encrypted) continue;
+    auto shown = is_known
+                     ? context.decrypt(*each.table, each.type(), each.row_key, *each.content)
+                     : encryption::unreadable(encryption::not_a_reader);
+    if (lacks_key && encryption::unreadable_cause(shown) == encryption::no_key)
+      *lacks_key = true;
+    replaced.emplace_back(each.content, std::exchange(*each.content, std::move(shown)));
+  }
+  const auto computed = request_digest(request);
+  for (auto& [content, original] : replaced)
+    *content = std::move(original);
+  return computed;
+}
+
+result<void> encryptor::add(contracts::checked_operation& checked) {
+  auto arguments = arguments_of(context_, *checked.content);
+  // A value that is not found would go out clear.
+  if (arguments.size() != checked.encrypted_values)
+    return make_error(errc::unavailable,
+                      "the contract has changed meanwhile; send the operation again");
+  if (replacements_.size() + arguments.size() > max_request_values)
+    return make_error(errc::too_large, "a request has at most 200,000 encrypted values; send "
+                                       "the rest in another one");
+  const auto first = replacements_.size();
+  for (auto& each : arguments)
+    if (auto added = add_value(*checked.content, std::move(each)); !added) {
+      replacements_.resize(first);
+      return added;
+    }
+  return {};
+}
+
+/// The executor compares only bytes. So an equal value gets the same bytes again.
+result<void> encryptor::add_value(const operation& request, encryption::argument given) {
+  const auto& self = context_.mesh().nodes.at(context_.node.lane);
+  if (context_.reader.home != context_.node.lane
+      && !given.column->has_reader(self.name, self.at,
+                                   contracts::owners_in(*given.table, given.row_key)))
+    return make_error(errc::forbidden, self.name + " is no reader of " + given.table->full_name
+                                           + "." + given.type().name
+                                           + ", so it must not see this value; use "
+                                           + context_.reader.node);
+  // The contract may have changed since the value was checked.
+  if (!contracts::convert(given.type(), *given.content))
+    return contracts::make_refusal(outcome::wrong_type, "field '" + given.type().name
+                                                            + "' must be "
+                                                            + given.type().type_text());
+  TALLYMESH_TRY(auto* known, known_at(given));
+  auto equal = std::ranges::find(*known, *given.content, &known_value::clear);
+  if (equal == known->end()) {
+    TALLYMESH_TRY(const auto key, key_for(given));
+    if (given.member == "expect") expects_other_value_ = true;
+    if (known->size() == max_known_values) known->erase(known->begin() + 1);
+    known->push_back(
+        {*given.content,
+         encryption::encrypt(key, given.place_on(context_.node.chain), *given.content), key});
+    equal = known->end() - 1;
+  }
+  replacements_.push_back({&request, std::move(given), equal->ciphertext, equal->key});
+  return {};
+}
+
+result<encryptor::known_values*> encryptor::known_at(const encryption::argument& given) {
+  const auto [entry, is_new] =
+      known_.try_emplace({given.column, std::string(as_text(given.row_key))});
+  auto* const known = &entry->second;
+  if (!is_new) return known;
+  if (last_row_.table != given.table || last_row_.key != given.row_key) {
+    if (compared_bytes_ > max_compared_bytes) {
+      known_.erase(entry);
+      return make_error(errc::overloaded, "the request replaces more than 64 MiB of rows with "
+                                          "encrypted fields; send this operation again");
+    }
+    TALLYMESH_TRY(auto stored, context_.node.ledger.row(given.table->full_name, given.row_key));
+    last_row_ = {given.table, given.row_key, std::move(stored.row)};
+    if (last_row_.content) compared_bytes_ += last_row_.content->size();
+  }
+  // Otherwise `no_change` would confirm a guess.
+  if (!last_row_.content || !may_know(context_, given)) return known;
+  const auto stored = contracts::row_view(*last_row_.content).value_of(given.type().name);
+  if (stored.is_null()) return known;
+  auto clear = context_.decrypt(*given.table, given.type(), given.row_key, stored);
+  if (encryption::unreadable_cause(clear).empty())
+    known->push_back(
+        {std::move(clear), *stored.as<bytes>(), *context_.data_key_of(*stored.as<bytes>())});
+  return known;
+}
+
+result<encryption::data_key> encryptor::key_for(const encryption::argument& given) {
+  if (keys_ == nullptr) return encryption::data_key();
+  const auto scope_key = encryption::scope_key_of(*given.table, given.row_key);
+  const auto [entry, is_new] =
+      keys_by_scope_.try_emplace({given.column, std::string(as_text(scope_key))});
+  auto& key = entry->second;
+  if (!is_new) return key;
+  auto found = keys_->key_for(context_, directory_, given, scope_key, skips_readers_);
+  if (!found) return key = found.error();
+  if (!*found) {
+    awaits_reader_ = true;
+    return key;
+  }
+  if (auto& sharing = (*found)->sharing) sharings_.push_back(std::move(*sharing));
+  return key = (*found)->key;
+}
+
+void encryptor::apply(std::map<const operation*, std::vector<prepared_value>>* prepared) {
+  TALLYMESH_INVARIANT(!awaits_reader_ && sharings_.empty());
+  for (auto& [request, target, ciphertext, key] : replacements_) {
+    if (prepared != nullptr)
+      (*prepared)[request].push_back(
+          {target.pointer(), ciphertext,
+           encryption::value_key_of(key, target.place_on(context_.node.chain), ciphertext)});
+    *target.content = std::move(ciphertext);
+  }
+}
+
+std::vector<contracts::checked_operation>
+encrypted_for_trial(const query_context& context,
+                    std::vector<contracts::checked_operation> operations) {
+  encryptor trial(context, nullptr, true);
+  for (auto& each : operations)
+    if (has_clear_values(each))
+      if (auto added = trial.add(each); !added) each.content = std::move(added).error();
+  trial.apply();
+  return operations;
+}
+
+} // namespace tallymesh::gateway

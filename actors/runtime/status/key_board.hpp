@@ -1,0 +1,28 @@
+// Which nodes have the data keys of encrypted fields. Written by the steward, read by the
+// introspector. Any thread.
+#pragma once
+
+#include "messages/reports.hpp"
+
+#include <mutex>
+
+namespace tallymesh::node {
+
+class key_board {
+public:
+  using list = std::vector<introspection::encrypted_field_report>;
+  void set(list fields) {
+    const std::lock_guard guard(lock_);
+    fields_ = std::move(fields);
+  }
+  list all() const {
+    const std::lock_guard guard(lock_);
+    return fields_;
+  }
+
+private:
+  mutable std::mutex lock_;
+  list fields_;
+};
+
+} // namespace tallymesh::node

@@ -1,0 +1,155 @@
+#include "actors/runtime/tables/encryption_keys.hpp"
+
+#include "contracts/encryption/arguments.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::node {
+
+namespace encryption = contracts::encryption;
+
+/// The keys of the rows in encryption.keys that begin with these values.
+static contracts::key_range rows_with(const contracts::contract_set& rules,
+                                      const value_list& first) {
+  const auto& table = *rules.find_table(encryption::keys_table);
+  return contracts::keys_with(contracts::encode_key(table, table.key, first));
+}
+
+result<const published_keys*> key_directory::published_by(node_index node) {
+  if (const auto known = published_.find(node); known != published_.end())
+    return &known->second;
+  const auto& member = rules_.mesh().nodes.at(node);
+  const auto& table = *rules_.find_table(encryption::readers_table);
+  TALLYMESH_TRY(const auto stored,
+                ledger_.row(table.full_name, *contracts::key_of(table, {member.name})));
+  auto& found = published_[node];
+  if (stored.row) found.row = contracts::stored_row(*stored.row);
+  found.changed = stored.last;
+  found.valid = encryption::valid_keys(found.row, member);
+  return &found;
+}
+
+std::vector<node_index> key_directory::named_readers(const contracts::table& table,
+                                                     const contracts::encrypted_field& column,
+                                                     bytes_view scope_key) const {
+  const auto owners = encryption::owners_of_scope(table, scope_key);
+  const auto& nodes = rules_.mesh().nodes;
+  std::vector<node_index> named;
+  for (node_index i = 0; i < nodes.size(); ++i)
+    if (column.has_reader(nodes[i].name, nodes[i].at, owners)) named.push_back(i);
+  return named;
+}
+
+result<std::vector<encryption::wrapped_key>>
+key_directory::wraps_for(std::string_view reader, const encryption::key_id& id) const {
+  const auto range = rows_with(rules_, {to_bytes(id), std::string(reader)});
+  std::vector<encryption::wrapped_key> wraps;
+  TALLYMESH_CHECK(ledger_.walk_rows(
+      encryption::keys_table, {range.from, range.to}, [&](bytes_view, const auto& stored) {
+        wraps.push_back(encryption::wrapped_key::from_row(contracts::stored_row(*stored.row)));
+        return true;
+      }));
+  return wraps;
+}
+
+result<bool> key_directory::was_given(std::string_view reader, const encryption::key_id& id,
+                                      std::string_view sender) const {
+  const auto range = rows_with(rules_, {to_bytes(id)});
+  block_height first = UINT64_MAX, first_for_reader = UINT64_MAX;
+  bool is_from_sender = false;
+  TALLYMESH_CHECK(ledger_.walk_rows(
+      encryption::keys_table, {range.from, range.to}, [&](bytes_view, const auto& stored) {
+        const contracts::row_view row(*stored.row);
+        first = std::min(first, stored.created.height);
+        if (row.text("reader") != reader) return true;
+        first_for_reader = std::min(first_for_reader, stored.created.height);
+        is_from_sender = row.text("sender") == sender;
+        return !is_from_sender;
+      }));
+  return is_from_sender || (first != UINT64_MAX && first_for_reader == first);
+}
+
+result<std::vector<known_key>> key_directory::read_page(bytes& from, std::size_t max_ids) {
+  constexpr std::size_t max_rows = 4096; // exceeded only to finish an id
+  std::vector<encryption::wrapped_key> wraps;
+  std::size_t ids = 0;
+  bytes next;
+  TALLYMESH_CHECK(ledger_.walk_rows(
+      encryption::keys_table, {from, {}}, [&](bytes_view key, const auto& stored) {
+        auto each = encryption::wrapped_key::from_row(contracts::stored_row(*stored.row));
+        const bool is_new = wraps.empty() || wraps.back().id != each.id;
+        if (is_new && (++ids > max_ids || wraps.size() >= max_rows))
+          next = to_bytes(key);
+        else
+          wraps.push_back(std::move(each));
+        return next.empty();
+      }));
+  from = std::move(next);
+  // A faulty node can claim another scope for an id.
+  std::map<std::tuple<encryption::key_id, std::string, std::string, std::string>,
+           std::vector<encryption::wrapped_key>>
+      groups;
+  for (const auto& each : wraps)
+    groups[{each.id, each.table, each.field, std::string(as_text(each.scope_key))}].push_back(
+        each);
+  std::vector<known_key> keys;
+  for (auto& [name, group] : groups)
+    TALLYMESH_CHECK(add_known(std::move(group), keys));
+  return keys;
+}
+
+result<void> key_directory::add_known(std::vector<encryption::wrapped_key> wraps,
+                                      std::vector<known_key>& out) {
+  const auto* table = rules_.find_table(wraps.front().table);
+  const auto* column = table ? table->find_encrypted(wraps.front().field) : nullptr;
+  if (column == nullptr) return {};
+  auto& key = out.emplace_back();
+  const auto& mesh = rules_.mesh();
+  key.readers = named_readers(*table, *column, wraps.front().scope_key);
+  std::erase_if(key.readers, [&](node_index each) { return !mesh.nodes[each].is_staying(); });
+  for (const auto& each : wraps) {
+    const auto node = mesh.index_of(each.to.node);
+    if (!node || std::ranges::count(key.holders, *node) > 0) continue;
+    TALLYMESH_TRY(const auto* published, published_by(*node));
+    if (std::ranges::count(published->valid, each.to.key) > 0) key.holders.push_back(*node);
+  }
+  key.wraps = std::move(wraps);
+  return {};
+}
+
+key_survey::key_survey(contracts::contract_set_ptr rules) : rules_(std::move(rules)) {
+  for (const auto& [name, entry] : rules_->contracts())
+    for (const auto& table : entry.declared.tables)
+      for (const auto& each : table.encrypted)
+        fields_[table.full_name + "." + table.fields[each.number].name];
+}
+
+result<bool> key_survey::advance(const storage::ledger& ledger) {
+  TALLYMESH_TRY(const auto keys, key_directory(ledger, *rules_).read_page(from_, SIZE_MAX));
+  for (const auto& [wraps, holders, readers] : keys) {
+    auto& field = fields_.at(wraps.front().table + "." + wraps.front().field);
+    ++field.keys;
+    if (holders.empty()) {
+      ++field.lost;
+      continue;
+    }
+    if (holders.size() == 1) ++field.nodes[holders.front()].alone;
+    for (const auto each : holders)
+      ++field.nodes[each].held;
+    for (const auto each : readers)
+      if (std::ranges::count(holders, each) == 0) ++field.nodes[each].missing;
+  }
+  return !from_.empty();
+}
+
+std::vector<introspection::encrypted_field_report> key_survey::reports() const {
+  std::vector<introspection::encrypted_field_report> all;
+  for (const auto& [name, field] : fields_) {
+    all.push_back({name, field.keys, field.lost, {}});
+    for (const auto& [node, holder] : field.nodes)
+      all.back().nodes.emplace_back(holder).node = rules_->mesh().nodes[node].name;
+  }
+  return all;
+}
+
+} // namespace tallymesh::node
