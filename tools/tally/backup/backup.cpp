@@ -3,8 +3,10 @@
 #include "configs/mapping/mapping.hpp"
 #include "messages/base/clock.hpp"
 #include "storage/snapshot.hpp"
+#include "storage/snapshot_stream.hpp"
 #include "tools/tally/commands.hpp"
 
+#include <fstream>
 #include <pwd.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -60,29 +62,34 @@ result<node_files> files_of(const locations& at, const std::string& node,
   return out;
 }
 
-static void copy_small_files(const locations& at, const node_files& node, const fs::path& to) {
-  const auto add = [&](const fs::path& file, const fs::path& name) {
-    fs::create_directories((to / name).parent_path());
-    fs::copy_file(file, to / name);
-  };
+/// By their names in the backup.
+static std::map<fs::path, fs::path> small_files(const locations& at, const node_files& node) {
+  std::map<fs::path, fs::path> named;
+  const auto add = [&](const fs::path& file, const fs::path& name) { named[name] = file; };
   auto files = node.needed;
   if (fs::exists(node.vote_key_mark)) files.insert(node.vote_key_mark);
-  if (fs::exists(node.config.epochs_file())) files.insert(node.config.epochs_file());
+  for (const auto& each : {node.config.epochs_file(), node.config.encryption_key_file()})
+    if (fs::exists(each)) files.insert(each);
   for (const auto& each : fs::directory_iterator(node.config.file.parent_path()))
     if (each.path().extension() == ".token") files.insert(each.path());
   for (const auto& each : files)
     add(each, at.name_of(each));
   for (const auto* each : small_data_files)
     if (fs::exists(node.data / each)) add(node.data / each, fs::path("data") / each);
+  return named;
+}
+
+static result<bool> has_stores(const node_files& node) {
+  if (fs::exists(node.data / "ledger")) return true;
+  if (!fs::exists(node.vote_key_mark)) return false; // before the first start
+  return make_error(errc::not_found,
+                    node.config.node + " has run, but " + node.data.string()
+                        + " has no ledger; name its data directory with --data");
 }
 
 static result<block_height> copy_stores(const node_files& node, const fs::path& to) {
-  if (!fs::exists(node.data / "ledger")) {
-    if (!fs::exists(node.vote_key_mark)) return 0; // before the first start
-    return make_error(errc::not_found,
-                      node.config.node + " has run, but " + node.data.string()
-                          + " has no ledger; name its data directory with --data");
-  }
+  TALLYMESH_TRY(const bool started, has_stores(node));
+  if (!started) return 0;
   progress bar("MiB copied", 0);
   TALLYMESH_CHECK(storage::take_snapshot(node.data, to,
                                          [&](std::uint64_t done) { bar.update(done >> 20); }));
@@ -105,7 +112,44 @@ static result<void> list_files(const fs::path& directory, manifest& out) {
   return {};
 }
 
-result<manifest> create(const locations& at, const std::string& node) {
+static result<void> copy_clear(const locations& at, const node_files& node, const fs::path& to,
+                               manifest& out) {
+  // First, so that no webhook is ahead of the ledger.
+  for (const auto& [name, file] : small_files(at, node)) {
+    fs::create_directories((to / name).parent_path());
+    fs::copy_file(file, to / name);
+  }
+  TALLYMESH_TRY(out.height, copy_stores(node, to / "data"));
+  return list_files(to, out);
+}
+
+/// In the same order as copy_clear. The copies cannot be opened, so the height is not known.
+static result<void> copy_encrypted(const locations& at, const node_files& node,
+                                   const fs::path& to, const public_key& recipient,
+                                   manifest& out) {
+  progress bar("MiB encrypted", 0);
+  std::uint64_t done = 0;
+  const auto advance = [&](std::size_t more) { bar.update((done += more) >> 20); };
+  const auto add = [&](const fs::path& name, std::istream& content) -> result<void> {
+    TALLYMESH_TRY(out.files[name], write_encrypted(content, to / name, recipient, advance));
+    return {};
+  };
+  for (const auto& [name, file] : small_files(at, node)) {
+    std::ifstream content(file, std::ios::binary);
+    if (!content)
+      return make_error(errc::storage,
+                        "cannot read " + file.string() + ": " + std::strerror(errno));
+    TALLYMESH_CHECK(add(name, content));
+  }
+  TALLYMESH_TRY(const bool started, has_stores(node));
+  if (!started) return {};
+  return storage::stream_snapshot(node.data, [&](const fs::path& name, std::istream& content) {
+    return add("data" / name, content);
+  });
+}
+
+result<manifest> create(const locations& at, const std::string& node,
+                        const recipient_key& recipient) {
   using namespace std::chrono;
   TALLYMESH_TRY(const auto files, files_of(at, node, configs::read_file));
   if (fs::exists(at.backup))
@@ -118,11 +162,10 @@ result<manifest> create(const locations& at, const std::string& node) {
   const work_directory work{unfinished};
   manifest manifest{node, files.config.mesh.chain.hex()};
   manifest.created_ms = wall_clock_ms();
-  copy_small_files(at, files, work.path); // first, so that no webhook is ahead of the ledger
-  TALLYMESH_TRY(manifest.height, copy_stores(files, work.path / "data"));
-  TALLYMESH_CHECK(list_files(work.path, manifest));
+  TALLYMESH_CHECK(recipient ? copy_encrypted(at, files, work.path, *recipient, manifest)
+                            : copy_clear(at, files, work.path, manifest));
   TALLYMESH_CHECK(sync_file_system(work.path));
-  TALLYMESH_CHECK(write_manifest(work.path, manifest));
+  TALLYMESH_CHECK(write_manifest(work.path, manifest, recipient));
   fs::rename(work.path, at.backup);
   TALLYMESH_CHECK(sync_file_system(at.backup));
   return manifest;

@@ -19,16 +19,17 @@ struct locations {
   std::string name_of(const fs::path& file) const;
 };
 
-result<manifest> create(const locations& at, const std::string& node);
+result<manifest> create(const locations& at, const std::string& node,
+                        const recipient_key& recipient);
 /// Checks all files against the manifest.
-result<manifest> verify(const fs::path& directory);
+result<manifest> verify(const fs::path& directory, const decryption_key& key);
 
 struct restored {
   manifest origin;
   fs::path data;
   std::vector<std::string> notes; ///< about files that were not restored
 };
-result<restored> restore(const locations& at);
+result<restored> restore(const locations& at, const decryption_key& key);
 
 // Shared by backup.cpp and restore.cpp.
 

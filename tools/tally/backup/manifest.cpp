@@ -6,11 +6,35 @@
 #include <fcntl.h>
 #include <fstream>
 #include <sodium.h>
+#include <sstream>
 #include <unistd.h>
 
 namespace tallymesh::tally::backup {
 
 constexpr std::int64_t manifest_format = 1;
+constexpr const char* encrypted_manifest = "manifest.encrypted";
+
+namespace {
+
+class running_checksum {
+public:
+  running_checksum() { crypto_generichash_init(&state_, nullptr, 0, digest().raw.size()); }
+  void add(bytes_view piece) {
+    crypto_generichash_update(&state_, piece.data(), piece.size());
+    size_bytes_ += piece.size();
+  }
+  checksum finish() {
+    digest sum;
+    crypto_generichash_final(&state_, sum.raw.data(), sum.raw.size());
+    return {size_bytes_, sum.hex()};
+  }
+
+private:
+  crypto_generichash_state state_;
+  std::uint64_t size_bytes_ = 0;
+};
+
+} // namespace
 
 static error system_failure(const std::string& action, const fs::path& file) {
   return {errc::storage,
@@ -37,19 +61,37 @@ std::uint64_t manifest::size_bytes() const {
   return total;
 }
 
-result<void> write_manifest(const fs::path& directory, const manifest& x) {
+result<void> write_manifest(const fs::path& directory, const manifest& x,
+                            const recipient_key& recipient) {
   json::array files;
   for (const auto& [name, sum] : x.files)
     files.push_back({{"name", name}, {"bytes", sum.size_bytes}, {"blake2b", sum.blake2b}});
-  const json::value all{{"format", manifest_format},  {"node", x.node},
-                        {"chain", x.chain},           {"height", x.height},
-                        {"created_ms", x.created_ms}, {"files", files}};
-  return configs::replace_file(directory / "manifest.json", json::serialize(all) + '\n');
+  json::object all{{"format", manifest_format},
+                   {"node", x.node},
+                   {"chain", x.chain},
+                   {"created_ms", x.created_ms},
+                   {"files", files}};
+  if (x.height) all["height"] = *x.height;
+  const auto text = json::serialize(all) + '\n';
+  if (!recipient) return configs::replace_file(directory / "manifest.json", text);
+  std::istringstream content(text);
+  TALLYMESH_CHECK(
+      write_encrypted(content, directory / encrypted_manifest, *recipient, [](std::size_t) {}));
+  return sync_file_system(directory);
 }
 
-result<manifest> read_manifest(const fs::path& directory) {
-  const auto file = directory / "manifest.json";
-  const auto text = configs::read_bounded(file);
+result<manifest> read_manifest(const fs::path& directory, const decryption_key& key) {
+  if (!key && fs::exists(directory / encrypted_manifest))
+    return make_error(errc::forbidden,
+                      directory.string()
+                          + " is encrypted; name its private key with --decrypt-with FILE");
+  if (key && fs::exists(directory / "manifest.json"))
+    return make_error(errc::conflict,
+                      directory.string()
+                          + " is not encrypted; if you expect that, leave out --decrypt-with");
+  const auto file = directory / (key ? encrypted_manifest : "manifest.json");
+  const auto text = read_small_file(file, key);
+  if (!text && key && fs::exists(file)) return text.error();
   if (!text)
     return make_error(errc::not_found, directory.string() + " is not a complete backup: "
                                            + text.error().context);
@@ -58,9 +100,9 @@ result<manifest> read_manifest(const fs::path& directory) {
   if (number_at(*all, "format") != manifest_format)
     return make_error(errc::unsupported,
                       file.string() + " has another format; run the version that wrote it");
-  manifest manifest{text_at(*all, "node"), text_at(*all, "chain"),
-                    static_cast<std::uint64_t>(number_at(*all, "height")),
-                    number_at(*all, "created_ms")};
+  manifest manifest{text_at(*all, "node"), text_at(*all, "chain")};
+  manifest.created_ms = number_at(*all, "created_ms");
+  if (!key) manifest.height = number_at(*all, "height");
   if (!is_name(manifest.node)) return damaged_file(file, "names no node");
   const auto root = fs::canonical(directory);
   for (const auto& each : list_at(*all, "files")) {
@@ -73,7 +115,7 @@ result<manifest> read_manifest(const fs::path& directory) {
     if (!name.starts_with("mesh/") && !name.starts_with("data/")
         && !name.starts_with("external/"))
       return damaged_file(path, "does not belong in a backup");
-    if (fs::file_size(path) != size) return damaged_file(path, "has the wrong size");
+    if (!key && fs::file_size(path) != size) return damaged_file(path, "has the wrong size");
     manifest.files[name] = {size, text_at(each, "blake2b")};
   }
   if (!manifest.files.contains("mesh/" + manifest.node + "/node.toml"))
@@ -81,26 +123,61 @@ result<manifest> read_manifest(const fs::path& directory) {
   return manifest;
 }
 
-result<checksum> checksum_of(const fs::path& file, const fs::path& copy,
-                             const std::function<void(std::size_t)>& on_progress) {
+static result<void> read_pieces(const fs::path& file, const decryption_key& key,
+                                const piece_handler& on_piece) {
   std::ifstream in(file, std::ios::binary);
-  std::ofstream out;
-  if (in && !copy.empty()) out.open(copy, std::ios::binary);
-  digest sum;
-  crypto_generichash_state state;
-  crypto_generichash_init(&state, nullptr, 0, sum.raw.size());
-  std::uint64_t size = 0;
-  for (std::string buffer(1 << 20, '\0'); in && out;) {
+  if (key) return decrypt(in, printable(file.string()), *key, on_piece);
+  for (std::string buffer(1 << 20, '\0'); in;) {
     const auto count = in.read(buffer.data(), std::ssize(buffer)).gcount();
-    crypto_generichash_update(&state, as_bytes(buffer).data(), count);
-    on_progress(count);
-    size += count;
-    if (out.is_open()) out.write(buffer.data(), count).flush();
+    TALLYMESH_CHECK(on_piece(as_bytes(buffer).first(count)));
   }
-  if (!out) return system_failure("write", copy);
   if (!in.eof()) return system_failure("read", file);
-  crypto_generichash_final(&state, sum.raw.data(), sum.raw.size());
-  return checksum{size, sum.hex()};
+  return {};
+}
+
+result<checksum> checksum_of(const fs::path& file, const fs::path& copy,
+                             const progress_handler& on_progress, const decryption_key& key) {
+  std::ofstream out;
+  if (!copy.empty()) out.open(copy, std::ios::binary);
+  if (!out) return system_failure("write", copy);
+  running_checksum sum;
+  TALLYMESH_CHECK(read_pieces(file, key, [&](bytes_view piece) -> result<void> {
+    sum.add(piece);
+    on_progress(piece.size());
+    if (out.is_open() && !(out << as_text(piece)).flush()) return system_failure("write", copy);
+    return {};
+  }));
+  return sum.finish();
+}
+
+result<std::string> read_small_file(const fs::path& file, const decryption_key& key) {
+  if (!key) return configs::read_file(file);
+  // With room for what encryption adds.
+  TALLYMESH_TRY(const auto encrypted,
+                configs::read_bounded(file, configs::max_config_bytes + 1024));
+  std::istringstream in(encrypted);
+  std::string text;
+  TALLYMESH_CHECK(decrypt(in, printable(file.string()), *key, [&](bytes_view piece) {
+    text += as_text(piece);
+    return result<void>();
+  }));
+  return text;
+}
+
+result<checksum> write_encrypted(std::istream& content, const fs::path& file,
+                                 const public_key& recipient,
+                                 const progress_handler& on_progress) {
+  fs::create_directories(file.parent_path());
+  std::ofstream out(file, std::ios::binary);
+  if (!out) return system_failure("write", file);
+  running_checksum sum;
+  const auto done = encrypt(content, out, recipient, [&](bytes_view piece) {
+    sum.add(piece);
+    on_progress(piece.size());
+    return result<void>();
+  });
+  if (!done) return make_error(done.error().code, file.string() + ": " + done.error().context);
+  return sum.finish();
 }
 
 result<void> sync_file_system(const fs::path& directory) {

@@ -3,7 +3,7 @@
 // Main thread.
 #pragma once
 
-#include "messages/base/result.hpp"
+#include "tools/tally/backup/encryption.hpp"
 
 #include <filesystem>
 #include <functional>
@@ -13,6 +13,12 @@ namespace tallymesh::tally::backup {
 
 namespace fs = std::filesystem;
 
+/// Both are empty for a backup that is not encrypted.
+using recipient_key = std::optional<public_key>;
+using decryption_key = std::optional<signing_key>;
+using progress_handler = std::function<void(std::size_t more_bytes)>;
+
+/// Of the clear text.
 struct checksum {
   std::uint64_t size_bytes = 0;
   std::string blake2b; ///< as `b2sum -l 256` prints it
@@ -21,21 +27,31 @@ struct checksum {
 
 struct manifest {
   std::string node, chain;
-  std::uint64_t height = 0;
+  std::optional<std::uint64_t> height{}; ///< unknown until an encrypted backup is restored
   std::int64_t created_ms = 0;
   std::map<std::string, checksum> files; ///< by their path in the backup
 
   std::uint64_t size_bytes() const;
 };
 
-result<void> write_manifest(const fs::path& directory, const manifest& x);
-/// Also checks that all listed files are regular files inside `directory`, with the right size.
-/// Errors: not_found, damaged, unsupported.
-result<manifest> read_manifest(const fs::path& directory);
+result<void> write_manifest(const fs::path& directory, const manifest& x,
+                            const recipient_key& recipient);
+/// Also checks that all listed files are regular files inside `directory`, and the sizes of
+/// unencrypted ones. Errors: not_found, damaged, unsupported, forbidden (no key or another
+/// one).
+result<manifest> read_manifest(const fs::path& directory, const decryption_key& key);
 
-/// Reads a file, and writes it to `copy` unless that is empty. Errors: storage.
+/// Reads a file, and writes its clear text to `copy` unless that is empty. Errors: storage, and
+/// those of `decrypt`.
 result<checksum> checksum_of(const fs::path& file, const fs::path& copy,
-                             const std::function<void(std::size_t more_bytes)>& on_progress);
+                             const progress_handler& on_progress,
+                             const decryption_key& key = {});
+/// The clear text. Errors: those of `configs::read_file` and `decrypt`.
+result<std::string> read_small_file(const fs::path& file, const decryption_key& key);
+/// Creates `file` and its directory. Errors: those of `encrypt`.
+result<checksum> write_encrypted(std::istream& content, const fs::path& file,
+                                 const public_key& recipient,
+                                 const progress_handler& on_progress);
 error damaged_file(const fs::path& file, std::string_view problem);
 
 /// Makes all writes to the file system of this directory durable. Errors: storage.

@@ -9,14 +9,15 @@ namespace tallymesh::tally::backup {
 namespace {
 
 /// Copies the files into `to`, unless that is empty.
-result<void> check_files(const fs::path& from, const manifest& listed, const fs::path& to) {
+result<void> check_files(const fs::path& from, const manifest& listed,
+                         const decryption_key& key, const fs::path& to) {
   progress bar(to.empty() ? "MiB verified" : "MiB restored", listed.size_bytes() >> 20);
   std::uint64_t done = 0;
   const auto advance = [&](std::size_t more) { bar.update((done += more) >> 20); };
   for (const auto& [name, wanted] : listed.files) {
     const auto copy = to.empty() ? to : to / name;
     if (!copy.empty()) fs::create_directories(copy.parent_path());
-    TALLYMESH_TRY(const auto found, checksum_of(from / name, copy, advance));
+    TALLYMESH_TRY(const auto found, checksum_of(from / name, copy, advance, key));
     if (found != wanted) return damaged_file(from / name, "has the wrong checksum");
   }
   return {};
@@ -24,8 +25,8 @@ result<void> check_files(const fs::path& from, const manifest& listed, const fs:
 
 class restorer {
 public:
-  restorer(const locations& at, const manifest& manifest)
-      : at_(at), manifest_(manifest), home_(at.mesh / manifest.node) {}
+  restorer(const locations& at, const manifest& manifest, const decryption_key& key)
+      : at_(at), manifest_(manifest), key_(key), home_(at.mesh / manifest.node) {}
 
   result<restored> run() {
     TALLYMESH_CHECK(read_configuration());
@@ -34,10 +35,10 @@ public:
     const auto unfinished = node_.data / "restore.incomplete";
     if (!fs::create_directories(unfinished)) return not_empty();
     const work_directory work{unfinished};
-    TALLYMESH_CHECK(check_files(at_.backup, manifest_, work.path));
+    TALLYMESH_CHECK(check_files(at_.backup, manifest_, key_, work.path));
     TALLYMESH_TRY(const auto height,
                   storage::check_snapshot(work.path / "data", node_.config.mesh.domain()));
-    if (height != manifest_.height)
+    if (manifest_.height && height != *manifest_.height)
       return damaged_file(at_.backup, "has a ledger of another height");
     // First, so that an interrupted restore cannot use old votes either.
     if (!fs::exists(node_.vote_key_mark)) {
@@ -46,7 +47,9 @@ public:
     }
     TALLYMESH_CHECK(install(work.path));
     notes_.push_back(manifest_.node + outlook());
-    return restored{manifest_, node_.data, notes_};
+    restored done{manifest_, node_.data, notes_};
+    done.origin.height = height;
+    return done;
   }
 
 private:
@@ -65,8 +68,9 @@ private:
   /// As the node will see it: files that exist take precedence.
   result<void> read_configuration() {
     TALLYMESH_TRY(node_, files_of(at_, manifest_.node, [&](const fs::path& file) {
-                    return configs::read_file(
-                        fs::exists(file) ? file : at_.backup / at_.name_of(file));
+                    return fs::exists(file)
+                               ? configs::read_file(file)
+                               : read_small_file(at_.backup / at_.name_of(file), key_);
                   }));
     if (node_.config.mesh.chain.hex() == manifest_.chain && node_.config.node == manifest_.node)
       return {};
@@ -74,6 +78,9 @@ private:
                                           + " would describe another node or chain than the "
                                             "backup; restore into a new directory with --mesh");
   }
+
+  /// For files that the operator must copy, but cannot read in an encrypted backup.
+  fs::path decrypted_directory() const { return node_.data / "not-restored"; }
 
   error not_empty() const {
     return {errc::conflict, node_.data.string()
@@ -111,9 +118,8 @@ private:
   result<void> choose_files() {
     auto wanted = node_.needed;
     wanted.erase(node_.vote_key_mark); // its count is out of date
-    if (const auto epochs = node_.config.epochs_file();
-        manifest_.files.contains(at_.name_of(epochs)))
-      wanted.insert(epochs);
+    for (const auto& each : {node_.config.epochs_file(), node_.config.encryption_key_file()})
+      if (manifest_.files.contains(at_.name_of(each))) wanted.insert(each);
     for (const auto& each : manifest_.files)
       if (const auto file = home_ / fs::path(each.first).filename();
           file.extension() == ".token" && at_.name_of(file) == each.first)
@@ -133,8 +139,10 @@ private:
       } else if (may_write(file)) {
         missing_.push_back(file);
       } else {
+        if (key_) to_copy_by_hand_.push_back(name);
         notes_.push_back("Not restored: " + file.string() + ". Check this path, then copy "
-                         + (at_.backup / name).string() + " there.");
+                         + ((key_ ? decrypted_directory() : at_.backup) / name).string()
+                         + " there.");
       }
     }
     return {};
@@ -154,29 +162,34 @@ private:
       fs::create_directories(file.parent_path());
       TALLYMESH_CHECK(configs::replace_file(file, text));
     }
+    for (const auto& name : to_copy_by_hand_) {
+      fs::create_directories((decrypted_directory() / name).parent_path());
+      fs::rename(work / name, decrypted_directory() / name);
+    }
     TALLYMESH_CHECK(sync_file_system(node_.data));
     return sync_file_system(home_);
   }
 
   const locations& at_;
   const manifest& manifest_;
+  const decryption_key& key_;
   const fs::path home_; ///< the node's directory
   node_files node_;
-  std::vector<fs::path> missing_;
+  std::vector<fs::path> missing_, to_copy_by_hand_;
   std::vector<std::string> notes_;
 };
 
 } // namespace
 
-result<manifest> verify(const fs::path& directory) {
-  TALLYMESH_TRY(auto listed, read_manifest(directory));
-  TALLYMESH_CHECK(check_files(directory, listed, {}));
+result<manifest> verify(const fs::path& directory, const decryption_key& key) {
+  TALLYMESH_TRY(auto listed, read_manifest(directory, key));
+  TALLYMESH_CHECK(check_files(directory, listed, key, {}));
   return listed;
 }
 
-result<restored> restore(const locations& at) {
-  TALLYMESH_TRY(const auto listed, verify(at.backup));
-  return restorer(at, listed).run();
+result<restored> restore(const locations& at, const decryption_key& key) {
+  TALLYMESH_TRY(const auto listed, verify(at.backup, key));
+  return restorer(at, listed, key).run();
 }
 
 } // namespace tallymesh::tally::backup

@@ -1,6 +1,7 @@
 // `tally account ...`: the accounts of a node, their tokens and their keys.
 #include "configs/tokens.hpp"
 #include "messages/base/clock.hpp"
+#include "tools/tally/commands/admin/public_key_file.hpp"
 #include "tools/tally/operations.hpp"
 
 #include <iostream>
@@ -68,21 +69,7 @@ std::optional<client::receipt> change(client::connection& client, std::string_vi
   return std::nullopt;
 }
 
-// --- keys. A private key file has 64 hexadecimal characters, and so would a public one. The
-// label keeps anybody from publishing a private key.
-constexpr std::string_view public_label = "tallymesh-public-key ";
-
-result<std::string> public_key_in(const std::string& file) {
-  TALLYMESH_TRY(const auto text, configs::read_bounded(file));
-  const auto key = text.substr(0, text.find('\n'));
-  if (!key.starts_with(public_label))
-    return make_error(errc::bad_config, file
-                                            + ": is not a public key; `tally account key` "
-                                              "creates a pair, NAME.key and NAME.key.pub");
-  TALLYMESH_TRY(const auto read,
-                public_key::from_hex(std::string_view(key).substr(public_label.size())));
-  return read.hex();
-}
+// --- keys
 
 exit_code run_key(const account_options& options, const invocation& args) {
   const auto key = signing_key::generate();
@@ -195,7 +182,7 @@ exit_code run_add(const account_options& given, const invocation& args) {
   if (!options.key_file.empty()) {
     const auto key = public_key_in(options.key_file);
     if (!key) return report(key.error());
-    arguments["key"] = *key;
+    arguments["key"] = key->hex();
   }
   client::connection client(at->target);
   const auto receipt = change(client, "add_account", std::move(arguments));
@@ -240,7 +227,7 @@ exit_code run_change(const account_options& options, const invocation& args,
 exit_code run_rekey(const account_options& options, const invocation& args) {
   const auto key = public_key_in(options.key_file);
   if (!key) return report(key.error());
-  return run_change(options, args, {{"key", *key}}, "replaced the key of");
+  return run_change(options, args, {{"key", key->hex()}}, "replaced the key of");
 }
 
 exit_code run_admit(const account_options& options, const invocation& args) {
