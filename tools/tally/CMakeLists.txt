@@ -12,12 +12,14 @@ target_link_libraries(tallymesh_database
 
 # What the commands are made of, apart from them so that tests can drive it.
 add_library(tallymesh_tally STATIC
+  backup/encryption.cpp
   certificates/consistency.cpp
   certificates/erasure.cpp
   certificates/parts.cpp
   comparison.cpp
   contract/contract_draft.cpp
   contract/contract_files.cpp
+  contract/encrypted_fields.cpp
   contract/proposals.cpp
   deliveries/inbox_file.cpp
   deliveries/subscriber.cpp
@@ -117,6 +119,7 @@ add_executable(tally
   commands/admin/account.cpp
   commands/admin/backup.cpp
   commands/admin/console.cpp
+  commands/admin/encryption.cpp
   commands/admin/init.cpp
   commands/admin/recover.cpp
   commands/admin/status.cpp

@@ -21,6 +21,7 @@ void add_processes(command& program);
 void add_backup(command& program);
 void add_recover(command& program);
 void add_status(command& program);
+void add_encryption(command& program);
 void add_usage(command& program);
 void add_compare(command& program);
 void add_store(command& program);

@@ -87,6 +87,7 @@ int main(int argc, char** argv) {
     tally::add_webhook(program);
     tally::add_contract(program);
     tally::add_account(program);
+    tally::add_encryption(program);
     tally::add_lab(program, argv);
     tally::add_shell(program);
     tally::add_version(program);

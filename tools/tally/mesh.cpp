@@ -239,7 +239,22 @@ exit_code print_answer(const place& where, const invocation& args, const gateway
   return exit_code::ok;
 }
 
+std::string_view unreadable_cause(const json::value& field) {
+  const auto* map = field.if_object();
+  const auto* why = map != nullptr && map->size() == 1
+                        ? map->if_contains(contracts::encryption::unreadable_member)
+                        : nullptr;
+  if (why == nullptr || !why->is_string()) return {};
+  return {why->get_string().data(), why->get_string().size()};
+}
+
+std::string unreadable_text(std::string_view why) {
+  if (why == contracts::encryption::not_a_reader) return "(encrypted)";
+  return why == contracts::encryption::no_key ? "(encrypted: no key)" : "(encrypted: invalid)";
+}
+
 std::string shown(const json::value& x) {
+  if (const auto why = unreadable_cause(x); !why.empty()) return unreadable_text(why);
   if (const auto* text = x.if_string()) return {text->data(), text->size()};
   if (x.is_null()) return "-";
   return json::serialize(x);

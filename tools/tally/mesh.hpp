@@ -3,6 +3,7 @@
 #pragma once
 
 #include "configs/node_config.hpp"
+#include "contracts/encryption/unreadable.hpp"
 #include "tools/client/connection.hpp"
 #include "tools/tally/commands.hpp"
 
@@ -76,7 +77,14 @@ exit_code print_answer(const place& where, const invocation& args, const gateway
                        const std::function<void(const json::value&)>& print,
                        exit_code (*on_error)(const error&) = report);
 
-/// Text without quotes, "-" for null, anything else as JSON.
+using contracts::encryption::unreadable_cause;
+/// The same for a field of a row in JSON.
+std::string_view unreadable_cause(const json::value& field);
+/// "(encrypted)", "(encrypted: no key)" or "(encrypted: invalid)".
+std::string unreadable_text(std::string_view why);
+
+/// Text without quotes, "-" for null, `unreadable_text` for an unreadable value, anything else
+/// as JSON.
 std::string shown(const json::value& x);
 
 void print_json(const json::value& x);

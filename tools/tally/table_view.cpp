@@ -14,7 +14,9 @@ table_view::table_view(const json::value& tables, std::string_view name) {
       continue;
     for (const auto& [field, type] : declared->get_object()) {
       fields_.emplace_back(field);
-      if (type == "datetime{}" || type == "optional(datetime{})") times_.emplace_back(field);
+      if (type == "datetime{}" || type == "optional(datetime{})"
+          || type == "encrypted(datetime{})" || type == "optional(encrypted(datetime{}))")
+        times_.emplace_back(field);
     }
   }
 }
@@ -30,7 +32,8 @@ void table_view::localize(json::value& entry) const {
   for (const auto* side : {"row", "before", "after"})
     if (auto* row = entry.get_object().if_contains(side); row != nullptr && row->is_object())
       for (const auto& name : times_)
-        if (auto* time = row->get_object().if_contains(name))
+        if (auto* time = row->get_object().if_contains(name);
+            time && unreadable_cause(*time).empty())
           *time = local_datetime(shown(*time));
 }
 

@@ -1,6 +1,8 @@
 #include "tools/tally/contract/contract_draft.hpp"
 
+#include "messages/base/ascii.hpp"
 #include "tools/tally/contract/contract_files.hpp"
+#include "tools/tally/contract/encrypted_fields.hpp"
 #include "tools/tally/mesh.hpp"
 #include "tools/tally/source/notation.hpp"
 
@@ -47,6 +49,23 @@ struct number_profile {
   }
 };
 
+/// A Chinese mobile number, or E.164.
+bool looks_like_phone_number(std::string_view text) {
+  if (text.starts_with('+'))
+    return text.size() >= 9 && text.size() <= 16 && text[1] != '0'
+           && configs::is_digits(text.substr(1));
+  return text.size() == 11 && text[0] == '1' && text[1] >= '3' && configs::is_digits(text);
+}
+
+/// A Chinese resident ID: region, date of birth, serial number and check character.
+bool looks_like_identity_number(std::string_view text) {
+  if (text.size() != 18 || !configs::is_digits(text.substr(0, 17))) return false;
+  const auto century = text.substr(6, 2), month = text.substr(10, 2), day = text.substr(12, 2);
+  return (century == "19" || century == "20") && month >= "01" && month <= "12" && day >= "01"
+         && day <= "31"
+         && std::string_view("0123456789Xx").find(text[17]) != std::string_view::npos;
+}
+
 /// What all values of a column have in common.
 struct column_profile {
   column_profile(std::string column, std::string field_name)
@@ -64,6 +83,8 @@ struct column_profile {
   std::set<std::string, std::less<>> choices; ///< the first few different values
   std::unordered_set<std::size_t> seen;       ///< hashes, as long as no value is repeated
   bool unique = true;
+  std::size_t phone_numbers = 0, identity_numbers = 0;
+  std::size_t long_numbers = 0; ///< values with at least five digits
 
   void add(const named_cell& cell) {
     const std::string_view text = cell.text;
@@ -79,6 +100,10 @@ struct column_profile {
     digits = digits && configs::is_digits(text);
     binary = binary && cell.type == text::cell_type::bytes;
     typed_numbers = typed_numbers && cell.type == text::cell_type::number;
+    phone_numbers += looks_like_phone_number(text);
+    identity_numbers += looks_like_identity_number(text);
+    long_numbers +=
+        std::ranges::count_if(text, [](char c) { return c >= '0' && c <= '9'; }) >= 5;
     dates.add(cell);
     times.add(cell);
     for (auto& each : numbers)
@@ -205,6 +230,45 @@ field_draft draft_field(const column_profile& profile, bool can_map,
   return out;
 }
 
+/// "phone numbers", "identity numbers", or empty.
+std::string personal_data_in(const column_profile& profile) {
+  const auto is_most = [&](std::size_t count) { return 2 * count > profile.values; };
+  if (is_most(profile.phone_numbers)) return "phone numbers";
+  if (is_most(profile.identity_numbers)) return "identity numbers";
+  if (profile.values > 0 && !is_most(profile.long_numbers)) return {}; // such as phone_model
+  auto name = to_lower(profile.name);
+  std::erase_if(name, [](char c) { return c == '_' || c == '-' || c == ' '; });
+  if (name == "tel" || name == "ssn")
+    return name == "tel" ? "phone numbers" : "identity numbers";
+  for (const auto* word : {"phone", "mobile", "msisdn", "手机", "电话"})
+    if (name.find(word) != name.npos) return "phone numbers";
+  for (const auto* word :
+       {"idcard", "identity", "nationalid", "passport", "身份证", "证件号", "护照"})
+    if (name.find(word) != name.npos) return "identity numbers";
+  return {};
+}
+
+/// Returns a comment for the contract file; empty if the column does not look personal.
+std::string suggest_encryption(const column_profile& profile, std::string type, bool is_key,
+                               std::vector<std::string>& unsure) {
+  const auto content = personal_data_in(profile);
+  if (content.empty()) return {};
+  constexpr std::string_view wrapper = "optional(";
+  const bool is_optional = type.starts_with(wrapper);
+  if (is_optional) type = type.substr(wrapper.size(), type.size() - wrapper.size() - 1);
+  type = "encrypted(" + type + ", { \"level1\" })";
+  if (is_optional) type = "optional(" + type + ")";
+  const std::string first = is_key ? "first give the table another key, then " : "";
+  unsure.push_back(profile.field + ": looks like " + content + ", which every node could read; "
+                   + first + "encrypt it as the comment shows (" + std::string(encryption_price)
+                   + ")");
+  const std::string comment = "        -- ";
+  return comment + "Looks like " + content + ". To encrypt them, " + first
+         + "write this with your readers:\n" + comment + profile.field + " = " + type + ",\n"
+         + comment + "Decide now, as no upgrade can do it. Note that "
+         + std::string(encryption_price) + ".\n";
+}
+
 result<bool> are_unique(const row_source& source, const column_profile& a,
                         const column_profile& b) {
   std::unordered_set<std::string> seen;
@@ -272,6 +336,7 @@ result<contract_draft> draft_contract(const std::string& name, const row_source&
   bool needs_mapping = false;
   for (const auto& each : columns) {
     const auto [type, reading] = draft_field(each, can_map, out.unsure);
+    fields += suggest_encryption(each, type, std::ranges::count(key, &each) > 0, out.unsure);
     fields += "        " + each.field + " = " + type + ",";
     if (each.field != each.name) {
       fields += " -- " + printable(each.name);

@@ -5,6 +5,7 @@
 #include "contracts/lua/loading/source_map.hpp"
 #include "contracts/lua/program.hpp"
 #include "tools/tally/commands.hpp"
+#include "tools/tally/contract/encrypted_fields.hpp"
 
 #include <algorithm>
 #include <cctype>
@@ -74,6 +75,9 @@ return {
     end,
   },
 }
+
+-- A field such as phone = encrypted(text{max=20}, { "level1" }) can be decrypted only by the
+-- listed nodes. The price: it cannot be indexed, searched or read by Lua.
 )";
 }
 
@@ -285,6 +289,8 @@ std::vector<std::string> differences_between(const contracts::contract& before,
     compare_fields(out, subject, "parameter", was->params, each.params);
     compare_right(out, subject, "call it", was->may, each.may);
   }
+  for (auto& line : encryption_differences(before, after))
+    out.push_back(std::move(line));
   return out;
 }
 

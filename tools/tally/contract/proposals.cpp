@@ -95,7 +95,9 @@ std::string outcome_text(const json::value& proposal) {
       {"row_does_not_fit", "does not fit the new version:"},
       {"key_would_change", "the key would change in"},
       {"too_much_work", "too many rows to migrate:"},
-      {"migration_failed", "the migration failed:"}};
+      {"migration_failed", "the migration failed:"},
+      {"encryption_changed",
+       "it encrypts, decrypts or narrows an existing field or parameter"}};
   auto text = text_at(proposal, "outcome");
   for (const auto& [code, wording] : words)
     if (text == code) {

@@ -51,7 +51,8 @@ bool node_change::end(std::string_view status, const std::string& message) {
   return false;
 }
 
-bool node_change::show_plan(const std::function<plan()>& make) {
+bool node_change::show_plan(const std::function<plan()>& make,
+                            const std::function<std::vector<std::string>()>& encryption) {
   plan plan;
   // After a start or a new epoch, peers need a moment to report.
   poll_until(3s, 200ms, [&] {
@@ -68,6 +69,12 @@ bool node_change::show_plan(const std::function<plan()>& make) {
   report_["before"] = tolerance_json(now_.voters(), now_.alive());
   report_["after"] = tolerance_json(plan.voters, plan.alive);
   if (!plan.refusal.empty()) return end("refused", plan.refusal);
+  if (const auto lines = encryption ? encryption() : std::vector<std::string>();
+      !lines.empty()) {
+    for (const auto& each : lines)
+      say((&each == &lines.front() ? "  encryption: " : "              ") + each);
+    report_["encryption"] = json::array(lines.begin(), lines.end());
+  }
   return !given_.dry_run || end("planned", "Dry run: nothing was changed");
 }
 

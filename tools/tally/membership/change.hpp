@@ -33,7 +33,9 @@ public:
   /// True if this machine has the tokens of enough voters to decide.
   bool can_decide() const;
 
-  bool show_plan(const std::function<plan()>& make);
+  /// `encryption` returns what the change means for encrypted fields, one line each.
+  bool show_plan(const std::function<plan()>& make,
+                 const std::function<std::vector<std::string>()>& encryption = {});
   /// Votes with each voter of this machine, until the change is decided.
   result<bool> vote(std::string_view action, const json::object& arguments);
   /// `obstacle` names what is still missing, or returns an empty text.

@@ -1,5 +1,7 @@
 // `tally node`: adds, removes, rekeys and moves the nodes of a running mesh (README.md).
 #include "messages/base/file_descriptor.hpp"
+#include "tools/tally/contract/contract_files.hpp"
+#include "tools/tally/contract/encrypted_fields.hpp"
 #include "tools/tally/membership/change.hpp"
 #include "tools/tally/membership/invitation.hpp"
 #include "tools/tally/operations.hpp"
@@ -77,7 +79,12 @@ public:
         out.refusal = "the name " + name_ + " is taken; names are never used again";
       return out;
     };
-    if (!show_plan(make_plan)) return false;
+    const auto encryption = [&] {
+      return decryption_lines(invitation.tier, name_ + " can decrypt new values of ",
+                              "earlier values need `tally encryption share " + name_
+                                  + "` at another reader");
+    };
+    if (!show_plan(make_plan, encryption)) return false;
     if (const auto done =
             admit(invitation, "add_node", {{"tier", invitation.tier}, {"observer", !votes}});
         !done || !*done)
@@ -112,7 +119,12 @@ public:
                                   name_, quorum, others_alive());
       return out;
     };
-    if (!show_plan(make_plan)) return false;
+    const auto encryption = [&] {
+      return with_sole_keys(decryption_lines(
+          text_at(subject(), "tier"), "whoever has the new key can decrypt new values of ",
+          "whoever has the old key can still decrypt the earlier values"));
+    };
+    if (!show_plan(make_plan, encryption)) return false;
     if (const auto done = admit(invitation, "rekey_node", {}); !done || !*done) return done;
     return wait([&] { return obstacle_to_work(); })
            && end("in_force",
@@ -121,7 +133,12 @@ public:
 
   result<bool> remove() {
     if (role() != "retired" && !is_member()) return false;
-    if (!show_plan([&] { return plan_removal(); })) return false;
+    const auto encryption = [&] {
+      return with_sole_keys(
+          decryption_lines(text_at(subject(), "tier"), name_ + " gets no more keys for ",
+                           "it can still decrypt the values that it can decrypt now"));
+    };
+    if (!show_plan([&] { return plan_removal(); }, encryption)) return false;
     if (role() != "retired" && role() != "leaving")
       if (const auto done = vote("remove_node", {{"name", name_}, {"force", options_.force}});
           !done || !*done)
@@ -221,6 +238,52 @@ private:
     if (subject().is_null())
       return end("refused", "there is no node " + name_ + "; see `tally node list`");
     return role() != "retired" || end("refused", name_ + " has left the mesh");
+  }
+
+  /// A line for each encrypted field that the node may read, and then `conclusion`. Errors are
+  /// ignored, because they must not stop the replacement of a stolen key.
+  std::vector<std::string> decryption_lines(const std::string& tier, const std::string& prefix,
+                                            const std::string& conclusion) {
+    std::vector<std::string> lines;
+    const auto at = contracts::tier_named(tier);
+    const auto listed = client().contracts();
+    if (!at || !listed || !listed->is_array()) return lines;
+    for (const auto& entry : listed->get_array()) {
+      if (flag_at(entry, "builtin")) continue;
+      const auto contract_name = text_at(entry, "contract");
+      const auto in_force = client().contract(contract_name);
+      if (!in_force) continue;
+      const auto declared = check_contract(text_at(*in_force, "source"), contract_name);
+      if (!declared) continue;
+      has_encrypted_fields_ |= declared->has_encrypted_fields();
+      for (const auto& table : declared->tables)
+        for (const auto& each : table.encrypted)
+          if (const auto rows = decryptable_rows_text(each, name_, *at); !rows.empty())
+            lines.push_back(prefix + table.full_name + "." + table.fields[each.number].name
+                            + " (" + rows + ")");
+    }
+    if (!lines.empty()) lines.push_back(conclusion);
+    return lines;
+  }
+
+  /// Adds the data keys that no other node has. Call it after `decryption_lines`.
+  std::vector<std::string> with_sole_keys(std::vector<std::string> lines) {
+    if (!has_encrypted_fields_) return lines;
+    const auto status = client().encryption();
+    if (!status) {
+      lines.push_back("cannot tell which data keys only " + name_
+                      + " has: " + status.error().context);
+      return lines;
+    }
+    for (const auto& field : list_at(*status, "fields"))
+      for (const auto& each : list_at(field, "nodes"))
+        if (text_at(each, "node") == name_ && number_at(each, "alone") > 0)
+          lines.push_back(
+              fmt::format("warning: only {0} can decrypt some values of {1} (data keys: {2}); "
+                          "first run `tally "
+                          "encryption share` at {0} for another reader, or they can be lost",
+                          name_, text_at(field, "field"), number_at(each, "alone")));
+    return lines;
   }
 
   plan plan_removal() const {
@@ -384,6 +447,7 @@ private:
   const std::string name_;
   const fs::path mesh_, directory_;
   std::optional<client::connection> started_; ///< of the node, if this command has started it
+  bool has_encrypted_fields_ = false;
 };
 
 using options_ptr = std::shared_ptr<change_options>;

@@ -1,5 +1,6 @@
 #include "tools/tally/reconcile/causes.hpp"
 
+#include "contracts/encryption/unreadable.hpp"
 #include "messages/base/result.hpp"
 
 #include <memory>
@@ -17,7 +18,8 @@ std::string_view to_string(cause x) {
       "only full-width and half-width characters differ",
       "only the Unicode composition of characters differs (NFC, NFD)",
       "only whitespace, letter case or character width differ",
-      "only leading zeros differ"};
+      "only leading zeros differ",
+      "the value on the chain cannot be decrypted"};
   return texts[static_cast<std::size_t>(x)];
 }
 
@@ -60,6 +62,7 @@ std::string_view without_leading_zeros(std::string_view text) {
 }
 
 cause cause_of(const value& yours, const value& chain) {
+  if (!contracts::encryption::unreadable_cause(chain).empty()) return cause::undecryptable;
   if (yours.is_null()) return cause::missing_in_yours;
   if (chain.is_null()) return cause::missing_on_chain;
   const auto *a = yours.as<std::string>(), *b = chain.as<std::string>();

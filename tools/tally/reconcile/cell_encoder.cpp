@@ -10,7 +10,7 @@ cell_encoder::cell_encoder(const contracts::table& table, const row_reader& read
   std::ranges::sort(rules_, {}, [](const bound_rule& x) { return x.rule.field; });
   for (const auto& each : rules_) {
     const auto& field = *table.find_field(each.rule.field);
-    part_.fields.push_back(field);
+    part_.fields.emplace_back(field).is_encrypted = false; // gateways compare clear values
     given_.push_back({field.name, {}});
   }
 }

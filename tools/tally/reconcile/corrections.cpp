@@ -24,6 +24,10 @@ new_values wanted_in(const reconcile_result& x, const row_difference& row) {
       const auto* held = find(row.chain, name);
       out.emplace_back(name, held == nullptr ? value() : *held);
     }
+  // A present row keeps its own value. A new one would have none, so it is left out.
+  const auto unreadable = std::erase_if(
+      out, [](const auto& each) { return !unreadable_cause(each.second).empty(); });
+  if (unreadable > 0 && row.type == row_difference::kind::only_chain) out.clear();
   return out;
 }
 

@@ -35,6 +35,15 @@ std::string node_that_changed(const row_difference& row, const std::string& home
   return {};
 }
 
+/// Every node can read a cause, so it does not say how similar encrypted values are.
+std::string public_cause_text(row_difference row) {
+  for (auto& each : row.fields)
+    if (each.is_encrypted && each.why != cause::undecryptable && !each.yours.is_null()
+        && !each.chain.is_null())
+      each.why = cause::other_value;
+  return cause_text(row);
+}
+
 /// The largest first. Says why rows are in none of them.
 std::vector<question> questions_of(const reconcile_result& compared, const std::string& asked,
                                    const std::string& home) {
@@ -50,7 +59,7 @@ std::vector<question> questions_of(const reconcile_result& compared, const std::
                      ? "no other node has changed them; --open NODE names whom to ask"
                      : "too many rows differ to find out who changed them; use --open NODE"];
     } else {
-      const auto cause = cause_text(row);
+      const auto cause = public_cause_text(row);
       groups.try_emplace({node, cause}, question{node, cause, {}})
           .first->second.rows.push_back(&row);
     }
@@ -105,12 +114,17 @@ json::object open_arguments(const reconcile_result& compared, const question& as
 result<void> attach_values(const gateway& own_node, const std::string& table,
                            const question& asked, const std::string& id) {
   client::loader sending({own_node.target}, {"reconciliation", "attach"}, {.calls = true});
+  for (const auto& each : asked.rows.front()->fields)
+    if (each.is_encrypted)
+      std::cerr << "not attached, because they are encrypted: the values of " << each.field
+                << '\n';
   for (const auto* row : named_rows(asked)) {
     json::object values;
     for (const auto& each : row->fields)
-      values[each.field] =
-          each.yours.is_null() ? json::value() : json::value(each.yours.to_text());
-    if (values.empty()) continue; // only one side has the row
+      if (!each.is_encrypted)
+        values[each.field] =
+            each.yours.is_null() ? json::value() : json::value(each.yours.to_text());
+    if (values.empty()) continue; // only one side has the row, or all is encrypted
     if (json::serialize(values).size() > max_values_bytes) {
       std::cerr << "not attached, because they are too long: the values of "
                 << printable(row->key) << '\n';

@@ -30,6 +30,14 @@ constexpr std::uint64_t sampled_rows = 10'000, sample_step = 10;
 /// The sample is conclusive when this many more rows differ than are equal.
 constexpr std::size_t conclusive_lead = 30;
 
+/// A value of which the node is no reader counts as hidden. Other markers stay, and differ.
+value_map with_hidden_as_null(value_map row) {
+  for (auto& each : row)
+    if (unreadable_cause(each.second) == contracts::encryption::not_a_reader)
+      each.second = value();
+  return row;
+}
+
 /// One run: reads the file, then the table, then the rows of the file that differ once more.
 class comparison_job {
 public:
@@ -86,6 +94,9 @@ private:
       TALLYMESH_TRY(auto wanted, contracts::value_from_text(*field, text));
       if (wanted.is_null())
         return make_error(errc::bad_config, "--where needs a value for " + name);
+      if (field->is_encrypted) // rows with an unreadable value would be skipped silently
+        return make_error(errc::bad_config,
+                          "cannot select by " + name + ", because it is encrypted");
       if (!hidden_.is_always_visible(name))
         return make_error(errc::forbidden, "cannot select by " + name
                                                + ", because you may not read it in all rows");
@@ -367,16 +378,17 @@ private:
       const auto *a = find(yours, name), *b = find(chain, name);
       if (b != nullptr && b->is_null()) continue;
       const auto &x = a == nullptr ? nothing : *a, &y = b == nullptr ? nothing : *b;
-      if (x == y || is_tolerated(name, x, y)) continue;
-      const bool is_time = table_->find_field(name)->kind == contracts::field_kind::datetime;
-      found.push_back({name, x, y, cause_of(x, y), is_time});
+      if (x == y || (unreadable_cause(y).empty() && is_tolerated(name, x, y))) continue;
+      const auto& type = *table_->find_field(name);
+      found.push_back({name, x, y, cause_of(x, y), type.kind == contracts::field_kind::datetime,
+                       type.is_encrypted});
     }
     return found;
   }
 
   /// Compares a row that both sides have. False if it is equal as far as it can be compared.
   bool compare_row(row_difference& x, const value_map& yours, bytes_view stored) {
-    const auto chain = contracts::stored_row(stored);
+    const auto chain = with_hidden_as_null(contracts::stored_row(stored));
     for (const auto& name : out_.compared)
       if (const auto* held = find(chain, name); held != nullptr && held->is_null())
         ++out_.hidden_in_rows[name];
@@ -452,7 +464,7 @@ private:
     for (const auto& [key, row] : chain) {
       row_difference difference;
       difference.type = kind::only_chain;
-      difference.chain = contracts::stored_row(row);
+      difference.chain = with_hidden_as_null(contracts::stored_row(row));
       difference.key = key_of(difference.chain);
       difference.encoded_key.assign(key.begin(), key.end());
       out_.differences.push_back(std::move(difference));
@@ -486,15 +498,21 @@ private:
   std::optional<value_map> state_in(const json::value& change, std::string_view when,
                                     const std::vector<field_difference>& visible = {}) const {
     const auto* row = member(change, when);
+    if (row == nullptr || !row->is_object()) return std::nullopt;
+    json::object readable;
+    for (const auto& each : row->get_object())
+      if (unreadable_cause(each.value()).empty()) readable[each.key()] = each.value();
     value_map fields;
-    if (row == nullptr || !row->is_object()
-        || !contracts::read_fields(*table_, json::serialize(*row), false, fields))
+    if (!contracts::read_fields(*table_, json::serialize(readable), false, fields))
       return std::nullopt;
+    for (const auto& each : row->get_object())
+      if (const auto why = unreadable_cause(each.value()); !why.empty())
+        put(fields, std::string(each.key()), contracts::encryption::unreadable(why));
     for (const auto& name : hidden_.in_rows_of_others)
       if (find(fields, name) == nullptr
           && std::ranges::count(visible, name, &field_difference::field) == 0)
         put(fields, name, value());
-    return fields;
+    return with_hidden_as_null(std::move(fields));
   }
 
   result<void> explain(row_difference& difference) {

@@ -33,10 +33,12 @@ struct field_difference {
   std::string field;
   value yours, chain;
   cause why{};
-  bool is_time = false;
+  bool is_time = false, is_encrypted = false;
 
   /// One of the two values, for people.
   value local(const value& side) const {
+    if (const auto marker = unreadable_cause(side); !marker.empty())
+      return value(unreadable_text(marker));
     return is_time && !side.is_null() ? value(cli::local_datetime(side.to_text())) : side;
   }
 };

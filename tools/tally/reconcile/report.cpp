@@ -91,6 +91,11 @@ std::string verdict_of(const reconcile_result& x) {
 }
 
 json::value json_of(const value& x) {
+  if (const auto why = unreadable_cause(x); !why.empty()) {
+    json::object marker;
+    marker[contracts::encryption::unreadable_member] = std::string(why);
+    return json::value(std::move(marker));
+  }
   if (const auto* number = x.as<std::int64_t>()) return *number;
   if (const auto* flag = x.as<bool>()) return *flag;
   return x.is_null() ? json::value() : json::value(x.to_text());

@@ -3,6 +3,7 @@
 #include "tools/client/declaration.hpp"
 
 #include <algorithm>
+#include <set>
 
 namespace tallymesh::tally {
 
@@ -37,18 +38,24 @@ result<hidden_parts> hidden_parts_of(client::connection& client,
   out.reader = principal_of(session);
   const auto reader = out.reader.actor();
   const auto own = own_rows_of(table, table.readers, reader);
-  for (const auto& [number, readers] : table.hidden) {
+  auto limits = table.hidden;
+  for (const auto& each : table.encrypted)
+    limits.emplace_back(each.number, each.readers);
+  std::set<std::string> in_all, in_some;
+  for (const auto& [number, readers] : limits) {
     if (covered(readers, reader)) continue;
     const auto is_visible = [&list = readers, &reader](const value_map& row) {
       return covered(list, reader, row);
     };
     const bool is_in_own = covers_author(readers, reader);
     if (!is_in_own && !covered_in_part(readers, reader))
-      out.in_all_rows.push_back(table.fields[number].name);
+      in_all.insert(table.fields[number].name);
     else if (may_read(table, reader) || !std::ranges::all_of(own, is_visible)
              || (covers_author(table.readers, reader) && !is_in_own))
-      out.in_rows_of_others.push_back(table.fields[number].name);
+      in_some.insert(table.fields[number].name);
   }
+  out.in_all_rows.assign(in_all.begin(), in_all.end());
+  std::ranges::set_difference(in_some, in_all, std::back_inserter(out.in_rows_of_others));
   return out;
 }
 

@@ -17,6 +17,7 @@ result<block_height> read_snapshot(client::connection& client, const std::string
                                    bool with_last_change = false);
 
 /// What the client's account does not see of a table. In a snapshot, a hidden field is null.
+/// An encrypted field counts as hidden where the node is no reader, but has a marker there.
 struct hidden_parts {
   contracts::principal reader;
   std::vector<std::string> in_all_rows;

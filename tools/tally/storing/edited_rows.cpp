@@ -37,7 +37,7 @@ static value_map edits_of(value_map given, const value_map& stored, bool blank_i
   std::erase_if(given, [&](const auto& field) {
     const auto* held = find(stored, field.first);
     if (held == nullptr) return field.second.is_null();
-    if (held->is_null()) return false;
+    if (held->is_null() || !unreadable_cause(*held).empty()) return false;
     return *held == field.second
            || (blank_is_missing && field.second.is_null() && held->to_text().empty());
   });
@@ -75,6 +75,11 @@ bool edited_rows::reduce(client::input_row& row, bool blank_is_missing) {
     fields[table_->fields[number].name] =
         text_or_null(find(given, table_->fields[number].name));
   for (const auto& [name, edited] : edits) {
+    if (const auto* held = find(exported, name); held && !unreadable_cause(*held).empty()) {
+      row.problem = name + " was " + unreadable_text(unreadable_cause(*held))
+                    + ", so it cannot be checked; store this row without --unchanged-since";
+      return true;
+    }
     fields[name] = text_or_null(&edited);
     expected[name] = text_or_null(find(exported, name));
   }

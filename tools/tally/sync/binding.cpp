@@ -88,7 +88,8 @@ std::string wall_time(const std::string& utc, const std::string& zone) {
 
 database::cell cell_for(const bound_field& bound, const value_map& row) {
   const auto* held = find(row, bound.field->name);
-  if (held == nullptr || held->is_null()) return {};
+  // Of the markers, only not_a_reader gets here; see binding::decryption_problem.
+  if (held == nullptr || held->is_null() || !unreadable_cause(*held).empty()) return {};
   const auto column = bound.column.kind;
   const auto kind = bound.rule.values ? field_kind::text : bound.field->kind;
   auto text = own_text(bound.rule, *held);
@@ -133,9 +134,43 @@ value_map binding::project(const value_map& row) const {
   value_map bound;
   for (const auto& each : fields) {
     const auto* held = find(row, each.field->name);
+    if (held && receives && unreadable_cause(*held) == contracts::encryption::not_a_reader)
+      held = nullptr;
     bound.emplace_back(each.field->name, held ? *held : value());
   }
   return bound;
+}
+
+bool binding::can_decrypt(std::string_view field, const value_map& key) const {
+  const auto* encrypted = declared->find_encrypted(field);
+  return encrypted == nullptr || encrypted->has_reader(account.node, account.tier, key);
+}
+
+value_map binding::comparable(const value_map& row) const {
+  auto kept = row;
+  std::erase_if(kept, [&](const auto& each) { return !can_decrypt(each.first, row); });
+  return kept;
+}
+
+value_map binding::storable(const value_map& row) const {
+  auto kept = row;
+  std::erase_if(kept, [&](const auto& each) {
+    return receives && each.second.is_null() && !can_decrypt(each.first, row);
+  });
+  return kept;
+}
+
+std::string binding::decryption_problem(const value_map& row) const {
+  for (const auto& each : fields) {
+    const auto* held = each.field->is_encrypted ? find(row, each.field->name) : nullptr;
+    const auto why = held ? unreadable_cause(*held) : std::string_view();
+    if (why.empty() || why == contracts::encryption::not_a_reader) continue;
+    return "the field " + each.field->name + " cannot be decrypted: "
+           + (why == contracts::encryption::no_key
+                  ? "the node lacks its key; another reader can run `tally encryption share`"
+                  : "its author has stored an invalid value, and must store it again");
+  }
+  return {};
 }
 
 bool binding::has_constants(const value_map& row, bool only_key) const {
@@ -143,7 +178,8 @@ bool binding::has_constants(const value_map& row, bool only_key) const {
     if (!each.column.name.empty() || (only_key && !each.column.is_key)) return true;
     const auto constant = read_field(each, {});
     const auto* held = find(row, each.field->name);
-    return constant && held != nullptr && *held == *constant;
+    return constant && held != nullptr
+           && (*held == *constant || !unreadable_cause(*held).empty());
   });
 }
 
@@ -182,6 +218,10 @@ result<value> typed_value(const contracts::field& field, std::string_view text) 
 static result<void> put_typed(value_map& row, const contracts::field& field,
                               const json::value* given) {
   if (given == nullptr || given->is_null()) return {};
+  if (const auto why = unreadable_cause(*given); !why.empty()) {
+    put(row, field.name, contracts::encryption::unreadable(why));
+    return {};
+  }
   TALLYMESH_TRY(auto typed, typed_value(field, shown(*given)));
   put(row, field.name, std::move(typed));
   return {};

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "configs/mapping/field_rule.hpp"
+#include "contracts/access/principal.hpp"
 #include "tools/tally/sync/own_database.hpp"
 
 namespace tallymesh::tally::sync {
@@ -23,12 +24,23 @@ struct binding {
   own_table table;                 ///< as it is after the set-up
   std::vector<bound_field> fields; ///< ascending by name; all of the key are among them
   bool receives = false;           ///< false also if the account may not read the table
+  contracts::principal account{};
 
   /// Reads a row as dialect::row_json writes it. NULL becomes null; a field whose column is not
   /// in `own` is left out. Errors: malformed, with the column and the reason.
   result<value_map> read(std::string_view own, bool only_key = false) const;
-  /// The bound fields of a row of the chain, with null for missing ones.
+  /// The bound fields of a row of the chain, with null for missing ones. If the table
+  /// receives, also for those of which the node is no reader.
   value_map project(const value_map& row) const;
+  /// False if the field is encrypted, and the node is no reader in the row with this key.
+  bool can_decrypt(std::string_view field, const value_map& key) const;
+  /// Without the fields that the node cannot decrypt, and so can neither expect nor compare.
+  value_map comparable(const value_map& row) const;
+  /// A whole row to store. Without NULLs that only stand for values that are not received.
+  value_map storable(const value_map& row) const;
+  /// Why a row of the chain cannot be applied: a bound value has no key here, or is invalid.
+  /// Empty if it can.
+  std::string decryption_problem(const value_map& row) const;
   /// Whether a row or key of the chain has the constants of the mapping.
   bool has_constants(const value_map& row, bool only_key) const;
 
@@ -45,7 +57,7 @@ database::cell cell_for(const bound_field& bound, const value_map& row);
 
 /// Like contracts::value_from_text, but an empty text is a value. Errors: malformed.
 result<value> typed_value(const contracts::field& field, std::string_view text);
-/// A row as a node writes it. Unknown fields are left out. Errors: malformed.
+/// A row as a node writes it. Unknown fields are left out, markers stay. Errors: malformed.
 result<value_map> typed_row(const contracts::table& declared, const json::value& row);
 /// The same for the list of a key's values.
 result<value_map> typed_key(const contracts::table& declared, const json::value& key);

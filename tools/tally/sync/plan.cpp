@@ -123,6 +123,8 @@ private:
     const auto obstacle = wanted.sends() ? plan_capture(bound) : plan_mirror(bound);
     if (!obstacle.empty()) out_.obstacles.push_back(wanted.own + ": " + obstacle);
     if (!obstacle.empty() && wanted.sends()) out_.can_send = false;
+    bound.account = reader_;
+    if (obstacle.empty() && !bound.fields.empty()) note_encrypted_fields(bound);
     if (obstacle.empty() && !bound.fields.empty()) out_.tables.push_back(std::move(bound));
     if (!obstacle.empty() && wanted.receives() && state_.contains("captured:" + wanted.own))
       set_state("unverified:" + wanted.own, "it has missed changes of the chain");
@@ -143,6 +145,22 @@ private:
     });
   }
 
+  /// Whether the field is encrypted, and the account's node is its reader in no row.
+  bool is_never_decrypted(const contracts::table& declared,
+                          const contracts::field& field) const {
+    const auto* encrypted = declared.find_encrypted(field.name);
+    return encrypted != nullptr && !covered_in_part(encrypted->readers, reader_.actor());
+  }
+
+  void note_encrypted_fields(const binding& bound) {
+    for (const auto& each : bound.fields)
+      if (!bound.can_decrypt(each.field->name, {}))
+        out_.notes.push_back(bound.chosen.own + ": in rows where " + reader_.node
+                             + " is no reader of the encrypted field " + each.field->name
+                             + ", it is " + (bound.receives ? "NULL, and " : "")
+                             + "neither verified nor checked for conflicts");
+  }
+
   std::string unreadable(const binding& bound) const {
     return bound.declared == nullptr
                ? "the mesh has no table " + bound.chosen.chain + "; `tally tables` lists them"
@@ -160,6 +178,11 @@ private:
   void bind_all_fields(binding& bound) {
     const auto& declared = *bound.declared;
     for (const auto& field : declared.fields) {
+      if (is_never_decrypted(declared, field)) {
+        out_.notes.push_back(declared.full_name + ": the field " + field.name
+                             + " is encrypted for other nodes, so it is left out");
+        continue;
+      }
       if (is_secret(declared, field)) {
         out_.notes.push_back(declared.full_name + ": the field " + field.name
                              + " is hidden, so it is left out");
@@ -383,7 +406,14 @@ private:
         && field->kind == field_kind::datetime && rule.zone.empty())
       return "the column " + column->name
              + " has no time zone; add one to its [[table]], such as zone = \"Asia/Shanghai\"";
-    if (is_secret(*bound.declared, *field)
+    const bool is_write_only = is_never_decrypted(*bound.declared, *field);
+    if (bound.receives && is_write_only)
+      return "the field " + field->name + " is encrypted, and " + reader_.node
+             + " is no reader; leave it out with a `map`, or set direction = \"capture\"";
+    if (bound.receives && field->is_encrypted && column == nullptr)
+      return "the field " + field->name
+             + " is encrypted, so a constant cannot select rows by it; correct the mapping";
+    if (!is_write_only && is_secret(*bound.declared, *field)
         && (bound.receives || bound.chosen.on_conflict != conflict_rule::own))
       return "the field " + field->name + " is hidden from " + chain_.self.account()
              + "; leave it out with a `map`";

@@ -6,6 +6,7 @@
 #include "tools/tally/reconcile/report.hpp"
 #include "tools/tally/reconcile/workbook.hpp"
 
+#include <algorithm>
 #include <fstream>
 #include <iostream>
 
@@ -57,18 +58,38 @@ result<void> write_report(const std::string& file, const reconcile_result& outco
 }
 
 /// Names the rows that the file of corrections does not contain.
-void name_rows(const reconcile_result& x, row_difference::kind kind, std::string_view why) {
+void name_rows_if(const reconcile_result& x,
+                  const std::function<bool(const row_difference&)>& is_named,
+                  const std::string& title) {
   constexpr std::size_t max_rows = 100;
-  const auto count = x.count(kind);
-  if (count == 0) return;
+  std::size_t count = 0;
   std::vector<std::string> names;
   for (const auto& each : x.differences)
-    if (each.type == kind && names.size() < max_rows)
+    if (is_named(each) && ++count <= max_rows)
       names.push_back(each.key.empty() ? "line " + std::to_string(each.line) : each.key);
-  std::cerr << "not in it, because they are " << why << ": " << printable(joined(names));
+  if (count == 0) return;
+  std::cerr << title << ": " << printable(joined(names));
   if (names.size() < count)
     std::cerr << " and " << grouped(count - names.size()) << " more, which --report names";
   std::cerr << '\n';
+}
+
+void name_rows(const reconcile_result& x, row_difference::kind kind, const std::string& why) {
+  name_rows_if(
+      x, [&](const row_difference& row) { return row.type == kind; },
+      "not in it, because they are " + why);
+}
+
+void name_undecryptable_rows(const reconcile_result& x) {
+  const auto has_marker = [&](const row_difference& row) {
+    return std::ranges::count(row.fields, cause::undecryptable, &field_difference::why) > 0
+           || std::ranges::any_of(x.compared, [&](const std::string& name) {
+                const auto* held = find(row.chain, name);
+                return held != nullptr && !unreadable_cause(*held).empty();
+              });
+  };
+  name_rows_if(x, has_marker,
+               "not added or not fully corrected, because a value cannot be decrypted");
 }
 
 result<void> write_corrections(const reconcile_options& options,
@@ -88,12 +109,13 @@ result<void> write_corrections(const reconcile_options& options,
   if (!out) return make_error(errc::storage, "cannot write " + options.corrections);
   std::cerr << options.corrections << ": rows to change: " << grouped(corrections.changed)
             << ", to add: " << grouped(corrections.added) << '\n';
-  if (corrections.added > 0 && !table->hidden.empty())
+  if (corrections.added > 0 && !(table->hidden.empty() && table->encrypted.empty()))
     std::cerr << "in the rows to add, fields that you may not read are empty\n";
   using kind = row_difference::kind;
   name_rows(outcome, kind::only_yours, "only in yours");
   name_rows(outcome, kind::repeated, "in yours twice");
   name_rows(outcome, kind::unreadable, "not readable");
+  name_undecryptable_rows(outcome);
   return {};
 }
 

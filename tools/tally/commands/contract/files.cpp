@@ -4,6 +4,7 @@
 #include "tools/tally/commands/contract/contract.hpp"
 #include "tools/tally/contract/contract_draft.hpp"
 #include "tools/tally/contract/contract_files.hpp"
+#include "tools/tally/contract/encrypted_fields.hpp"
 
 #include <fstream>
 #include <iostream>
@@ -58,10 +59,15 @@ exit_code run_new(const contract_options& options, const invocation&) {
 
 json::value as_json(const contracts::contract& x) {
   json::array tables, actions;
-  for (const auto& table : x.tables)
+  for (const auto& table : x.tables) {
     tables.push_back({{"table", table.full_name},
                       {"fields", table.fields.size()},
                       {"indexes", table.indexes.size()}});
+    json::object readers;
+    for (const auto& each : table.encrypted)
+      readers[table.fields[each.number].name] = decrypting_nodes_text(each);
+    if (!readers.empty()) tables.back().as_object()["encrypted"] = std::move(readers);
+  }
   for (const auto& action : x.actions)
     actions.push_back({{"action", action.name}, {"doc", action.doc}});
   return {{"contract", x.name},
@@ -85,12 +91,17 @@ exit_code run_check(const contract_options& options, const invocation& args) {
   }
   std::cout << printable(options.file) << ": valid. Contract " << checked->name << ", version "
             << checked->version << ", digest " << checked->source.short_hex() << '\n';
-  for (const auto& table : checked->tables)
+  for (const auto& table : checked->tables) {
     std::cout << "  table " << table.full_name << ": " << table.fields.size() << " fields, "
               << table.indexes.size() << " indexes\n";
+    for (const auto& each : table.encrypted)
+      std::cout << "    " << table.fields[each.number].name
+                << " is encrypted; readers: " << printable(decrypting_nodes_text(each)) << '\n';
+  }
   for (const auto& action : checked->actions)
     std::cout << "  action " << action.name << (action.doc.empty() ? "" : ": ")
               << printable(action.doc) << '\n';
+  if (checked->has_encrypted_fields()) std::cout << "note: " << encryption_price << '\n';
   return exit_code::ok;
 }
 

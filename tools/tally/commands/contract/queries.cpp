@@ -3,6 +3,7 @@
 #include "tools/tally/commands.hpp"
 #include "tools/tally/commands/contract/contract.hpp"
 #include "tools/tally/contract/contract_files.hpp"
+#include "tools/tally/contract/encrypted_fields.hpp"
 #include "tools/tally/contract/proposals.hpp"
 #include "tools/tally/membership/overview.hpp"
 
@@ -28,6 +29,32 @@ void print_proposals(const std::vector<json::value>& all) {
                 lines);
 }
 
+result<std::string> source_of(client::connection& client, const std::string& digest) {
+  TALLYMESH_TRY(const auto row, find_fields(client, "mesh.sources", {digest}));
+  if (!row) return make_error(errc::not_found, "the mesh has no source " + digest);
+  return text_at(*row, "source");
+}
+
+/// Compares an open proposal with the contract in force.
+result<void> print_encryption_differences(client::connection& client,
+                                          const json::value& proposal) {
+  if (!is_open(proposal) || text_at(proposal, "digest").empty()) return {};
+  const auto name = text_at(proposal, "contract");
+  TALLYMESH_TRY(const auto source, source_of(client, text_at(proposal, "digest")));
+  TALLYMESH_TRY(const auto proposed, check_contract(source, name));
+  contracts::contract present;
+  if (const auto in_force = client.contract(name)) {
+    TALLYMESH_TRY(present, check_contract(text_at(*in_force, "source"), name));
+  } else if (in_force.error().code != errc::not_found) {
+    return in_force.error();
+  }
+  const auto lines = encryption_differences(present, proposed);
+  if (!lines.empty()) std::cout << "\nencrypted fields, if this is accepted:\n";
+  for (const auto& each : lines)
+    std::cout << "  " << printable(each) << '\n';
+  return {};
+}
+
 exit_code run_status(const contract_options& options, const invocation& args) {
   const auto at = find_gateway(options.where);
   if (!at) return report(at.error());
@@ -35,10 +62,16 @@ exit_code run_status(const contract_options& options, const invocation& args) {
   if (operation_id::from_hex(options.proposal)) {
     const auto details = read_proposal(client, options.proposal);
     if (!details) return report(details.error());
-    if (args.json())
+    if (args.json()) {
       print_json(*details);
-    else
-      print_proposal(*details);
+      return exit_code::ok;
+    }
+    print_proposal(*details);
+    // The verdicts already say if the file is invalid.
+    if (const auto compared = print_encryption_differences(client, *details);
+        !compared && compared.error().code != errc::bad_config)
+      std::cerr << "tally: cannot compare the readers of encrypted fields: "
+                << printable(compared.error().context) << '\n';
     return exit_code::ok;
   }
   const client::parameters query{{"contract", unless_empty(options.proposal)}};
@@ -105,12 +138,6 @@ exit_code run_history(const contract_options& options, const invocation& args) {
                 {{"height", true}, {"what"}, {"digest"}, {"proposed by"}, {"approved by"}},
                 lines);
   return exit_code::ok;
-}
-
-result<std::string> source_of(client::connection& client, const std::string& digest) {
-  TALLYMESH_TRY(const auto row, find_fields(client, "mesh.sources", {digest}));
-  if (!row) return make_error(errc::not_found, "the mesh has no source " + digest);
-  return text_at(*row, "source");
 }
 
 /// Reads a file or a contract of the mesh: NAME (in force), NAME@VERSION (earlier), or the id

@@ -96,8 +96,10 @@ std::vector<std::vector<cell>> fields_of(const json::value& change, const std::s
   std::vector<std::vector<cell>> lines;
   const auto add = [&](std::string_view name) {
     const auto *a = old.if_contains(name), *b = now.if_contains(name);
-    if ((!chosen.empty() && name != chosen) || (a != nullptr && b != nullptr && *a == *b))
-      return;
+    // Nobody can tell here whether an unreadable value has changed.
+    const bool is_same =
+        a != nullptr && b != nullptr && *a == *b && unreadable_cause(*a).empty();
+    if ((!chosen.empty() && name != chosen) || is_same) return;
     lines.push_back({std::string(name), a == nullptr ? cell::missing() : shown(*a),
                      b == nullptr ? cell::missing() : shown(*b)});
   };

@@ -2,11 +2,13 @@
 #include "messages/encoding.hpp"
 #include "tools/tally/operations.hpp"
 #include "tools/tally/reconcile/table_snapshot.hpp"
+#include "tools/tally/source/cells.hpp"
 #include "tools/tally/source/rows.hpp"
 
 #include <filesystem>
 #include <fstream>
 #include <iostream>
+#include <map>
 #include <unistd.h>
 
 namespace tallymesh::tally {
@@ -26,7 +28,9 @@ std::string json_line(const value_map& row, const std::vector<std::string>& colu
   for (const auto& name : columns) {
     const auto* held = find(row, name);
     if (held == nullptr || held->is_null()) continue;
-    if (const auto* number = held->as<std::int64_t>())
+    if (const auto cause = unreadable_cause(*held); !cause.empty())
+      out[name].emplace_object()[contracts::encryption::unreadable_member] = cause;
+    else if (const auto* number = held->as<std::int64_t>())
       out[name] = *number;
     else if (const auto* flag = held->as<bool>())
       out[name] = *flag;
@@ -41,7 +45,10 @@ std::string csv_line(const value_map& row, const std::vector<std::string>& colum
   for (const auto& name : columns) {
     const auto* held = find(row, name);
     if (&name != columns.data()) out += ',';
-    if (held != nullptr) out += csv_cell(held->to_text());
+    if (held == nullptr) continue;
+    // `tally store` refuses this mark, while an empty cell would remove the value.
+    out += unreadable_cause(*held).empty() ? csv_cell(held->to_text())
+                                           : std::string(unreadable_mark);
   }
   return out;
 }
@@ -99,14 +106,20 @@ exit_code export_table(export_options& options, const std::string& full_name) {
     out << line_end;
   }
   std::uint64_t count = 0;
+  std::map<std::string, std::uint64_t> unreadable; // by field and cause
   const auto height = read_snapshot(
       client, full_name,
       options.height > 0 ? std::optional<block_height>(options.height) : std::nullopt,
       [&](const table_page& page) -> result<void> {
         for (const auto& each : page.rows) {
           TALLYMESH_TRY(auto row, decode<value_map>(each.row));
+          for (const auto& [field, held] : row)
+            if (const auto why = unreadable_cause(held);
+                !why.empty() && std::ranges::count(columns, field) > 0)
+              ++unreadable[field + " " + unreadable_text(why)];
           for (const auto& time : times)
-            if (const auto* held = csv ? find(row, time) : nullptr)
+            if (const auto* held = csv ? find(row, time) : nullptr;
+                held && unreadable_cause(*held).empty())
               put(row, time, local_datetime(held->to_text()));
           out << (csv ? csv_line(row, columns) : json_line(row, columns)) << line_end;
           ++count;
@@ -116,6 +129,9 @@ exit_code export_table(export_options& options, const std::string& full_name) {
       },
       options.with_last_change);
   if (!height) return report(height.error());
+  for (const auto& [what, rows] : unreadable)
+    std::cerr << "warning: " << what << " cannot be decrypted in " << grouped(rows)
+              << " of the rows, and is marked there\n";
   std::cerr << grouped(count) << " rows of " << full_name << " at height " << *height
             << ". To store only your edits of it: tally store FILE --table " << full_name
             << " --unchanged-since " << *height << '\n';

@@ -282,7 +282,7 @@ known_values read_known(client::connection& client, const std::string& table) {
   for (const auto& each : list_at(*answer, "rows"))
     if (const auto* row = member(each, "row"); row != nullptr && row->is_object())
       for (const auto& [name, held] : row->get_object())
-        out[name].insert(shown(held));
+        if (unreadable_cause(held).empty()) out[name].insert(shown(held));
   return out;
 }
 

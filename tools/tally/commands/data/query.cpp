@@ -2,6 +2,7 @@
 #include "contracts/rows/dates.hpp"
 #include "messages/table_page.hpp"
 #include "tools/tally/mesh.hpp"
+#include "tools/tally/source/cells.hpp"
 #include "tools/tally/source/rows.hpp"
 #include "tools/tally/table_view.hpp"
 
@@ -67,7 +68,8 @@ std::string row_text(const json::value& x, std::string_view side) {
   std::string text;
   for (const auto& [name, field] : row->get_object()) {
     const auto* there = other == nullptr ? nullptr : member(*other, name);
-    if (there != nullptr && *there == field) continue;
+    // Nobody can tell here whether an unreadable value has changed.
+    if (there != nullptr && *there == field && unreadable_cause(field).empty()) continue;
     if (!text.empty()) text += ", ";
     text += std::string(name) + "=" + shown(field);
   }
@@ -133,7 +135,10 @@ void print_rows(const json::value& answer, std::vector<std::string> names, outpu
     const auto* row = member(each, "row");
     for (const auto& name : names) {
       const auto* field = row == nullptr ? nullptr : member(*row, name);
-      line.push_back(field == nullptr ? cell::missing() : shown(*field));
+      if (field != nullptr && as == output_format::csv && !unreadable_cause(*field).empty())
+        line.push_back(std::string(unreadable_mark)); // `tally store` refuses it
+      else
+        line.push_back(field == nullptr ? cell::missing() : shown(*field));
     }
   }
   if (!columns.empty()) print_table(std::cout, columns, lines, as);

@@ -31,6 +31,8 @@ datum from_text(const contracts::field& field, std::string_view text) {
 }
 
 datum from_value(const contracts::field& field, const value& held) {
+  if (const auto why = unreadable_cause(held); !why.empty())
+    return make_datum(kind::hidden, why);
   if (const auto* text = held.as<std::string>()) return from_text(field, *text);
   if (const auto* whole = held.as<std::int64_t>())
     return make_datum(kind::integer, number{*whole});
@@ -41,6 +43,8 @@ datum from_value(const contracts::field& field, const value& held) {
 }
 
 datum from_json(const contracts::field& field, const json::value& held) {
+  if (const auto why = unreadable_cause(held); !why.empty())
+    return make_datum(kind::hidden, why);
   if (held.is_bool()) return make_boolean(held.get_bool());
   const auto text = held.is_string() ? std::string(held.get_string()) : json::serialize(held);
   if (field.kind == field_kind::bytes && from_hex(text)) return make_datum(kind::bytes, text);

@@ -188,7 +188,10 @@ usable_condition(const table_schema& schema,
       {SQLITE_INDEX_CONSTRAINT_LE, relation::lte}};
   const auto* known = std::ranges::find(relations, given.op, &std::pair<int, relation>::first);
   if (!given.usable || given.iColumn < 0 || known == std::end(relations)) return std::nullopt;
-  if (schema.columns[given.iColumn].readable_in != visibility::all_rows) return std::nullopt;
+  // SQLite must ask for these values itself, so that an unreadable one fails the query.
+  const auto& column = schema.columns[given.iColumn];
+  if (column.readable_in != visibility::all_rows || column.field.is_encrypted)
+    return std::nullopt;
   return condition{static_cast<std::size_t>(given.iColumn), known->second};
 }
 
@@ -235,10 +238,31 @@ error hidden_error(const table_schema& schema, const table_column& column) {
                                      : "; leave it out"));
 }
 
+error undecryptable_error(const table_cursor& cursor, const table_column& column,
+                          std::string_view why) {
+  const auto& schema = cursor.table.reader.schema();
+  std::vector<std::string> key;
+  for (const auto each : schema.key)
+    key.push_back(schema.columns[each].name + " = " + to_text(cursor.value_of(each)));
+  const std::string reason = why == contracts::encryption::not_a_reader
+                                 ? "your node is not among its readers"
+                             : why == contracts::encryption::no_key
+                                 ? "the node lacks its key (see `tally encryption share`)"
+                                 : "its author has stored an invalid value";
+  return make_error(
+      errc::forbidden,
+      "cannot decrypt " + column.name + " of " + schema.source.table + " in the row with "
+          + joined(key) + ", because " + reason
+          + "; leave the column out, or exclude such rows by their key at the start of WHERE");
+}
+
 int read_column(sqlite3_vtab_cursor* base, sqlite3_context* context, int column) {
   const auto& cursor = cursor_of(base);
   const auto& value = cursor.value_of(column);
   const auto& schema = cursor.table.reader.schema();
+  if (kind_of(value) == kind::hidden && !content_of(value).empty())
+    return cursor.table.status_of(
+        undecryptable_error(cursor, schema.columns[column], content_of(value)));
   if (kind_of(value) == kind::hidden)
     return cursor.table.status_of(hidden_error(schema, schema.columns[column]));
   set_result(context, value);

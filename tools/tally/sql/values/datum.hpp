@@ -23,7 +23,7 @@ enum class kind : std::uint8_t {
   time_literal, ///< a text in the query that begins with a date, and so may stand for a time
   bytes,        ///< in hexadecimal
   null,         ///< SQLite gets its own NULL instead
-  hidden,       ///< the account may not read it; SQLite never gets it
+  hidden,       ///< SQLite never gets it; if it is encrypted, the content says why
 };
 
 inline kind kind_of(datum_view value) {

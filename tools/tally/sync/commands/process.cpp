@@ -133,12 +133,33 @@ public:
     return read_status(own_, true);
   }
 
+  /// The node shows a report also to accounts that may not decrypt. Without the declaration of
+  /// the table, no value stays.
+  void remove_encrypted_values(const std::string& target, json::value& request) {
+    json::error_code absent;
+    const auto steps = list_of(request).size();
+    auto* row =
+        steps == 0
+            ? nullptr
+            : request.find_pointer("/" + std::to_string(steps - 1) + "/arguments/row", absent);
+    if (row == nullptr || !row->is_object()) return;
+    const auto dot = target.find('.');
+    const auto contract = chain_.contract(target.substr(0, dot));
+    const auto* declared =
+        contract && *contract ? (*contract)->find_table(target.substr(dot + 1)) : nullptr;
+    if (declared == nullptr) return row->get_object().clear();
+    for (const auto& each : declared->encrypted)
+      row->get_object().erase(declared->fields[each.number].name);
+  }
+
   /// A report that fails is left out: the gateway notices the silence.
   void report_state(std::string_view state, std::string_view problem = {}) {
     if (!has_lock_) return;
     const auto started = steady::now();
     if (auto now = read_status(own_, false)) last_status_ = std::move(*now);
     if (state == "stopped") last_status_.stuck.clear(); // their rows could be erased later
+    for (auto& each : last_status_.stuck)
+      remove_encrypted_values(each.target, each.request);
     if (state == "running" && last_status_.count("paused") > 0) state = "paused";
     const auto head = head_height(chain_.node, false);
     std::ignore = chain_.node.report_sync(

@@ -157,7 +157,7 @@ void print_status(const settings& chosen, const status& now, const process_view&
   std::vector<std::string> lines;
   for (const auto& each : now.problems)
     lines.push_back(each[0] + ": " + each[1]);
-  print_lines("rows of the chain that the database rejects (" + grouped(now.rejected)
+  print_lines("rows of the chain that cannot be applied (" + grouped(now.rejected)
                   + "); they are tried again:",
               lines);
   for (const auto& [table, why] : now.unverified)

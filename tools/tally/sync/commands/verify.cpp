@@ -80,7 +80,9 @@ private:
     const auto row_key = key ? row_key_of(*bound_.declared, *key) : key.error();
     if (!row_key) return note("unreadable", row_key.error().context);
     if (open_.contains(*row_key)) return;
-    if (!rows_.emplace(*row_key, row ? hash(digest_kind::record, encode(*row)) : digest())
+    if (!rows_
+             .emplace(*row_key, row ? hash(digest_kind::record, encode(bound_.comparable(*row)))
+                                    : digest())
              .second)
       note("unreadable", "two rows have the key " + key_text(*row_key));
   }
@@ -90,7 +92,7 @@ private:
       const auto row_key = out_.chain + ":" + to_hex(key);
       TALLYMESH_TRY(const auto whole, decode<value_map>(encoded));
       if (open_.contains(row_key) || !bound_.has_constants(whole, false)) continue;
-      auto row = bound_.project(whole);
+      auto row = bound_.comparable(bound_.project(whole));
       const auto* author = find(whole, changed_by_field);
       const bool is_of_this_account =
           author != nullptr && author->to_text() == chain_.self.account();
@@ -98,7 +100,10 @@ private:
       if (own && own.mapped() == hash(digest_kind::record, encode(row)))
         ++out_.equal;
       else if (own || bound_.receives || is_of_this_account)
-        add(own ? "different" : "only_chain", row_key, std::move(row), is_of_this_account);
+        add(!bound_.decryption_problem(whole).empty() ? "undecryptable"
+            : own                                     ? "different"
+                                                      : "only_chain",
+            row_key, std::move(row), is_of_this_account);
       else
         ++out_.of_others;
     }
@@ -139,6 +144,8 @@ private:
   /// Writes an entry as an application would. It neither brings an erased row back, nor deletes
   /// the row of another account. Returns whether it is a delete.
   result<bool> send_row(const differing_row& differing) {
+    if (differing.on_chain && !bound_.decryption_problem(*differing.on_chain).empty())
+      return false;
     TALLYMESH_TRY(const auto key, key_in(*bound_.declared, differing.row_key));
     TALLYMESH_TRY(const auto locked, lock_own_row(own_, {&bound_, differing.row_key, key}));
     if (!locked) return false;
@@ -154,7 +161,7 @@ private:
     }
     const cell_row cells{
         text_or_null(out_.chain), text_or_null(is_delete ? "delete" : "store"),
-        text_or_null(row_text(*row)),
+        text_or_null(row_text(bound_.storable(*row))),
         text_or_null(differing.on_chain ? row_text(*differing.on_chain) : "absent")};
     TALLYMESH_CHECK(own_.sql().insert(
         own_.session(), "tally_outbox (target, action, arguments, expect)", {&cells, 1}));

@@ -103,6 +103,8 @@ result<void> write_own_row(own_database& own, const row_change& change,
   if (present.size() > 1 || std::cmp_not_equal(same, present.size()))
     return rejected("the database takes the key of another row for the same");
   if (!change.row) return own.run_all({"delete from " + table + where});
+  if (auto problem = bound.decryption_problem(*change.row); !problem.empty())
+    return rejected(std::move(problem));
   auto columns = bound.columns();
   std::erase_if(columns, [](const auto* each) { return each->column.is_generated; });
   if (present.empty()) {
@@ -173,6 +175,13 @@ result<void> write_mirror(own_database& own, std::span<const row_change> changes
   std::vector<const row_change*> stored, deleted;
   std::vector<cell_row> rows;
   for (const auto& each : changes) {
+    if (const auto problem = each.row ? each.bound->decryption_problem(*each.row) : "";
+        !problem.empty()) {
+      if (!is_load) deleted.push_back(&each); // its old values would look current
+      TALLYMESH_TRY(const auto row_key, row_key_of(*each.bound->declared, *each.row));
+      TALLYMESH_CHECK(own.hold({row_key}, problem));
+      continue;
+    }
     (each.row ? stored : deleted).push_back(&each);
     if (each.row) rows.push_back(cells_of(columns, *each.row));
   }

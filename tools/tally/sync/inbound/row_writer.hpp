@@ -1,5 +1,6 @@
 // Writes rows of the chain into tables of the database, within a transaction. A row that the
-// database rejects or would change is noted in tally_held, and the others go on. One thread.
+// database rejects or would change, or that cannot be decrypted, is noted in tally_held, and
+// the others go on. One thread.
 #pragma once
 
 #include "tools/tally/sync/inbound/applier.hpp"

@@ -42,7 +42,7 @@ bool is_key_field(const binding& bound, const std::string& name) {
 }
 
 std::string delete_step(const binding& bound, const value_map& before, bool overwrites) {
-  auto values = before;
+  auto values = bound.comparable(before);
   std::erase_if(values, [&](const auto& each) { return is_key_field(bound, each.first); });
   return step_text(bound, false, before,
                    overwrites       ? value()
@@ -53,13 +53,16 @@ std::string delete_step(const binding& bound, const value_map& before, bool over
 /// Only the fields that have changed, so that changes of others merge. Empty if there are none.
 std::string update_step(const binding& bound, const value_map& before, const value_map& after) {
   value_map row, old;
+  bool has_change = false;
   for (const auto& [name, now] : after) {
     const auto* was = find(before, name);
     const bool has_changed = was != nullptr && *was != now;
-    if (has_changed) old.emplace_back(name, *was);
+    has_change = has_change || has_changed;
+    if (has_changed && bound.can_decrypt(name, after)) old.emplace_back(name, *was);
     if (has_changed || is_key_field(bound, name)) row.emplace_back(name, now);
   }
-  return old.empty() ? "" : step_text(bound, true, row, old);
+  if (!has_change) return "";
+  return step_text(bound, true, row, old.empty() ? value("present") : value(old));
 }
 
 struct keyed_row {
@@ -178,17 +181,25 @@ result<void> translate_captured(entry& change, const binding& bound) {
   change.is_ordered = has_constraints(*bound.declared);
   std::vector<std::string> steps;
   if (!before.key.empty() && before.key != after.key) {
+    if (before.row && !after.key.empty()
+        && bound.storable(*before.row).size() < before.row->size())
+      return unreadable_entry(
+          "a new key would lose encrypted values that this node cannot read");
     TALLYMESH_TRY(const auto old,
                   before.row ? before.row : key_in(*bound.declared, before.key));
     steps.push_back(delete_step(bound, old, overwrites));
     change.is_ordered = true;
   }
+  auto whole = bound.storable(row);
+  if (before.row && before.key == after.key) // a value that the application removes
+    for (const auto& [name, was] : *before.row)
+      if (!was.is_null() && find(row, name) && !find(whole, name)) put(whole, name, value());
   if (!after.key.empty())
-    steps.push_back(overwrites                ? step_text(bound, true, row, {})
+    steps.push_back(overwrites                ? step_text(bound, true, whole, {})
                     : before.key == after.key ? update_step(bound, *before.row, row)
                                               : step_text(bound, true, row, "absent"));
   if (change.action == "load" || (overwrites && !after.key.empty()))
-    change.trial = step_text(bound, true, row, {});
+    change.trial = step_text(bound, true, whole, {});
   change.request = "[" + join(steps, std::identity(), ",") + "]";
   return {};
 }

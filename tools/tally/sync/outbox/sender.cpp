@@ -300,7 +300,10 @@ result<std::vector<json::value>> sender::post(const std::vector<std::string>& li
   auto& node = chain_.node;
   std::string body;
   for (const auto& each : lines)
-    (body += node.target().signer ? node.target().signer->sign(node, each) : each) += '\n';
+    (body += each) += '\n';
+  if (const auto signer = node.target().signer) {
+    TALLYMESH_TRY(body, signer->sign(node, body));
+  }
   TALLYMESH_TRY(const auto response,
                 node.submit_lines(std::move(body), query, std::chrono::seconds(30)));
   if (response.status != 200) return client::error_in(response, node.target());
@@ -358,8 +361,16 @@ sender::judge_trial(const unit& entries, const entry& change, const std::string&
     is_conflict = found.is_erased;
   }
   if (!is_conflict) return std::nullopt;
-  const auto* why = effect == "changed" ? "the chain has this row with other values"
-                                        : "this row was deleted on the chain";
+  const auto key = key_in(*bound.declared, change.row_key);
+  const bool is_comparable =
+      !key || std::ranges::all_of(bound.fields, [&](const bound_field& each) {
+        return bound.can_decrypt(each.field->name, *key);
+      });
+  const auto* why =
+      effect != "changed" ? "this row was deleted on the chain"
+      : is_comparable
+          ? "the chain has this row with other values"
+          : "the chain has this row, and this node cannot compare its encrypted values";
   return judge_failure(
       {entries, "conflict", "conflict", why, chain_.node.min_height(), &change});
 }
