@@ -59,6 +59,7 @@ comparison compare(const options& chosen, const workload& workload, const std::s
   comparison out{workload.name, rate};
   for (const auto& system : split("tallymesh," + chosen.against))
     if (supports(system, workload)) out.systems.push_back({system});
+  if (workload.kind == request_kind::encrypted_store) out.systems.push_back({unencrypted_mesh});
   for (std::uint64_t run = 1; run <= chosen.runs; ++run)
     for (auto& each : out.systems) {
       const auto per_s =
@@ -247,7 +248,7 @@ void tallymesh::tally::add_bench(command& program) {
                    "tally bench random --against lmdb"});
   added.optional_arguments("WORKLOAD", chosen->workloads,
                            "bulk, single, one (these three by default), random, reads, lua, "
-                           "latest, signed, catch-up, leader-kill, sync");
+                           "latest, signed, encrypted, catch-up, leader-kill, sync");
   added.option("--against", chosen->against,
                "List of postgres, etcd, lmdb, and directories of other builds");
   added.option("--programs", chosen->programs,

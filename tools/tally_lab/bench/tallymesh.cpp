@@ -13,16 +13,20 @@ namespace {
 
 constexpr auto contract_source = R"(
 local everyone = { "level1" }
-local call = { id = text{max=18}, province = text{max=2}, caller = text{max=11},
-               callee = text{max=11}, seconds = int64{min=1}, place = text{max=64} }
+local function call(number)
+  return { id = text{max=18}, province = text{max=2}, caller = number, callee = number,
+           seconds = int64{min=1}, place = text{max=64} }
+end
+local number = text{max=11}
+local stored_number = is_encrypted and encrypted(number, everyone) or number
 return {
   contract = "bench", version = 1, signed = is_signed,
   tables = {
-    calls = { key = { "id" }, fields = call, index = { {"province"} },
+    calls = { key = { "id" }, fields = call(stored_number), index = { {"province"} },
               read = everyone, store = everyone },
   },
   actions = {
-    charge = { may = everyone, params = call, run = function(ctx, p)
+    charge = { may = everyone, params = call(number), run = function(ctx, p)
       ctx.require(not ctx.get("calls", p.id), "charged_before")
       ctx.store("calls", p)
       ctx.settle{ from = ctx.author.node, to = ctx.author.node == "n0" and "n1" or "n0",
@@ -167,7 +171,7 @@ public:
       check_interrupt();
       std::string text;
       append_operation(text, i, records.among);
-      signed_.push_back(signer.sign(nodes_[0].http, std::move(text)));
+      signed_.push_back(signer.sign(nodes_[0].http, text).value());
     }
   }
 
@@ -201,7 +205,9 @@ private:
   void configure(std::size_t count, request_kind kind) {
     const bool is_signed = kind == request_kind::signed_store;
     std::ofstream(space_ / "bench.lua")
-        << "local is_signed = " << std::boolalpha << is_signed << contract_source;
+        << "local is_signed = " << std::boolalpha << is_signed
+        << "\nlocal is_encrypted = " << (kind == request_kind::encrypted_store)
+        << contract_source;
     std::string names = "n0:level1";
     for (std::size_t i = 1; i < count; ++i)
       names += ",n" + std::to_string(i) + ":level1";

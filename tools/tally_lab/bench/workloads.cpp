@@ -25,6 +25,10 @@ const std::vector<workload> workloads = {
      .is_bulk = true,
      .is_mesh_only = true,
      .operations = 30'000},
+    {.name = "encrypted",
+     .kind = request_kind::encrypted_store,
+     .is_bulk = true,
+     .is_mesh_only = true},
     {.name = "catch-up",
      .kind = request_kind::store,
      .is_bulk = true,
@@ -52,6 +56,8 @@ std::unique_ptr<database> start(const std::string& system, request_kind kind,
   // As many members as tolerate the same number of failures.
   if (system == "etcd") return start_etcd((chosen.nodes - 1) / 3 * 2 + 1);
   if (system == "lmdb") return start_lmdb(chosen.nodes);
+  if (system == unencrypted_mesh)
+    return start_mesh(chosen.programs, chosen.nodes, request_kind::store);
   return start_mesh(system == "tallymesh" ? chosen.programs : system, chosen.nodes, kind);
 }
 

@@ -26,6 +26,10 @@ using figures = std::map<std::string, double>;
 
 /// `system`: tallymesh, postgres, etcd, lmdb, or the directory of another build.
 bool is_mesh(const std::string& system);
+/// The system beside which the workload `encrypted` runs: the same mesh without encrypted
+/// fields.
+constexpr char unencrypted_mesh[] = "unencrypted";
+
 bool supports(const std::string& system, const workload& workload);
 /// `rate`: operations a second; 0 for a closed loop.
 figures measure(const std::string& system, const workload& workload, const settings& chosen,
