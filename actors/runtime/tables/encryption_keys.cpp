@@ -69,13 +69,13 @@ result<bool> key_directory::was_given(std::string_view reader, const encryption:
   return is_from_sender || (first != UINT64_MAX && first_for_reader == first);
 }
 
-result<std::vector<known_key>> key_directory::read_page(bytes& from, std::size_t max_ids) {
+result<std::vector<known_key>> key_directory::read_page(bytes& cursor, std::size_t max_ids) {
   constexpr std::size_t max_rows = 4096; // exceeded only to finish an id
   std::vector<encryption::wrapped_key> wraps;
   std::size_t ids = 0;
   bytes next;
   TALLYMESH_CHECK(ledger_.walk_rows(
-      encryption::keys_table, {from, {}}, [&](bytes_view key, const auto& stored) {
+      encryption::keys_table, {cursor, {}}, [&](bytes_view key, const auto& stored) {
         auto each = encryption::wrapped_key::from_row(contracts::stored_row(*stored.row));
         const bool is_new = wraps.empty() || wraps.back().id != each.id;
         if (is_new && (++ids > max_ids || wraps.size() >= max_rows))
@@ -84,7 +84,7 @@ result<std::vector<known_key>> key_directory::read_page(bytes& from, std::size_t
           wraps.push_back(std::move(each));
         return next.empty();
       }));
-  from = std::move(next);
+  cursor = std::move(next);
   // A faulty node can claim another scope for an id.
   std::map<std::tuple<encryption::key_id, std::string, std::string, std::string>,
            std::vector<encryption::wrapped_key>>
@@ -125,7 +125,7 @@ key_survey::key_survey(contracts::contract_set_ptr rules) : rules_(std::move(rul
 }
 
 result<bool> key_survey::advance(const storage::ledger& ledger) {
-  TALLYMESH_TRY(const auto keys, key_directory(ledger, *rules_).read_page(from_, SIZE_MAX));
+  TALLYMESH_TRY(const auto keys, key_directory(ledger, *rules_).read_page(cursor_, SIZE_MAX));
   for (const auto& [wraps, holders, readers] : keys) {
     auto& field = fields_.at(wraps.front().table + "." + wraps.front().field);
     ++field.keys;
@@ -139,7 +139,7 @@ result<bool> key_survey::advance(const storage::ledger& ledger) {
     for (const auto each : readers)
       if (std::ranges::count(holders, each) == 0) ++field.nodes[each].missing;
   }
-  return !from_.empty();
+  return !cursor_.empty();
 }
 
 std::vector<introspection::encrypted_field_report> key_survey::reports() const {

@@ -40,9 +40,9 @@ public:
   result<bool> was_given(std::string_view reader, const contracts::encryption::key_id& id,
                          std::string_view sender) const;
 
-  /// The next data keys of fields that are still declared. Moves `from`, which is empty at the
-  /// start and at the end.
-  result<std::vector<known_key>> read_page(bytes& from, std::size_t max_ids);
+  /// The next data keys of fields that are still declared. Moves `cursor`, which is empty at
+  /// the start and at the end.
+  result<std::vector<known_key>> read_page(bytes& cursor, std::size_t max_ids);
 
 private:
   result<void> add_known(std::vector<contracts::encryption::wrapped_key> wraps,
@@ -69,7 +69,7 @@ private:
   };
   contracts::contract_set_ptr rules_;
   std::map<std::string, counts> fields_; ///< by "contract.table.field"
-  bytes from_;
+  bytes cursor_;
 };
 
 } // namespace tallymesh::node
