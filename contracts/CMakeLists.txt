@@ -10,6 +10,7 @@ add_library(tallymesh_contracts STATIC
   model/contract.cpp
   model/contract_set.cpp
   model/mesh_facts.cpp
+  model/table_change.cpp
   rows/dates.cpp
   rows/given.cpp
   rows/index_change.cpp
@@ -28,6 +29,7 @@ add_library(tallymesh_contracts STATIC
   lua/library_strings.cpp
   lua/library_tables.cpp
   lua/loading/code_check.cpp
+  lua/loading/code_digest.cpp
   lua/loading/constructors.cpp
   lua/loading/explain_access.cpp
   lua/loading/parser.cpp
@@ -41,11 +43,14 @@ add_library(tallymesh_contracts STATIC
   lua/vm_version.cpp
   execution/activation.cpp
   execution/builtin_rows.cpp
+  execution/change_steps.cpp
+  execution/conversion.cpp
   execution/engine.cpp
   execution/members.cpp
   execution/rules_in_force.cpp
   execution/test_runner.cpp
   execution/transaction.cpp
+  execution/transaction_changes.cpp
   execution/transaction_host.cpp
   builtin/accounts.cpp
   builtin/builtins.cpp

@@ -45,6 +45,8 @@ static constexpr outcome_text outcome_texts[] = {
     {"frozen", "the contract is frozen; its tables can still be read"},
     {"valid_too_long", "valid_until is more than a day after the time of the block"},
     {"conflict", "the row is not as expected; someone may have changed it"},
+    {"breaks_next_version", "the row does not fit the next version of the contract, which is "
+                            "being activated"},
 };
 static_assert(std::size(outcome_texts) == static_cast<std::size_t>(last_outcome) + 1);
 

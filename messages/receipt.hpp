@@ -44,8 +44,9 @@ enum class outcome : std::uint8_t {
   frozen,         ///< the contract in `detail` is frozen
   valid_too_long, ///< valid_until_ms is too far after the block's time
   conflict, ///< `expect` does not hold for the field, or the row of the table, in `detail`
+  breaks_next_version, ///< the row does not fit the version that is being activated in steps
 };
-constexpr outcome last_outcome = outcome::conflict;
+constexpr outcome last_outcome = outcome::breaks_next_version;
 constexpr bool known(outcome x) { return x <= last_outcome; }
 /// The name as in the enum, for JSON and tables.
 std::string_view to_string(outcome x);
@@ -144,7 +145,7 @@ bool erase_rows(change& x);
 /// a prefix of another, so entries are ordered by index key, then row key.
 struct index_change {
   std::string table;      ///< "contract.table"
-  std::uint8_t index = 0; ///< in table::indexes
+  std::uint8_t index = 0; ///< its slot, see contracts::table::slots
   bytes index_key;        ///< ordered encoding of the indexed values
   bytes row_key;
   bool add = false; ///< false: remove the entry

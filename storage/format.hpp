@@ -5,6 +5,6 @@
 
 namespace tallymesh::storage {
 
-constexpr std::uint32_t store_format = 14;
+constexpr std::uint32_t store_format = 15;
 
 } // namespace tallymesh::storage

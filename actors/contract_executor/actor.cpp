@@ -286,7 +286,7 @@ void take_over(self_ptr self, execution execution) {
   state.waiting.pop_front();
   if (const auto good = may_follow(execution, final_block.block->id, state.execution); !good)
     node::end_process(good.error(), "executor");
-  auto [rules, indexes] = consequences_of(execution, *state.context, state.rules);
+  auto [rules, indexes] = consequences_of(execution, *state.context, state.rules, state.runs);
   if (rules != state.rules) {
     state.rules = std::move(rules);
     if (const auto good = state.runs.prepare(*state.rules); !good)

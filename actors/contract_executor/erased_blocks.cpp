@@ -1,5 +1,7 @@
 #include "actors/contract_executor/erased_blocks.hpp"
 
+#include "actors/runtime/tables/ledger_tables.hpp"
+#include "contracts/execution/conversion.hpp"
 #include "contracts/execution/rules_in_force.hpp"
 #include "contracts/rows/memory_source.hpp"
 
@@ -29,39 +31,17 @@ static contracts::contract_set_ptr rules_after(const execution& execution,
                             "contracts");
 }
 
-/// Removes the entries of the old rows and adds those of the new ones. A row of which only the
-/// digest is known has no entries here. If a contract changes its indexes, it has changed all
-/// rows concerned.
-static std::vector<index_change> indexes_of(const execution& execution,
-                                            const storage::ledger& ledger,
-                                            const contracts::contract_set& before,
-                                            const contracts::contract_set& after) {
-  std::map<std::pair<std::string, bytes>, std::optional<shared_bytes>>
-      rows; // as they are after
-  for (const auto& each : execution.changes)
-    rows[{each.table, each.key}] = each.after;
-  std::vector<index_change> all;
-  for (auto& [place, row] : rows) {
-    change moved;
-    std::tie(moved.table, moved.key) = place;
-    moved.before = node::value_or_end(ledger.row(place.first, place.second), "ledger").row;
-    if (const auto* table = before.find_table(place.first))
-      contracts::append_index_changes(*table, moved, all);
-    moved.before.reset();
-    moved.after = std::move(row);
-    if (const auto* table = after.find_table(place.first))
-      contracts::append_index_changes(*table, moved, all);
-  }
-  return all;
-}
-
 block_consequences consequences_of(const execution& fetched, const node::context& context,
-                                   const contracts::contract_set_ptr& rules) {
+                                   const contracts::contract_set_ptr& rules,
+                                   contracts::code_runner& runner) {
   const bool changes_contracts =
-      std::any_of(fetched.changes.begin(), fetched.changes.end(),
-                  [](const change& each) { return each.table.starts_with("mesh."); });
+      std::any_of(fetched.changes.begin(), fetched.changes.end(), [](const change& each) {
+        return std::ranges::count(contracts::rules_tables, each.table) > 0;
+      });
   auto after = changes_contracts ? rules_after(fetched, context) : rules;
-  auto indexes = indexes_of(fetched, *context.ledger, *rules, *after);
+  const ledger_tables tables(*context.ledger,
+                             [](const error& why) { node::end_process(why, "ledger"); });
+  auto indexes = contracts::index_changes_of(fetched, tables, *rules, *after, runner);
   return {std::move(after), std::move(indexes)};
 }
 

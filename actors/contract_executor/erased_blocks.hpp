@@ -16,6 +16,7 @@ struct block_consequences {
 
 /// `fetched` belongs to the block after the last stored one. `rules` are in force before it.
 block_consequences consequences_of(const execution& fetched, const node::context& context,
-                                   const contracts::contract_set_ptr& rules);
+                                   const contracts::contract_set_ptr& rules,
+                                   contracts::code_runner& runner);
 
 } // namespace tallymesh::contract_executor

@@ -19,6 +19,7 @@ add_library(tallymesh_node STATIC
   ../reconciler/reconciler.cpp
   ../steward/actor.cpp
   ../steward/certifying.cpp
+  ../steward/advance_changes.cpp
   ../steward/confirm_deliveries.cpp
   ../steward/duties.cpp
   ../steward/erasing.cpp

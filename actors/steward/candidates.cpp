@@ -15,6 +15,7 @@ static owed verdict_of(const std::string& proposal, const findings& x) {
   put(given, "proposal", proposal);
   put(given, "replayed", static_cast<std::int64_t>(x.replayed));
   put(given, "rows", static_cast<std::int64_t>(x.rows));
+  if (x.seconds) put(given, "seconds", static_cast<std::int64_t>(*x.seconds));
   put(given, "tests", static_cast<std::int64_t>(x.tests));
   return verdict;
 }

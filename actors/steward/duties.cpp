@@ -1,3 +1,4 @@
+#include "actors/steward/advance_changes.hpp"
 #include "actors/steward/certifying.hpp"
 #include "actors/steward/confirm_deliveries.hpp"
 #include "actors/steward/erasing.hpp"
@@ -9,9 +10,14 @@
 namespace tallymesh::steward {
 
 std::vector<duty> duties_of(node::context& context) {
-  return {taking_part(context),   confirm_deliveries(), erasing(),
-          certifying(),           verify_proposals(),   publishing_keys(),
-          surveying_keys(context)};
+  return {taking_part(context),
+          confirm_deliveries(),
+          erasing(),
+          certifying(),
+          verify_proposals(),
+          publishing_keys(),
+          surveying_keys(context),
+          advance_changes()};
 }
 
 credentials signer_for(const node::context& context, const value_map& order) {

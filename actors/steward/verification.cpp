@@ -2,10 +2,12 @@
 
 #include "actors/runtime/tables/ledger_tables.hpp"
 #include "contracts/execution/builtin_rows.hpp"
+#include "contracts/execution/change_steps.hpp"
 #include "contracts/execution/engine.hpp"
 #include "contracts/execution/rules_in_force.hpp"
 #include "contracts/execution/test_runner.hpp"
 #include "contracts/lua/loading/constructors.hpp"
+#include "contracts/rows/index_change.hpp"
 
 #include <algorithm>
 #include <cstdlib>
@@ -120,25 +122,61 @@ trial_activation activate(const candidate& x, const contracts::contract_set& now
   return {std::nullopt, tx.new_rules()};
 }
 
-std::uint64_t count_rows(const contracts::contract& contract, const storage::ledger_view& in,
-                         const surroundings& at) {
-  std::uint64_t rows = 0;
-  for (const auto& each : contract.tables)
-    rows += sure(in.records(each.full_name), at);
-  return rows;
+/// Runs the first step in each table, and estimates the duration of all steps from its rows.
+void try_steps(findings& into, const candidate& x, const contracts::contract_entry& changing,
+               contracts::transaction& tx, const storage::ledger_view& ledger,
+               const surroundings& at, std::uint64_t& gas_left) {
+  using enum contracts::change_phase;
+  // Agreeing on a step, running and storing it, as `tally bench large` has measured it.
+  constexpr double step_seconds = 0.1;
+  constexpr std::uint64_t usual_step_rows = contracts::step_gas / contracts::step_entry_gas;
+  double steps = 0;
+  std::uint64_t checked_rows = 0;
+  for (const auto& plan : contracts::plans_for(changing.change->before->declared,
+                                               changing.change->after->declared)) {
+    auto step_rows = usual_step_rows;
+    if (plan.has_work(building) && gas_left >= contracts::step_gas) {
+      const auto used = tx.gas_used();
+      const auto step = run_step(tx, *changing.declared.find_table(plan.before->name), {});
+      gas_left -= std::min(gas_left, tx.gas_used() - used);
+      if (step && step->misfit) return into.refuse(public_text(*step->misfit, x));
+      if (step) checked_rows += step->rows;
+      if (step && !step->is_last && step->rows > 0) step_rows = step->rows;
+    }
+    const double rows = sure(ledger.records(plan.before->full_name), at);
+    steps += rows / step_rows * (plan.has_work(building) + plan.has_work(finishing));
+  }
+  into.seconds = static_cast<std::uint64_t>(steps * step_seconds) + 1;
+  into.note("it will be activated in steps, which take about " + std::to_string(*into.seconds)
+            + " s; " + std::to_string(checked_rows) + " of " + std::to_string(into.rows)
+            + " rows were tried, and no operations replayed");
 }
 
-void fit_rows(findings& into, const candidate& x, const contracts::contract& declared,
+void fit_rows(findings& into, const candidate& x, contracts::contract declared,
               const contracts::contract_set& now, const storage::ledger_view& ledger,
               const storage::ledger_head& head, const contracts::table_source& below,
               const surroundings& at, std::uint64_t& gas_left) {
   contracts::engine code;
   if (const auto ready = code.prepare(now); !ready) return into.refuse(ready.error().context);
+  if (const auto* before = now.find_contract(declared.name)) {
+    contracts::assign_slots(*before, declared);
+    for (const auto& plan : contracts::plans_for(*before, declared)) {
+      if (plan.has_work()) into.rows += sure(ledger.records(plan.before->full_name), at);
+      if (plan.after && plan.after->migrates_from > 0 && !plan.migrates)
+        into.note("the migrate of " + plan.after->full_name + " does not apply, since version "
+                  + std::to_string(before->version) + " is in force");
+    }
+  }
   contracts::overlay over;
   over.begin_block(head.height + 1);
-  into.rows = count_rows(declared, ledger, at);
-  if (auto tried = activate(x, now, head, over, below, code, gas_left); tried.why_not)
-    into.refuse(std::move(*tried.why_not));
+  auto tried = activate(x, now, head, over, below, code, gas_left);
+  if (tried.why_not) return into.refuse(std::move(*tried.why_not));
+  const auto& entry = *tried.rules->find_entry(declared.name);
+  if (!entry.change) return;
+  contracts::transaction tx(*tried.rules, over, below,
+                            facts_at(head, x.proposer, now.mesh().newest.epoch));
+  tx.set_code_runner(&code);
+  try_steps(into, x, entry, tx, ledger, at, gas_left);
 }
 
 // --- replay
@@ -232,9 +270,13 @@ void undo(const std::vector<past_block>& blocks, const contracts::contract_set& 
   for (auto block = blocks.rbegin(); block != blocks.rend(); ++block)
     for (auto each = block->result.changes.rbegin(); each != block->result.changes.rend();
          ++each)
-      if (const auto* table = rules.find_table(each->table))
-        over.write(*table, each->key, over.row(table->full_name, each->key, below),
-                   each->before, 0, {});
+      if (const auto* table = rules.find_table(each->table)) {
+        auto back = *each;
+        std::swap(back.before, back.after);
+        auto moved = contracts::index_changes(*table, back);
+        over.write(*table, back.key, over.row(back.table, back.key, below), back.after, 0);
+        over.change_entries(moved);
+      }
 }
 
 std::string outcome_text(const receipt& x) {
@@ -314,6 +356,10 @@ void replay(findings& into, const candidate& candidate, const contracts::contrac
             const surroundings& at, std::uint64_t& gas_left) {
   const auto blocks = recent_blocks(ledger, head, at);
   if (blocks.empty() || now.find_contract(declared.name) == nullptr) return;
+  // Undone rows would count as converted.
+  if (std::ranges::any_of(now.contracts(),
+                          [](const auto& each) { return !!each.second.change; }))
+    return into.note("not replayed, because a contract is changing in steps");
   contracts::engine code;
   if (const auto ready = code.prepare(now); !ready) return into.refuse(ready.error().context);
   contracts::overlay over;
@@ -321,6 +367,8 @@ void replay(findings& into, const candidate& candidate, const contracts::contrac
   undo(blocks, now, over, below);
   auto tried = activate(candidate, now, head, over, below, code, gas_left);
   over.end_block();
+  if (tried.rules && tried.rules->find_entry(declared.name)->change)
+    tried.why_not = "its tables were too large";
   if (tried.why_not)
     return into.note("not replayed, because it could not have been activated at height "
                      + std::to_string(blocks.front().result.height - 1) + ": "
@@ -392,8 +440,11 @@ findings verify(const std::string& source, const std::string& proposer, const su
       return findings.note("existing rows not checked, because its code could read " + *hidden
                            + ", which " + proposer
                            + " may not read; they are checked when it is activated");
+    if (const auto* entry = now->find_entry(declared->name); entry && entry->change)
+      return findings.note("existing rows not checked, because an earlier change is still "
+                           "running; they are checked when it is activated");
     fit_rows(findings, candidate, *declared, *now, seen, head, below, at, gas_left);
-    if (findings.good)
+    if (findings.good && !findings.seconds)
       replay(findings, candidate, *declared, *now, seen, head, below, at, gas_left);
   }),
        at);

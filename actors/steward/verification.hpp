@@ -1,5 +1,6 @@
-// Verifies a proposed contract: does it parse, do its tests pass, do all existing rows fit, and
-// would recent operations have had different results? Changes nothing on disk. One thread.
+// Verifies a proposed contract: does it parse, do its tests pass, do existing rows fit, how
+// long will the change take, and would recent operations have had different results? Changes
+// nothing on disk. One thread.
 #pragma once
 
 #include "actors/machines/contract_executor/machine.hpp"
@@ -14,9 +15,10 @@ struct findings {
   bool good = true;
   std::vector<std::string> lines; ///< if not good, the first one is the reason
   std::uint64_t tests = 0;        ///< passed
-  std::uint64_t rows = 0;         ///< existing rows of the contract's tables
+  std::uint64_t rows = 0;         ///< of the tables that the change must visit
   std::uint64_t replayed = 0;     ///< recent operations of this contract
   std::uint64_t differing = 0;    ///< of these, operations with another outcome or other rows
+  std::optional<std::uint64_t> seconds = {}; ///< the estimate for a change in steps
 
   void refuse(std::string why);
   void note(std::string text) { lines.push_back(std::move(text)); }

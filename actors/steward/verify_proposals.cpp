@@ -39,7 +39,7 @@ findings look_at(const node::context& context, const lifecycle::waiting_proposal
   auto found =
       verify(x.source, x.proposer,
              {context.executor, *context.ledger, *context.batches, end_by_ledger}, x.proposed);
-  spdlog::info("contract proposal {}: {}; {} tests passed, {} rows checked, {} operations "
+  spdlog::info("contract proposal {}: {}; {} tests passed, {} rows affected, {} operations "
                "replayed, {} of them with a different result{}{}",
                x.id, found.good ? "good" : "not good", found.tests, found.rows, found.replayed,
                found.differing, found.lines.empty() ? "" : ": ", found.text(logged_bytes));

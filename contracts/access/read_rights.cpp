@@ -6,12 +6,15 @@
 #include "contracts/encryption/unreadable.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/lua/host.hpp"
+#include "contracts/model/table_change.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/encoding.hpp"
 
 #include <algorithm>
 
 namespace tallymesh::contracts {
+
+static constexpr std::string_view misfits_table = "mesh.misfits";
 
 bool read_rights::may_read_some(const table& declared) const {
   return covered_in_part(declared.readers, reader.actor()) || depends_on_author(declared);
@@ -110,6 +113,11 @@ bool read_rights::may_try(const table& declared, const value_map& row, bool row_
   };
   using std::ranges::any_of;
   if (!may_read_all(declared, row)) return false;
+  // The next version can refuse the row for any of these reasons, too.
+  if (const auto& change = declared.change;
+      change && change->phase == change_phase::building
+      && (change->plan.checks_values || change->plan.checks_constraints))
+    return false;
   if (declared.has_check && any_of(declared.hidden, [&](const auto& each) {
         return keeps_unknown_value(each.first);
       }))
@@ -175,6 +183,7 @@ const visible_rows::key_rights& visible_rows::rights_on(bytes_view key, const va
 }
 
 bool visible_rows::is_own(change_place created) {
+  if (table_.full_name == misfits_table) return false; // the last voter has only caused it
   if (last_own_.first != created) last_own_ = {created, rights_.is_author(created, reader_)};
   return last_own_.second;
 }
@@ -192,7 +201,8 @@ bool visible_rows::concerns_reader(const value_map& row) const {
   }
   const bool is_delivery = name == distribution::deliveries_table;
   const bool is_entry = name == "settlement.entries";
-  if (!is_delivery && !is_entry && name != "erasure.erasures") return false;
+  const bool is_erasure = name == "erasure.erasures";
+  if (!is_delivery && !is_entry && !is_erasure && name != misfits_table) return false;
   if (is_entry
       && (text_in(row, "payer") == reader_.node || text_in(row, "payee") == reader_.node))
     return true;
@@ -216,7 +226,7 @@ bool visible_rows::concerns_reader(const value_map& row) const {
   if (rights_.may_read_all(*subject, owners_in(*subject, *key->as<bytes>()))) return true;
   if (!rights_.depends_on_author(*subject)) return false;
   // After an erasure, another account can create a row with the same key.
-  const block_height height = is_delivery || is_entry ? UINT64_MAX : number_in(row, "height");
+  const block_height height = is_erasure ? number_in(row, "height") : UINT64_MAX;
   const auto created = rights_.origins.creation_of(*subject, *key->as<bytes>(), height);
   return created && rights_.is_author(*created, reader_);
 }

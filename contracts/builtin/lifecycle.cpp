@@ -6,6 +6,8 @@
 #include "contracts/builtin/sources.hpp"
 #include "contracts/execution/activation.hpp"
 #include "contracts/execution/builtin_rows.hpp"
+#include "contracts/execution/change_steps.hpp"
+#include "contracts/execution/rules_in_force.hpp"
 #include "contracts/lua/loading/reading.hpp"
 
 #include <algorithm>
@@ -77,6 +79,10 @@ bool is_open(const value_map& proposal) {
   return state == "verifying" || state == "voting";
 }
 
+bool is_activating(const value_map& proposal) {
+  return text_in(proposal, "state") == "activating";
+}
+
 /// How a proposal ended. Only codes and names, which all program versions write alike.
 struct decision {
   std::string_view state; ///< accepted, refused or withdrawn
@@ -89,6 +95,13 @@ result<void, refusal> close(transaction& tx, const value_map& proposal, decision
   const auto if_any = [](std::string text, std::size_t max_bytes) {
     return text.empty() ? value() : value(clipped(std::move(text), max_bytes));
   };
+  if (auto& about = decision.about; about.row_key) {
+    TALLYMESH_CHECK(tx.put("mesh.misfits", make_row({{"proposal", text_in(proposal, "id")},
+                                                     {"row", clipped(about.row, 600)},
+                                                     {"row_key", *about.row_key},
+                                                     {"table", about.table}})));
+    if (!may_read(*tx.rules().find_table(about.table), the_public)) about.row.clear();
+  }
   TALLYMESH_CHECK(
       tx.put("mesh.proposals",
              make_row({{"decided_height", signed_height(tx)},
@@ -294,10 +307,12 @@ result<void, refusal> propose_rules(transaction& tx, const value_map& given) {
 
 // --- deciding
 
+/// Also one whose steps can still be cancelled.
 result<value_map, refusal> open_proposal_of(transaction& tx, const value_map& given) {
   TALLYMESH_TRY(auto found, row_of(tx, "mesh.proposals", text_in(given, "proposal")));
   if (!found) return refuse(outcome::not_found, "proposal");
-  if (!is_open(*found) || has_expired(tx, *found)) return refused("not_open");
+  if (!is_activating(*found) && (!is_open(*found) || has_expired(tx, *found)))
+    return refused("not_open");
   return std::move(*found);
 }
 
@@ -370,8 +385,6 @@ result<void, refusal> record_active(transaction& tx, const contracts::contract& 
   return tx.put("mesh.contracts", row);
 }
 
-using reason = std::optional<activation_refusal>; ///< why a proposal failed, if it did
-
 /// Why a proposal has become invalid; empty if it has not. Votes count only for the situation
 /// in which they were cast: not for a later freeze, nor after the base version was replaced and
 /// restored.
@@ -392,35 +405,191 @@ result<std::string, refusal> why_outdated(transaction& tx, const value_map& prop
   return std::string(brought_by == or_null(proposal, "base_proposal") ? "" : "outdated");
 }
 
-result<reason, refusal> install(transaction& tx, const value_map& proposal) {
+result<void, refusal> accept(transaction& tx, const value_map& proposal) {
+  return close(tx, proposal, {"accepted", "in_force"});
+}
+
+/// After its version has come into force.
+result<void, refusal> accept_version(transaction& tx, const value_map& proposal) {
+  const auto& now = *tx.rules().find_contract(text_in(proposal, "contract"));
+  TALLYMESH_CHECK(record_version(tx, now, signed_height(tx), text_in(proposal, "id")));
+  TALLYMESH_CHECK(record_active(tx, now, tx.rules().is_frozen(now.name), proposal));
+  return accept(tx, proposal);
+}
+
+decision refusal_for(activation_refusal why) {
+  return {"refused", std::string(to_string(why.why)), std::move(why)};
+}
+
+result<void, refusal> decide(transaction& tx, value_map proposal);
+
+/// The change in steps of one proposal. The row of mesh.progress is its state between them.
+class stepwise_change {
+public:
+  stepwise_change(transaction& tx, const value_map& proposal)
+      : tx_(tx), proposal_(proposal), id_(text_in(proposal, "id")),
+        contract_(text_in(proposal, "contract")) {}
+
+  /// The contract in force has got its change, or a new phase of it.
+  result<void, refusal> begin_phase() {
+    TALLYMESH_CHECK(store_layout(tx_, entry(), id_));
+    TALLYMESH_TRY(const auto progress, row_of(tx_, progress_table, id_));
+    TALLYMESH_CHECK(save_step(progress ? number_in(*progress, "step") + 1 : 0,
+                              make_row({{"contract", contract_},
+                                        {"phase", std::string(to_string(change().phase))},
+                                        {"phase_ms", tx_.facts().time_ms},
+                                        {"rows", std::int64_t{0}}}),
+                              value()));
+    return continue_after("");
+  }
+
+  result<void, refusal> step(const value_map& progress) {
+    const auto& table = text_in(progress, "table");
+    const auto* cursor = find(progress, "cursor");
+    const auto before = tx_.mark();
+    TALLYMESH_TRY(auto done,
+                  run_step(tx_, *tx_.rules().find_table(table),
+                           cursor ? std::optional(*cursor->as<bytes>()) : std::nullopt));
+    if (done.misfit) {
+      tx_.rewind(before);
+      return abandon(refusal_for(std::move(*done.misfit)));
+    }
+    const auto rows = number_in(progress, "rows") + static_cast<std::int64_t>(done.rows);
+    TALLYMESH_CHECK(save_step(number_in(progress, "step") + 1, make_row({{"rows", rows}}),
+                              done.cursor ? value(*done.cursor) : value()));
+    return done.is_last ? continue_after(table) : result<void, refusal>();
+  }
+
+  /// While building. The old version stays, and the new index entries are removed.
+  result<void, refusal> abandon(decision why) {
+    TALLYMESH_CHECK(close(tx_, proposal_, std::move(why)));
+    auto undoing = change();
+    undoing.phase = change_phase::undoing;
+    undoing.since = tx_.next_place();
+    put_in_force(version_during(undoing));
+    return begin_phase();
+  }
+
+private:
+  const contract_entry& entry() const { return *tx_.rules().find_entry(contract_); }
+  const contract_change& change() const { return *entry().change; }
+
+  /// `version` declares the same as the one in force.
+  void put_in_force(contract_entry version) {
+    auto rules = tx_.rules().with(std::move(version));
+    TALLYMESH_INVARIANT(rules.has_value());
+    tx_.set_rules(std::move(*rules));
+  }
+
+  result<void, refusal> save(value_map fields) {
+    put(fields, "proposal", id_);
+    return tx_.put(progress_table, fields);
+  }
+
+  result<void, refusal> save_step(std::int64_t next_step, value_map fields, value cursor) {
+    put(fields, "cursor", std::move(cursor));
+    put(fields, "height", signed_height(tx_));
+    put(fields, "ready", value());
+    put(fields, "step", next_step);
+    put(fields, "time_ms", tx_.facts().time_ms);
+    return save(std::move(fields));
+  }
+
+  result<void, refusal> continue_after(std::string_view table) {
+    if (const auto* next = next_table_to_visit(entry().declared, table))
+      return save({{"cursor", value()}, {"table", next->full_name}});
+    return change().phase == change_phase::building ? switch_versions() : end();
+  }
+
+  result<void, refusal> switch_versions() {
+    auto finishing = change();
+    finishing.phase = change_phase::finishing;
+    finishing.since = tx_.next_place();
+    auto next = std::make_shared<contract_entry>(*finishing.after);
+    for (const auto& plan : plans_for(finishing.before->declared, finishing.after->declared))
+      if (plan.converts)
+        std::ranges::find(next->declared.tables, plan.after->name, &table::name)->conversion = {
+            .since = finishing.since, .migrates = plan.migrates};
+    finishing.after = std::move(next);
+    auto rules = tx_.rules().with(version_during(finishing));
+    if (!rules) // another contract has changed meanwhile
+      return abandon(refusal_for({activation_fault::contradicts_others}));
+    tx_.set_rules(std::move(*rules));
+    TALLYMESH_CHECK(accept_version(tx_, proposal_));
+    return begin_phase();
+  }
+
+  result<void, refusal> end() {
+    const bool has_switched = change().phase == change_phase::finishing;
+    auto version = has_switched ? *change().after : *change().before;
+    for (auto& each : version.declared.tables)
+      if (has_switched && each.conversion) each.conversion->until = tx_.facts().height;
+    put_in_force(std::move(version));
+    TALLYMESH_CHECK(store_layout(tx_, entry(), id_));
+    TALLYMESH_CHECK(save({{"cursor", value()}, {"phase", "done"}, {"table", value()}}));
+    return decide_waiting();
+  }
+
+  /// Approved versions have waited for the end of this change.
+  result<void, refusal> decide_waiting() {
+    std::size_t left = 4; // each emits an event; later ones are decided by their next vote
+    TALLYMESH_TRY(const auto rules, rules_for(tx_, contract_));
+    TALLYMESH_TRY(const auto open,
+                  tx_.find("mesh.proposals", 0, value_list{"voting"},
+                           max_open_of_node * tx_.rules().mesh().nodes.size()));
+    for (const auto& each : open) {
+      if (left == 0 || text_in(each, "contract") != contract_ || has_expired(tx_, each))
+        continue;
+      TALLYMESH_TRY(const auto votes, count_votes(tx_, text_in(each, "id"), rules));
+      if (votes.yes < rules.approvals) continue;
+      --left;
+      TALLYMESH_CHECK(decide(tx_, each));
+    }
+    return {};
+  }
+
+  transaction& tx_;
+  const value_map& proposal_;
+  const std::string &id_, &contract_;
+};
+
+result<void, refusal> install(transaction& tx, const value_map& proposal) {
+  const auto& name = text_in(proposal, "contract");
+  if (const auto* now = tx.rules().find_entry(name); now && now->change) return {}; // it waits
   TALLYMESH_TRY(const auto kept,
                 tx.get("mesh.sources", value_list{or_null(proposal, "digest")}));
   TALLYMESH_INVARIANT(kept.has_value()); // stored with the proposal and never removed
-  const auto& name = text_in(proposal, "contract");
+  const auto before = tx.mark();
   TALLYMESH_CHECK(store_current_version(tx, name));
   TALLYMESH_CHECK(tx.allow_long_work());
   // The migration runs on behalf of the proposer, not of the account that voted last.
   const auto proposer = party_named(tx.rules().mesh(), text_in(proposal, "proposer"));
   TALLYMESH_INVARIANT(proposer.has_value()); // a retired node keeps its name
-  auto why = activate(tx, text_in(*kept, "source"), *proposer,
-                      proposed_version{name, number_in(proposal, "version")});
-  if (!why || *why) return why;
-  const auto& now = *tx.rules().find_contract(name);
-  TALLYMESH_CHECK(record_version(tx, now, signed_height(tx), text_in(proposal, "id")));
-  TALLYMESH_CHECK(record_active(tx, now, tx.rules().is_frozen(name), proposal));
-  return reason();
+  TALLYMESH_TRY(auto why, activate(tx, text_in(*kept, "source"), *proposer,
+                                   proposed_version{name, number_in(proposal, "version")}));
+  if (why) {
+    tx.rewind(before);
+    return close(tx, proposal, refusal_for(std::move(*why)));
+  }
+  const auto& id = text_in(proposal, "id");
+  if (const auto& now = *tx.rules().find_entry(name); !now.change) {
+    TALLYMESH_CHECK(store_layout(tx, now, id));
+    return accept_version(tx, proposal);
+  }
+  TALLYMESH_CHECK(tx.put("mesh.proposals", make_row({{"id", id}, {"state", "activating"}})));
+  return stepwise_change(tx, proposal).begin_phase();
 }
 
-result<reason, refusal> set_frozen(transaction& tx, const value_map& proposal, bool frozen) {
+result<void, refusal> set_frozen(transaction& tx, const value_map& proposal, bool frozen) {
   const auto& name = text_in(proposal, "contract");
   TALLYMESH_CHECK(store_current_version(tx, name));
   TALLYMESH_CHECK(tx.charge(copying_gas(tx.rules().mesh())));
   tx.set_rules(tx.rules().with_frozen(name, frozen));
   TALLYMESH_CHECK(record_active(tx, *tx.rules().find_contract(name), frozen, proposal));
-  return reason();
+  return accept(tx, proposal);
 }
 
-result<reason, refusal> set_rules(transaction& tx, const value_map& proposal) {
+result<void, refusal> set_rules(transaction& tx, const value_map& proposal) {
   TALLYMESH_CHECK(
       tx.put("mesh.rules", make_row({{"approvals", number_in(proposal, "approvals")},
                                      {"approve", text_in(proposal, "approve")},
@@ -428,20 +597,15 @@ result<reason, refusal> set_rules(transaction& tx, const value_map& proposal) {
                                      {"proposal", text_in(proposal, "id")},
                                      {"propose", text_in(proposal, "propose")},
                                      {"verdicts", number_in(proposal, "verdicts")}})));
-  return reason();
+  return accept(tx, proposal);
 }
 
 result<void, refusal> execute(transaction& tx, const value_map& proposal) {
   const auto& kind = text_in(proposal, "kind");
-  const auto before = tx.mark();
-  TALLYMESH_TRY(auto why, kind == "rules"      ? set_rules(tx, proposal)
-                          : kind == "freeze"   ? set_frozen(tx, proposal, true)
-                          : kind == "unfreeze" ? set_frozen(tx, proposal, false)
-                                               : install(tx, proposal));
-  if (!why) return close(tx, proposal, {"accepted", "in_force"});
-  tx.rewind(before);
-  auto code = std::string(to_string(why->why));
-  return close(tx, proposal, {"refused", std::move(code), std::move(*why)});
+  return kind == "rules"      ? set_rules(tx, proposal)
+         : kind == "freeze"   ? set_frozen(tx, proposal, true)
+         : kind == "unfreeze" ? set_frozen(tx, proposal, false)
+                              : install(tx, proposal);
 }
 
 /// The first node with a negative verdict; mesh.verdicts has its findings.
@@ -459,12 +623,15 @@ result<std::string, refusal> first_negative_verdict(transaction& tx,
 result<void, refusal> decide(transaction& tx, value_map proposal) {
   const auto& id = text_in(proposal, "id");
   TALLYMESH_TRY(const auto rules, rules_for(tx, text_in(proposal, "contract")));
-  TALLYMESH_TRY(auto outdated, why_outdated(tx, proposal));
-  if (!outdated.empty()) return close(tx, proposal, {"refused", std::move(outdated)});
   TALLYMESH_TRY(const auto votes, count_votes(tx, id, rules));
   const auto nodes = tx.rules().mesh().voters();
-  if (votes.no + rules.approvals > nodes)
-    return close(tx, proposal, {"refused", "voted_against"});
+  const bool is_rejected = votes.no + rules.approvals > nodes;
+  if (is_activating(proposal))
+    return is_rejected ? stepwise_change(tx, proposal).abandon({"refused", "cancelled"})
+                       : result<void, refusal>();
+  TALLYMESH_TRY(auto outdated, why_outdated(tx, proposal));
+  if (!outdated.empty()) return close(tx, proposal, {"refused", std::move(outdated)});
+  if (is_rejected) return close(tx, proposal, {"refused", "voted_against"});
   if (text_in(proposal, "state") == "verifying") {
     TALLYMESH_TRY(const auto verdicts, count_verdicts(tx, id));
     if (verdicts.no + rules.verdicts > nodes) {
@@ -519,7 +686,42 @@ result<void, refusal> withdraw(transaction& tx, const value_map& given) {
   TALLYMESH_TRY(auto proposal, open_proposal_of(tx, given));
   if (text_in(proposal, "proposer") != full_name(tx.facts().author))
     return refused("not_proposer");
+  if (is_activating(proposal)) return refused("not_open"); // only votes can cancel it
   return close(tx, proposal, {"withdrawn", "withdrawn"});
+}
+
+/// A step runs when a quorum has asked for it. An honest voter asks when it has stored the
+/// previous one, so steps never pile up before other operations, whatever faulty nodes do.
+result<void, refusal> advance(transaction& tx, const value_map& given) {
+  const auto& author = tx.facts().author;
+  const auto& mesh = tx.rules().mesh();
+  if (author.account != node_account || !is_voter(mesh, author.node))
+    return refuse(outcome::forbidden, "advance");
+  const auto& id = text_in(given, "proposal");
+  TALLYMESH_TRY(const auto progress, row_of(tx, progress_table, id));
+  if (!progress) return refuse(outcome::not_found, "proposal");
+  // The voters beyond the quorum come late.
+  if (text_in(*progress, "phase") == "done"
+      || number_in(given, "step") < number_in(*progress, "step"))
+    return {};
+  if (number_in(given, "step") > number_in(*progress, "step")
+      || number_in(*progress, "height") == signed_height(tx))
+    return refuse(outcome::wrong_state, "step");
+  const auto names = names_in(text_in(*progress, "ready"));
+  TALLYMESH_CHECK(tx.charge_node_searches(names.size()));
+  std::set<std::string_view> ready{author.node};
+  std::ranges::copy_if(names, std::inserter(ready, ready.end()),
+                       [&](std::string_view each) { return is_voter(mesh, each); });
+  if (ready.size() < mesh.quorum()) {
+    std::string list;
+    for (const auto each : ready)
+      list.append(list.empty() ? "" : ",").append(each);
+    return tx.put(progress_table, make_row({{"proposal", id}, {"ready", std::move(list)}}));
+  }
+  TALLYMESH_CHECK(tx.allow_long_work());
+  const transaction::separate_gas budget(tx, tx.gas_of_activation());
+  TALLYMESH_TRY(const auto proposal, row_of(tx, "mesh.proposals", id));
+  return stepwise_change(tx, *proposal).step(*progress);
 }
 
 result<void, refusal> perform(transaction& tx, std::string_view action,
@@ -534,6 +736,7 @@ result<void, refusal> perform(transaction& tx, std::string_view action,
   if (action == "propose_unfreeze") return propose_state(tx, "unfreeze", given);
   if (action == "propose_rules") return propose_rules(tx, given);
   if (action == "verdict") return verdict(tx, given);
+  if (action == "advance") return advance(tx, given);
   if (action == "approve") return vote(tx, true, given);
   if (action == "reject") return vote(tx, false, given);
   if (action == "withdraw") return withdraw(tx, given);

@@ -15,6 +15,8 @@ local proof   = bytes{max=64, min=64}
 local budget  = int64{min=1048576, max=1125899906842624} -- bytes: 1 MiB to 1 PiB
 local limit   = int64{min=0, max=1125899906842624}
 local roles   = list{ name, max=32 }
+local natural = int64{min=0}
+local row_key = bytes{max=255}
 local source  = text{max=196608, min=1}
 
 return {
@@ -53,7 +55,7 @@ return {
                  time_ms = int64, until_ms = int64,
                  base = optional(digest), -- what was in force, and what it was verified against
                  base_proposal = optional(id), -- that brought what this one would replace
-                 state = one_of{"verifying", "voting", "accepted", "refused", "withdrawn"},
+                 state = one_of{"verifying", "voting", "activating", "accepted", "refused", "withdrawn"},
                  -- Codes, of which README.md has the list; texts would change with the program.
                  outcome = optional(text{max=64}), outcome_node = optional(name),
                  outcome_table = optional(text{max=130}), outcome_row = optional(text{max=600}),
@@ -63,12 +65,47 @@ return {
                  {"node", "state"}, {"node", "time_ms"} },
       read   = anyone,
     },
+    -- The row that has prevented a version. A gateway shows it to those who may read that row.
+    misfits = {
+      key    = { "proposal" },
+      fields = { proposal = id, table = party, row = text{max=600}, row_key = row_key },
+      read   = { "author" }, -- read_rights.cpp says who counts as the author
+    },
+    -- The changes that run in steps now, with the digests of both versions.
+    changes = {
+      key    = { "contract" },
+      fields = { contract = name, proposal = id, before = digest, after = digest,
+                 phase = one_of{"building", "finishing", "undoing"},
+                 since_height = natural, since_index = natural }, -- the phase's first change
+      read   = anyone,
+    },
+    -- How far each of them has come. `rows` and `phase_ms` are those of the present phase.
+    progress = {
+      key    = { "proposal" },
+      fields = { proposal = id, contract = name,
+                 phase = one_of{"building", "finishing", "undoing", "done"},
+                 table = optional(party), cursor = optional(row_key), rows = natural,
+                 step = natural, ready = optional(voters), -- that have asked for this step
+                 height = natural, phase_ms = int64, time_ms = int64 },
+      read   = anyone,
+      hide   = { cursor = {} },
+    },
+    -- For a version of a table: the number under which each index is stored, and since and
+    -- until when older rows are converted as they are read.
+    layouts = {
+      key    = { "table", "digest" },
+      fields = { table = party, digest = digest, slots = bytes{max=8}, migrates = optional(bool),
+                 since_height = optional(natural), since_index = optional(natural),
+                 until_height = optional(natural) },
+      read   = anyone,
+    },
     -- What each node found when it verified by itself.
     verdicts = {
       key    = { "proposal", "node" },
       fields = { proposal = id, node = name, good = bool, findings = optional(text{max=4000}),
                  tests = int64{min=0}, rows = int64{min=0}, replayed = int64{min=0},
-                 differing = int64{min=0}, time_ms = int64 },
+                 differing = int64{min=0}, time_ms = int64,
+                 seconds = optional(natural) }, -- the estimate, if the change needs steps
       index  = { {"proposal"} },
       read   = anyone,
     },
@@ -183,10 +220,12 @@ return {
     verdict = { may = anyone, doc = "What a node found; only its own account `node` may say it.",
       params = { proposal = id, good = bool, findings = optional(text{max=4000}),
                  tests = int64{min=0}, rows = int64{min=0}, replayed = int64{min=0},
-                 differing = int64{min=0} } },
+                 differing = int64{min=0}, seconds = optional(natural) } },
+    advance = { may = anyone, doc = "Ask for the next step of a change; by voters only.",
+      params = { proposal = id, step = natural } },
     approve = { may = anyone, doc = "Vote for a proposal in the name of one's node.",
       params = { proposal = id, reason = optional(why) } },
-    reject = { may = anyone, doc = "Vote against a proposal in the name of one's node.",
+    reject = { may = anyone, doc = "Vote against a proposal in the name of one's node, or to cancel its steps.",
       params = { proposal = id, reason = optional(why) } },
     withdraw = { may = anyone, doc = "Take one's own proposal back.",
       params = { proposal = id } },

@@ -1,11 +1,13 @@
 #include "contracts/execution/activation.hpp"
 
 #include "contracts/encryption/arguments.hpp"
+#include "contracts/execution/conversion.hpp"
 #include "contracts/lua/loading/reading.hpp"
 #include "contracts/lua/vm_gas.hpp"
 #include "messages/encoding.hpp"
 
 #include <algorithm>
+#include <numeric>
 
 namespace tallymesh::contracts {
 
@@ -20,6 +22,7 @@ std::string_view to_string(activation_fault x) {
 namespace {
 
 using fault = std::optional<activation_refusal>; ///< nothing: no fault
+using outcome_of_row = result<void, refusal>;
 
 /// The values of the row's key as URLs and command lines write them: "2026,17".
 std::string key_of_row(const table& table, const value_map& row) {
@@ -47,89 +50,20 @@ fault refused(activation_fault why, const refusal& cause, const std::string& tex
                             .text = text + ": " + text_of(cause)};
 }
 
-fault refused_row(activation_fault why, const table& table, const value_map& row,
-                  const std::string& problem) {
-  const auto key = key_of_row(table, row);
-  return activation_refusal{.why = why,
-                            .table = table.full_name,
-                            .row = key,
-                            .text = table.full_name + " row " + key + problem};
-}
-
-fault refused_row(activation_fault why, const table& table, const value_map& row,
-                  const refusal& cause) {
-  const bool fits = why != activation_fault::row_does_not_fit;
-  auto x = refused_row(why, table, row, (fits ? ": " : " does not fit: ") + text_of(cause));
-  x->cause = to_string(cause.why);
-  x->detail = cause.detail;
-  return x;
-}
-
-std::vector<std::string> names_of(const table& table, const field_numbers& fields) {
-  std::vector<std::string> names;
-  for (const auto number : fields)
-    names.push_back(table.fields[number].name);
-  return names;
-}
-
-std::vector<std::vector<std::string>> index_names(const table& table) {
-  std::vector<std::vector<std::string>> all;
+/// Index entries with long keys are not ordered. The migration would skip them without paying
+/// for it.
+result<void, refusal> check_key_lengths(const table& table, bytes_view row) {
   for (const auto& index : table.indexes)
-    all.push_back(names_of(table, index));
-  return all;
-}
-
-bool same_fields(const table& a, const table& b) {
-  return std::equal(a.fields.begin(), a.fields.end(), b.fields.begin(), b.fields.end(),
-                    [](const field& x, const field& y) {
-                      return x.name == y.name && x.type_text() == y.type_text();
-                    });
-}
-
-bool same_references(const table& a, const table& b) {
-  return std::equal(a.references.begin(), a.references.end(), b.references.begin(),
-                    b.references.end(), [&](const reference& x, const reference& y) {
-                      return x.table == y.table && x.index == y.index
-                             && names_of(a, x.fields) == names_of(b, y.fields);
-                    });
-}
-
-/// Whether all rows of `a` are valid rows of `b`. A check is code, so it may have changed.
-bool same_rows(const table& a, const table& b) {
-  return same_fields(a, b) && names_of(a, a.key) == names_of(b, b.key)
-         && index_names(a) == index_names(b) && a.unique == b.unique && same_references(a, b)
-         && !b.has_check;
-}
-
-std::vector<bytes> index_keys(const table& table, const row_view& row) {
-  std::vector<bytes> keys;
-  keys.reserve(table.indexes.size());
-  for (const auto& index : table.indexes)
-    keys.push_back(index_key(table, index, row));
-  return keys;
-}
-
-result<void, refusal> check_key_lengths(const table& table, const std::vector<bytes>& keys) {
-  for (std::size_t i = 0; i < keys.size(); ++i)
-    if (keys[i].size() > limits::max_ordered_index_key_bytes)
-      return refuse(outcome::key_too_long, table.fields[table.indexes[i].front()].name);
+    if (index_key(table, index, row_view(row)).size() > limits::max_ordered_index_key_bytes)
+      return refuse(outcome::key_too_long, table.fields[index.front()].name);
   return {};
 }
 
-/// `before` and `after` can have different lengths, since the versions declare different
-/// indexes.
-std::vector<index_change> entries_moved(const std::string& table, const bytes& row_key,
-                                        std::vector<bytes> before, std::vector<bytes> after) {
-  std::vector<index_change> changes;
-  for (std::size_t i = 0; i < std::max(before.size(), after.size()); ++i) {
-    if (i < before.size() && i < after.size() && before[i] == after[i]) continue;
-    const auto number = static_cast<std::uint8_t>(i);
-    if (i < before.size())
-      changes.push_back({table, number, std::move(before[i]), row_key, false});
-    if (i < after.size())
-      changes.push_back({table, number, std::move(after[i]), row_key, true});
-  }
-  return changes;
+/// The indexes of the table, for append_entries.
+std::vector<std::uint8_t> all_indexes(const table& table) {
+  std::vector<std::uint8_t> all(table.indexes.size());
+  std::iota(all.begin(), all.end(), 0);
+  return all;
 }
 
 /// The gas for copying all contracts into a new set, which checks every grantee.
@@ -181,11 +115,26 @@ private:
           return refused(activation_fault::closed_rows, good.error().context);
     if (auto obstacle = encryption::upgrade_obstacle(before, next.declared))
       return refused(activation_fault::encryption_changed, std::move(*obstacle));
-    if (auto why = check_dropped_tables(before, next.declared)) return why;
+    assign_slots(before, next.declared);
     auto rules = tx_.rules().with(std::move(next));
     if (!rules) return refused(activation_fault::contradicts_others, rules.error().context);
+    const auto& after = *(*rules)->find_entry(name);
+    const auto start = tx_.mark();
+    tx_.set_rules(*rules);
+    auto why = convert(plans_for(before, after.declared), after, proposer);
+    if (!why || after.declared.has_migrate || why->why != activation_fault::too_much_work)
+      return why;
+    tx_.rewind(start);
+    begin_steps(*now, after);
+    return std::nullopt;
+  }
+
+  void begin_steps(const contract_entry& before, const contract_entry& after) {
+    auto rules = tx_.rules().with(version_during({change_phase::building, tx_.next_place(),
+                                                  std::make_shared<contract_entry>(before),
+                                                  std::make_shared<contract_entry>(after)}));
+    TALLYMESH_INVARIANT(rules.has_value()); // it declares what is in force
     tx_.set_rules(std::move(*rules));
-    return convert(before, *tx_.rules().find_entry(name), proposer);
   }
 
   fault check_code(const contract_entry& next) {
@@ -200,21 +149,24 @@ private:
   }
 
   /// Indexes first, so that the migration can use those of the new version.
-  fault convert(const contract& before, const contract_entry& after, const actor& proposer) {
-    std::vector<const table*> changed;
-    for (const auto& each : after.declared.tables) {
-      const auto* old = before.find_table(each.name);
-      if (old == nullptr || same_rows(*old, each)) continue;
-      changed.push_back(&each);
-      if (auto why = update_indexes(*old, each)) return why;
-    }
+  fault convert(const std::vector<table_plan>& plans, const contract_entry& after,
+                const actor& proposer) {
+    const auto left = tx_.gas_limit() - tx_.gas_used();
+    const transaction::separate_gas budget(
+        tx_, after.declared.has_migrate ? left : std::min(left, at_once_gas));
+    for (const auto& plan : plans)
+      if (auto why = plan.after ? fault() : check_empty(plan)) return why;
+    for (const auto& plan : plans)
+      if (auto why = plan.migrates ? convert_rows(plan, after, true) : update_indexes(plan))
+        return why;
     if (after.declared.has_migrate)
       if (auto why = migrate(after, proposer)) return why;
-    for (const auto* each : changed)
-      if (auto why = convert_rows(*each)) return why;
+    for (const auto& plan : plans)
+      if (plan.checks_values && !plan.migrates)
+        if (auto why = convert_rows(plan, after, false)) return why;
     // Constraints can depend on other rows, so all rows are converted before.
-    for (const auto* each : changed)
-      if (auto why = check_rows(*each)) return why;
+    for (const auto& plan : plans)
+      if (auto why = plan.checks_constraints ? check_rows(plan) : fault()) return why;
     return std::nullopt;
   }
 
@@ -237,95 +189,71 @@ private:
     return page;
   }
 
-  /// Reads pages, since the visitor may write to the table.
+  /// Reads pages, since the visitor may write to the table. It returns why a row does not fit.
   template <class F>
-  fault for_each_row(const table& table, F visit) {
+  fault for_each_row(const table_plan& plan, F visit) {
     constexpr std::size_t page_rows = 256;
+    const auto& table = plan.after ? *plan.after : *plan.before;
+    const auto too_much_work = [&](const refusal& cause) {
+      auto why = refused(activation_fault::too_much_work, cause,
+                         table.full_name + " has too many rows for a version with migrate; "
+                             + "change it in a version without");
+      why->table = table.full_name;
+      return why;
+    };
     key_range rest;
     for (;;) {
       const auto page = scan(table, rest, page_rows);
-      if (!page) {
-        auto why = refused(activation_fault::too_much_work, page.error(),
-                           table.full_name + " has too many rows");
-        why->table = table.full_name;
-        return why;
+      if (!page) return too_much_work(page.error());
+      for (const auto& [key, held] : *page) {
+        const outcome_of_row done = visit(key, held);
+        if (done) continue;
+        if (tx_.gas_used() == tx_.gas_limit() || done.error().why == outcome::block_full)
+          return too_much_work(done.error());
+        return misfit(plan, key, *held.row, done.error());
       }
-      for (const auto& [key, held] : *page)
-        if (fault why = visit(key, held)) return why;
       if (page->size() < page_rows) return std::nullopt;
       rest.from = page->back().key;
       rest.from.push_back(0); // the smallest key after it
     }
   }
 
-  fault check_dropped_tables(const contract& before, const contract& after) {
-    for (const auto& each : before.tables) {
-      if (after.find_table(each.name) != nullptr) continue;
-      auto why = for_each_row(each, [&](const bytes&, const held_row& held) {
-        auto found = refused_row(activation_fault::table_has_rows, each, stored_row(*held.row),
-                                 " is there");
-        found->text.insert(0, "it no longer declares " + each.full_name + ", and ");
-        return found;
-      });
-      if (why) return why;
-    }
-    return std::nullopt;
-  }
-
-  /// Replaces a row by the same values in another encoding, or with other index entries.
-  result<void, refusal> rewrite(const table& table, const bytes& key, const held_row& held,
-                                shared_bytes after, std::vector<index_change> moved) {
-    if (after.size() > limits::max_row_bytes) return refuse(outcome::too_large, table.name);
-    return tx_.write(table, key, held, std::move(after), moved);
-  }
-
-  fault update_indexes(const table& before, const table& after) {
-    return for_each_row(after, [&](const bytes& key, const held_row& held) -> fault {
-      const row_view row(*held.row);
-      auto fresh = index_keys(after, row);
-      // Index entries with long keys are not ordered. The migration would skip them without
-      // paying for it.
-      if (const auto fits = check_key_lengths(after, fresh); !fits)
-        return refused_row(activation_fault::row_does_not_fit, after, stored_row(*held.row),
-                           fits.error());
-      auto moved =
-          entries_moved(after.full_name, key, index_keys(before, row), std::move(fresh));
-      if (moved.empty()) return std::nullopt;
-      if (const auto done = rewrite(after, key, held, *held.row, std::move(moved)); !done)
-        return refused_row(activation_fault::too_much_work, before, stored_row(*held.row),
-                           done.error());
-      return std::nullopt;
+  fault check_empty(const table_plan& plan) {
+    return for_each_row(plan, [&](const bytes&, const held_row&) {
+      return refuse(outcome::unknown_table, plan.before->name);
     });
   }
 
-  fault convert_rows(const table& table) {
-    return for_each_row(table, [&](const bytes& key, const held_row& held) -> fault {
-      const auto row = stored_row(*held.row);
-      auto after = merge(table, row, std::nullopt);
-      if (!after)
-        return refused_row(activation_fault::row_does_not_fit, table, row, after.error());
-      const auto key_now = key_of(table, stored_row(*after));
-      if (!key_now || *key_now != key)
-        return refused_row(activation_fault::key_would_change, table, row,
-                           " does not fit: its key would change");
-      if (*after == *held.row) return std::nullopt;
-      auto moved = entries_moved(table.full_name, key, index_keys(table, row_view(*held.row)),
-                                 index_keys(table, row_view(*after)));
-      if (const auto done = rewrite(table, key, held, std::move(*after), std::move(moved));
-          !done)
-        return refused_row(activation_fault::too_much_work, table, row, done.error());
-      return std::nullopt;
+  fault update_indexes(const table_plan& plan) {
+    if (plan.added.empty() && plan.dropped.empty()) return std::nullopt;
+    return for_each_row(plan, [&](const bytes& key, const held_row& held) -> outcome_of_row {
+      TALLYMESH_CHECK(check_key_lengths(*plan.after, *held.row));
+      std::vector<index_change> moved;
+      append_entries(*plan.before, plan.dropped, key, *held.row, false, moved);
+      append_entries(*plan.after, plan.added, key, *held.row, true, moved);
+      // The change tells nodes that do not execute this block which rows have new entries.
+      return tx_.write(*plan.after, key, held, *held.row, moved);
     });
   }
 
-  fault check_rows(const table& table) {
-    if (table.unique.empty() && table.references.empty() && !table.has_check)
-      return std::nullopt;
-    return for_each_row(table, [&](const bytes& key, const held_row& held) -> fault {
-      const auto good = tx_.check_constraints(table, key, *held.row);
-      if (good) return std::nullopt;
-      return refused_row(activation_fault::row_does_not_fit, table, stored_row(*held.row),
-                         good.error());
+  /// With `migrates`, the rows still have their entries in the old indexes.
+  fault convert_rows(const table_plan& plan, const contract_entry& version, bool migrates) {
+    const auto &indexed = migrates ? *plan.before : *plan.after, &table = *plan.after;
+    const auto old_indexes = all_indexes(indexed), new_indexes = all_indexes(table);
+    return for_each_row(plan, [&](const bytes& key, const held_row& held) -> outcome_of_row {
+      TALLYMESH_TRY(auto row, tx_.converted(version, table, migrates, key, *held.row,
+                                            max_migrated_row_gas));
+      if (row == *held.row && !migrates) return {};
+      std::vector<index_change> moved;
+      append_entries(indexed, old_indexes, key, *held.row, false, moved);
+      append_entries(table, new_indexes, key, row, true, moved);
+      return tx_.write(table, key, held, std::move(row), moved);
+    });
+  }
+
+  fault check_rows(const table_plan& plan) {
+    return for_each_row(plan, [&](const bytes& key, const held_row& held) {
+      return tx_.check_constraints(*plan.after, key, *held.row);
     });
   }
 
@@ -333,6 +261,27 @@ private:
 };
 
 } // namespace
+
+activation_refusal misfit(const table_plan& plan, const bytes& key, bytes_view row,
+                          const refusal& cause) {
+  const auto& table = *plan.before;
+  activation_refusal why{.table = table.full_name, .row = key_of_row(table, stored_row(row))};
+  why.row_key = key;
+  why.text = why.table + " row " + why.row;
+  if (plan.after == nullptr) {
+    why.why = activation_fault::table_has_rows;
+    why.text = "it no longer declares " + why.table + ", and " + why.text + " is there";
+  } else if (cause == changed_key()) {
+    why.why = activation_fault::key_would_change;
+    why.text += " does not fit: its key would change";
+  } else {
+    why.why = activation_fault::row_does_not_fit;
+    why.cause = to_string(cause.why);
+    why.detail = cause.detail;
+    why.text += " does not fit: " + text_of(cause);
+  }
+  return why;
+}
 
 std::optional<std::string> mismatch(const proposed_version& proposed,
                                     const contract& declared) {
@@ -348,15 +297,11 @@ result<fault, refusal> activate(transaction& tx, std::string_view source, const 
   const auto before = tx.mark();
   fault why;
   {
-    const transaction::separate_gas budget(tx, tx.gas_of_activation());
+    const transaction::separate_gas budget(tx, std::min(tx.gas_of_activation(), migration_gas));
     why = activation(tx).run(source, proposer, proposed);
   }
   if (!why) return why;
   tx.rewind(before);
-  // The refusal is stored in a table that everyone can read.
-  if (const auto* table = tx.rules().find_table(why->table);
-      table && !may_read(*table, the_public))
-    why->row.clear();
   // Earlier operations may have filled the block. Then the version is not at fault.
   if (before.writes.bytes > limits::max_block_change_bytes / 2
       && why->cause == to_string(outcome::block_full))

@@ -1,8 +1,9 @@
 // Puts a version of a contract in force inside a transaction, and converts the existing rows of
-// its tables. lifecycle.md has the steps. Pure; one thread.
+// its tables; or begins to do this in steps. lifecycle.md explains both. Pure; one thread.
 #pragma once
 
 #include "contracts/execution/transaction.hpp"
+#include "contracts/model/table_change.hpp"
 
 namespace tallymesh::contracts {
 
@@ -17,21 +18,25 @@ enum class activation_fault : std::uint8_t {
   table_has_rows,     ///< it drops `table`, which has rows such as `row`
   row_does_not_fit,   ///< `row` of `table` breaks the new declaration; `cause`
   key_would_change,   ///< the key of `row` in `table` would change
-  too_much_work,      ///< `table` has too many or too large rows to convert
+  too_much_work,      ///< `table` has too many rows for a version with `migrate`
   migration_failed,   ///< `cause`
   encryption_changed, ///< it encrypts, decrypts or narrows a field or a parameter
 };
 std::string_view to_string(activation_fault x);
 
-/// The codes and names are stored in the tables, and are the same on every node. `text` is for
-/// people who may read the table, since it can name a row.
+/// The codes and names are stored in the tables, and are the same on every node. `text` and the
+/// row are only for people who may read it.
 struct activation_refusal {
   activation_fault why{};
   std::string table;         ///< "orders.orders"
-  std::string row;           ///< its key, "2026,17"; empty unless anyone may read the table
+  std::string row;           ///< its key, "2026,17"
   std::string cause, detail; ///< as in a receipt: "out_of_range", "amount"
   std::string text;
+  std::optional<bytes> row_key = {}; ///< encoded
 };
+/// Why a row, as it is stored under this key, prevents the new version.
+activation_refusal misfit(const table_plan& plan, const bytes& key, bytes_view row,
+                          const refusal& cause);
 
 /// What a proposal says about its source. The rights of proposer and voters depend on the name.
 struct proposed_version {
@@ -42,6 +47,9 @@ struct proposed_version {
 std::optional<std::string> mismatch(const proposed_version& proposed, const contract& declared);
 
 /// Activates the version for all following actions. The migration runs on behalf of `proposer`.
+/// If the rows need more than at_once_gas, the old version stays in force instead, with a
+/// `change` in the phase building (change_steps.hpp). It must not have one yet.
+///
 /// Returns nothing, or why the version was refused; then nothing has changed. The work has a
 /// gas budget of its own. Refusal: block_full.
 result<std::optional<activation_refusal>, refusal>

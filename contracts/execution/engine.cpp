@@ -1,6 +1,7 @@
 #include "contracts/execution/engine.hpp"
 
 #include "contracts/execution/transaction_host.hpp"
+#include "contracts/model/table_change.hpp"
 
 #include <algorithm>
 #include <set>
@@ -58,6 +59,7 @@ result<void> engine::prepare(const contract_set& rules) {
   for (const auto& [name, entry] : rules.contracts()) {
     needed.insert(entry.declared.source);
     TALLYMESH_CHECK(compile(entry));
+    if (entry.change) needed.insert(entry.change->after->declared.source);
   }
   std::erase_if(programs_, [&](const auto& each) { return !needed.contains(each.first); });
   has_more_ = false;
@@ -319,29 +321,47 @@ result<void, refusal> engine::migrate(transaction& tx, const contract_entry& to)
 
 namespace {
 
-class transaction_meter : public gas_meter {
+/// Counts down a budget.
+class budget_meter : public gas_meter {
 public:
-  explicit transaction_meter(transaction& tx) : tx_(tx) {}
-  std::uint64_t left() const override { return tx_.gas_limit() - tx_.gas_used(); }
-  result<void, refusal> charge(std::uint64_t gas) override { return tx_.charge(gas); }
+  explicit budget_meter(std::uint64_t& gas_left) : left_(gas_left) {}
+  std::uint64_t left() const override { return left_; }
+  result<void, refusal> charge(std::uint64_t gas) override {
+    const bool is_enough = gas <= left_;
+    left_ -= std::min(gas, left_);
+    return is_enough ? result<void, refusal>() : refuse(outcome::out_of_gas, "");
+  }
 
 private:
-  transaction& tx_;
+  std::uint64_t& left_;
 };
 
 } // namespace
 
 result<void, refusal> engine::check_row(transaction& tx, const table& where,
                                         const value_map& row) {
-  const auto owner = std::string_view(where.full_name).substr(0, where.full_name.find('.'));
-  const auto* entry = tx.rules().find_entry(owner);
-  if (entry == nullptr) return refuse(outcome::contract_error, owner);
+  const auto* entry = &tx.rules().owner_of(where);
+  if (entry->change && entry->change->after->declared.find_table(where.name) == &where)
+    entry = entry->change->after.get();
   const auto code = program_of(*entry);
-  if (!code) return refuse(outcome::contract_error, owner);
-  transaction_meter gas(tx);
+  if (!code) return refuse(outcome::contract_error, entry->declared.name);
+  const auto granted = tx.gas_limit() - tx.gas_used();
+  auto left = granted;
+  budget_meter gas(left);
   auto ended = (*code)->run_check(where.name, row, gas);
+  TALLYMESH_CHECK(tx.charge(granted - left));
   if (!ended.ok()) return refusal_of(std::move(ended));
   return {};
+}
+
+result<value_map, refusal> engine::migrate_row(const contract_entry& version, const table& to,
+                                               const value_map& row, std::uint64_t& gas_left) {
+  const auto code = program_of(version);
+  if (!code) return refuse(outcome::contract_error, version.declared.name);
+  budget_meter gas(gas_left);
+  auto ended = (*code)->run_migrate_row(to.name, row, gas);
+  if (!ended.ok()) return refusal_of(std::move(ended));
+  return *ended.returned.as<value_map>();
 }
 
 } // namespace tallymesh::contracts

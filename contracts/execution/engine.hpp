@@ -32,6 +32,9 @@ public:
   result<void, refusal> check_row(transaction& tx, const table& where,
                                   const value_map& row) override;
   result<void, refusal> migrate(transaction& tx, const contract_entry& to) override;
+  result<value_map, refusal> migrate_row(const contract_entry& version, const table& to,
+                                         const value_map& row,
+                                         std::uint64_t& gas_left) override;
 
 private:
   result<value, refusal> perform_steps(transaction& tx, const value_map& arguments);

@@ -1,6 +1,7 @@
 #include "contracts/execution/rules_in_force.hpp"
 
 #include "contracts/execution/members.hpp"
+#include "contracts/model/table_change.hpp"
 
 #include <algorithm>
 
@@ -8,23 +9,109 @@ namespace tallymesh::contracts {
 
 namespace {
 
-constexpr std::string_view contracts_table = "mesh.contracts", sources_table = "mesh.sources";
+constexpr std::string_view contracts_table = "mesh.contracts", sources_table = "mesh.sources",
+                           layouts_table = "mesh.layouts", changes_table = "mesh.changes";
 
 error damaged(const std::string& contract, const std::string& message) {
   return make_error(errc::damaged, "the contract " + contract + " in force " + message);
 }
 
-result<contract_entry> entry_of(const std::string& name, const bytes& source_digest,
-                                const table& sources, const table_source& tables) {
-  const auto key = key_of(sources, value_list{source_digest});
-  TALLYMESH_INVARIANT(key.has_value());
-  const auto held = tables.row(sources_table, *key);
-  if (!held.row) return damaged(name, "has no source");
-  auto source = text_in(stored_row(*held.row), "source");
-  auto declared = parse(source, name);
-  if (!declared) return damaged(name, "cannot be read: " + declared.error().context);
-  if (declared->name != name) return damaged(name, "calls itself " + declared->name);
-  return contract_entry{std::move(*declared), std::move(source), nullptr};
+std::vector<value_map> rows_of(std::string_view table, const table_source& tables) {
+  std::vector<value_map> rows;
+  tables.rows(table, {}, [&](bytes_view, const held_row& held) {
+    if (held.row) rows.push_back(stored_row(*held.row));
+    return true;
+  });
+  return rows;
+}
+
+change_place since_in(const value_map& row) {
+  return {static_cast<block_height>(number_in(row, "since_height")),
+          static_cast<std::uint32_t>(number_in(row, "since_index"))};
+}
+
+void put_since(value_map& row, change_place since) {
+  put(row, "since_height", static_cast<std::int64_t>(since.height));
+  put(row, "since_index", std::int64_t{since.index});
+}
+
+/// Reads versions of contracts from the tables.
+struct version_reader {
+  const contract_set& genesis;
+  const table_source& tables;
+
+  std::optional<value_map> row_of(std::string_view table, const value_list& key) const {
+    const auto encoded = key_of(*genesis.find_table(table), key);
+    TALLYMESH_INVARIANT(encoded.has_value());
+    const auto held = tables.row(table, *encoded);
+    return held.row ? std::optional(stored_row(*held.row)) : std::nullopt;
+  }
+
+  result<contract_entry> parsed(const std::string& name, const value& source_digest) const {
+    if (const auto* first = genesis.find_entry(name);
+        first && raw_value(first->declared.source) == source_digest)
+      return *first;
+    const auto row = row_of(sources_table, {source_digest});
+    if (!row) return damaged(name, "has no source");
+    const auto& source = text_in(*row, "source");
+    auto declared = parse(source, name);
+    if (!declared) return damaged(name, "cannot be read: " + declared.error().context);
+    if (declared->name != name) return damaged(name, "calls itself " + declared->name);
+    return contract_entry{std::move(*declared), source};
+  }
+
+  result<contract_entry> read(const std::string& name, const value& source_digest) const {
+    TALLYMESH_TRY(auto entry, parsed(name, source_digest));
+    for (auto& table : entry.declared.tables) {
+      const auto layout = row_of(layouts_table, {table.full_name, source_digest});
+      if (!layout) continue;
+      table.slots = *find(*layout, "slots")->as<bytes>();
+      const auto* migrates = find(*layout, "migrates");
+      if (migrates == nullptr) continue;
+      table.conversion = {.since = since_in(*layout), .migrates = *migrates->as<bool>()};
+      if (find(*layout, "until_height"))
+        table.conversion->until = number_in(*layout, "until_height");
+    }
+    return entry;
+  }
+
+  /// `row`: of mesh.changes.
+  result<contract_entry> read_change(const value_map& row) const {
+    const auto& name = text_in(row, "contract");
+    TALLYMESH_TRY(auto before, read(name, *find(row, "before")));
+    TALLYMESH_TRY(auto after, read(name, *find(row, "after")));
+    using enum change_phase;
+    const auto& phase = text_in(row, "phase");
+    return version_during({phase == to_string(building)    ? building
+                           : phase == to_string(finishing) ? finishing
+                                                           : undoing,
+                           since_in(row), std::make_shared<contract_entry>(std::move(before)),
+                           std::make_shared<contract_entry>(std::move(after))});
+  }
+};
+
+/// A table has no row as long as its indexes are stored under their positions, and no rows were
+/// converted in steps.
+result<void, refusal> store_tables(transaction& tx, const contract& version) {
+  for (const auto& table : version.tables) {
+    const value_list key{table.full_name, raw_value(version.source)};
+    TALLYMESH_TRY(const auto stored, tx.get(layouts_table, key));
+    bool is_plain = !table.conversion;
+    for (std::size_t i = 0; i < table.slots.size(); ++i)
+      is_plain = is_plain && table.slots[i] == i;
+    if (is_plain && !stored) continue;
+    auto row = make_row({{"digest", key[1]}, {"slots", table.slots}, {"table", key[0]}});
+    for (const auto* name : {"migrates", "since_height", "since_index", "until_height"})
+      put(row, name, value());
+    if (const auto& conversion = table.conversion) {
+      put(row, "migrates", conversion->migrates);
+      put_since(row, conversion->since);
+      if (conversion->until != UINT64_MAX)
+        put(row, "until_height", static_cast<std::int64_t>(conversion->until));
+    }
+    TALLYMESH_CHECK(tx.put(layouts_table, row));
+  }
+  return {};
 }
 
 account account_of(const value_map& row) {
@@ -69,28 +156,21 @@ contract_set_ptr with_accounts(const contract_set_ptr& genesis, const table_sour
 
 result<contract_set_ptr> rules_in_force(const contract_set_ptr& genesis,
                                         const table_source& tables) {
-  const auto* sources = genesis->find_table(sources_table);
-  if (sources == nullptr) return genesis;
+  if (genesis->find_table(sources_table) == nullptr) return genesis;
   const auto base = with_accounts(genesis, tables);
-  std::vector<value_map> changed;
-  tables.rows(contracts_table, {}, [&](bytes_view, const held_row& held) {
-    if (held.row) changed.push_back(stored_row(*held.row));
-    return true;
-  });
-  if (changed.empty()) return base;
+  const auto changed = rows_of(contracts_table, tables),
+             changing = rows_of(changes_table, tables);
+  if (changed.empty() && changing.empty()) return base;
+  const version_reader versions{*genesis, tables};
   auto all = base->contracts();
   std::vector<std::string> frozen;
   for (const auto& row : changed) {
     const auto& name = text_in(row, "contract");
     if (text_in(row, "state") == "frozen") frozen.push_back(name);
-    const auto& source = *find(row, "digest")->as<bytes>();
-    const auto at = all.find(name);
-    if (at != all.end()
-        && std::equal(source.begin(), source.end(), at->second.declared.source.raw.begin(),
-                      at->second.declared.source.raw.end()))
-      continue;
-    TALLYMESH_TRY(auto entry, entry_of(name, source, *sources, tables));
-    all.insert_or_assign(name, std::move(entry));
+    TALLYMESH_TRY(all[name], versions.read(name, *find(row, "digest")));
+  }
+  for (const auto& row : changing) {
+    TALLYMESH_TRY(all[text_in(row, "contract")], versions.read_change(row));
   }
   std::vector<contract_entry> entries;
   for (auto& [name, entry] : all)
@@ -100,6 +180,24 @@ result<contract_set_ptr> rules_in_force(const contract_set_ptr& genesis,
   for (const auto& name : frozen)
     rules = (*rules)->with_frozen(name, true);
   return rules;
+}
+
+result<void, refusal> store_layout(transaction& tx, const contract_entry& version,
+                                   const std::string& proposal) {
+  const auto& name = version.declared.name;
+  const auto& change = version.change;
+  TALLYMESH_CHECK(store_tables(tx, change ? change->after->declared : version.declared));
+  if (!change) {
+    TALLYMESH_TRY(const auto ended, tx.get(changes_table, {name}));
+    return ended ? tx.remove(changes_table, {name}) : result<void, refusal>();
+  }
+  auto row = make_row({{"after", raw_value(change->after->declared.source)},
+                       {"before", raw_value(change->before->declared.source)},
+                       {"contract", name},
+                       {"phase", std::string(to_string(change->phase))},
+                       {"proposal", proposal}});
+  put_since(row, change->since);
+  return tx.put(changes_table, row);
 }
 
 } // namespace tallymesh::contracts

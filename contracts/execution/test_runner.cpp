@@ -4,6 +4,7 @@
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/execution/engine.hpp"
 #include "contracts/execution/transaction_host.hpp"
+#include "contracts/model/table_change.hpp"
 #include "contracts/rows/memory_source.hpp"
 #include "messages/encoding.hpp"
 
@@ -84,7 +85,8 @@ public:
       : tested_(tested.declared.name), code_(code) {
     entries_ = builtin_entries();
     for (const auto& each : others)
-      if (each.native == nullptr && each.declared.name != tested_) entries_.push_back(each);
+      if (each.native == nullptr && each.declared.name != tested_)
+        entries_.push_back(without_history(each));
     entries_.push_back(tested);
     for (const auto& each : entries_)
       parties_.add(each.declared);

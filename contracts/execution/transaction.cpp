@@ -69,20 +69,14 @@ result<void, refusal> transaction::emit(std::string_view name, value_map fields)
   return {};
 }
 
-void transaction::set_rules(contract_set_ptr next) {
-  new_rules_.push_back(std::move(next));
-  over_.forget_indexes();
-}
+void transaction::set_rules(contract_set_ptr next) { new_rules_.push_back(std::move(next)); }
 
 transaction::mark_t transaction::mark() const {
   return {over_.mark(), events_.size(), event_bytes_, effects_, new_rules_.size()};
 }
 
 void transaction::rewind(const mark_t& to) {
-  if (new_rules_.size() > to.rules) {
-    over_.forget_indexes();
-    new_rules_.resize(to.rules);
-  }
+  new_rules_.resize(to.rules);
   over_.rewind(to.writes);
   events_.resize(to.events);
   event_bytes_ = to.event_bytes;
@@ -114,6 +108,7 @@ result<held_row, refusal> transaction::held(const table& table, const bytes& key
   TALLYMESH_CHECK(charge(prices.look_up));
   auto found = over_.row(table.full_name, key, below_);
   TALLYMESH_CHECK(charge_size(found));
+  if (table.change) TALLYMESH_CHECK(make_present(table, key, found));
   return found;
 }
 
@@ -143,6 +138,7 @@ result<transaction::opened_row, refusal> transaction::opened(const table& table,
   opened_row row{&table, std::move(key), {}, {}};
   row.before = over_.look(table.full_name, row.key, below_, row.at);
   TALLYMESH_CHECK(charge_size(row.before));
+  if (table.change) TALLYMESH_CHECK(make_present(table, row.key, row.before));
   return row;
 }
 
@@ -184,6 +180,9 @@ transaction::scan(const table& table, const key_range& wanted, std::size_t limit
     return found.size() < limit;
   });
   TALLYMESH_CHECK(std::move(paid));
+  if (table.change)
+    for (auto& [key, held] : found)
+      TALLYMESH_CHECK(make_present(table, key, held));
   return found;
 }
 
@@ -213,10 +212,11 @@ result<void, refusal> transaction::walk_index(const table& table, std::uint8_t i
                                               const table_source::entry_visitor& visit) {
   TALLYMESH_CHECK(charge(prices.walk));
   result<void, refusal> paid;
-  over_.entries(table, index, wanted, below_, visit, [&](std::size_t skipped) {
-    paid = charge(prices.visited * skipped);
-    return paid.has_value();
-  });
+  over_.entries(table.full_name, table.slot(index), wanted, below_, visit,
+                [&](std::size_t skipped) {
+                  paid = charge(prices.visited * skipped);
+                  return paid.has_value();
+                });
   return paid;
 }
 
@@ -298,11 +298,15 @@ static std::optional<value_list> values_for(const table& referrer, const field_n
 result<void, refusal> transaction::check_references(const table& table, const row_view& row) {
   for (const auto& reference : table.references) {
     if (!has_all(table, reference.fields, row)) continue;
-    const auto& to = *rules().find_table(reference.table);
-    const auto values = values_for(table, reference.fields, row, to, to.key);
     const auto missing = [&] {
       return refuse(outcome::missing_reference, table.fields[reference.fields.front()].name);
     };
+    // A version that is not in force yet can refer to a table that it adds or replaces.
+    const auto* referenced = rules().find_table(reference.table);
+    if (referenced == nullptr || referenced->key.size() != reference.fields.size())
+      return missing();
+    const auto& to = *referenced;
+    const auto values = values_for(table, reference.fields, row, to, to.key);
     if (!values) return missing();
     TALLYMESH_TRY(const auto found, held(to, encode_key(to, to.key, *values)));
     if (!found.row) return missing();
@@ -345,14 +349,21 @@ result<void, refusal> transaction::write(const table& table, bytes key, held_row
                                          std::optional<shared_bytes> after,
                                          std::span<index_change> indexes,
                                          const overlay::spot& at) {
+  std::vector<index_change> of_other_version;
+  if (table.change) {
+    before =
+        over_.row(table.full_name, key, below_); // the history has rows as they were stored
+    TALLYMESH_TRY(of_other_version, other_entries_moved(*table.change, key, before, after));
+  }
   const auto size =
       key.size() + (before.row ? before.row->size() : 0) + (after ? after->size() : 0);
   TALLYMESH_CHECK(
       charge(prices.write + prices.index * table.indexes.size() + prices.byte * size));
   if (over_.change_bytes() + size > limits::max_block_change_bytes)
     return refuse(outcome::block_full, table.name);
-  over_.write(table, std::move(key), std::move(before), std::move(after), facts_.position,
-              indexes, at);
+  over_.write(table, std::move(key), std::move(before), std::move(after), facts_.position, at);
+  over_.change_entries(indexes);
+  over_.change_entries(of_other_version);
   return {};
 }
 

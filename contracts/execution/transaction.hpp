@@ -38,6 +38,11 @@ public:
                                           const value_map& row) = 0;
   /// Runs the contract's `migrate`.
   virtual result<void, refusal> migrate(transaction& tx, const contract_entry& to) = 0;
+  /// Runs the `migrate` of `to`, a table of `version`, and returns the new row. Uses up
+  /// `gas_left`. Refusals: those of a running function.
+  virtual result<value_map, refusal> migrate_row(const contract_entry& version, const table& to,
+                                                 const value_map& row,
+                                                 std::uint64_t& gas_left) = 0;
 };
 
 class transaction {
@@ -110,7 +115,7 @@ public:
     bytes key;
     held_row held;
   };
-  /// Rows of a range as stored. Gas is charged for each row visited, deleted ones included.
+  /// Rows of a range, encoded. Gas is charged for each row visited, deleted ones included.
   result<std::vector<keyed_row>, refusal> scan(const table& table, const key_range& wanted,
                                                std::size_t limit);
   /// The row, or what is left of a deleted one: the place of its last change.
@@ -161,10 +166,28 @@ public:
 
   /// Unique, references and the table's own check.
   result<void, refusal> check_constraints(const table& table, const bytes& key, bytes_view row);
-  /// Writes without checking anything but the size of the block. `indexes` is moved from.
+  /// Checks only the size of the block, and that the row fits a version that is being activated
+  /// in steps (breaks_next_version). `indexes` is moved from.
   result<void, refusal> write(const table& table, bytes key, held_row before,
                               std::optional<shared_bytes> after,
                               std::span<index_change> indexes, const overlay::spot& at = {});
+
+  // --- tables that change in steps (change_steps.hpp). All other reads return rows in the form
+  // of the version in force, and all writes keep the indexes of both versions.
+
+  /// Up to `limit` rows from this key on, including deleted ones, and not converted.
+  result<std::vector<keyed_row>, refusal> stored_rows(const table& table, bytes from,
+                                                      std::size_t limit);
+  /// Does the work of the present phase for a row from `stored_rows` that exists. Refusals:
+  /// block_full; while building, why the row does not fit.
+  result<void, refusal> follow_change(const table& table, const bytes& key,
+                                      const held_row& held);
+  /// See convert_row. The function in `migrate` gets at most `max_gas`.
+  result<shared_bytes, refusal> converted(const contract_entry& version, const table& to,
+                                          bool migrates, bytes_view key, bytes_view row,
+                                          std::uint64_t max_gas);
+  /// The place that the next change gets.
+  change_place next_place() const { return {over_.height(), over_.changes()}; }
 
   /// An event for the receipt and for subscribers. Refusals: too_large, out_of_range (too
   /// many), malformed_arguments (no name, or the map cannot be decoded).
@@ -249,6 +272,19 @@ private:
   result<void, refusal> check_unique(const table& table, const bytes& key, const row_view& row);
   result<void, refusal> check_references(const table& table, const row_view& row);
   result<void, refusal> check_referrers(const table& table, const row_view& row);
+
+  /// Converts a row that still has the form of the previous version.
+  result<void, refusal> make_present(const table& table, bytes_view key, held_row& held);
+  /// Checks the row against the next version, and appends its entries in the new indexes.
+  result<void, refusal> add_new_entries(const table_change& change, const bytes& key,
+                                        shared_bytes row, std::vector<index_change>& to);
+  /// For the entries that a stored row can have in the version that is not in force.
+  result<void, refusal> remove_other_entries(const table_change& change, const bytes& key,
+                                             const held_row& held,
+                                             std::vector<index_change>& to);
+  result<std::vector<index_change>, refusal>
+  other_entries_moved(const table_change& change, const bytes& key, const held_row& before,
+                      const std::optional<shared_bytes>& after);
 
   const contract_set& rules_; ///< in force before the operation
   /// Set by this operation. All are kept, since older ones may still be in use.

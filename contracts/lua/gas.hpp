@@ -23,8 +23,20 @@ struct gas_prices {
 };
 inline constexpr gas_prices prices;
 
-/// The separate budget for activating a contract, which converts all rows of changed tables.
+/// The separate budget for long work that the mesh has decided, such as closing a period.
 constexpr std::uint64_t activation_gas = 5'000'000'000;
+/// For loading a new version of a contract, its `migrate`, and the rows that it changes.
+constexpr std::uint64_t migration_gas = 400'000'000;
+/// A version without `migrate` is activated in steps if its rows need more than this.
+constexpr std::uint64_t at_once_gas = 50'000'000;
+/// A step ends with the row that exceeds this.
+constexpr std::uint64_t step_gas = 20'000'000;
+/// An index entry that a step adds or removes. Most of them change a page of their own.
+constexpr std::uint64_t step_entry_gas = 4'000;
+/// The limit for one run of a table's `migrate`. A row that has kept to it gets more when it is
+/// converted again, since another VM can have come into force.
+constexpr std::uint64_t max_migrated_row_gas = 5'000'000,
+                        max_converted_row_gas = 4 * max_migrated_row_gas;
 
 /// An operation with a lower limit gets no separate budget.
 constexpr std::uint64_t min_gas_for_long_work = 100'000;

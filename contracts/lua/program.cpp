@@ -17,12 +17,13 @@ namespace {
 
 using references = std::map<std::string, int, std::less<>>; ///< indexes of Lua's registry
 
-/// A Lua state with the contract file. Checks have their own, since they run during actions.
+/// A Lua state with the contract file. Functions of rows have their own, since they run during
+/// actions.
 struct loaded_file {
   explicit loaded_file(const parse_limits& limits) : box(limits) {}
 
   made_types types; // the Lua state refers to it
-  references actions, checks, tests;
+  references actions, checks, row_migrations, tests;
   int migrate = LUA_NOREF, context = LUA_NOREF, test_tool = LUA_NOREF;
   bool busy = false;
   sandbox box;
@@ -41,6 +42,8 @@ public:
   run_outcome run_migrate(host& backend) override;
   run_outcome run_check(std::string_view table_name, const value_map& row,
                         gas_meter& gas) override;
+  run_outcome run_migrate_row(std::string_view table_name, const value_map& row,
+                              gas_meter& gas) override;
   run_outcome run_test(std::string_view test_name, test_host& backend,
                        std::uint64_t& gas_budget) override;
 
@@ -48,13 +51,16 @@ private:
   result<contract> load_into(loaded_file& file, std::string_view source,
                              const parse_options& options);
   run_outcome run_on_host(int function, const value_map* params, host& backend);
+  /// `take_results` finds the first two results on the stack.
+  run_outcome run_on_row(int function, const value_map& row, gas_meter& gas,
+                         const std::function<void(lua_State*)>& take_results);
   run_outcome outcome_of(sandbox::run_end end, const result<void, refusal>& paid) const;
 
   vm_limits limits_;
   std::string file_name_;
   contract declared_;
   loaded_file main_;
-  std::unique_ptr<loaded_file> checking_; ///< null: no table has a check
+  std::unique_ptr<loaded_file> checking_; ///< null: no table has a function
 };
 
 /// Marks the state as busy.
@@ -93,9 +99,13 @@ void refer_to_functions(lua_State* lua, const contract& contract, loaded_file& f
   lua_pop(lua, 1);
   lua_getfield(lua, -1, "tables");
   for (const auto& each : contract.tables) {
-    if (!each.has_check) continue;
     lua_getfield(lua, -1, each.name.c_str());
-    file.checks[each.name] = reference_to(lua, "check");
+    if (each.has_check) file.checks[each.name] = reference_to(lua, "check");
+    if (each.migrates_from > 0) {
+      lua_getfield(lua, -1, "migrate");
+      file.row_migrations[each.name] = reference_to(lua, "row");
+      lua_pop(lua, 1);
+    }
     lua_pop(lua, 1);
   }
   lua_pop(lua, 1);
@@ -104,12 +114,6 @@ void refer_to_functions(lua_State* lua, const contract& contract, loaded_file& f
     file.tests[each] = reference_to(lua, each.c_str());
   lua_pop(lua, 1);
   file.migrate = reference_to(lua, "migrate");
-}
-
-bool has_checks(const contract& x) {
-  for (const auto& each : x.tables)
-    if (each.has_check) return true;
-  return false;
 }
 
 std::string at_line(int line) { return line > 0 ? "line " + std::to_string(line) : ""; }
@@ -141,7 +145,7 @@ result<void> compiled_program::load(std::string_view source, std::string_view fi
   file_name_ = shown_file_name(file_name);
   TALLYMESH_TRY(auto declared, load_into(main_, source, options));
   declared_ = std::move(declared);
-  if (!has_checks(declared_)) return {};
+  if (main_.checks.empty() && main_.row_migrations.empty()) return {};
   checking_ = std::make_unique<loaded_file>(limits_.file);
   TALLYMESH_CHECK(load_into(*checking_, source, options));
   return {};
@@ -221,28 +225,47 @@ run_outcome compiled_program::run_migrate(host& backend) {
   return run_on_host(main_.migrate, nullptr, backend);
 }
 
+run_outcome compiled_program::run_on_row(int function, const value_map& row, gas_meter& gas,
+                                         const std::function<void(lua_State*)>& take_results) {
+  TALLYMESH_INVARIANT(!checking_->busy); // these functions cannot call the host
+  run_in_progress work{
+      .declared = &declared_, .meter = &gas, .backend = nullptr, .test_backend = nullptr};
+  const busy_scope scope(*checking_, work);
+  auto end = checking_->box.run_sealed(gas.left(), [&](lua_State* lua) {
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, function);
+    push_row(lua, row);
+    lua_call(lua, 1, 2);
+    take_results(lua);
+  });
+  const auto paid = gas.charge(end.spent);
+  return outcome_of(std::move(end), paid);
+}
+
 run_outcome compiled_program::run_check(std::string_view table_name, const value_map& row,
                                         gas_meter& gas) {
   if (checking_ == nullptr) return {};
   const auto found = checking_->checks.find(table_name);
   if (found == checking_->checks.end()) return {};
-  TALLYMESH_INVARIANT(!checking_->busy); // checks cannot call the host
-  run_in_progress work{
-      .declared = &declared_, .meter = &gas, .backend = nullptr, .test_backend = nullptr};
-  const busy_scope scope(*checking_, work);
   bool accepted = false;
   std::string code(table_name);
-  auto end = checking_->box.run_sealed(gas.left(), [&](lua_State* lua) {
-    lua_rawgeti(lua, LUA_REGISTRYINDEX, found->second);
-    push_row(lua, row);
-    lua_call(lua, 1, 2);
+  auto outcome = run_on_row(found->second, row, gas, [&](lua_State* lua) {
     accepted = lua_toboolean(lua, -2);
     if (lua_type(lua, -1) == LUA_TSTRING && is_code(text_at(lua, -1)))
       code = std::string(text_at(lua, -1));
   });
-  const auto paid = gas.charge(end.spent);
-  auto outcome = outcome_of(std::move(end), paid);
   if (outcome.ok() && !accepted) return refused(outcome::check_failed, code);
+  return outcome;
+}
+
+run_outcome compiled_program::run_migrate_row(std::string_view table_name, const value_map& row,
+                                              gas_meter& gas) {
+  value returned;
+  auto outcome = run_on_row(checking_->row_migrations.find(table_name)->second, row, gas,
+                            [&](lua_State* lua) { returned = value_at(lua, -2); });
+  if (!outcome.ok()) return outcome;
+  const auto* fields = returned.as<value_map>();
+  if (fields == nullptr) return refused(outcome::contract_error, "migrate returns no row");
+  outcome.returned = as_declared(declared_.find_table(table_name), *fields);
   return outcome;
 }
 

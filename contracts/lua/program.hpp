@@ -48,6 +48,9 @@ public:
   /// the check returned, or the table's name.
   virtual run_outcome run_check(std::string_view table_name, const value_map& row,
                                 gas_meter& gas) = 0;
+  /// Runs the `migrate` of a table that has one, also during `run`. It returns a map.
+  virtual run_outcome run_migrate_row(std::string_view table_name, const value_map& row,
+                                      gas_meter& gas) = 0;
   /// Runs one of the contract's own tests. Its gas is taken from `gas_budget`. The outcome's
   /// text names the failed expectation.
   virtual run_outcome run_test(std::string_view test_name, test_host& backend,

@@ -8,8 +8,8 @@ namespace tallymesh::contracts {
 
 /// The number of a gas table, named by what it has changed.
 enum class gas_table : std::uint8_t {
-  oldest = 19,
-  priced_nodes = 20, ///< a change of an account or a node costs gas for each node of the mesh
+  oldest = 21,
+  priced_nodes = 22, ///< a change of an account or a node costs gas for each node of the mesh
   newest = priced_nodes,
 };
 

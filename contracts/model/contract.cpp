@@ -201,7 +201,7 @@ const action* contract::find_action(std::string_view wanted) const {
 bool contract::has_code() const {
   return !actions.empty() || has_migrate || !tests.empty()
          || std::any_of(tables.begin(), tables.end(),
-                        [](const table& x) { return x.has_check; });
+                        [](const table& x) { return x.has_check || x.migrates_from > 0; });
 }
 
 bool contract::has_encrypted_fields() const {

@@ -5,6 +5,7 @@
 #include "messages/base/digest.hpp"
 #include "messages/base/limits.hpp"
 #include "messages/base/result.hpp"
+#include "messages/receipt.hpp"
 #include "messages/value.hpp"
 
 #include <cstdint>
@@ -129,6 +130,21 @@ struct encrypted_field {
   bool has_reader(std::string_view node, tier at, const value_map& row = {}) const;
 };
 
+/// Rows that were last changed before a version came into force can still have the form of the
+/// version before it. They are converted when they are read, until steps have rewritten all.
+struct row_conversion {
+  change_place since;              ///< the switch to this version
+  block_height until = UINT64_MAX; ///< the block with the last step
+  bool migrates = false;           ///< the function in `migrate` applies
+
+  /// For a row with this last change, as it was after the block at `height`.
+  bool applies_to(change_place last, block_height height) const {
+    return last < since && height >= since.height && (until == UINT64_MAX || height < until);
+  }
+};
+
+struct table_change;
+
 struct table {
   std::string name;
   std::string full_name;     ///< "contract.table", as in change::table
@@ -148,7 +164,19 @@ struct table {
   std::uint8_t owner_fields = 0; ///< the key begins with so many fields that node_in names
   label_map labels = {};
   std::vector<encrypted_field> encrypted = {}; ///< ascending
+  /// Equal for checks that are known to do the same. Comparable only within one process.
+  std::optional<digest> check_code = {};
+  std::uint32_t migrates_from = 0; ///< the version whose rows its `migrate` converts; 0: none
 
+  // These depend on earlier versions, so the file does not declare them.
+  /// The number under which each index is stored. Empty: its position.
+  std::vector<std::uint8_t> slots = {};
+  std::optional<row_conversion> conversion = {};
+  std::shared_ptr<const table_change> change = {}; ///< null unless steps must visit its rows
+
+  std::uint8_t slot(std::size_t index) const {
+    return slots.empty() ? static_cast<std::uint8_t>(index) : slots[index];
+  }
   const field* find_field(std::string_view wanted) const;
   /// Null unless the table has this field, and it is encrypted.
   const encrypted_field* find_encrypted(std::string_view wanted) const;

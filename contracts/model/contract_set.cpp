@@ -1,5 +1,7 @@
 #include "contracts/model/contract_set.hpp"
 
+#include "contracts/model/table_change.hpp"
+
 #include <algorithm>
 
 namespace tallymesh::contracts {
@@ -50,6 +52,17 @@ result<void> contract_set::linked_contracts::link(const table& table) {
   return {};
 }
 
+/// Rows that the next version refers to must stay, too. A table that this set lacks, or has
+/// with another key, has no such rows.
+void contract_set::linked_contracts::link_next_version(const table& table) {
+  if (!table.change || table.change->phase != change_phase::building) return;
+  const auto* next = table.change->plan.after;
+  for (std::size_t i = 0; next != nullptr && i < next->references.size(); ++i)
+    if (const auto to = tables.find(next->references[i].table);
+        to != tables.end() && to->second->key.size() == next->references[i].fields.size())
+      referrers[to->second].push_back({next, i});
+}
+
 result<contract_set_ptr> contract_set::make(mesh_facts mesh, std::vector<contract_entry> all) {
   const auto linked = std::make_shared<linked_contracts>();
   for (auto& each : all) {
@@ -62,8 +75,10 @@ result<contract_set_ptr> contract_set::make(mesh_facts mesh, std::vector<contrac
     for (const auto& each : entry.declared.tables)
       linked->tables.emplace(each.full_name, &each);
   for (const auto& [name, entry] : linked->all)
-    for (const auto& each : entry.declared.tables)
+    for (const auto& each : entry.declared.tables) {
       TALLYMESH_CHECK(linked->link(each));
+      linked->link_next_version(each);
+    }
   std::shared_ptr<contract_set> set(new contract_set);
   set->mesh_ = std::move(mesh);
   set->linked_ = linked;
@@ -105,6 +120,13 @@ contract_set_ptr contract_set::with_mesh(mesh_facts mesh) const {
 const contract_entry* contract_set::find_entry(std::string_view name) const {
   const auto found = contracts().find(name);
   return found == contracts().end() ? nullptr : &found->second;
+}
+
+const contract_entry& contract_set::owner_of(const table& table) const {
+  const std::string_view name = table.full_name;
+  const auto* entry = find_entry(name.substr(0, name.find('.')));
+  TALLYMESH_INVARIANT(entry != nullptr);
+  return *entry;
 }
 
 const contract* contract_set::find_contract(std::string_view name) const {

@@ -8,11 +8,13 @@
 namespace tallymesh::contracts {
 
 struct builtin;
+struct contract_change;
 
 struct contract_entry {
   contract declared;
-  std::string source;              ///< the contract file
-  const builtin* native = nullptr; ///< null unless the contract is built in
+  std::string source;                                 ///< the contract file
+  const builtin* native = nullptr;                    ///< null unless the contract is built in
+  std::shared_ptr<const contract_change> change = {}; ///< null unless one runs in steps
 };
 
 class contract_set;
@@ -46,7 +48,10 @@ public:
   /// By "contract.table".
   const table* find_table(std::string_view full_name) const;
   const contract_entry* find_entry(std::string_view name) const;
+  /// The contract of the same name as that of `table`, which must exist.
+  const contract_entry& owner_of(const table& table) const;
   bool is_frozen(std::string_view name) const { return frozen_.contains(name); }
+  /// Includes the references of versions whose indexes are being built.
   const std::vector<referrer>& referrers(const table& to) const;
   const std::map<std::string, contract_entry, std::less<>>& contracts() const {
     return linked_->all;
@@ -60,6 +65,7 @@ private:
     std::map<const table*, std::vector<referrer>> referrers; ///< never iterated
 
     result<void> link(const table& table);
+    void link_next_version(const table& table);
   };
 
   contract_set() = default;

@@ -11,7 +11,7 @@ void append_index_changes(const table& x, const change& change, std::vector<inde
     if (change.before) gone = index_key(x, x.indexes[i], row_view(*change.before));
     if (change.after) fresh = index_key(x, x.indexes[i], row_view(*change.after));
     if (gone == fresh) continue;
-    const auto number = static_cast<std::uint8_t>(i);
+    const auto number = x.slot(i);
     if (gone) to.push_back({change.table, number, std::move(*gone), change.key, false});
     if (fresh) to.push_back({change.table, number, std::move(*fresh), change.key, true});
   }

@@ -10,6 +10,7 @@
 
 #include <boost/container/small_vector.hpp>
 #include <deque>
+#include <list>
 #include <map>
 #include <span>
 
@@ -58,41 +59,37 @@ public:
   using skip_visitor = std::function<bool(std::size_t count)>;
   /// Visits live entries in order. `skipped` hears of entries that this block removed, so that
   /// every node charges the same gas, regardless of what is already stored.
-  void entries(const table& table, std::uint8_t index, const key_range& wanted,
+  void entries(std::string_view table, std::uint8_t slot, const key_range& wanted,
                const table_source& below, const table_source::entry_visitor& visit,
                const skip_visitor& skipped);
 
-  /// `before` comes from `row` or `look`. `indexes` is moved from.
+  /// `before` comes from `row` or `look`.
   void write(const table& table, bytes key, held_row before, std::optional<shared_bytes> after,
-             std::uint32_t position, std::span<index_change> indexes, const spot& near = {});
+             std::uint32_t position, const spot& near = {});
+  /// `changes` is moved from. It is harmless to add an entry twice, or to remove a missing one.
+  void change_entries(std::span<index_change> changes);
 
   struct mark_t {
-    std::size_t writes = 0, bytes = 0;
+    std::size_t writes = 0, entries = 0, bytes = 0;
   };
   /// A position in the current block.
-  mark_t mark() const { return {journal_.size(), change_bytes_}; }
+  mark_t mark() const { return {journal_.size(), changes_.indexes.size(), change_bytes_}; }
   void rewind(mark_t to);
-
-  /// Must be called when table declarations change. Index entries are then rebuilt from the
-  /// rows.
-  void forget_indexes();
 
 private:
   /// Most keys need no allocation.
   using short_key = boost::container::small_vector<std::uint8_t, 32>;
   using rows_by_key = std::map<short_key, held_row, bytes_less>;
-  /// The entries of live rows in this overlay.
-  struct index_entries {
-    std::map<entry_place, bytes> in_order;     ///< to the index key
-    std::map<bytes, bytes, bytes_less> by_row; ///< row key to index key
-    /// Entries that the current block removed, and how often.
-    std::map<entry_place, std::uint32_t> gone;
-    void add(const bytes& index_key, bytes_view row_key);
-    void remove(bytes_view row_key);
+  struct entry_state {
+    block_height height = 0;
+    bool is_live = false;
+    bytes index_key;
   };
+  /// The states that blocks in this overlay have given each entry, the newest last.
+  using index_entries = std::map<entry_place, std::list<entry_state>>;
   struct table_rows {
     rows_by_key rows;
-    /// Built on first use, since operations never read most indexes.
+    /// By slot. Built on first use, since operations never read most indexes.
     std::map<std::uint8_t, index_entries> indexes;
   };
   struct place {
@@ -116,24 +113,23 @@ private:
     block_height height = 0;
     std::size_t gone_entries = 0;
     std::vector<place> rows; ///< changed in this block
+    std::vector<index_change> entries;
     std::size_t size_bytes = 0;
   };
   struct journal_entry {
     place at;
-    const table* declared = nullptr;
-    std::size_t indexes = 0; ///< index changes before this write
-    bool fresh = false;      ///< the row was not in the overlay before
-    bool first = false;      ///< the first write of this block to the row
+    bool fresh = false; ///< the row was not in the overlay before
+    bool first = false; ///< the first write of this block to the row
   };
 
   const table_rows* find(std::string_view table) const;
   table_rows& table_of(std::string_view name);
-  /// Updates the index entries of a row after its values changed.
-  static void follow(const place& at, const table& declared);
-  index_entries& index_of(const table& table, std::uint8_t index);
+  index_entries& index_of(std::string_view table, std::uint8_t slot);
+  /// Null if the index of this change was not read yet.
+  index_entries* built_index_of(const index_change& x);
+  /// Drops the oldest or the newest state of the entry.
+  void forget_state(const index_change& x, bool is_oldest);
   void drop(const place& at);
-  /// Counts an entry that was removed, or whose removal was rolled back.
-  void note_gone(const index_change& x, bool taken_back);
 
   by_name<table_rows> tables_;
   std::deque<ended_block> blocks_;

@@ -612,7 +612,7 @@ moved_entries row_merge::entries_moved(const bytes& row_key) const {
       return order_of(forms_[number].before, forms_[number].after) == 0;
     });
     if (replaces_ && same) continue;
-    const auto number = static_cast<std::uint8_t>(i);
+    const auto number = table_.slot(i);
     auto fresh = make_index_key(table_, index, [&](auto n) { return forms_[n].after; });
     if (replaces_) {
       auto gone = make_index_key(table_, index, [&](auto n) { return forms_[n].before; });

@@ -70,7 +70,8 @@ add_dependencies(unit_program_differential contract_differential_run)
 target_compile_definitions(unit_program_differential PRIVATE
   TALLYMESH_DIFFERENTIAL_RUN="$<TARGET_FILE:contract_differential_run>")
 
-tallymesh_test(unit_lifecycle LABEL unit SANITIZE LINK tallymesh_contracts SOURCES contracts/contract_lifecycle_test.cpp)
+tallymesh_test(unit_lifecycle LABEL unit SANITIZE LINK tallymesh_contracts SOURCES contracts/contract_lifecycle_test.cpp
+  contracts/contract_steps_test.cpp)
 
 # Not with sanitizers, because it measures time.
 tallymesh_test(unit_prices LABEL unit TIMEOUT_S 300 LINK tallymesh_machines SOURCES contracts/prices_test.cpp)

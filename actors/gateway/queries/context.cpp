@@ -3,6 +3,7 @@
 #include "actors/runtime/tables/encryption_keys.hpp"
 #include "contracts/encryption/unreadable.hpp"
 #include "contracts/execution/builtin_rows.hpp"
+#include "contracts/execution/conversion.hpp"
 #include "contracts/json/json_in.hpp"
 #include "contracts/rows/row.hpp"
 #include "storage/ledger.hpp"
@@ -45,6 +46,25 @@ std::string query_context::cursor_at(bytes_view position, bytes_view binding) co
 result<bytes> query_context::position_of(const std::optional<std::string>& cursor,
                                          bytes_view binding) const {
   return cursor ? read_cursor(node.cursors, *cursor, binding) : bytes();
+}
+
+result<storage::stored_row> query_context::row_at(const contracts::table& declared,
+                                                  bytes_view key, block_height height) const {
+  TALLYMESH_TRY(auto stored, node.ledger.row_at(declared.full_name, key, height));
+  if (stored.row) TALLYMESH_CHECK(convert(declared, key, *stored.row, stored.last, height));
+  return stored;
+}
+
+result<void> query_context::convert(const contracts::table& declared, bytes_view key,
+                                    shared_bytes& row, change_place last,
+                                    block_height height) const {
+  if (!declared.conversion) return {};
+  auto present = contracts::present_row(code_, *rules, declared, key, row, last, height);
+  if (!present)
+    return make_error(errc::damaged, "a row of " + declared.full_name
+                                         + " cannot be converted to the version in force");
+  row = std::move(*present);
+  return {};
 }
 
 const std::optional<contracts::encryption::data_key>&

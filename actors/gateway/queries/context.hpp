@@ -4,6 +4,11 @@
 
 #include "actors/gateway/queries/backend.hpp"
 #include "contracts/access/read_rights.hpp"
+#include "contracts/execution/engine.hpp"
+
+namespace tallymesh::storage {
+struct stored_row;
+}
 
 namespace tallymesh::gateway {
 
@@ -37,6 +42,13 @@ public:
   result<bytes> position_of(const std::optional<std::string>& cursor, bytes_view binding) const;
 
   // They check no rights.
+  /// The row of the ledger as it was after the block at `height`, in the form of the version in
+  /// force (contracts::row_conversion). Errors: those of ledger::row_at.
+  result<storage::stored_row> row_at(const contracts::table& declared, bytes_view key,
+                                     block_height height = UINT64_MAX) const;
+  /// Gives this form to a row that was read from the ledger. Errors: damaged.
+  result<void> convert(const contracts::table& declared, bytes_view key, shared_bytes& row,
+                       change_place last, block_height height = UINT64_MAX) const;
   value decrypt(const contracts::table& declared, const contracts::field& type, bytes_view key,
                 const value& stored) const override;
   /// Nothing if this node does not have it, or the own node of a guest.
@@ -52,6 +64,7 @@ private:
   mutable std::map<contracts::encryption::key_id,
                    std::optional<contracts::encryption::data_key>>
       data_keys_;
+  mutable contracts::engine code_; ///< compiles a contract when its first row is converted
 };
 
 /// `parts`: a text for each field of the key. Errors: malformed.

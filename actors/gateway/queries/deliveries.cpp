@@ -53,7 +53,7 @@ result<std::int64_t> oldest_open(const query_context& context, const contracts::
 result<open_delivery> with_row(const query_context& context, value_map delivery) {
   TALLYMESH_TRY(const auto* table, context.table(text_in(delivery, "table")));
   const auto key = *find(delivery, "row_key")->as<bytes>();
-  TALLYMESH_TRY(const auto stored, context.node.ledger.row(table->full_name, key));
+  TALLYMESH_TRY(const auto stored, context.row_at(*table, key));
   TALLYMESH_TRY(auto values, contracts::decode_key(*table, table->key, key));
   return open_delivery{std::move(delivery), std::move(values),
                        contracts::visible_rows(context.rights, *table)

@@ -99,7 +99,7 @@ private:
   }
 
   result<storage::stored_row> row_at(const bytes& key, block_height height) const {
-    auto stored = context_.node.ledger.row_at(subject_.full_name, key, height);
+    auto stored = context_.row_at(subject_, key, height);
     if (!stored && stored.error().code == errc::not_found) return storage::stored_row();
     return stored;
   }

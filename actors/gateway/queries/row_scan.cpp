@@ -4,7 +4,8 @@ namespace tallymesh::gateway {
 
 row_scan::row_scan(const query_context& context, const contracts::table& table,
                    block_height height)
-    : ledger_(context.node.ledger), table_(table.full_name), height_(height),
+    : context_(context), declared_(table), ledger_(context.node.ledger),
+      table_(table.full_name), height_(height),
       depends_on_author_(context.rights.depends_on_author(table)) {
   if (!depends_on_author_ && !context.rights.may_read_all(table))
     ranges_.emplace(table, table.readers, context.reader.actor());
@@ -40,6 +41,15 @@ static bytes position_before(bytes end) {
 result<storage::row_page> row_scan::read(bytes_view after, std::size_t max_bytes,
                                          const storage::walk_range& within,
                                          std::size_t limit) const {
+  TALLYMESH_TRY(auto page, read_stored(after, max_bytes, within, limit));
+  for (auto& each : page.rows)
+    TALLYMESH_CHECK(context_.convert(declared_, each.key, each.row, each.last, height_));
+  return page;
+}
+
+result<storage::row_page> row_scan::read_stored(bytes_view after, std::size_t max_bytes,
+                                                const storage::walk_range& within,
+                                                std::size_t limit) const {
   constexpr std::size_t range_bytes = 256; // what the search for a range counts
   if (!ranges_) return ledger_.rows_at(table_, height_, after, max_bytes, within, limit);
   auto start = to_bytes(after.empty() ? within.from : after);

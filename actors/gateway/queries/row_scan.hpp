@@ -15,16 +15,22 @@ public:
   /// True if the reader may see each row that `read` returns.
   bool is_exact() const { return !depends_on_author_; }
 
-  /// As ledger::rows_at. The caller still asks contracts::visible_rows about each row.
+  /// As ledger::rows_at, with converted rows. The caller still asks contracts::visible_rows
+  /// about each row.
   result<storage::row_page> read(bytes_view after, std::size_t max_bytes,
                                  const storage::walk_range& within = {},
                                  std::size_t limit = SIZE_MAX) const;
 
 private:
+  result<storage::row_page> read_stored(bytes_view after, std::size_t max_bytes,
+                                        const storage::walk_range& within,
+                                        std::size_t limit) const;
   /// The first of the reader's ranges with a key from `start` on, cut to end at `end`.
   result<std::optional<contracts::key_range>> next_range(bytes_view start,
                                                          bytes_view end) const;
 
+  const query_context& context_;
+  const contracts::table& declared_;
   const storage::ledger& ledger_;
   const std::string& table_;
   const block_height height_;

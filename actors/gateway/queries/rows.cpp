@@ -28,10 +28,13 @@ result<storage::index_page> read_selected(const query_context& context,
     return page;
   }
   if (after.empty() && selected.from != selected.prefix) after = selected.from;
-  TALLYMESH_TRY(auto page, ledger.index_scan(table.full_name, *selected.index, selected.prefix,
-                                             after, limit, context.page_bytes));
+  TALLYMESH_TRY(auto page,
+                ledger.index_scan(table.full_name, table.slot(*selected.index), selected.prefix,
+                                  after, limit, context.page_bytes));
   const auto beyond = [&](const auto& each) { return each.index_key >= selected.to; };
   if (std::erase_if(page.entries, beyond) > 0) page.next.clear();
+  for (auto& each : page.entries)
+    TALLYMESH_CHECK(context.convert(table, each.row_key, each.row, each.last));
   return page;
 }
 
@@ -75,7 +78,7 @@ result<visible_row> get_row(const query_context& context, const row_name& name,
   }
   contracts::visible_rows visible(context.rights, *table);
   if (!visible.may_have(key)) return no_such_row(*table);
-  const auto stored = context.node.ledger.row_at(name.table, key, height.value_or(UINT64_MAX));
+  const auto stored = context.row_at(*table, key, height.value_or(UINT64_MAX));
   if (!stored)
     return stored.error().code == errc::not_found ? no_such_row(*table) : stored.error();
   auto fields = visible.fields_if_any({key, stored->created}, stored->row);
@@ -92,7 +95,7 @@ result<row_page> list_rows(const query_context& context, const row_query& query)
   TALLYMESH_TRY(const auto selected, select_rows(context.rights, *table, query));
   // With another range, a cursor could be compared with guesses of the key in it.
   const auto binding = context.cursor_binding(
-      *table, selected.index ? "index " + std::to_string(*selected.index) : "rows",
+      *table, selected.index ? "index " + std::to_string(table->slot(*selected.index)) : "rows",
       hash(digest_kind::request, {selected.from, selected.to}).raw);
   TALLYMESH_TRY(auto after, context.position_of(query.page.cursor, binding));
   row_page page;

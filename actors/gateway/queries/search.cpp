@@ -57,7 +57,7 @@ private:
   result<void> by_key(contracts::visible_rows& visible, const key_texts& parts) {
     const auto key = encoded_key(visible.table(), parts);
     if (!key || !visible.may_have(*key)) return {};
-    const auto stored = context_.node.ledger.row(visible.table().full_name, *key);
+    const auto stored = context_.row_at(visible.table(), *key);
     if (!stored && stored.error().code != errc::not_found) return stored.error();
     if (!stored || !stored->row) return {};
     return add(visible, {*key, *stored->row, stored->last, stored->created}, true);

@@ -194,7 +194,12 @@ private:
     perform(operation, answer, granted.gas, [&](std::uint64_t gas) {
       return !is_limited || gas + shares::storing_gas(written(), size_bytes) <= granted.gas;
     });
-    // A quorum has asked for an activation, so the last voter does not pay for all of it.
+    // A quorum has asked for a step or an activation, so the last voter does not pay for all of
+    // it. Steps pace themselves (S33.7).
+    if (operation.contract == "mesh" && operation.action == "advance" && answer.changes > 0) {
+      tables_.scheduler->charge_gas(answer.author, shares::base_gas, granted.is_reserved);
+      return true;
+    }
     const auto paced_gas =
         std::min(answer.gas + shares::storing_gas(written(), size_bytes),
                  operation.contract == "mesh" ? contracts::default_operation_gas : UINT64_MAX);

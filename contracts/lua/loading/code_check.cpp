@@ -44,6 +44,7 @@ struct upvalue {
 
 struct function_code {
   int first_line = 0;
+  std::string_view body; ///< in the dump: parameters, instructions and constants
   std::vector<std::uint32_t> code;
   std::vector<bool> float_constants;
   std::vector<std::string> texts; ///< of constants; empty for others
@@ -66,12 +67,14 @@ public:
     text(); // source
     decoded.first_line = number();
     number(); // last line
-    take(3);  // parameters, vararg, stack size
+    const auto* const body = left_.data();
+    take(3); // parameters, vararg, stack size
     const auto instructions = count();
     decoded.code.resize(instructions);
     const auto raw = take(instructions * 4);
     if (instructions > 0) std::memcpy(decoded.code.data(), raw.data(), raw.size());
     read_constants(decoded);
+    decoded.body = {body, left_.data()};
     for (auto n = count(); n > 0; --n) {
       upvalue& upvalue = decoded.upvalues.emplace_back();
       upvalue.in_stack = byte() != 0;
@@ -256,6 +259,18 @@ std::optional<code_fault> check(std::vector<const function_code*>& path, bool ou
   return std::nullopt;
 }
 
+void append_code(const function_code& function, std::string& to) {
+  to += function.body;
+  for (const auto& inner : function.inner) {
+    to += '(';
+    for (const auto& each : inner.upvalues)
+      to += {each.in_stack ? 's' : 'u', static_cast<char>(each.index)};
+    to += ':';
+    append_code(inner, to);
+  }
+  to += ')';
+}
+
 int append_dump(lua_State*, const void* raw, std::size_t size, void* into) {
   static_cast<std::string*>(into)->append(static_cast<const char*>(raw), size);
   return 0;
@@ -267,6 +282,12 @@ std::string dump_function(lua_State* lua) {
   std::string dumped;
   lua_dump(lua, &append_dump, &dumped, 0);
   return dumped;
+}
+
+std::string code_without_place(std::string_view dumped) {
+  std::string code;
+  append_code(dump_reader(dumped).function(), code);
+  return code;
 }
 
 std::optional<code_fault> find_code_fault(std::string_view dumped, bool outside_variables,

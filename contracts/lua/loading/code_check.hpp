@@ -28,6 +28,10 @@ using name_check = std::function<std::optional<std::string>(std::string_view nam
 std::optional<code_fault> find_code_fault(std::string_view dumped, bool outside_variables,
                                           const name_check& names = {});
 
+/// The instructions and constants of a dumped function and all functions inside it, without
+/// what depends on its place in the file.
+std::string code_without_place(std::string_view dumped);
+
 /// Dumps the function on top of the stack with debug information.
 std::string dump_function(lua_State* lua);
 

@@ -1,5 +1,6 @@
 // Parses a contract file: runs it, and checks the table that it returns.
 #include "contracts/lua/library.hpp"
+#include "contracts/lua/loading/code_digest.hpp"
 #include "contracts/lua/loading/constructors.hpp"
 #include "contracts/lua/loading/reading.hpp"
 #include "contracts/lua/loading/source_map.hpp"
@@ -88,6 +89,7 @@ private:
   void read_unique(table& into, const std::string& path);
   void read_references(table& into, const std::string& contract_name, const std::string& path);
   void read_hidden(table& into, const std::string& path);
+  void read_migration(table& into, const std::string& path);
   void check_references(const contract& contract) const;
   /// What a list of rights is about.
   struct rights_of {
@@ -114,9 +116,10 @@ private:
   const std::string& file_name_;
   const parse_options& options_;
   const written_order order_;
-  std::size_t choices_ = 0;                    ///< of all fields
-  std::size_t mapped_texts_ = 0;               ///< see max_mapped_texts
-  std::bitset<max_owner_fields> owner_fields_; ///< of the table that is being read
+  std::size_t choices_ = 0;                      ///< of all fields
+  std::size_t mapped_texts_ = 0;                 ///< see max_mapped_texts
+  std::size_t digest_budget_bytes_ = 256 * 1024; ///< for the digests of all checks
+  std::bitset<max_owner_fields> owner_fields_;   ///< of the table that is being read
 };
 
 /// The names in the table on top, sorted, so that every node reports the same error first.
@@ -657,7 +660,7 @@ table declaration_parser::read_table(const std::string& contract_name,
   need_table(path, example);
   only(path,
        {"key", "fields", "index", "unique", "references", "check", "hide", "read", "store",
-        "delete", "erase", "distribute", "settles", "label", "labels"},
+        "delete", "erase", "distribute", "settles", "migrate", "label", "labels"},
        example);
   table table{.name = name, .full_name = contract_name + "." + name};
   with("fields", [&] { table.fields = read_fields(path + ".fields"); });
@@ -670,6 +673,7 @@ table declaration_parser::read_table(const std::string& contract_name,
   with("references", [&] { read_references(table, contract_name, path + ".references"); });
   with("check", [&] {
     table.has_check = read_function(path + ".check", "check = function(row) return … end");
+    if (table.has_check) table.check_code = code_digest(lua_, digest_budget_bytes_);
   });
   with("hide", [&] { read_hidden(table, path + ".hide"); });
   with("fields", [&] { read_encrypted(table, path + ".fields"); });
@@ -689,7 +693,29 @@ table declaration_parser::read_table(const std::string& contract_name,
          "must begin with " + table.fields[table.key[1]].name + ", because node_in names it");
   table.owner_fields = static_cast<std::uint8_t>(owner_fields_.count());
   with("settles", [&] { table.settles = read_flag(path + ".settles"); });
+  with("migrate", [&] { read_migration(table, path + ".migrate"); });
   return table;
+}
+
+void declaration_parser::read_migration(table& into, const std::string& path) {
+  static constexpr char example[] =
+      "migrate = { from = 1, row = function(old) return { id = old.id, … } end }";
+  if (lua_isnil(lua_, -1)) return;
+  need_table(path, example);
+  only(path, {"from", "row"}, example);
+  if (into.settles)
+    fail(path, "settled rows must not change, so a table that settles cannot be migrated");
+  with("from", [&] {
+    const auto number = lua_isinteger(lua_, -1) ? lua_tointeger(lua_, -1) : 0;
+    if (number < 1 || number > std::numeric_limits<std::int32_t>::max())
+      fail(path + ".from",
+           std::string("must be the version of the old rows: write ") + example);
+    into.migrates_from = static_cast<std::uint32_t>(number);
+  });
+  with("row", [&] {
+    if (!read_function(path + ".row", example))
+      fail(path + ".row", std::string("is missing: write ") + example);
+  });
 }
 
 /// Whether the value is a function. Fails if it is neither that nor nil.
@@ -832,6 +858,9 @@ contract declaration_parser::read_contract() {
     if (parsed.tables.empty())
       fail("tables", "declares no table: write tables = { orders = { key = …, fields = … } }");
   });
+  for (const auto& each : parsed.tables)
+    if (each.migrates_from >= parsed.version)
+      fail("tables." + each.name + ".migrate.from", "must be an earlier version than this one");
   check_references(parsed);
   read_code(parsed);
   return parsed;

@@ -122,7 +122,7 @@ BOOST_AUTO_TEST_CASE(a_version_is_refused_and_the_first_row_that_does_not_fit_is
   BOOST_TEST(activate(without) == "shop.orders row a does not fit: unknown_field (province)");
   const auto other_key = shop(2, R"(orders = { key = {"amount"}, fields = { id = text{max=8},
     province = optional(text{max=2}), amount = decimal{scale=2} } })");
-  BOOST_TEST(activate(other_key) == "shop.orders row 3.00 does not fit: its key would change");
+  BOOST_TEST(activate(other_key) == "shop.orders row a does not fit: its key would change");
   BOOST_TEST(ids(0, {"ZJ"}) == names{"a"}, boost::test_tools::per_element());
 }
 
@@ -204,6 +204,10 @@ BOOST_AUTO_TEST_CASE(no_migration_runs_if_index_keys_are_too_long) {
     result<void> compile(const contract_entry&) override { return {}; }
     result<void, refusal> check_row(transaction&, const table&, const value_map&) override {
       return {};
+    }
+    result<value_map, refusal> migrate_row(const contract_entry&, const table&,
+                                           const value_map& row, std::uint64_t&) override {
+      return row;
     }
     result<void, refusal> migrate(transaction&, const contract_entry&) override {
       ++migrated;

@@ -536,7 +536,7 @@ BOOST_AUTO_TEST_SUITE(contract_vm)
 BOOST_AUTO_TEST_CASE(the_linked_lua_has_the_version_that_the_vm_needs) {
   const auto fit = check_lua();
   BOOST_TEST(fit.has_value(), fit.error().context);
-  BOOST_TEST(vm_version().starts_with("Lua 5.4.4, gas table 20, "));
+  BOOST_TEST(vm_version().starts_with("Lua 5.4.4, gas table 22, "));
 }
 
 BOOST_AUTO_TEST_CASE(the_digest_of_the_gas_table_is_fixed) {

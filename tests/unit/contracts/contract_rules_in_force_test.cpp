@@ -16,6 +16,7 @@ constexpr char mesh_tables[] = R"lua(return { contract = "mesh", version = 1, ta
   contracts = { key = {"contract"}, fields = { contract = text{max=64}, version = int64{min=1},
     digest = bytes{max=32, min=32}, state = one_of{"active", "frozen"} } },
   sources = { key = {"digest"}, fields = { digest = bytes{max=32, min=32}, source = text{max=196608} } },
+  layouts = { key = {"table", "digest"}, fields = { table = text{max=130}, digest = bytes{max=32} } },
 } })lua";
 
 std::string shop(int version) {

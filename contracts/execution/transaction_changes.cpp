@@ -1,0 +1,118 @@
+// The part of a transaction that concerns tables which change in steps.
+#include "contracts/execution/conversion.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::contracts {
+
+result<shared_bytes, refusal> transaction::converted(const contract_entry& version,
+                                                     const table& to, bool migrates,
+                                                     bytes_view key, bytes_view row,
+                                                     std::uint64_t max_gas) {
+  TALLYMESH_CHECK(charge_validation(to.fields));
+  TALLYMESH_CHECK(charge(2 * (prices.value * row_view(row).size() + prices.byte * row.size())));
+  const auto granted = std::min(max_gas, gas_limit_ - gas_used_);
+  auto left = granted;
+  auto next = convert_row(runner_, version, to, migrates, key, row, left);
+  gas_used_ += granted - left;
+  return next;
+}
+
+result<void, refusal> transaction::make_present(const table& table, bytes_view key,
+                                                held_row& held) {
+  if (!table.conversion || !held.row
+      || !table.conversion->applies_to(held.last_change, UINT64_MAX))
+    return {};
+  TALLYMESH_TRY(held.row, converted(rules().owner_of(table), table, table.conversion->migrates,
+                                    key, *held.row, max_converted_row_gas));
+  return {};
+}
+
+result<std::vector<transaction::keyed_row>, refusal>
+transaction::stored_rows(const table& table, bytes from, std::size_t limit) {
+  std::vector<keyed_row> found;
+  std::uint64_t gas = prices.walk;
+  over_.rows(table.full_name, {std::move(from), {}}, below_,
+             [&](bytes_view key, const held_row& held) {
+               gas += prices.visited + prices.byte * (held.row ? held.row->size() : 0);
+               found.push_back({to_bytes(key), held});
+               return found.size() < limit;
+             });
+  TALLYMESH_CHECK(charge(gas));
+  return found;
+}
+
+result<void, refusal> transaction::add_new_entries(const table_change& change, const bytes& key,
+                                                   shared_bytes row,
+                                                   std::vector<index_change>& to) {
+  const auto& plan = change.plan;
+  if (plan.after == nullptr) return refuse(outcome::unknown_table, plan.before->name);
+  if (plan.checks_values) {
+    TALLYMESH_TRY(row, converted(*change.after, *plan.after, plan.migrates, key, row,
+                                 max_migrated_row_gas));
+  }
+  const auto first = to.size();
+  append_entries(*plan.after, plan.added, key, row, true, to);
+  for (std::size_t i = 0; i < plan.added.size(); ++i)
+    if (to[first + i].index_key.size() > limits::max_ordered_index_key_bytes)
+      return refuse(outcome::key_too_long,
+                    plan.after->fields[plan.after->indexes[plan.added[i]].front()].name);
+  return plan.checks_constraints ? check_constraints(*plan.after, key, row)
+                                 : result<void, refusal>();
+}
+
+result<void, refusal> transaction::remove_other_entries(const table_change& change,
+                                                        const bytes& key, const held_row& held,
+                                                        std::vector<index_change>& to) {
+  const auto& plan = change.plan;
+  // A write in one of the later phases has removed them.
+  if (!held.row || (change.phase != change_phase::building && held.last_change >= change.since))
+    return {};
+  if (change.phase == change_phase::finishing) {
+    append_entries(*plan.before, plan.dropped, key, *held.row, false, to);
+    return {};
+  }
+  if (plan.added.empty()) return {};
+  const auto row = plan.checks_values ? converted(*change.after, *plan.after, plan.migrates,
+                                                  key, *held.row, max_converted_row_gas)
+                                      : *held.row;
+  if (row) append_entries(*plan.after, plan.added, key, *row, false, to);
+  // A row that does not fit has no such entries.
+  return row || gas_used_ < gas_limit_ ? result<void, refusal>() : charge(UINT64_MAX);
+}
+
+result<std::vector<index_change>, refusal>
+transaction::other_entries_moved(const table_change& change, const bytes& key,
+                                 const held_row& before,
+                                 const std::optional<shared_bytes>& after) {
+  std::vector<index_change> moved;
+  TALLYMESH_CHECK(remove_other_entries(change, key, before, moved));
+  if (after && change.phase == change_phase::building) {
+    if (const auto fits = add_new_entries(change, key, *after, moved); !fits) {
+      if (gas_used_ == gas_limit_) return refuse(outcome::out_of_gas, "");
+      return refuse(outcome::breaks_next_version,
+                    std::string(to_string(fits.error().why)) + " " + fits.error().detail);
+    }
+  }
+  TALLYMESH_CHECK(charge(prices.index * moved.size()));
+  return moved;
+}
+
+result<void, refusal> transaction::follow_change(const table& table, const bytes& key,
+                                                 const held_row& held) {
+  const auto& change = *table.change;
+  std::vector<index_change> moved;
+  if (change.phase == change_phase::building) {
+    TALLYMESH_CHECK(add_new_entries(change, key, *held.row, moved));
+  } else {
+    TALLYMESH_CHECK(remove_other_entries(change, key, held, moved));
+  }
+  TALLYMESH_CHECK(charge(step_entry_gas * moved.size()));
+  auto present = held;
+  TALLYMESH_CHECK(make_present(table, key, present));
+  if (present.row != held.row) return write(table, key, held, std::move(present.row), {});
+  over_.change_entries(moved);
+  return {};
+}
+
+} // namespace tallymesh::contracts

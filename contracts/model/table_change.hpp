@@ -1,0 +1,56 @@
+// What a new version of a contract means for the stored rows of its tables, and the state of a
+// change that runs in steps (lifecycle.md, "Large tables"). Value types; any thread.
+#pragma once
+
+#include "contracts/model/contract_set.hpp"
+
+namespace tallymesh::contracts {
+
+enum class change_phase : std::uint8_t {
+  building,  ///< the old version is in force; rows are checked, and new indexes built
+  finishing, ///< the new one is in force; rows are rewritten, and old index entries removed
+  undoing,   ///< the old one stays in force; new index entries are removed
+};
+std::string_view to_string(change_phase x);
+
+/// The work for the rows of one table.
+struct table_plan {
+  const table* before = nullptr;
+  const table* after = nullptr;      ///< null: the table is removed, so it must be empty
+  bool migrates = false;             ///< the function in `migrate` applies
+  bool converts = false;             ///< rows can get other values or another encoding
+  bool checks_values = false;        ///< a row can break the new types, limits or key
+  bool checks_constraints = false;   ///< or `unique`, `references` or `check`
+  std::vector<std::uint8_t> added;   ///< indexes of `after` that must be built
+  std::vector<std::uint8_t> dropped; ///< indexes of `before` that must be removed
+
+  /// Whether this phase must visit every row.
+  bool has_work(change_phase phase) const;
+  bool has_work() const {
+    return has_work(change_phase::building) || has_work(change_phase::finishing);
+  }
+};
+
+/// Gives each index of `after` the slot of the same index in `before`, or else a free one.
+void assign_slots(const contract& before, contract& after);
+/// One plan for each table of `before`, which refers to both arguments. Call assign_slots
+/// first.
+std::vector<table_plan> plans_for(const contract& before, const contract& after);
+
+struct contract_change {
+  change_phase phase{};
+  change_place since; ///< rows with an earlier last change were not written in this phase
+  std::shared_ptr<const contract_entry> before, after; ///< these have no `change`
+};
+
+struct table_change : contract_change {
+  table_plan plan; ///< refers to `before` and `after`
+};
+
+/// The version that is in force in this phase, with `change` set in it and in the tables that
+/// the phase must visit.
+contract_entry version_during(const contract_change& change);
+/// The same contract for tables that start empty: without a change and without conversions.
+contract_entry without_history(contract_entry entry);
+
+} // namespace tallymesh::contracts

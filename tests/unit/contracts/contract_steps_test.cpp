@@ -1,0 +1,382 @@
+// Large tables change in steps, while they are read and written. Three nodes must agree: one
+// that stores its blocks late, one that restarts after each block, and one that never executes.
+#include "contracts/builtin/row_id.hpp"
+#include "contracts/execution/builtin_rows.hpp"
+#include "contracts/execution/change_steps.hpp"
+#include "contracts/execution/conversion.hpp"
+#include "contracts/execution/engine.hpp"
+#include "contracts/execution/rules_in_force.hpp"
+#include "contracts/rows/memory_source.hpp"
+#include "tests/unit/actors/five_nodes.hpp"
+
+#include <boost/test/unit_test.hpp>
+#include <random>
+
+namespace contract_steps_tests {
+
+using namespace tallymesh;
+using namespace tallymesh::contracts;
+
+namespace {
+
+/// Rows with this much ballast need so much gas that a few hundred make a large table.
+const value ballast = bytes(120'000, 'x');
+constexpr std::int64_t first_rows = 450;
+
+const std::string first_fields = "group = int64, serial = int64";
+const std::string by_group = R"(index = { {"group"} })";
+
+std::string shop(int version, const std::string& fields, const std::string& rest,
+                 const std::string& before = "") {
+  return before + "return { contract = 'shop', version = " + std::to_string(version)
+         + R"(, tables = { groups = { key = {"id"}, fields = { id = int64 } },
+               items = { key = {"id"}, read = {"hq"}, fields = { id = int64,
+                         ballast = optional(bytes{max=200000}), )"
+         + fields + " }, " + rest + " } } }";
+}
+const std::string with_unique = shop(2, first_fields, R"(unique = { {"serial"} })");
+const std::string migrated = shop(2, "group = int64, code = text{max=12}", R"(
+  index = { {"group"} }, unique = { {"code"} },
+  migrate = { from = 1, row = function(old)
+    return { id = old.id, ballast = old.ballast, group = old.group + 100, code = "s" .. old.serial }
+  end })");
+
+using arguments = std::initializer_list<std::pair<std::string_view, value>>;
+using work = std::function<result<void, refusal>(transaction&)>;
+using entry_list = std::set<std::tuple<int, bytes, bytes>>;
+
+entry_list entries_in(const table_source& tables) {
+  entry_list all;
+  for (std::uint8_t slot = 0; slot < 2 * max_indexes; ++slot)
+    tables.entries("shop.items", slot, {}, [&](bytes_view index_key, bytes_view row_key) {
+      return all.emplace(slot, to_bytes(index_key), to_bytes(row_key)).second;
+    });
+  return all;
+}
+
+struct replica {
+  contract_set_ptr rules;
+  memory_source stored = {};
+  overlay newer = {};
+  std::deque<std::pair<block_height, block_changes>> unstored = {};
+
+  void store(std::size_t kept) {
+    for (; unstored.size() > kept; unstored.pop_front()) {
+      const auto& [height, written] = unstored.front();
+      stored.apply(height, written.changes, written.indexes);
+      newer.stored(height);
+    }
+  }
+};
+
+struct steps_fixture {
+  contract_set_ptr base;
+  replica late, restarting, fetching;
+  engine code;
+  std::mt19937 random{31};
+  block_height height = 1;
+  std::uint16_t operations = 0;
+  std::int64_t serials = first_rows;
+  std::uint64_t last_gas = 0;
+  std::string proposal;
+
+  explicit steps_fixture(const std::string& first = shop(1, first_fields, by_group)) {
+    auto all = builtin_entries();
+    all.push_back({parse(first, "shop.lua").value(), first});
+    base = contract_set::make(five_nodes(), std::move(all)).value();
+    for (auto* each : {&late, &restarting}) {
+      each->rules = base;
+      each->newer.begin_block(height);
+    }
+    fetching.rules = base;
+    for (std::int64_t id = 0; id < first_rows; ++id)
+      put({{"ballast", ballast}, {"group", id % 7}, {"id", 2 * id}, {"serial", id}});
+    end_block();
+  }
+
+  operation_id last_id() const {
+    operation_id id;
+    std::memcpy(id.raw.data(), &operations, sizeof operations);
+    return id;
+  }
+
+  /// Returns the outcome with its detail.
+  std::string run(std::string_view account, std::string_view node, const work& body) {
+    ++operations;
+    std::vector<std::pair<std::string, std::uint64_t>> results;
+    for (auto* each : {&late, &restarting}) {
+      const auto rules = each->rules;
+      transaction tx(*rules, each->newer, each->stored,
+                     {.author = {account, node, tier::level1},
+                      .operation = last_id(),
+                      .height = height,
+                      .time_ms = 1000});
+      tx.set_code_runner(&code);
+      const auto done = body(tx);
+      if (!done) tx.rewind();
+      if (auto next = tx.new_rules()) each->rules = std::move(next);
+      results.emplace_back(
+          done ? "done" : std::string(to_string(done.error().why)) + " " + done.error().detail,
+          tx.gas_used());
+    }
+    BOOST_TEST_REQUIRE((results[0] == results[1]));
+    last_gas = results[0].second;
+    return results[0].first;
+  }
+
+  void end_block() {
+    for (auto* each : {&late, &restarting}) {
+      each->unstored.emplace_back(height, each->newer.end_block());
+      each->newer.begin_block(height + 1);
+    }
+    const execution block{.height = height, .changes = late.unstored.back().second.changes};
+    late.store(random() % 4);
+    restarting.store(0);
+    restarting.rules = rules_in_force(base, restarting.stored).value();
+    const auto entries =
+        index_changes_of(block, fetching.stored, *fetching.rules, *restarting.rules, code);
+    fetching.stored.apply(height++, block.changes, entries);
+    fetching.rules = restarting.rules;
+  }
+
+  std::string put(arguments row, std::string_view table = "shop.items") {
+    return run("clerk", "hq", [&](transaction& tx) { return tx.put(table, make_row(row)); });
+  }
+  std::string remove(std::int64_t id, std::string_view table = "shop.items") {
+    return run("clerk", "hq", [&](transaction& tx) { return tx.remove(table, {value(id)}); });
+  }
+  value_map row(std::string_view table, value key) {
+    value_map found;
+    run("clerk", "hq", [&](transaction& tx) -> result<void, refusal> {
+      found = tx.get(table, {key}).value().value_or(value_map());
+      return {};
+    });
+    return found;
+  }
+  std::string act(std::string_view account, std::string_view node, std::string_view action,
+                  arguments given) {
+    return run(account, node, [&](transaction& tx) {
+      return base->find_entry("mesh")->native->perform(tx, action, make_row(given));
+    });
+  }
+
+  void approve(const std::string& source) {
+    const std::int64_t version = parse(source, "shop.lua").value().version, none = 0;
+    BOOST_TEST_REQUIRE(act("clerk", "hq", "propose",
+                           {{"contract", "shop"}, {"source", source}, {"version", version}})
+                       == "done");
+    proposal = row_id("clerk@hq", last_id());
+    for (const auto node : {"hq", "coop", "east", "west"}) {
+      act("node", node, "verdict",
+          {{"differing", none},
+           {"good", true},
+           {"proposal", proposal},
+           {"replayed", none},
+           {"rows", none},
+           {"tests", none}});
+      BOOST_TEST_REQUIRE(act("clerk", node, "approve", {{"proposal", proposal}}) == "done");
+    }
+    end_block();
+  }
+  std::string state() {
+    const auto found = row("mesh.proposals", proposal);
+    auto text = text_in(found, "state");
+    for (const auto* field : {"outcome", "outcome_cause", "outcome_detail", "outcome_row"})
+      if (find(found, field)) text += " " + text_in(found, field);
+    return text;
+  }
+  std::string running_proposal() { return text_in(row("mesh.changes", "shop"), "proposal"); }
+  std::string phase() { return text_in(row("mesh.changes", "shop"), "phase"); }
+  std::uint32_t version() const { return late.rules->find_contract("shop")->version; }
+
+  /// Updates, adds and deletes rows all over the table, and reads through the first index.
+  void write_randomly() {
+    for (int i = 0; i < 6; ++i) {
+      const auto id = static_cast<std::int64_t>(random() % (2 * first_rows));
+      const auto group = static_cast<std::int64_t>(random() % 7);
+      const auto& items = *late.rules->find_table("shop.items");
+      if (random() % 4 == 0)
+        remove(id);
+      else if (items.find_field("code"))
+        BOOST_TEST(
+            put({{"code", "s" + std::to_string(++serials)}, {"group", group}, {"id", id}})
+            == "done");
+      else
+        BOOST_TEST(put({{"group", group}, {"id", id}, {"serial", ++serials}}) == "done");
+      BOOST_TEST(run("clerk", "hq",
+                     [&](transaction& tx) -> result<void, refusal> {
+                       if (items.indexes.empty()) return {};
+                       TALLYMESH_CHECK(tx.find("shop.items", 0, {}, 3, i % 2));
+                       return {};
+                     })
+                 == "done");
+    }
+  }
+  void step() {
+    const auto id = running_proposal();
+    const auto number = number_in(row("mesh.progress", id), "step");
+    write_randomly();
+    for (const auto node : {"hq", "coop", "east", "west"})
+      BOOST_TEST_REQUIRE(act("node", node, "advance", {{"proposal", id}, {"step", number}})
+                         == "done");
+    BOOST_TEST(last_gas < step_gas + at_once_gas + 5'000'000); // a waiting version may follow
+    write_randomly();
+    end_block();
+  }
+  /// Returns the number of steps.
+  int finish_phase() {
+    int steps = 0;
+    for (const auto present = phase(); !present.empty() && phase() == present; ++steps)
+      step();
+    return steps;
+  }
+
+  /// Each node has exactly the entries that its rows give in the version in force.
+  void check_indexes() {
+    BOOST_TEST_REQUIRE(phase() == "");
+    end_block();
+    late.store(0);
+    const auto& items = *late.rules->find_table("shop.items");
+    entry_list expected;
+    late.stored.rows(items.full_name, {}, [&](bytes_view key, const held_row& held) {
+      if (held.row) BOOST_TEST((merge(items, stored_row(*held.row), {}).value() == *held.row));
+      for (std::size_t i = 0; held.row && i < items.indexes.size(); ++i)
+        expected.emplace(items.slot(i), index_key(items, items.indexes[i], row_view(*held.row)),
+                         to_bytes(key));
+      return true;
+    });
+    for (const auto* each : {&late, &restarting, &fetching})
+      BOOST_TEST((entries_in(each->stored) == expected));
+  }
+};
+
+} // namespace
+
+BOOST_FIXTURE_TEST_SUITE(contract_steps, steps_fixture)
+
+BOOST_AUTO_TEST_CASE(changes_that_all_rows_satisfy_read_no_row) {
+  const std::string limits = "local limits = { top = 1000 }\n";
+  const std::string rest =
+      by_group + ", check = function(row) return row.group < limits.top end";
+  approve(shop(2, first_fields + ", plan = optional(one_of{'a'})", rest, limits));
+  BOOST_TEST(state() == "activating"); // the check is new
+  finish_phase();
+
+  approve(shop(3,
+               "group = int64, serial = optional(int64), plan = optional(one_of{'b', 'a'}), "
+               "remark = optional(text{max=9})",
+               rest + ", store = {'coop'}", "-- on other lines\nlocal unused = 1\n" + limits));
+
+  BOOST_TEST(last_gas < 2'000'000u);
+  BOOST_TEST(state() == "accepted in_force");
+  check_indexes();
+  approve(shop(4,
+               "group = int64, serial = optional(int64), plan = optional(one_of{'b', 'a'}), "
+               "remark = optional(text{max=9})",
+               rest, "local limits = { top = 6 }\n"));
+  BOOST_TEST(state().starts_with("refused row_does_not_fit check_failed"));
+}
+
+BOOST_AUTO_TEST_CASE(an_index_is_built_and_another_removed_while_rows_change) {
+  approve(with_unique);
+  BOOST_TEST(state() == "activating");
+  BOOST_TEST(version() == 1u);
+  BOOST_TEST(put({{"group", 1L}, {"id", -1L}, {"serial", -1L}}) == "done");
+  BOOST_TEST(put({{"group", 1L}, {"id", -2L}, {"serial", -1L}})
+             == "breaks_next_version not_unique serial");
+
+  BOOST_TEST(finish_phase() > 2);
+
+  BOOST_TEST(state() == "accepted in_force");
+  BOOST_TEST(put({{"group", 1L}, {"id", -2L}, {"serial", -1L}}) == "not_unique serial");
+  BOOST_TEST(finish_phase() > 2);
+  check_indexes();
+}
+
+BOOST_AUTO_TEST_CASE(one_block_switches_all_rows_to_their_migrated_form) {
+  const std::int64_t last = 10'000;
+  put({{"group", 3L}, {"id", last}, {"serial", -5L}});
+  approve(migrated);
+  step();
+  BOOST_TEST(number_in(row("shop.items", last), "serial") == -5);
+
+  finish_phase();
+
+  const auto expected = make_row({{"code", "s-5"}, {"group", 103L}, {"id", last}});
+  BOOST_TEST(phase() == "finishing");
+  BOOST_TEST((row("shop.items", last) == expected));
+  BOOST_TEST(put({{"code", "s-5"}, {"group", 1L}, {"id", -1L}}) == "not_unique code");
+  finish_phase();
+  BOOST_TEST((row("shop.items", last) == expected)); // converted once
+  check_indexes();
+}
+
+BOOST_AUTO_TEST_CASE(a_row_that_does_not_fit_ends_the_change_and_is_named_to_its_readers) {
+  put({{"group", 1L}, {"id", 10'000L}, {"serial", -5L}});
+  put({{"group", 1L}, {"id", 10'001L}, {"serial", -5L}});
+  approve(migrated);
+
+  BOOST_TEST(finish_phase() > 2);
+
+  BOOST_TEST(state() == "refused row_does_not_fit not_unique code");
+  BOOST_TEST(text_in(row("mesh.misfits", proposal), "row") == "10001");
+  BOOST_TEST(put({{"group", 1L}, {"id", 10'002L}, {"serial", -5L}}) == "done");
+  finish_phase();
+  BOOST_TEST(version() == 1u);
+  check_indexes();
+}
+
+BOOST_AUTO_TEST_CASE(votes_cancel_a_change_and_an_approved_version_follows_it) {
+  approve(migrated);
+  step();
+  BOOST_TEST(act("clerk", "hq", "withdraw", {{"proposal", proposal}}).ends_with("not_open"));
+  act("clerk", "desk", "reject", {{"proposal", proposal}});
+  BOOST_TEST(state() == "activating");
+
+  act("clerk", "hq", "reject", {{"proposal", proposal}});
+
+  BOOST_TEST(state() == "refused cancelled");
+  approve(with_unique);
+  BOOST_TEST(state() == "voting");
+  BOOST_TEST(phase() == "undoing");
+  while (!phase().empty())
+    step();
+  BOOST_TEST(state() == "accepted in_force");
+  check_indexes();
+}
+
+BOOST_AUTO_TEST_CASE(rows_that_the_next_version_refers_to_stay) {
+  for (std::int64_t id = 0; id < 7; ++id)
+    put({{"id", id}}, "shop.groups");
+  approve(
+      shop(2, first_fields, R"(references = { { fields = {"group"}, table = "groups" } })"));
+
+  BOOST_TEST(remove(3, "shop.groups") == "referenced items");
+  BOOST_TEST(put({{"group", 7L}, {"id", 0L}}) == "breaks_next_version missing_reference group");
+
+  finish_phase();
+  BOOST_TEST(state() == "accepted in_force");
+  check_indexes();
+}
+
+BOOST_AUTO_TEST_CASE(a_step_needs_a_quorum_of_voters_and_a_block_of_its_own) {
+  approve(with_unique);
+  const auto advance = [&](std::string_view account, std::string_view node, std::int64_t step) {
+    return act(account, node, "advance", {{"proposal", proposal}, {"step", step}});
+  };
+  const auto steps = [&] { return number_in(row("mesh.progress", proposal), "step"); };
+
+  BOOST_TEST(advance("clerk", "hq", 0) == "forbidden advance");
+  for (const auto node : {"hq", "hq", "hq", "coop", "east"})
+    advance("node", node, 0);
+  BOOST_TEST(steps() == 0);
+  BOOST_TEST(advance("node", "west", 1) == "wrong_state step");
+  advance("node", "west", 0);
+  BOOST_TEST(steps() == 1);
+  BOOST_TEST(advance("node", "desk", 0) == "done");
+  BOOST_TEST(advance("node", "desk", 1) == "wrong_state step");
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace contract_steps_tests
