@@ -332,7 +332,8 @@ void search_built_in_actions(mesh_size size) {
     prepare(mesh, all);
   for (const auto& entry : builtin_entries())
     for (const auto& action : entry.declared.actions)
-      BOOST_TEST(all.contains(entry.declared.name + "." + action.name),
+      BOOST_TEST((all.contains(entry.declared.name + "." + action.name)
+                  || action.name == "advance"), // see of_steps
                  "add an example of " << entry.declared.name << "." << action.name);
   for (const auto& [name, original] : all) {
     const auto first = mesh.make(name, original.arguments, original.author);
@@ -480,6 +481,37 @@ BOOST_AUTO_TEST_CASE(of_activations) {
     report(source, check_price(mesh, 0, last_vote, source.substr(0, 200)));
     mesh.apply(0, last_vote);
     BOOST_TEST(mesh.rules().find_contract("attack") != nullptr, source.substr(0, 200));
+  }
+}
+
+BOOST_AUTO_TEST_CASE(of_steps) {
+  const std::string fields = "fields = { id = int64, note = text{max=30} }, ";
+  const auto fill = contract_with(
+      R"(local last = ctx.range("rows", {}, {}, { limit = 1, descending = true })[1]
+    for i = 1, 3000 do ctx.store("rows", { id = (last and last.id or 0) + i, note = "n" .. i * 7919 % 3001 }) end)",
+      "", fields);
+  for (const std::string change :
+       {"unique = { {'note', 'id'} }", "check = function(row) return row.id > 0 end",
+        "migrate = { from = 1, row = function(old) return { id = old.id, note = '' } end }"}) {
+    priced_mesh mesh({}, {fill});
+    for (int i = 0; i < 12; ++i)
+      mesh.act(0, "attack.go", {});
+    auto source = contract_with("", "", fields + change);
+    source.replace(source.find("version = 1"), 11, "version = 2");
+    const auto id = nearly_accepted(
+        mesh, "mesh.propose", {{"contract", "attack"}, {"version", n(2)}, {"source", source}});
+    mesh.act(0, "mesh.approve", {{"proposal", id}});
+    const auto ask = [&](std::int64_t step) {
+      return mesh.make("mesh.advance", make_row({{"proposal", id}, {"step", step}}), "node");
+    };
+    std::int64_t step = 0;
+    for (; mesh.rules().find_entry("attack")->change; ++step) {
+      for (std::size_t i = 1; i < mesh.rules().mesh().quorum(); ++i)
+        mesh.apply(i, ask(step));
+      if (step % 8 == 0) report(change, check_price(mesh, 0, ask(step), change));
+      BOOST_TEST_REQUIRE((mesh.apply(0, ask(step)).result == outcome::done));
+    }
+    BOOST_TEST(step > 1, change);
   }
 }
 
