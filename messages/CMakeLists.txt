@@ -12,6 +12,10 @@ add_library(tallymesh_messages STATIC
   erasure.cpp
   introspection.cpp
   operation.cpp
+  proofs/block_tree.cpp
+  proofs/merkle.cpp
+  proofs/proof_file.cpp
+  proofs/signed_head.cpp
   receipt.cpp
   signed_item.cpp
   statement.cpp

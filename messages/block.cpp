@@ -34,6 +34,12 @@ result<block_ptr> open_block(bytes body, node_index leader, const signature& sig
       sealed_block{std::move(content), std::move(body), id, leader, signed_by});
 }
 
+digest block_salt(const credentials& leader, view_number view) {
+  // Shorter than all that is signed for others, and never sent.
+  const auto secret = leader.sign(encode_all(leader.domain.chain, leader.domain.epoch, view));
+  return hash(digest_kind::block, {as_bytes("salt"), secret.raw});
+}
+
 block_ptr genesis_block(const signing_domain& domain) {
   sealed_block first;
   first.content.epoch = domain.epoch;

@@ -6,7 +6,7 @@
 
 namespace tallymesh {
 
-/// A height that the leader has executed, and the digest of its result.
+/// A height that the leader has executed, and the root of the log up to it (S37.3).
 struct execution_claim {
   block_height height = 0;
   digest execution;
@@ -42,12 +42,13 @@ struct block {
   std::int64_t time_ms = 0; ///< milliseconds since 1970; never below the parent's
   std::vector<evidence> contradictions;
   std::optional<closing> closes = {};
+  digest salt = {}; ///< for the tree of its receipts; only nodes may know it (S37.1)
 
   bool is_recovery() const { return closes && !closes->recovery.empty(); }
   bool is_flush() const { return closes && !closes->first.is_zero(); }
   template <class Archive>
   void serialize(Archive& a) {
-    a(epoch, view, height, parent_view, parent, cut, executed, time_ms, contradictions, closes);
+    a(epoch, view, height, parent_view, parent, cut, executed, time_ms, contradictions, closes, salt);
   }
 };
 
@@ -67,6 +68,8 @@ struct sealed_block {
 using block_ptr = std::shared_ptr<const sealed_block>;
 
 block_ptr seal(const credentials& leader, block content);
+/// S37.1: nobody can predict it without the leader's key.
+digest block_salt(const credentials& leader, view_number view);
 
 /// Decodes `body` and checks its form and limits, but neither the signature nor whether
 /// `leader` leads the view. Errors: malformed, too_large.

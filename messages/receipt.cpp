@@ -76,19 +76,6 @@ void prefetch_after(std::span<const change> all, std::size_t index) {
 
 digest row_digest(bytes_view row) { return hash(digest_kind::row, row); }
 
-/// 0 if there is no row; otherwise 1 and its digest.
-static void write_form(encoding_writer& out, const std::optional<shared_bytes>& row,
-                       const std::optional<digest>& erased) {
-  out(row || erased);
-  if (row || erased) out(erased ? *erased : row_digest(*row));
-}
-
-static void write_covered(encoding_writer& out, const change& x) {
-  out(x.table, x.key, x.position, x.previous, x.created);
-  write_form(out, x.before, x.before_erased);
-  write_form(out, x.after, x.after_erased);
-}
-
 bool erase_rows(change& x) {
   const bool something = x.before || x.after;
   if (x.before) x.before_erased = row_digest(*x.before);
@@ -98,7 +85,7 @@ bool erase_rows(change& x) {
   return something;
 }
 
-static digest events_digest(const std::vector<event>& events) {
+digest events_digest(const std::vector<event>& events) {
   return hash(digest_kind::event, encode_all(events));
 }
 
@@ -116,37 +103,6 @@ std::uint32_t erased_parts(const execution& x) {
   for (const auto& each : x.changes)
     found += each.before_erased.has_value() + each.after_erased.has_value();
   return found;
-}
-
-/// Writes what the execution digest covers: the receipt with a digest in place of the events.
-static void write_covered(encoding_writer& out, const receipt& x) {
-  out(x.id, x.height, x.position, x.lane, x.seq, x.author, x.request,
-      static_cast<std::uint8_t>(x.result), x.detail, x.step, x.changes, x.gas, x.effects);
-  const bool had_events = x.events_erased || !x.events.empty();
-  out(had_events);
-  if (had_events) out(x.events_erased ? *x.events_erased : events_digest(x.events));
-}
-
-/// The digests of groups of parts. A group stays in the processor's cache until it is hashed.
-template <class Part>
-static bytes group_digests(const std::vector<Part>& parts) {
-  constexpr std::size_t group_parts = 64;
-  encoding_writer group, digests;
-  for (std::size_t first = 0; first < parts.size(); first += group_parts) {
-    group.clear();
-    for (auto i = first; i < std::min(first + group_parts, parts.size()); ++i) {
-      prefetch_after(parts, i);
-      write_covered(group, parts[i]);
-    }
-    digests(hash(digest_kind::group, group.written()));
-  }
-  return digests.copy();
-}
-
-digest execution_digest(const execution& x) {
-  return hash(digest_kind::execution,
-              {encode_all(x.height, x.block, x.time_ms, x.previous, x.usage, x.resume_after_ms),
-               group_digests(x.receipts), group_digests(x.changes)});
 }
 
 digest genesis_execution(const digest& chain) {

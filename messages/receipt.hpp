@@ -92,12 +92,15 @@ struct receipt {
   std::vector<event> events;
   std::optional<digest> events_erased; ///< digest of the events, if they were erased
   std::uint16_t step = 0; ///< of a transaction: the one that was refused, from 1; 0: none
+  std::string author_node = {}; ///< the name of author.home; empty if there is no such node
+  /// The key of the author's account, if the operation had a valid signature by it.
+  std::optional<public_key> author_key = {};
 
   bool ok() const { return result == outcome::done || result == outcome::no_change; }
   template <class Archive>
   void serialize(Archive& a) {
     a(id, height, position, lane, seq, author, request, closed(result), detail, step, changes,
-      gas, effects, erasable<std::vector<event>, digest>{events, events_erased});
+      gas, effects, author_node, author_key, erasable<std::vector<event>, digest>{events, events_erased});
   }
 };
 
@@ -164,13 +167,15 @@ struct execution {
   std::vector<node_usage> usage = {}; ///< of the nodes that were active in this block, by node
   /// When another block can run a deferred operation; none if no operation is deferred.
   std::optional<std::int64_t> resume_after_ms = {};
+  digest salt = {}; ///< of the block; only nodes may know it (S37.1)
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(height, block, time_ms, receipts, changes, previous, usage, resume_after_ms);
+    a(height, block, time_ms, receipts, changes, previous, usage, resume_after_ms, salt);
   }
 };
 
+digest events_digest(const std::vector<event>& events);
 /// Replaces the events by their digest. False if there was nothing to erase.
 bool erase_events(receipt& x);
 
@@ -178,7 +183,8 @@ bool erase_events(receipt& x);
 std::uint32_t erased_parts(const execution& x);
 
 /// Covers everything in `x`, with the digests of events and rows, so it stays the same after
-/// an erasure. Includes the previous digest, and so the whole history.
+/// an erasure. Includes the previous digest, and so the whole history. It is the hash of the
+/// block's leaf in the log (proofs/block_tree.hpp).
 digest execution_digest(const execution& x);
 /// The previous digest of the first block.
 digest genesis_execution(const digest& chain);

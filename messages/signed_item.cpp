@@ -1,6 +1,7 @@
 #include "messages/signed_item.hpp"
 
 #include "messages/encoding_archive.hpp"
+#include "messages/proofs/signed_head.hpp"
 
 namespace tallymesh {
 
@@ -13,6 +14,8 @@ std::string_view to_string(item_kind x) {
 
 bytes signing_bytes(const signing_domain& domain, item_kind kind, node_index signer,
                     std::uint64_t position, const digest& subject) {
+  if (kind == item_kind::attestation)
+    return to_bytes(as_bytes(proofs::checkpoint_text(domain, position, subject)));
   static constexpr std::string_view tag = "tallymesh";
   encoding_writer writer;
   writer.raw(as_bytes(tag));

@@ -1,7 +1,7 @@
 // Everything that nodes sign has the same form, so any two contradicting signatures of a node
 // are evidence against it (rules S0, S18):
 //   "tallymesh" | chain | epoch | kind | signer | position | digest
-// Value types; any thread.
+// Only attestations sign a text instead (proofs/signed_head.hpp). Value types; any thread.
 #pragma once
 
 #include "messages/base/digest.hpp"
@@ -22,7 +22,7 @@ enum class item_kind : std::uint8_t {
   notarize = 3,    ///< position: view
   nullify = 4,     ///< position: view; the digest is zero
   finalize = 5,    ///< position: view
-  attestation = 6, ///< position: height; the digest is the execution digest
+  attestation = 6, ///< position: height; the digest is the root of the log
   erasure = 7,     ///< position: height of the erasure; the digest is that of the erasure
   consistency = 8, ///< position: height; the digest is that of a certified_table
 };

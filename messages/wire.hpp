@@ -59,9 +59,10 @@ struct status {
   block_height finalized_height = 0;
   bool pending = false;
   bool votes = true; ///< the sender is a voter and has its vote key (S16.7)
+  block_height head_height = 0; ///< of its newest head of this epoch (S37.5)
   template <class Archive>
   void serialize(Archive& a) {
-    a(frontier, finalized_view, finalized_height, pending, votes);
+    a(frontier, finalized_view, finalized_height, pending, votes, head_height);
   }
   auto operator<=>(const status&) const = default;
 };
@@ -97,7 +98,7 @@ struct fetched_range {
     a(blocks, finalization);
   }
 };
-/// States the digest of the sender's execution at a height (item_kind::attestation).
+/// States the root of the sender's log at a height (item_kind::attestation).
 struct attestation {
   signed_item item;
   template <class Archive>

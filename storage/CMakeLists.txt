@@ -9,6 +9,7 @@ add_library(tallymesh_storage STATIC
   batch_store.cpp
   ledger_append.cpp
   ledger_erase.cpp
+  ledger_log.cpp
   ledger_read.cpp
   snapshot.cpp
 )

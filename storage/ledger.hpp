@@ -5,6 +5,7 @@
 
 #include "messages/epoch.hpp"
 #include "messages/receipt.hpp"
+#include "messages/proofs/signed_head.hpp"
 
 #include <filesystem>
 #include <functional>
@@ -262,6 +263,15 @@ public:
   /// an append that must grow the map waits, and then all new readers wait too: `use` may take
   /// seconds, not minutes.
   result<void> look(const std::function<void(const ledger_view&)>& use) const;
+
+  // --- the log (S37): README.md
+  /// The root of the tree over the execution digests up to `height`, which is at least 1.
+  result<digest> log_root(block_height height) const;
+  /// From the block at `height` to the root at `head_height`.
+  result<std::vector<digest>> log_path(block_height height, block_height head_height) const;
+  /// Null if none was stored.
+  result<proofs::head_ptr> signed_head() const;
+  result<void> set_signed_head(const proofs::signed_head& newest);
 
   // --- erasing: README.md
   /// Erases the content of rows in their changes, newest first, so that each block is rewritten

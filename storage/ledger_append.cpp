@@ -129,6 +129,7 @@ void appender::put_block(const ledger_commit& commit, bytes_view packed) {
   for (const auto& tip : commit.full_cut)
     if (tip.seq > 0 || &tip == &commit.full_cut.back()) record.full_cut.push_back(tip);
   record.execution = commit.execution;
+  record.subtrees = new_subtrees(t_, height, commit.execution);
   cursor at(t_, blocks);
   at.append(part_key(height, block_part::execution), packed);
   if (commit.finalization)

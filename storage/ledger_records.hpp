@@ -14,7 +14,7 @@ extern template result<handover> decode<handover>(bytes_view);
 namespace tallymesh::storage::ledger_records {
 
 constexpr database blocks = 0, operations = 1, rows = 2, indexes = 3, tables = 4, hidden = 5,
-                   erasing = 6, changed = 7, epochs = 8, usage = 9;
+                   erasing = 6, changed = 7, epochs = 8, usage = 9, heads = 10;
 /// The records of a height are neighbours in `blocks`, so that a small block changes few pages.
 enum class block_part : std::uint8_t { execution, finalization, block };
 inline bytes part_key(block_height height, block_part part) {
@@ -73,6 +73,10 @@ bytes index_start(std::uint16_t table, std::uint8_t index, bytes_view index_key)
 
 /// The blocks that changed a table, in `changed`.
 bytes changed_key(std::uint16_t table, block_height height);
+
+/// For the record of the block at `height`, which is not stored yet.
+std::vector<digest> new_subtrees(const transaction& t, block_height height,
+                                 const digest& execution);
 
 /// Of the last block; `genesis` if there is none.
 ledger_head read_head(const transaction& t, const ledger_head& genesis);

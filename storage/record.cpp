@@ -109,7 +109,7 @@ bytes pack(const execution& execution) {
   out(execution.height, execution.block, execution.time_ms);
   add(execution.receipts);
   add(execution.changes);
-  out(execution.previous, execution.usage, execution.resume_after_ms);
+  out(execution.previous, execution.usage, execution.resume_after_ms, execution.salt);
   out.raw(directory.written());
   bytes header;
   put_integer(header, static_cast<std::uint32_t>(execution.receipts.size()));

@@ -106,10 +106,12 @@ struct block_record {
   signature signed_by;
   std::vector<lane_tip> full_cut; ///< empty in the vote log
   digest execution;               ///< zero in the vote log
+  /// Roots of the log's subtrees of 2, 4, 8, … leaves that end with this block.
+  std::vector<digest> subtrees = {};
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(body, leader, signed_by, full_cut, execution);
+    a(body, leader, signed_by, full_cut, execution, subtrees);
   }
 };
 block_record record_of(const sealed_block& x);

@@ -14,6 +14,7 @@ struct actor_state : node::machine_state<machine, effect, persist> {
   static inline const char* name = "consensus";
   std::optional<block_height> caught_up_height; ///< see try_end_bootstrap
   std::deque<view_number> prunes;               ///< of the last blocks, not yet carried out
+  proofs::head_ptr head;                        ///< the ledger writer was told of it
 };
 introspection::consensus_report describe(const actor_state& state) {
   introspection::consensus_report report;
@@ -36,7 +37,7 @@ recovered load(const node::context& context, const node::epoch_state& epoch) {
                      std::nullopt};
   } else {
     auto tip = node::value_or_end(context.ledger->block(height), "consensus");
-    recovered.tip = {tip.block, std::move(tip.full_cut), tip.execution,
+    recovered.tip = {tip.block, std::move(tip.full_cut), node::value_or_end(context.ledger->log_root(height), "consensus"),
                      std::move(tip.finalization)};
   }
   recovered.tip.full_cut = with_all_lanes(recovered.tip.full_cut, epoch.nodes.lanes);
@@ -111,7 +112,9 @@ void flush(self_ptr self) {
   if (context.is_bootstrapping && seen.is_up_to_date)
     if (const auto done = node::try_end_bootstrap(context, state.caught_up_height); !done)
       node::end_process(done.error(), "bootstrap");
+  const bool has_new_head = seen.head && std::exchange(state.head, seen.head) != seen.head;
   context.board.set(std::move(seen));
+  if (has_new_head) self->send(core.ledger_writer, node::head_atom::value);
   context.evidence->flush(std::chrono::steady_clock::now());
 }
 

@@ -14,6 +14,7 @@ add_library(tallymesh_api STATIC
   queries/deliveries.cpp
   queries/discrepancies.cpp
   queries/executed_operations.cpp
+  queries/proofs.cpp
   queries/row_scan.cpp
   queries/rows.cpp
   queries/search.cpp
@@ -72,6 +73,7 @@ add_library(tallymesh_gateway STATIC
   rest/monitoring.cpp
   rest/openapi.cpp
   rest/operations.cpp
+  rest/proofs.cpp
   rest/syncs.cpp
   rest/tables.cpp
   soap/adapter.cpp

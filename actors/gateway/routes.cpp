@@ -18,6 +18,7 @@ workload submission_workload(const call&);
 sync_handler get_tables, get_rows, get_one_row, get_access, get_history; // tables.cpp
 sync_handler get_changes, get_snapshot, get_digests, compare_table, get_search;
 sync_handler get_blocks, get_block, get_epochs, get_trace; // chain.cpp
+sync_handler get_operation_proof, get_row_proof, post_proofs; // proofs.cpp
 sync_handler get_contracts, get_contract;                  // contracts.cpp
 sync_handler get_session, get_accounts, renew_token;       // accounts.cpp
 sync_handler get_discrepancies, get_one_discrepancy;       // discrepancies.cpp
@@ -94,6 +95,10 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
        "getReceipt", "Receipt of an operation"},
       {"GET", "/v1/operations/{id}/trace", {"author", "calls"}, readers, page, get_trace,
        "traceOperation", "Receipt, block, batch, author and changes of an operation"},
+      {"GET", "/v1/operations/{id}/proof", {"author"}, readers, page, get_operation_proof,
+       "proveOperation", "A proof of an operation, which anyone can verify"},
+      {"POST", "/v1/proofs", {}, reading(programs), page, post_proofs,
+       "proveOwnOperations", "One proof of many operations of the account in one block"},
 
       {"GET", "/v1/tables", {}, readers, quick, get_tables,
        "listTables", "Tables that the account may read or change"},
@@ -106,6 +111,8 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
       {"GET", "/v1/tables/{table}/rows/{key}/history", {"limit", "before", "calls"}, readers, page,
        get_history,
        "getRowHistory", "Changes of a row, newest first"},
+      {"GET", "/v1/tables/{table}/rows/{key}/proof", {}, readers, page, get_row_proof,
+       "proveRow", "A proof of the last change of a row"},
       {"GET", "/v1/tables/{table}/changes",
        {"limit", "before", "since_ms", "author", "field", "calls"}, readers, page, get_changes,
        "listChanges", "Changes of all rows of a table, newest first, including deleted rows"},

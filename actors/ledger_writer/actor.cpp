@@ -8,13 +8,17 @@ namespace tallymesh::ledger_writer {
 
 namespace {
 
+/// S37.4: each stored head costs a sync.
+constexpr std::chrono::milliseconds head_delay{500};
+using store_head_atom = caf::atom_constant<caf::atom("store_head")>;
+
 struct actor_state {
   static inline const char* name = "ledger_writer";
   node::context_ptr context;
   node::wiring_ptr wired;
   std::vector<storage::ledger_commit> waiting; ///< limited by the executor
   std::vector<std::shared_ptr<block_feed>> feeds;
-  bool flush_due = false;
+  bool flush_due = false, is_head_due = false;
 };
 value_map describe(const actor_state& x) {
   value_map out;
@@ -70,9 +74,11 @@ void flush(self_ptr self) {
     const auto& each = commits[i];
     const auto height = each.result->height;
     state.context->board.executed(height, each.result->time_ms, each.result->receipts);
-    if (!each.handover)
-      self->send(wired.core.consensus, consensus::executed{height, each.execution, sealed[i],
-                                                           each.result->resume_after_ms});
+    if (!each.handover) {
+      const auto root = node::value_or_end(state.context->ledger->log_root(height), "ledger");
+      self->send(wired.core.consensus,
+                 consensus::executed{height, root, sealed[i], each.result->resume_after_ms});
+    }
     const auto size_bytes = estimated_bytes(*each.result);
     for (const auto& feed : state.feeds)
       feed->offer(each.result, size_bytes);
@@ -86,6 +92,13 @@ void flush(self_ptr self) {
   if (commits.back().handover) begin_epoch(self);
   if (commits.back().handover || state.context->in_force.look() != rules_before)
     self->send(caf::actor_cast<caf::actor>(wired.supervisor), node::members_atom::value);
+}
+
+void store_head(actor_state& state) {
+  state.is_head_due = false;
+  const auto head = state.context->board.signed_head();
+  if (const auto stored = state.context->ledger->set_signed_head(*head); !stored)
+    node::end_process(stored.error(), "ledger");
 }
 
 /// A follower that has not restarted keeps its feed, and so its limit.
@@ -113,6 +126,11 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
         self->send(self, node::flush_atom::value); // after the commits in the mailbox
       },
       [=](node::flush_atom) { flush(self); },
+      [=](node::head_atom) {
+        if (!std::exchange(self->state.is_head_due, true))
+          self->delayed_send(self, head_delay, store_head_atom::value);
+      },
+      [=](store_head_atom) { store_head(self->state); },
   };
 }
 

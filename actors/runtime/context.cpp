@@ -17,7 +17,13 @@ namespace tallymesh::node {
 void status_board::set(consensus::snapshot x) {
   if (x.level_ms > level_ms_.load()) level_ms_ = *x.level_ms; // a new epoch begins without one
   const std::lock_guard guard(lock_);
+  if (x.head) head_ = x.head;
   board_.consensus = std::move(x);
+}
+
+proofs::head_ptr status_board::signed_head() const {
+  const std::lock_guard guard(lock_);
+  return head_;
 }
 
 void status_board::set(mempool::snapshot x) {

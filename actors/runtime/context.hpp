@@ -55,6 +55,8 @@ public:
     std::string clock; ///< what is wrong with this node's clock; empty if nothing
   };
   view look() const;
+  /// S37.4: the newest since the start, also of an earlier epoch; null if there was none.
+  proofs::head_ptr signed_head() const;
 
   // For each read of a client, so they take no lock.
   /// Of the last block whose rows and contracts are visible.
@@ -67,6 +69,7 @@ private:
   std::atomic<std::int64_t> level_ms_ = -1;
   mutable std::mutex lock_;
   view board_;
+  proofs::head_ptr head_;
   std::vector<node_index> voters_;
   mesh_clock clock_{1};
 };

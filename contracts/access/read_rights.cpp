@@ -95,6 +95,14 @@ bool read_rights::may_know_action(const operation& executed, const receipt& resu
             });
 }
 
+bool read_rights::may_read_arguments(const operation& executed, const receipt& result,
+                                     bool sees_all_changes) const {
+  if (result.author == reader.id()) return true;
+  // Only then the changes have all that the arguments have.
+  return executed.action == "store" && find(executed.arguments, "expect") == nullptr
+         && result.result == outcome::done && result.changes > 0 && sees_all_changes;
+}
+
 bool read_rights::may_try(const table& declared, const value_map& row, bool row_exists) const {
   const auto is_given = [&](field_number field) {
     return find(row, declared.fields[field].name) != nullptr;
@@ -241,6 +249,16 @@ bool visible_rows::has(const change& changed) {
       !has_all_ && table_.owner_fields > 0 && (changed.after || changed.before);
   return (!needs_values && has(row)) || fields_if_any(row, changed.after)
          || fields_if_any(row, changed.before);
+}
+
+bool visible_rows::has_whole(const change& changed) {
+  if (changed.before_erased || changed.after_erased) return false;
+  if (!changed.after) return has(changed);
+  const row_identity row{changed.key, changed.created};
+  const auto visible = fields(row, *changed.after);
+  // That a hidden field has no value is hidden, too.
+  return visible && visible->size() == stored_row(*changed.after).size()
+         && hidden_fields(row, *changed.after).empty();
 }
 
 std::optional<value_map> visible_rows::fields(row_identity row, bytes_view content) {

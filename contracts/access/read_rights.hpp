@@ -59,6 +59,10 @@ struct read_rights {
   bool may_take(const value_map& delivery) const;
   /// The name of an action, such as "reject", can reveal what it wrote to a hidden field.
   bool may_know_action(const operation& executed, const receipt& result) const;
+  /// Arguments can have values that no table has, or that are hidden. `sees_all_changes`: by
+  /// visible_rows::has_whole.
+  bool may_read_arguments(const operation& executed, const receipt& result,
+                          bool sees_all_changes) const;
   /// Whether the reader may read all that decides the result of storing `row`. A trial leaves
   /// no trace, so its refusals must not reveal anything else.
   bool may_try(const table& declared, const value_map& row, bool row_exists) const;
@@ -92,6 +96,9 @@ public:
   bool has(row_identity row);
   /// Also true for a row that concerns the reader.
   bool has(const change& changed);
+  /// True if the reader may see the key and all fields of the row after the change, and nothing
+  /// of the change is erased. Encrypted fields count as visible, as ciphertexts.
+  bool has_whole(const change& changed);
 
   /// The visible fields, decrypted; none if the row is not visible.
   std::optional<value_map> fields(row_identity row, bytes_view content);

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 #include <cstring>
+#include <sodium.h>
 
 namespace tallymesh {
 
@@ -116,6 +117,27 @@ bool is_name(std::string_view text, bool underscores) {
     return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-'
            || (underscores && c == '_');
   });
+}
+
+std::string to_base64(bytes_view raw) {
+  constexpr int variant = sodium_base64_VARIANT_ORIGINAL;
+  std::string out(sodium_base64_encoded_len(raw.size(), variant), '\0');
+  sodium_bin2base64(out.data(), out.size(), raw.data(), raw.size(), variant);
+  out.pop_back(); // the terminating zero
+  return out;
+}
+
+std::optional<bytes> from_base64(std::string_view text) {
+  if (text.empty()) return bytes();
+  bytes out(text.size() / 4 * 3 + 3);
+  std::size_t size = 0;
+  if (sodium_base642bin(out.data(), out.size(), text.data(), text.size(), nullptr, &size,
+                        nullptr, sodium_base64_VARIANT_ORIGINAL)
+      != 0)
+    return std::nullopt;
+  out.resize(size);
+  if (to_base64(out) != text) return std::nullopt; // libsodium accepts some bytes above 127
+  return out;
 }
 
 } // namespace tallymesh

@@ -1,4 +1,4 @@
-// Byte strings, hexadecimal and UTF-8. Value types; any thread.
+// Byte strings, hexadecimal, Base64 and UTF-8. Value types; any thread.
 #pragma once
 
 #include <cstdint>
@@ -44,6 +44,10 @@ std::string to_hex(bytes_view raw);
 
 /// Nothing if `text` has an odd length or any character outside 0-9 a-f A-F.
 std::optional<bytes> from_hex(std::string_view text);
+
+/// RFC 4648, section 4, with padding. Each byte string has exactly one valid encoding.
+std::string to_base64(bytes_view raw);
+std::optional<bytes> from_base64(std::string_view text);
 
 /// True if `text` is well-formed UTF-8: no overlong forms, no surrogates, nothing above
 /// U+10FFFF.

@@ -23,7 +23,7 @@ static constexpr std::array<std::uint8_t, 16> parts_salt{'t', 'm', '.', 'p',
 static std::array<std::uint8_t, 16> personalisation(digest_kind kind) {
   static constexpr std::string_view names[] = {
       "tm.genesis",  "tm.batch",  "tm.block",   "tm.execution",   "tm.write_set", "tm.table",
-      "tm.contract", "tm.record", "tm.author",  "tm.arguments",   "tm.group",     "tm.row",
+      "tm.contract", "tm.record", "tm.author",  "tm.arguments",   "tm.row",
       "tm.erasure",  "tm.event",  "tm.request", "tm.consistency", "tm.roster",    "tm.voucher"};
   std::array<std::uint8_t, 16> padded{};
   const auto name = names[static_cast<std::size_t>(kind)];
@@ -35,7 +35,7 @@ static std::array<std::uint8_t, 16> personalisation(digest_kind kind) {
 /// instructions. Returns the letter that is hashed first; 0 for other kinds.
 static std::uint8_t sha_letter(digest_kind kind) {
   static constexpr std::pair<digest_kind, std::uint8_t> letters[] = {
-      {digest_kind::arguments, 'a'}, {digest_kind::batch, 'b'},   {digest_kind::group, 'g'},
+      {digest_kind::arguments, 'a'}, {digest_kind::batch, 'b'},   
       {digest_kind::event, 'e'},     {digest_kind::request, 'q'}, {digest_kind::row, 'r'},
       {digest_kind::execution, 'x'}};
   for (const auto& [each, letter] : letters)
@@ -67,6 +67,15 @@ static digest sha256(std::uint8_t letter, std::initializer_list<bytes_view> part
     }
   }
   SHA256_Update(&state, held.data(), used);
+  digest out;
+  SHA256_Final(out.raw.data(), &state);
+  return out;
+}
+
+digest plain_sha256(bytes_view raw) {
+  SHA256_CTX state;
+  SHA256_Init(&state);
+  SHA256_Update(&state, raw.data(), raw.size());
   digest out;
   SHA256_Final(out.raw.data(), &state);
   return out;

@@ -36,7 +36,6 @@ enum class digest_kind {
   record,
   author,
   arguments,
-  group, ///< of receipts or changes
   row,
   erasure,
   event,
@@ -51,6 +50,9 @@ digest hash(digest_kind kind, bytes_view raw);
 /// Hashes several parts, each preceded by its length. Never equals the hash of other parts or
 /// of a single byte string.
 digest hash(digest_kind kind, std::initializer_list<bytes_view> parts);
+
+/// Without a kind, for formats that others define.
+digest plain_sha256(bytes_view raw);
 
 /// For unordered containers. A digest is uniformly distributed, so its first word is enough.
 struct digest_hash {

@@ -61,6 +61,7 @@ mesh_test(client_library 300 ${CMAKE_BINARY_DIR} -DCMAKE_CXX_COMPILER=${CMAKE_CX
   -DCMAKE_CXX_FLAGS=${sanitizer_flag})
 mesh_test(supervision 240)
 mesh_test(reconcile 240)
+mesh_test(proofs 240)
 mesh_test(contract_life 240)
 mesh_test(deliveries 240)
 mesh_test(settlement 240 CONTRACT interconnect)

@@ -1,8 +1,9 @@
-// Certificates and invitations. None can be valid, because no input has the signature of a
+// Certificates, proofs and invitations. None can be valid, because no input has the signature of a
 // node.
 #include "tools/tally/certificates/consistency.hpp"
 #include "tools/tally/certificates/erasure.hpp"
 #include "tools/tally/membership/invitation.hpp"
+#include "tools/tally/certificates/receipts.hpp"
 
 #include <fstream>
 #include <sys/mman.h>
@@ -26,6 +27,16 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   static const trust_anchor anchor{small_mesh()};
   const std::string_view text(reinterpret_cast<const char*>(data), size);
   TALLYMESH_INVARIANT(!check_consistency(text, anchor));
+  TALLYMESH_INVARIANT(!check_proof(text, anchor));
+  // The input as the line `extra`, and as all that follows it.
+  const auto start = std::string(proofs::proof_heading) + "extra ";
+  TALLYMESH_INVARIANT(!check_proof(start + to_base64({data, size}) + "\nindex 0\n\n"
+                                       + proofs::checkpoint_text({anchor.mesh.chain, 1}, 1, {})
+                                       + "\n",
+                                   anchor));
+  static const auto empty = proofs::write_proof({}, {});
+  TALLYMESH_INVARIANT(
+      !check_proof(empty.substr(0, empty.find("index")) + std::string(text), anchor));
   if (const auto file = parse_json(text))
     TALLYMESH_INVARIANT(!check_certificate(*file, anchor));
   const json::object list{{"epoch", 1}, {"nodes", text}};

@@ -2,7 +2,8 @@
 # SANITIZE on those of messages, contracts, storage and the machines.
 
 tallymesh_test(unit_messages LABEL unit SANITIZE TIMEOUT_S 300 LINK tallymesh_messages
-  SOURCES messages/messages_encoding.cpp messages/messages_hostile.cpp messages/messages_vocabulary.cpp)
+  SOURCES messages/messages_encoding.cpp messages/messages_hostile.cpp messages/messages_proofs.cpp
+    messages/messages_vocabulary.cpp)
 tallymesh_test(unit_text LABEL unit SANITIZE LINK tallymesh_text SOURCES messages/xml_test.cpp)
 tallymesh_test(unit_introspection LABEL unit SANITIZE LINK tallymesh_messages
   SOURCES messages/introspection_messages.cpp)

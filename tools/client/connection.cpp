@@ -189,11 +189,25 @@ result<receipt> connection::submit(const operation& request) {
   const auto plain = request.to_json();
   const auto& signer = gateways_.front().target().signer;
   TALLYMESH_TRY(const auto body, signer ? signer->sign(*this, plain) : plain);
-  return wait_for_receipt({.method = http_method::post,
-                           .path = "/v1/operations?wait=finalized&timeout_ms=30000",
-                           .body = body,
-                           .timeout = receipt_timeout},
-                          request.id, body == plain ? retry::at_first : retry::anywhere);
+  const auto& verifier = gateways_.front().target().verifier;
+  if (verifier) TALLYMESH_CHECK(verifier->expect(*this, body, false));
+  auto received =
+      wait_for_receipt({.method = http_method::post,
+                        .path = "/v1/operations?wait=finalized&timeout_ms=30000",
+                        .body = body,
+                        .timeout = receipt_timeout},
+                       request.id, body == plain ? retry::at_first : retry::anywhere);
+  if (received && verifier)
+    TALLYMESH_CHECK(verifier->check(*this, json::serialize(received->document)));
+  return received;
+}
+
+/// A proof needs no fresh tables.
+connection::document connection::own_proof(const std::vector<std::string>& ids) {
+  const json::object question{{"ids", json::array(ids.begin(), ids.end())}};
+  return call({http_method::post, read_path("/v1/proofs", {{"consistency", "local"}}),
+               json::serialize(question)},
+              retry::anywhere);
 }
 
 result<http_response> connection::submit_lines(std::string lines, const parameters& query,

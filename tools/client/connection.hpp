@@ -99,6 +99,14 @@ public:
   document trace(std::string_view id, const parameters& query) {
     return get("/v1/operations/" + url_encoded(id) + "/trace", query);
   }
+  document operation_proof(std::string_view id, const parameters& query = {}) {
+    return get("/v1/operations/" + url_encoded(id) + "/proof", query);
+  }
+  document row_proof(std::string_view table, const row_key& key) {
+    return get(table_path(table, key) + "/proof");
+  }
+  /// One proof of up to 1,000 operations of this account that are in one block.
+  document own_proof(const std::vector<std::string>& ids);
   document discrepancy(std::string_view id, const parameters& query = {}) {
     return get("/v1/discrepancies/" + url_encoded(id), query);
   }

@@ -15,7 +15,20 @@
 
 namespace tallymesh::client {
 
+class connection;
 class request_signer;
+
+/// Checks the receipts of a gateway that the client does not trust. Operations and answers are
+/// JSON, one in each line. Called from any thread. The errors refused and damaged are final.
+class receipt_verifier {
+public:
+  virtual ~receipt_verifier() = default;
+  /// Before each attempt to send operations.
+  virtual result<void> expect(connection& node, std::string_view lines,
+                              bool blank_is_missing) = 0;
+  /// Before the answers are used.
+  virtual result<void> check(connection& node, std::string_view lines) = 0;
+};
 
 /// How fresh the answers to queries are. README.md explains the levels.
 enum class consistency { local, bounded, latest };
@@ -39,6 +52,7 @@ struct http_target {
   client::consistency consistency = consistency::bounded;
   /// Called for each answer that the node has marked as possibly old, with its age.
   std::function<void(std::chrono::seconds)> on_stale{};
+  std::shared_ptr<receipt_verifier> verifier{};
 
   std::string url() const;
   /// Accepts "http://host:port" and "https://host:port", without path, query or user.

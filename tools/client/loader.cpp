@@ -239,6 +239,8 @@ result<http_response> loader::post(connection& node, const chunk& rows, bool is_
   if (signer) {
     TALLYMESH_TRY(lines, signer->sign(node, lines, settings_.blank_is_missing));
   }
+  const auto& verifier = node.target().verifier;
+  if (verifier) TALLYMESH_CHECK(verifier->expect(node, lines, settings_.blank_is_missing));
   parameters query{{"wait", "finalized"}, {"timeout_ms", wait_for_receipts.count()}};
   if (settings_.blank_is_missing) query.emplace_back("blank", "missing");
   if (settings_.is_trial) {
@@ -246,9 +248,12 @@ result<http_response> loader::post(connection& node, const chunk& rows, bool is_
     query.emplace_back("consistency", to_string(node.target().consistency));
   }
   // An earlier attempt may still be executed, so the client needs its receipt.
-  if (settings_.skips_unchanged && is_first) query.emplace_back("unchanged", "skip");
-  return node.submit_lines(std::move(lines), query,
-                           wait_for_receipts + std::chrono::seconds(10));
+  if (settings_.skips_unchanged && is_first && !verifier) query.emplace_back("unchanged", "skip");
+  auto answer =
+      node.submit_lines(std::move(lines), query, wait_for_receipts + std::chrono::seconds(10));
+  if (verifier && answer && answer->status == 200)
+    TALLYMESH_CHECK(verifier->check(node, answer->body));
+  return answer;
 }
 
 /// False if this or another gateway failed permanently.
@@ -272,9 +277,9 @@ bool loader::send(lane& mine, connection& node, chunk& rows) {
     }
     const auto why = answer ? error_in(*answer, mine.gateway) : answer.error();
     // Retry if the gateway is overloaded or restarting. Other refusals are permanent.
-    const bool is_unsignable =
+    const bool is_permanent =
         why.code == errc::forbidden || why.code == errc::refused || why.code == errc::damaged;
-    if (answer ? why.code != errc::overloaded && answer->status < 500 : is_unsignable) {
+    if (answer ? why.code != errc::overloaded && answer->status < 500 : is_permanent) {
       const std::lock_guard lock(mutex_);
       if (!failure_) failure_ = why;
       changed_.notify_all();

@@ -14,6 +14,8 @@ public:
   explicit request_signer(signing_key key);
   ~request_signer();
 
+  const public_key& public_part() const { return key_.public_part(); }
+
   /// Adds `valid_until` and `signature` to operations in JSON, one in each line, that have an
   /// id. The result is valid at every node that accepts the account. `node` is asked for the
   /// declaration of the contract, because the signature covers typed values. An operation that

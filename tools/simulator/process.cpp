@@ -118,7 +118,13 @@ void process::crash() {
 }
 
 std::string process::why_not_quiet(std::int64_t now_us, std::int64_t for_us) const {
-  if (const auto state = look(); state.pending) return "is pending: " + state.waiting_for;
+  const auto state = look();
+  if (state.pending) return "is pending: " + state.waiting_for;
+  if (const auto& tip = disk_.ledger().back(); tip.block->content.height > 0 && !has_left()) {
+    const auto& head = state.head; // S37.5
+    if (!head || head->height != tip.block->content.height || head->root != tip.execution)
+      return "has no head for its last block";
+  }
   // Operations in the queue may be final already: another node had them, too.
   if (lanes_->look().queued_operations > 0) return "has operations that wait for a batch";
   if (!tickets_.empty()) return "has not answered a client";
@@ -540,9 +546,12 @@ void process::transmit(node_index to, const parcel_ptr& parcel) {
   home_.fold(parcel->fingerprint ^ to);
   home_.note(this,
              [&] { return "-> n" + std::to_string(to) + " " + describe(parcel->content); });
+  // S37.5: an attacker can ask for an attestation with each status.
+  const bool is_asked_for =
+      std::holds_alternative<attestation>(parcel->content) && !checks(which).is_honest(to);
   if (is_quiet_talk(parcel->content))
     ++talk_;
-  else
+  else if (!is_asked_for)
     active(name_of(parcel->content));
   if (honest_) checks(which).sent(node_, parcel, disk_);
   home_.transmit(*this, to, parcel, epoch_of(which));

@@ -16,6 +16,8 @@ add_library(tallymesh_tally STATIC
   certificates/consistency.cpp
   certificates/erasure.cpp
   certificates/parts.cpp
+  certificates/receipt_verifier.cpp
+  certificates/receipts.cpp
   comparison.cpp
   contract/contract_draft.cpp
   contract/contract_files.cpp
@@ -129,6 +131,7 @@ add_executable(tally
   commands/audit/certificate.cpp
   commands/audit/compare.cpp
   commands/audit/discrepancies.cpp
+  commands/audit/proof.cpp
   commands/audit/reconcile.cpp
   commands/contract/contract.cpp
   commands/contract/files.cpp

@@ -30,6 +30,7 @@ void add_reconcile(command& program);
 void add_export(command& program);
 void add_changes(command& program);
 void add_certificate(command& program);
+void add_proof(command& program);
 void add_discrepancies(command& program);
 void add_map(command& program);
 void add_xml(command& program);

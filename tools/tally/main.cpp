@@ -72,6 +72,7 @@ int main(int argc, char** argv) {
     tally::add_reconcile(program);
     tally::add_export(program);
     tally::add_certificate(program);
+    tally::add_proof(program);
     tally::add_discrepancies(program);
     tally::add_map(program);
     tally::add_xml(program);

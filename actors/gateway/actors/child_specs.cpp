@@ -55,6 +55,7 @@ backend backend_of(const node::context_ptr& context, const tokens_ptr& tokens) {
   for (const auto& each : genesis.nodes)
     node.first_addresses.push_back(each.address.to_text());
   node.recoveries = genesis.recoveries;
+  node.first_roster = genesis.first_roster();
   node.cursors = hash(digest_kind::record, {as_bytes("cursors"), context->link_key.seed()}).raw;
   node.keys = std::make_shared<unwrapped_keys>(context->keyring);
   node.rules = [context] { return context->in_force.look(); };
@@ -77,6 +78,7 @@ backend backend_of(const node::context_ptr& context, const tokens_ptr& tokens) {
   node.syncs = {context, &context->syncs};
   node.height = [context] { return context->board.height(); };
   node.stale_for = [context] { return context->stale_for(); };
+  node.signed_head = [context] { return context->board.signed_head(); };
   node.is_replaying = [context] {
     constexpr block_height far_blocks = 256;
     if (context->epoch()->has_key) return false;

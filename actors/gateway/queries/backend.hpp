@@ -12,6 +12,8 @@
 #include "configs/tokens.hpp"
 #include "contracts/access/principal.hpp"
 #include "contracts/model/contract_set.hpp"
+#include "messages/epoch.hpp"
+#include "messages/proofs/signed_head.hpp"
 
 #include <functional>
 
@@ -41,6 +43,7 @@ struct backend {
   std::vector<std::string> first_addresses = {};
   /// Those of the genesis file. Heights after the base of each were used again (S30).
   std::vector<recovery_plan> recoveries = {};
+  roster first_roster = {};
   /// If it is the same after a restart, clients can continue to use their cursors.
   cursor_key cursors = random_cursor_key();
   std::shared_ptr<unwrapped_keys> keys =
@@ -88,6 +91,9 @@ struct backend {
   /// For how long the tables may have been out of date; none if they are not stale (S36.2).
   /// Must be fast.
   std::function<std::optional<std::chrono::milliseconds>()> stale_for;
+
+  /// The newest head of the log; null if there was none since the start.
+  std::function<proofs::head_ptr()> signed_head = [] { return proofs::head_ptr(); };
 
   /// True if the node has no lane and is far behind, so it cannot confirm operations (S31.4).
   std::function<bool()> is_replaying = [] { return false; };

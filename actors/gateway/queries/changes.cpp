@@ -105,6 +105,8 @@ bool matches(const change_query& query, contracts::visible_rows& visible,
   return value_in(entry.change.before) != value_in(entry.change.after);
 }
 
+} // namespace
+
 /// Histories contain ids of other accounts, so those can be traced without their author.
 result<receipt> receipt_named(const query_context& context, const operation_id& id,
                               const std::optional<account_id>& author) {
@@ -120,8 +122,6 @@ result<receipt> receipt_named(const query_context& context, const operation_id& 
   return make_error(errc::conflict, "several accounts have used this id: " + names
                                         + "; choose one with `author`");
 }
-
-} // namespace
 
 visible_change visible_part(contracts::visible_rows& visible, const change& changed) {
   auto key = decoded_key(visible.table(), changed.key);

@@ -137,9 +137,27 @@ struct operation_trace {
 };
 /// Without `author`: the reader's operation with this id, or else that of the only other
 /// account that has used the id. Errors: not_found; conflict, if several have.
+result<receipt> receipt_named(const query_context& context, const operation_id& id,
+                              const std::optional<account_id>& author);
+/// Finds the operation as receipt_named does.
 result<operation_trace> trace_operation(const query_context& context, const operation_id& id,
                                         const std::optional<account_id>& author,
                                         bool with_call);
+
+// --- proofs.cpp. Each returns the text of a proof. Errors: unavailable with the reason
+// "not_signed", until a quorum has signed the block.
+
+inline constexpr std::size_t max_proven_operations = 1000;
+
+/// Finds the operation as receipt_named does.
+result<std::string> prove_operation(const query_context& context, const operation_id& id,
+                                    const std::optional<account_id>& author);
+/// Operations of the reader, without their changes. Errors: not_found; malformed, if they are
+/// not in one block.
+result<std::string> prove_own_operations(const query_context& context,
+                                         std::span<const operation_id> ids);
+/// Shows only the last change of the row. Errors: not_found; forbidden, if a field is hidden.
+result<std::string> prove_row(const query_context& context, const row_name& name);
 
 // --- whole_tables.cpp
 

@@ -34,7 +34,7 @@ result<void> write_block(json_out& out, const backend& node, block_height height
     out.field("second_digest", each.second.subject.hex()).end_object();
   }
   out.end_array().key("executed").begin_object().field("height", block.executed.height);
-  out.field("execution", block.executed.execution.hex()).end_object();
+  out.field("log_root", block.executed.execution.hex()).end_object();
   out.field("execution", stored.execution.hex()).field("operations", operations).end_object();
   return {};
 }

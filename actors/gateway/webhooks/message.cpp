@@ -7,14 +7,6 @@
 
 namespace tallymesh::gateway {
 
-static std::string to_base64(bytes_view raw) {
-  constexpr int variant = sodium_base64_VARIANT_ORIGINAL;
-  std::string out(sodium_base64_encoded_len(raw.size(), variant), '\0');
-  sodium_bin2base64(out.data(), out.size(), raw.data(), raw.size(), variant);
-  out.pop_back(); // the terminating zero
-  return out;
-}
-
 static std::string cloud_event(std::string_view id, std::string_view source,
                                const chain_event& x) {
   std::string body;

@@ -20,6 +20,7 @@ constexpr std::size_t required_ahead = 8; // final blocks whose batches are fetc
 constexpr std::size_t remembered_executions = 1024;
 constexpr std::int64_t attestation_pause_ms = 50;     // S10.5
 constexpr std::size_t early_attestations = 16;        // per peer
+constexpr std::size_t agreeing_attestations = 64;     // per voter
 constexpr std::uint64_t tolerated_bad_signatures = 8; // S3.2: per link
 constexpr block_height near_gap = 8; // S17.1: further behind, it requests ranges at once
 constexpr std::uint64_t max_backoff_steps = 8; // S12.2: 1.5^8 = 25.6, limited to 25 below
@@ -135,6 +136,7 @@ void machine::on(const started&) {
   if (stopped_) emit(*stopped_);       // found while loading the vote log
   // S16.1: a single node must count its stored votes itself, because no peer repeats them.
   count_own_votes();
+  attest_again();
 }
 
 void machine::count_own_votes() {
@@ -208,11 +210,7 @@ void machine::greet(node_index peer) {
     for (const auto* votes : {&at->second.notarize, &at->second.nullify, &at->second.finalize})
       if (const auto theirs = votes->find(peer); theirs != votes->end())
         emit(send{peer, theirs->second}), ++sent;
-  emit(send{peer, own_status()});                               // S14.1
-  if (const auto& tip = executed_.block->content; tip.closes) { // the new voters attest it
-    peers_[self()].attested = tip.height;
-    attest_ms_ = now_.monotonic_ms + settings_.delta_ms;
-  }
+  emit(send{peer, own_status()}); // S14.1
 }
 
 void machine::on(const peer_down& x) {
@@ -371,6 +369,10 @@ void machine::read(node_index sender, const status& x) {
         [&](node_index i) { return i == self() || peers_[i].greeted; });
   peer.last = x;
   push_to(sender, x);
+  if (!own_attestation_) return attest_again(); // it may not have been allowed to sign before
+  const auto attested = own_attestation_->position;
+  if (x.head_height < attested && attested <= x.finalized_height && !silent()) // S37.5
+    emit(send{sender, attestation{*own_attestation_}});
 }
 
 void machine::read(node_index sender, const fetch_block& x) {
@@ -431,8 +433,8 @@ void machine::read(node_index sender, const attestation& x) {
       || !note_signature(sender, settings_.keys.check(x.item)))
     return;
   if (x.item.position <= executed_.block->content.height)
-    return compare_attestation(x.item.signer, x.item.position, x.item.subject);
-  peer.early.emplace(x.item.position, x.item.subject);
+    return compare_attestation(x.item);
+  peer.early.emplace(x.item.position, x.item);
   if (peer.early.size() > early_attestations) peer.early.erase(peer.early.begin());
 }
 
@@ -762,7 +764,8 @@ void machine::propose(const parent_choice& choice, std::vector<lane_tip> cut) {
                 {executed_.block->content.height, executed_.execution},
                 std::max(before.time_ms, now_.wall_ms),
                 {},
-                closing_after(*parent->block)};
+                closing_after(*parent->block),
+                block_salt(settings_.keys, view)};
   if (!content.is_flush()) content.contradictions = untold_evidence(*parent);
   const auto block = seal(settings_.keys, std::move(content));
   auto& held = hold(block);
@@ -1257,7 +1260,7 @@ void machine::schedule() {
 
 status machine::own_status() const {
   return {frontier_, finalized_view_, executed_.block->content.height,
-          work_since_ms_.has_value(), !observe_only_};
+          work_since_ms_.has_value(), !observe_only_, head_height()};
 }
 
 void machine::send_status() { // S14.1
@@ -1413,12 +1416,41 @@ void machine::catch_up() {
 void machine::send_due_attestation() {
   if (!attest_ms_ || *attest_ms_ > now_.monotonic_ms) return;
   attest_ms_.reset();
-  if (silent() || peers_.size() == 1) return;
-  emit(broadcast{attestation{settings_.keys.make(
-      item_kind::attestation, executed_.block->content.height, executed_.execution)}});
+  if (silent()) return;
+  const auto height = executed_.block->content.height;
+  own_attestation_ = settings_.keys.make(item_kind::attestation, height, executed_.execution);
+  peers_[self()].attested = height;
+  if (peers_.size() > 1) emit(broadcast{attestation{*own_attestation_}});
+  add_to_head(*own_attestation_);
 }
 
-/// S10.5: signs the execution digest. While blocks follow each other quickly, every 16th height
+/// S37.5: a new machine attests the block from which it starts.
+void machine::attest_again() {
+  if (attest_ms_ || executed_.block->content.height == 0) return;
+  attest_ms_ = now_.monotonic_ms;
+  send_due_attestation();
+}
+
+/// S37.4. `attested` has this node's own digest.
+void machine::add_to_head(const signed_item& attested) {
+  const auto height = attested.position;
+  if (height <= head_height()) return;
+  auto& of_signer = peers_[attested.signer].agreeing;
+  of_signer.emplace(height, attested.signed_by);
+  if (of_signer.size() > agreeing_attestations) of_signer.erase(of_signer.begin());
+  proofs::signed_head head{settings_.nodes.epoch, height, attested.subject};
+  for (const auto voter : settings_.nodes.voters) {
+    const auto& agreeing = peers_[voter].agreeing;
+    if (const auto found = agreeing.find(height); found != agreeing.end())
+      head.signatures.emplace_back(voter, found->second);
+  }
+  if (head.signatures.size() < settings_.nodes.quorum()) return;
+  head_ = std::make_shared<const proofs::signed_head>(std::move(head));
+  for (auto& peer : peers_)
+    peer.agreeing.erase(peer.agreeing.begin(), peer.agreeing.upper_bound(height));
+}
+
+/// S10.5: signs the root of the log. While blocks follow each other quickly, every 16th height
 /// is enough, because a digest covers all heights below.
 void machine::attest(block_height height, const digest& execution, std::int64_t block_gap_ms) {
   executions_[height] = execution;
@@ -1431,22 +1463,23 @@ void machine::attest(block_height height, const digest& execution, std::int64_t 
   for (node_index i = 0; i < peers_.size(); ++i) {
     auto& early = peers_[i].early;
     while (!early.empty() && early.begin()->first <= height) {
-      const auto [at, digest_there] = *early.begin();
+      const auto attested = early.begin()->second;
       early.erase(early.begin());
-      compare_attestation(i, at, digest_there);
+      compare_attestation(attested);
     }
   }
 }
 
 /// S10.6: halts if f + 1 nodes have another digest.
-void machine::compare_attestation(node_index index, block_height height,
-                                  const digest& execution) {
-  auto& peer = peers_[index];
+void machine::compare_attestation(const signed_item& attested) {
+  const auto height = attested.position;
+  const auto& execution = attested.subject;
+  auto& peer = peers_[attested.signer];
   const auto own = executions_.find(height);
   if (own == executions_.end()) return; // older than the digests that are kept
   if (own->second == execution) {
     peer.attested = std::max(peer.attested, height);
-    return;
+    return add_to_head(attested);
   }
   if (!peer.differing || peer.attested >= peer.differing->first) peer.first_differing = height;
   peer.differing = {height, execution};
@@ -1482,6 +1515,7 @@ snapshot machine::look() const {
   snapshot.views_given_up = slow_views_;
   snapshot.is_up_to_date = is_up_to_date();
   snapshot.level_ms = level_ms();
+  snapshot.head = head_;
   snapshot.evidence = evidence_;
   snapshot.untold_evidence = untold_.size();
   snapshot.views_held = views_.size();

@@ -7,6 +7,7 @@
 #include "actors/machines/events.hpp"
 #include "messages/epoch.hpp"
 #include "messages/vote_record.hpp"
+#include "messages/proofs/signed_head.hpp"
 
 #include <deque>
 #include <map>
@@ -49,7 +50,7 @@ using record = vote_record;
 struct ledger_tip {
   block_ptr block;
   std::vector<lane_tip> full_cut; ///< one tip for each of nodes.lanes
-  digest execution;
+  digest execution; ///< as in `executed`
   std::optional<certificate> finalization; ///< of this block itself, if there is one
 };
 
@@ -70,7 +71,7 @@ struct recovered {
 /// the owner replaces the machine instead (S24).
 struct executed {
   block_height height = 0;
-  digest execution;
+  digest execution; ///< covers the results of all blocks: the root of the log (S37.3)
   std::optional<digest> sealed = {}; ///< the next roster, once the tables have it (S21)
   /// From the time of this block until another one can run a deferred operation (S33.5).
   std::optional<std::int64_t> resume_after_ms = {};
@@ -148,6 +149,7 @@ struct snapshot {
   bool is_up_to_date = false;      ///< as far as peers can confirm it (S16.7)
   /// S36.1, on the monotonic clock. None until a quorum has reported to this machine.
   std::optional<std::int64_t> level_ms;
+  proofs::head_ptr head = {}; ///< S37.4: the newest of this machine; null until it has one
 };
 
 class machine {
@@ -209,7 +211,8 @@ private:
     std::int64_t range_served_ms = 0;
     status last;
     std::optional<block_height> reported_height; ///< of `last`, but never forgotten (S17.4)
-    std::map<block_height, digest> early; ///< attested heights not executed here yet; bounded
+    std::map<block_height, signed_item> early; ///< attestations of heights not executed here
+    std::map<block_height, signature> agreeing; ///< S37.4: those above the head; both bounded
     std::int64_t range_failed_ms = 0;
     std::int64_t range_free_ms = 0;   ///< no range request before that
     std::uint64_t bad_signatures = 0; ///< on the current link (S3.2)
@@ -370,7 +373,10 @@ private:
   bool is_by_its_leader(const sealed_block& block) const;
   void attest(block_height height, const digest& execution, std::int64_t block_gap_ms);
   void send_due_attestation();
-  void compare_attestation(node_index peer, block_height height, const digest& execution);
+  void attest_again();
+  void compare_attestation(const signed_item& attested);
+  void add_to_head(const signed_item& attested);
+  block_height head_height() const { return head_ ? head_->height : 0; }
 
   view_record& view_at(view_number view) { return views_[view]; }
   const view_record* find_view(view_number view) const;
@@ -404,6 +410,8 @@ private:
   std::optional<std::int64_t> work_since_ms_; ///< none: no work (S11)
   std::int64_t nullify_repeat_ms_ = 0;
   std::optional<std::int64_t> attest_ms_; ///< when the executed height must be attested
+  std::optional<signed_item> own_attestation_; ///< the newest
+  proofs::head_ptr head_;
   std::uint64_t slow_views_ = 0;          ///< k of S12
   std::vector<lane_tip> available_; ///< S1.5: one tip for each lane, seq 0 if there is none
   std::size_t busy_lanes_ = 0;      ///< in the last executed block, or waiting at that time

@@ -42,6 +42,7 @@ public:
     execution_.block = block.id;
     execution_.time_ms = block.content.time_ms;
     execution_.previous = previous;
+    execution_.salt = block.content.salt;
     tables_.newer.begin_block(execution_.height);
     std::size_t operations = block.content.is_recovery() ? 1 : 0;
     for (const auto& each : in_order)
@@ -119,6 +120,7 @@ public:
                    .detail = "recovery"};
     std::copy_n(block.id.raw.begin(), answer.id.raw.size(), answer.id.raw.begin());
     const auto& node = in_force_->mesh().nodes.at(source);
+    answer.author_node = node.name;
     contracts::transaction work(*in_force_, tables_.newer, tables_.below,
                                 {.author = {contracts::node_account, node.name, node.at},
                                  .caller = {},
@@ -157,13 +159,16 @@ private:
 
   receipt empty_receipt(const operation& operation, account_id author, std::uint32_t position,
                         const lane_tip& batch, const digest& request) const {
+    const auto& nodes = in_force_->mesh().nodes;
+    auto node = author.home < nodes.size() ? nodes[author.home].name : std::string();
     return {.id = operation.id,
             .height = execution_.height,
             .position = position,
             .lane = batch.lane,
             .seq = batch.seq,
             .author = std::move(author),
-            .request = request};
+            .request = request,
+            .author_node = std::move(node)};
   }
 
   void keep(receipt answer) {
@@ -280,9 +285,9 @@ private:
   }
 
   /// All nodes must report the same reason, so the order of these checks is fixed
-  /// (contracts/README.md).
+  /// (contracts/README.md). Sets `answer.author_key`.
   result<contracts::actor, contracts::refusal> admit(const operation& operation,
-                                                     const receipt& answer) const {
+                                                     receipt& answer) const {
     if (execution_.time_ms > operation.valid_until_ms) return refuse(outcome::expired, "");
     if (operation.valid_until_ms > execution_.time_ms + limits::max_validity_ms)
       return refuse(outcome::valid_too_long, "");
@@ -291,11 +296,12 @@ private:
     const auto* author = mesh.find_account(home, operation.author);
     if (author == nullptr || !author->is_active || !may_act(mesh.nodes[home], operation))
       return refuse(outcome::unknown_account, operation.author);
+    if (signed_by(*author, home, operation)) answer.author_key = author->key;
     const auto* contract = in_force_->find_contract(operation.contract);
     if (contract == nullptr && !is_transaction(operation))
       return refuse(outcome::unknown_contract, operation.contract);
     if ((contract ? contract->author_signs : has_signed_step(operation))
-        && !signed_by(*author, home, operation))
+        && !answer.author_key)
       return refuse(outcome::unsigned_operation, operation.author);
     return mesh.nodes[home].acting(operation.author, *author);
   }
@@ -358,7 +364,7 @@ private:
   const machine& rules_;
   const tables& tables_;
   const std::uint32_t epoch_;
-  /// Then the signature of the block is public, and cannot salt a certificate.
+  /// Then signature and salt of the block are public, and cannot hide anything.
   const bool closes_epoch_;
   contracts::contract_set_ptr in_force_;
   execution execution_;

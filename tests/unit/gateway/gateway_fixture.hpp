@@ -117,6 +117,12 @@ public:
       return std::vector<node::usage_report>();
     };
     out.height = [this] { return ledger->head()->height; };
+    out.signed_head = [this]() -> proofs::head_ptr { // without signatures
+      const auto height = ledger->head()->height;
+      if (height == 0) return nullptr;
+      return std::make_shared<const proofs::signed_head>(
+          proofs::signed_head{1, height, ledger->log_root(height).value()});
+    };
     out.stale_for = [this] { return stale_for; };
     out.is_replaying = [this] { return replaying; };
     out.inspect = [this](const callback<report_ptr>& done) {

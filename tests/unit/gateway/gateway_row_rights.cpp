@@ -50,6 +50,10 @@ struct crm_gateway : test_gateway {
     for (int i = 0; i < 3 && answer.get().more; ++i)
       answer.get().more(
           [text](std::optional<std::string> part) { *text += part.value_or(""); });
+    if (constexpr std::string_view start = "\\nextra "; text->find(start) != text->npos) {
+      const auto extra = text->substr(text->find(start) + start.size()); // of a proof
+      *text += as_text(from_base64(extra.substr(0, extra.find('\\'))).value());
+    }
     return *text;
   }
 };
@@ -154,7 +158,7 @@ BOOST_AUTO_TEST_CASE(no_route_shows_the_rows_of_another_province) {
     names += each + " ";
   BOOST_TEST(names
              == "getDiscrepancy getRow getRowHistory listChanges listEvents listRows "
-                "readSnapshot search "
+                "proveOperation proveRow readSnapshot search "
                 "sendSoapMessage streamEvents traceOperation ");
 
   // A comparison answers with fingerprints, so its count is checked.
@@ -166,7 +170,7 @@ BOOST_AUTO_TEST_CASE(no_route_shows_the_rows_of_another_province) {
 BOOST_AUTO_TEST_CASE(answers_about_a_foreign_key_do_not_depend_on_its_row) {
   const auto answers = [&] {
     std::string all;
-    for (const auto* rest : {"", "?at=0", "/history", "/access", "/deliveries"})
+    for (const auto* rest : {"", "?at=0", "/history", "/access", "/deliveries", "/proof"})
       all += read("GET", std::string("/v1/tables/crm.customers/rows/32,k") + rest, "",
                   reader_token);
     // The name is unique among all provinces, so a trial could find it.

@@ -13,22 +13,12 @@ using namespace tallymesh::gateway::testing;
 
 namespace {
 
-bytes from_base64(std::string_view text) {
-  bytes out(text.size());
-  std::size_t size = 0;
-  BOOST_TEST_REQUIRE(sodium_base642bin(out.data(), out.size(), text.data(), text.size(),
-                                       nullptr, &size, nullptr, sodium_base64_VARIANT_ORIGINAL)
-                     == 0);
-  out.resize(size);
-  return out;
-}
-
 /// Checks a signature as a target does, with the text of a public key.
 bool is_signed(const webhook_message& x, std::string_view signature, const std::string& key) {
   const auto text = x.id + "." + x.timestamp + "." + x.body;
-  const auto raw = from_base64(signature.substr(4)); // "v1a,"
+  const auto raw = from_base64(signature.substr(4)).value(); // "v1a,"
   return crypto_sign_verify_detached(raw.data(), as_bytes(text).data(), text.size(),
-                                     from_base64(key.substr(5)).data()) // "whpk_"
+                                     from_base64(key.substr(5))->data()) // "whpk_"
          == 0;
 }
 

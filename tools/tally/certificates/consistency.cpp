@@ -6,8 +6,6 @@ namespace tallymesh::tally {
 
 namespace {
 
-constexpr std::string_view consistency_kind = "tallymesh certificate of consistency";
-
 struct statement {
   certified_table table;
   signer_list::signer signed_by;

@@ -7,6 +7,8 @@
 
 namespace tallymesh::tally {
 
+constexpr std::string_view consistency_kind = "tallymesh certificate of consistency";
+
 /// `table`: table, block and order; `signatures`: rows of reconciliation.signatures. Leaves out
 /// nodes whose signature is invalid. `members`: from fetch_signers. Errors: those of
 /// read_signers.

@@ -62,10 +62,9 @@ result<trust_anchor> load_anchor(const std::filesystem::path& genesis, std::stri
   return trust_anchor{std::move(mesh), std::move(handovers), std::move(epochs)};
 }
 
-/// Compares the handovers of a certificate with the verifier's own, because old vote keys can
-/// sign others. Returns what remains to be trusted.
-static result<std::vector<std::string>> confirm_handovers(const std::vector<handover>& claimed,
-                                                          const trust_anchor& anchor) {
+result<std::vector<std::string>> confirm_handovers(const std::vector<handover>& claimed,
+                                                   const trust_anchor& anchor,
+                                                   const std::string& noun) {
   const auto& own = anchor.handovers;
   std::vector<std::string> trusted{own.empty()
                                        ? "genesis"
@@ -77,7 +76,7 @@ static result<std::vector<std::string>> confirm_handovers(const std::vector<hand
     const auto epoch = std::to_string(claimed[i].next.epoch);
     if (i < own.size()) {
       if (claimed[i].proof.blocks[0]->id == own[i].proof.blocks[0]->id) continue;
-      return make_error(errc::conflict, "invalid certificate: its handover to epoch " + epoch
+      return make_error(errc::conflict, "invalid " + noun + ": its handover to epoch " + epoch
                                             + " contradicts " + anchor.epochs_file
                                             + "; old keys have signed another history");
     }
@@ -88,7 +87,7 @@ static result<std::vector<std::string>> confirm_handovers(const std::vector<hand
       signers.push_back(before.find(number)->name);
     if (signers.size() == 1 && claimed[i].next.voters.size() > 1)
       return make_error(errc::forbidden,
-                        "cannot verify the certificate: " + signers[0]
+                        "cannot verify the " + noun + ": " + signers[0]
                             + " alone has appointed the voters of epoch " + epoch
                             + ", and could have invented them. Get the file `epochs` from "
                               "another member, and pass it with --epochs");
@@ -212,7 +211,7 @@ result<signer_lists> read_signers(const json::value& members, const trust_anchor
   if (!handovers)
     return make_error(handovers.error().code,
                       "invalid certificate: handovers, " + handovers.error().context);
-  TALLYMESH_TRY(const auto trusted, confirm_handovers(*handovers, anchor));
+  TALLYMESH_TRY(const auto trusted, confirm_handovers(*handovers, anchor, "certificate"));
   const auto& ended =
       handovers->size() > anchor.handovers.size() ? *handovers : anchor.handovers;
   for (const auto& each : *handovers)

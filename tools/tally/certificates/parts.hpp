@@ -34,6 +34,13 @@ struct trust_anchor {
 /// directory of genesis, if any. Errors: not_found, bad_config.
 result<trust_anchor> load_anchor(const std::filesystem::path& genesis, std::string epochs);
 
+/// Compares the handovers of a file with the verifier's own, because old vote keys can sign
+/// others. Returns what remains to be trusted. `noun`: what errors call the file. Errors:
+/// conflict, forbidden (a single node has appointed the voters).
+result<std::vector<std::string>> confirm_handovers(const std::vector<handover>& claimed,
+                                                   const trust_anchor& anchor,
+                                                   const std::string& noun);
+
 /// Whose signatures a verification has proven, and what it had to trust.
 struct proof_basis {
   std::uint32_t epoch = 0;

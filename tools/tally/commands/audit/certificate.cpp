@@ -7,6 +7,7 @@
 #include "tools/tally/certificates/consistency.hpp"
 #include "tools/tally/operations.hpp"
 #include "tools/tally/source/rows.hpp"
+#include "tools/tally/commands/audit/verify.hpp"
 
 #include <algorithm>
 #include <iostream>
@@ -20,7 +21,7 @@ constexpr auto signatures = "reconciliation.signatures";
 
 struct certificate_options {
   place where;
-  std::string table, to, verify, genesis, epochs, id, prefix;
+  std::string table, to, genesis, epochs, id, prefix;
   std::uint64_t height = 0, within_s = 30;
 };
 
@@ -215,23 +216,22 @@ result<proven_consistency> make(certificate_options options, const trust_anchor&
 }
 
 exit_code run(const certificate_options& options, const invocation& args) {
-  const bool asks = !options.table.empty() || !options.id.empty();
-  if (options.verify.empty() ? !asks : asks || options.height > 0 || !options.prefix.empty())
-    return report(make_error(errc::bad_config, "expected TABLE or --id, or else --verify"));
+  if (options.table.empty() && options.id.empty())
+    return report(make_error(errc::bad_config, "expected TABLE or --id"));
   const auto anchor = load_anchor(
       options.genesis.empty() ? options.where.mesh : options.genesis, options.epochs);
   if (!anchor) return report(anchor.error());
-  if (asks) {
-    const auto proven = make(options, *anchor);
-    return proven ? show(*proven, args) : report(proven.error());
-  }
-  const auto text = read_certificate(options.verify);
-  if (!text) return report(text.error());
-  const auto proven = check_consistency(*text, *anchor);
+  const auto proven = make(options, *anchor);
   return proven ? show(*proven, args) : report(proven.error());
 }
 
 } // namespace
+
+exit_code verify_consistency(const std::string& text, const trust_anchor& anchor,
+                             const invocation& args) {
+  const auto proven = check_consistency(text, anchor);
+  return proven ? show(*proven, args) : report(proven.error());
+}
 
 void add_certificate(command& program) {
   const auto options = std::make_shared<certificate_options>();
@@ -245,7 +245,7 @@ void add_certificate(command& program) {
       "quorum agrees, 1 if not, and 2 if the certificate is invalid.",
       {"tally certificate orders.orders --to orders.json",
        "tally certificate orders.orders --at 4711 --to orders.json",
-       "tally certificate --verify orders.json --genesis genesis.toml --epochs epochs"});
+       "tally verify orders.json --genesis genesis.toml --epochs epochs"});
   subcommand.optional_argument("TABLE", options->table, "contract.table");
   subcommand.option("--at", options->height, "Height of the block; default: the newest", 1,
                     INT64_MAX);
@@ -256,7 +256,6 @@ void add_certificate(command& program) {
   subcommand.option("--within", options->within_s, "Seconds to wait for signatures", 1, 3600);
   subcommand.option("--id", options->id,
                     "Fetch an earlier order; it must match TABLE and --at, if given");
-  subcommand.option("--verify", options->verify, "Verify this file");
   subcommand.option("--genesis", options->genesis, "Genesis file; default: that of --mesh");
   subcommand.option("--epochs", options->epochs,
                     "A member's file `epochs`; default: the newest beside genesis");

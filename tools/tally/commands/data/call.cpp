@@ -2,6 +2,7 @@
 #include "configs/document.hpp"
 #include "messages/base/json_keys.hpp"
 #include "tools/tally/operations.hpp"
+#include "tools/tally/certificates/receipt_verifier.hpp"
 
 #include <iostream>
 
@@ -11,6 +12,7 @@ namespace {
 
 struct action_call {
   place where;
+  verify_options verify;
   std::string contract, action, json;
   std::vector<std::string> parameters;
 };
@@ -59,27 +61,34 @@ void print(const client::receipt& receipt, const std::string& label) {
               << '\n';
 }
 
-exit_code submit_and_print(const place& at, const client::operation& request,
+exit_code submit_and_print(const place& at, const verify_options& verify, const client::operation& request,
                            const std::string& label, const invocation& args) {
-  const auto where = find_gateway(at);
+  auto where = find_gateway(at);
   if (!where) return report(where.error());
+  const auto verifier = verify.make_verifier(at);
+  if (!verifier) return report(verifier.error());
+  where->target.verifier = *verifier;
   client::connection client(where->target);
   const auto receipt = perform(client, request);
   if (!receipt) {
     report(receipt.error());
-    return receipt.error().code == errc::unavailable ? exit_code::failed : exit_code::differs;
+    const auto code = receipt.error().code;
+    return code == errc::unavailable || code == errc::damaged ? exit_code::failed
+                                                              : exit_code::differs;
   }
   if (args.json())
     print_json(receipt->document);
   else
     print(*receipt, printable(label));
+  if (verify.is_on && !args.json())
+    std::cout << "verified: a quorum has signed the receipt of operation " << request.id << '\n';
   return receipt->ok ? exit_code::ok : exit_code::differs;
 }
 
 exit_code run_call(const action_call& options, const invocation& args) {
   auto arguments = arguments_of(options);
   if (!arguments) return report(arguments.error());
-  return submit_and_print(options.where,
+  return submit_and_print(options.where, options.verify,
                           {options.contract, options.action, std::move(*arguments)},
                           options.contract + "." + options.action, args);
 }
@@ -100,6 +109,7 @@ result<client::operation> read_transaction(const std::string& file) {
 void add_transaction(command& program) {
   struct transaction_options {
     place where;
+    verify_options verify;
     std::string file;
   };
   const auto options = std::make_shared<transaction_options>();
@@ -111,10 +121,11 @@ void add_transaction(command& program) {
       "\nIf a step is refused, the exit code is 1.",
       {"tally transaction steps.json"});
   subcommand.argument("FILE", options->file, "The steps");
+  options->verify.declare(subcommand);
   options->where.declare(subcommand, true);
   subcommand.on_run([options](const invocation& args) {
     const auto request = read_transaction(options->file);
-    return request ? submit_and_print(options->where, *request, "transaction", args)
+    return request ? submit_and_print(options->where, options->verify, *request, "transaction", args)
                    : report(request.error());
   });
 }
@@ -137,6 +148,7 @@ void add_call(command& program) {
   call.argument("ACTION", options->action, "Name of the action");
   call.optional_arguments("NAME=VALUE", options->parameters, "Parameters");
   call.option("--json", options->json, "Parameters as a JSON object");
+  options->verify.declare(call);
   options->where.declare(call, true);
   call.on_run([options](const invocation& args) { return run_call(*options, args); });
   add_transaction(program);

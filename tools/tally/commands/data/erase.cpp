@@ -1,8 +1,9 @@
-// `tally erase`: orders erasures, and saves and verifies their certificates.
+// `tally erase`: orders erasures, and saves their certificates.
 #include "contracts/rows/row.hpp"
 #include "tools/tally/certificates/erasure.hpp"
 #include "tools/tally/operations.hpp"
 #include "tools/tally/source/rows.hpp"
+#include "tools/tally/commands/audit/verify.hpp"
 
 #include <iostream>
 
@@ -12,7 +13,7 @@ namespace {
 
 struct erase_options {
   place where;
-  std::string table, key, reason, certificate, to, verify, epochs;
+  std::string table, key, reason, certificate, to, epochs;
 };
 
 // --- order
@@ -170,21 +171,20 @@ exit_code show(const result<std::vector<proven_erasure>>& proven, const invocati
 }
 
 exit_code run_erase(const erase_options& options, const invocation& args) {
-  const bool asks = !options.table.empty() || !options.certificate.empty();
-  if (asks == !options.verify.empty()
-      || (!options.certificate.empty() && !options.reason.empty()))
+  if (options.certificate.empty() ? options.table.empty() : !options.reason.empty())
     return report(
-        make_error(errc::bad_config,
-                   "expected TABLE and KEY with --reason, or --certificate, or --verify"));
-  if (asks && options.certificate.empty()) return run_order(options, args);
+        make_error(errc::bad_config, "expected TABLE and KEY with --reason, or --certificate"));
+  if (options.certificate.empty()) return run_order(options, args);
   const auto anchor = load_anchor(options.where.mesh, options.epochs);
-  if (!anchor) return report(anchor.error());
-  if (asks) return show(fetch(options, *anchor), args);
-  const auto text = read_certificate(options.verify);
-  return text ? show(verify_text(*text, *anchor), args) : report(text.error());
+  return anchor ? show(fetch(options, *anchor), args) : report(anchor.error());
 }
 
 } // namespace
+
+exit_code verify_erasure(const std::string& text, const trust_anchor& anchor,
+                         const invocation& args) {
+  return show(verify_text(text, anchor), args);
+}
 
 void add_erase(command& program) {
   const auto options = std::make_shared<erase_options>();
@@ -197,7 +197,7 @@ void add_erase(command& program) {
       "while signatures are missing.",
       {"tally erase people.persons P-17 --reason \"customer request, ticket 4711\"",
        "tally erase --certificate 01932f6c1a2b3c4d5e6f708192a3b4c5 --to erased.json",
-       "tally erase --verify erased.json --mesh ./mesh"});
+       "tally verify erased.json --genesis genesis.toml"});
   erase.optional_argument("TABLE", options->table, "contract.table");
   erase.optional_argument(
       "KEY", options->key,
@@ -207,8 +207,6 @@ void add_erase(command& program) {
       "--certificate", options->certificate,
       "Show the certificate for this operation; it must cover TABLE and KEY, if given");
   erase.option("--to", options->to, "With --certificate: save it to this file");
-  erase.option("--verify", options->verify,
-               "Verify a certificate file with the genesis of --mesh");
   erase.option("--epochs", options->epochs,
                "A member's file `epochs`; default: the newest beside genesis");
   options->where.declare(erase, true);

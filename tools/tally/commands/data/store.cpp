@@ -7,6 +7,7 @@
 #include "tools/tally/source/rows.hpp"
 #include "tools/tally/storing/edited_rows.hpp"
 #include "tools/tally/storing/row_groups.hpp"
+#include "tools/tally/certificates/receipt_verifier.hpp"
 
 #include <charconv>
 #include <iostream>
@@ -19,6 +20,7 @@ namespace {
 
 struct store_options {
   place where;
+  verify_options verify;
   row_source source;
   std::string table, call, part, refused, corrects;
   std::string group_by, lines_table;
@@ -209,6 +211,7 @@ result<void> check_options(const store_options& options, bool is_file) {
       {options.table.empty() == options.call.empty(), "use either --table or --call"},
       {options.is_trial && !options.call.empty(),
        "--dry-run needs --table; actions cannot be tried"},
+      {options.is_trial && options.verify.is_on, "--dry-run has no receipts to --verify"},
       {options.unchanged_since > 0 && !options.call.empty(), "--unchanged-since needs --table"},
       {!options.refused.empty() && !is_file, "--refused needs a file, which it reads again"},
       {!options.part.empty() && !is_file, "--part needs a file"},
@@ -409,7 +412,10 @@ result<store_result> store(const store_options& options) {
   TALLYMESH_CHECK(check_options(options, is_file));
   TALLYMESH_TRY(const auto table,
                 table_name::from_text(options.call.empty() ? options.table : options.call));
-  TALLYMESH_TRY(const auto gateways, chosen_gateways(options));
+  TALLYMESH_TRY(auto gateways, chosen_gateways(options));
+  TALLYMESH_TRY(const auto verifier, options.verify.make_verifier(options.where));
+  for (auto& each : gateways)
+    each.target.verifier = verifier;
   if (!options.corrects.empty()) {
     TALLYMESH_CHECK(check_discrepancy(options, gateways.front()));
   }
@@ -441,6 +447,7 @@ exit_code run_store(const store_options& options, const invocation& args) {
   } else {
     options.is_trial ? print_trial(*done) : print(*done);
     print_refused(done->done, options);
+    if (options.verify.is_on) std::cout << "verified: a quorum has signed each receipt\n";
   }
   return done->done.refused > 0 ? exit_code::differs : exit_code::ok;
 }
@@ -507,6 +514,7 @@ void add_store(command& program) {
        "tally store cities.csv --table divisions.cities --dry-run",
        "tally store cities.csv --table divisions.cities --refused again.csv",
        "tally store cities.csv --table divisions.cities --all-nodes",
+       "tally store cities.csv --table divisions.cities --verify",
        "tally store cities.csv --table divisions.cities --node coop --part 2/4",
        "tally store edited.csv --table divisions.cities --unchanged-since 4711",
        "tally store lines.csv --table trade.lines --group-by order_id",
@@ -546,6 +554,7 @@ void add_store(command& program) {
   store.option("--request-rows", options->request_rows, "Rows in each request", 1, 10'000);
   store.option("--give-up-after", options->give_up_s,
                "Seconds to wait for a node that does not answer", 1, 86'400);
+  options->verify.declare(store);
   options->where.declare(store, true);
   store.on_run([options](const invocation& args) { return run_store(*options, args); });
 

@@ -1,0 +1,178 @@
+// Proofs of operations and of changes (S38).
+#include "actors/gateway/queries/executed_operations.hpp"
+#include "actors/gateway/queries/queries.hpp"
+#include "messages/proofs/proof_file.hpp"
+#include "storage/ledger.hpp"
+
+#include <algorithm>
+#include <set>
+
+namespace tallymesh::gateway {
+
+namespace {
+
+/// Further parts are withheld. With Base64 and handovers, it fits into max_proof_bytes.
+constexpr std::size_t max_disclosed_bytes = std::size_t{24} << 20;
+/// A deferred operation is in a batch of an earlier block.
+constexpr std::size_t max_searched_batch_bytes = 4 * limits::max_block_payload_bytes;
+
+/// Errors: unavailable.
+result<proofs::head_ptr> head_covering(const backend& node, block_height height) {
+  auto head = node.signed_head();
+  if (!head) {
+    TALLYMESH_TRY(head, node.ledger.signed_head());
+  }
+  if (head && head->height >= height) return head;
+  return error{errc::unavailable,
+               "a quorum has not yet signed the log up to height " + std::to_string(height)
+                   + "; try again in a moment",
+               "not_signed"};
+}
+
+result<std::string> proof_text(const backend& node, const proofs::signed_head& head,
+                               proofs::block_proof block) {
+  TALLYMESH_TRY(auto path, node.ledger.log_path(block.entry.height, head.height));
+  TALLYMESH_TRY(auto handovers, node.ledger.handovers());
+  std::erase_if(handovers, [&](const handover& each) { return each.next.epoch > head.epoch; });
+  return proofs::write_proof({std::move(block), std::move(path), head, std::move(handovers)},
+                             {node.chain, node.first_roster});
+}
+
+bool may_show_change(const query_context& context, const change& changed) {
+  const auto* table = context.rules->find_table(changed.table);
+  return table != nullptr && contracts::visible_rows(context.rights, *table).has_whole(changed);
+}
+
+/// Chooses what a proof shows of the operations of one block.
+class disclosure_chooser {
+public:
+  disclosure_chooser(const query_context& context, const execution& executed,
+                     const proofs::block_tree& tree, bool with_changes)
+      : context_(context), executed_(executed), tree_(tree), with_changes_(with_changes),
+        operations_(context.node, max_searched_batch_bytes) {}
+
+  /// Fastest if the receipts come newest first.
+  proofs::disclosure choose(std::uint32_t index) {
+    const auto& result = executed_.receipts[index];
+    const auto [first, end] = tree_.changes_of(index);
+    proofs::disclosure chosen{index};
+    bool is_erased = result.events_erased.has_value();
+    for (auto place = first; place < end; ++place) {
+      const auto& each = executed_.changes[place];
+      is_erased = is_erased || each.before_erased || each.after_erased;
+      if (with_changes_ && may_show_change(context_, each)
+          && take(each.table.size() + each.key.size() + (each.after ? each.after->size() : 0)))
+        chosen.changes.push_back(place);
+    }
+    // The batch can still have the arguments, and the gas depends on their length.
+    if (is_erased) return chosen;
+    const auto* request = result.seq > 0 ? operations_.find(result) : nullptr; // 0: a recovery
+    if (request == nullptr || request->erased) return chosen;
+    const auto& rights = context_.rights;
+    if (rights.may_read_arguments(*request, result, chosen.changes.size() == end - first)) {
+      auto arguments = encode(request->arguments);
+      if (take(arguments.size()))
+        chosen.request = {{}, request->contract, request->action, std::move(arguments)};
+    }
+    chosen.has_details =
+        rights.may_know_action(*request, result)
+        && take(result.events.empty() ? 0 : limits::max_operation_event_bytes);
+    return chosen;
+  }
+
+private:
+  bool take(std::size_t size_bytes) {
+    constexpr std::size_t framing_bytes = 128;
+    if (disclosed_bytes_ + size_bytes + framing_bytes > max_disclosed_bytes) return false;
+    disclosed_bytes_ += size_bytes + framing_bytes;
+    return true;
+  }
+
+  const query_context& context_;
+  const execution& executed_;
+  const proofs::block_tree& tree_;
+  const bool with_changes_;
+  executed_operations operations_;
+  std::size_t disclosed_bytes_ = 0;
+};
+
+std::uint32_t receipt_index(const execution& executed, std::uint32_t position) {
+  const auto& all = executed.receipts;
+  return static_cast<std::uint32_t>(
+      std::ranges::lower_bound(all, position, {}, &receipt::position) - all.begin());
+}
+
+result<std::string> prove_positions(const query_context& context, block_height height,
+                                    const std::set<std::uint32_t>& positions,
+                                    bool with_changes) {
+  TALLYMESH_TRY(const auto head, head_covering(context.node, height));
+  TALLYMESH_TRY(const auto executed, context.node.ledger.execution_of(height));
+  const proofs::block_tree tree(executed);
+  disclosure_chooser chooser(context, executed, tree, with_changes);
+  std::vector<proofs::disclosure> chosen;
+  for (auto each = positions.rbegin(); each != positions.rend(); ++each)
+    chosen.push_back(chooser.choose(receipt_index(executed, *each)));
+  std::ranges::reverse(chosen);
+  return proof_text(context.node, *head, tree.prove(std::move(chosen)));
+}
+
+result<void> check_provable(const query_context& context, const contracts::table& table,
+                            const change& changed) {
+  if (!contracts::visible_rows(context.rights, table).has(changed)) return no_such_row(table);
+  if (changed.before_erased || changed.after_erased)
+    return make_error(errc::not_found, "this row was erased; `tally erase --certificate` has "
+                                       "the proof of that");
+  if (may_show_change(context, changed)) return {};
+  return make_error(errc::forbidden,
+                    "a proof shows a row with all its fields, and " + context.reader.full_name()
+                        + " may not see all of them; prove the operation instead, which "
+                          "withholds the row");
+}
+
+} // namespace
+
+result<std::string> prove_operation(const query_context& context, const operation_id& id,
+                                    const std::optional<account_id>& author) {
+  TALLYMESH_TRY(const auto executed, receipt_named(context, id, author));
+  return prove_positions(context, executed.height, {executed.position}, true);
+}
+
+result<std::string> prove_own_operations(const query_context& context,
+                                         std::span<const operation_id> ids) {
+  if (ids.empty() || ids.size() > max_proven_operations)
+    return make_error(errc::malformed,
+                      "expected from 1 to " + std::to_string(max_proven_operations) + " ids");
+  block_height height = 0;
+  std::set<std::uint32_t> positions;
+  for (const auto& id : ids) {
+    TALLYMESH_TRY(const auto executed, context.node.ledger.receipt(id, context.reader.id()));
+    if (height != 0 && executed.height != height)
+      return make_error(errc::malformed,
+                        "the operations are in several blocks; ask once for each height");
+    height = executed.height;
+    positions.insert(executed.position);
+  }
+  return prove_positions(context, height, positions, false);
+}
+
+result<std::string> prove_row(const query_context& context, const row_name& name) {
+  const auto& ledger = context.node.ledger;
+  TALLYMESH_TRY(const auto* table, context.readable_table(name.table));
+  TALLYMESH_TRY(const auto key, encoded_key(*table, name.key));
+  if (!contracts::visible_rows(context.rights, *table).may_have(key))
+    return no_such_row(*table);
+  const auto read = ledger.history(name.table, key, {}, 1);
+  if (!read && read.error().code != errc::not_found) return read.error();
+  if (!read || read->entries.empty()) return no_such_row(*table);
+  const auto place = read->entries.front().place;
+  TALLYMESH_CHECK(check_provable(context, *table, read->entries.front().change));
+  TALLYMESH_TRY(const auto head, head_covering(context.node, place.height));
+  TALLYMESH_TRY(const auto executed, ledger.execution_of(place.height));
+  const auto& changed = executed.changes.at(place.index);
+  TALLYMESH_CHECK(check_provable(context, *table, changed)); // it can be erased by now
+  std::vector<proofs::disclosure> chosen{
+      {.receipt = receipt_index(executed, changed.position), .changes = {place.index}}};
+  return proof_text(context.node, *head, proofs::block_tree(executed).prove(std::move(chosen)));
+}
+
+} // namespace tallymesh::gateway

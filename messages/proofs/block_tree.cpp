@@ -1,0 +1,233 @@
+#include "messages/proofs/block_tree.hpp"
+
+#include "messages/encoding_archive.hpp"
+#include "messages/prefetch.hpp"
+#include "messages/proofs/merkle.hpp"
+
+#include <sodium.h>
+
+namespace tallymesh::proofs {
+
+namespace {
+
+/// Hashes the parts of operations, for the tree and for its verifier. Reuses its buffer.
+class part_hasher {
+public:
+  digest request(const part_salt& salt, const digest& request) { return leaf(salt, request); }
+
+  /// `Details`: receipt or shown_details.
+  template <class Details>
+  digest details(const part_salt& salt, const Details& x, const std::optional<digest>& events) {
+    return leaf(salt, x.detail, x.step, x.gas, x.effects, events);
+  }
+
+  /// `Change`: change or shown_change.
+  template <class Change>
+  digest change(const part_salt& salt, const Change& x, const std::optional<digest>& row) {
+    return leaf(salt, x.table, x.key, row);
+  }
+
+  /// `Facts`: receipt or operation_facts.
+  template <class Facts>
+  digest receipt(const Facts& x, std::uint32_t changes, const digest& request,
+                 const digest& details, const digest& changes_root) {
+    return leaf(x.id, x.position, x.author, x.author_node, x.author_key,
+                static_cast<std::uint8_t>(x.result), changes, request, details, changes_root);
+  }
+
+  template <class... Parts>
+  digest leaf(const Parts&... parts) {
+    out_.clear();
+    out_(leaf_prefix, parts...);
+    return plain_sha256(out_.written());
+  }
+
+private:
+  encoding_writer out_;
+};
+
+/// A key stream is several times faster than a hash for each salt.
+bytes salt_stream(const execution& executed, std::uint8_t use, std::size_t count) {
+  std::array<std::uint8_t, crypto_stream_chacha20_ietf_NONCEBYTES> nonce{use};
+  write_little_endian(&nonce[4], executed.height);
+  bytes stream(count * sizeof(part_salt));
+  if (count > 0)
+    crypto_stream_chacha20_ietf(stream.data(), stream.size(), nonce.data(),
+                                executed.salt.raw.data());
+  return stream;
+}
+
+std::optional<digest> digest_of_row(const std::optional<shared_bytes>& row,
+                                    const std::optional<digest>& erased) {
+  return row ? row_digest(*row) : erased;
+}
+
+std::optional<digest> digest_of_events(const receipt& x) {
+  return x.events.empty() ? x.events_erased : events_digest(x.events);
+}
+
+std::vector<digest> path_among(std::span<const digest> all, std::span<const known_leaf> shown) {
+  return inclusion_path(shown, all.size(), [&](std::uint64_t first, std::uint64_t end) {
+    return tree_root(all.subspan(first, end - first));
+  });
+}
+
+std::optional<digest> receipt_hash_of(const operation_proof& proof) {
+  part_hasher hasher;
+  std::vector<known_leaf> changes;
+  for (const auto& each : proof.changes) {
+    const auto row = each.row ? std::optional(row_digest(*each.row)) : std::nullopt;
+    changes.push_back({each.index, hasher.change(each.salt, each, row)});
+  }
+  const auto changes_root = root_from_path(changes, proof.facts.changes, proof.changes_path);
+  if (!changes_root) return std::nullopt;
+  const auto* request = std::get_if<shown_request>(&proof.request);
+  const auto request_hash =
+      request ? hasher.request(request->salt, request->id()) : std::get<digest>(proof.request);
+  const auto* details = std::get_if<shown_details>(&proof.details);
+  std::optional<digest> events;
+  if (details && details->events)
+    events = hash(digest_kind::event, bytes_view(*details->events));
+  const auto details_hash = details ? hasher.details(details->salt, *details, events)
+                                    : std::get<digest>(proof.details);
+  return hasher.receipt(proof.facts, proof.facts.changes, request_hash, details_hash,
+                        *changes_root);
+}
+
+} // namespace
+
+digest log_entry::leaf_hash() const { return part_hasher().leaf(*this); }
+
+digest shown_request::id() const {
+  return request_digest({.contract = contract, .action = action},
+                        {static_cast<std::uint32_t>(arguments.size()),
+                         hash(digest_kind::arguments, bytes_view(arguments))});
+}
+
+result<std::vector<event>> shown_details::decoded_events() const {
+  if (!events) return std::vector<event>();
+  return decode<std::vector<event>>(*events);
+}
+
+bool is_consistent(const block_proof& proof) {
+  std::vector<known_leaf> receipts;
+  for (const auto& each : proof.operations) {
+    const auto leaf = receipt_hash_of(each);
+    if (!leaf) return false;
+    receipts.push_back({each.index, *leaf});
+  }
+  return !receipts.empty()
+         && root_from_path(receipts, proof.entry.receipts, proof.receipts_path)
+                == proof.entry.receipts_root;
+}
+
+block_tree::block_tree(const execution& executed)
+    : executed_(executed), salts_{salt_stream(executed, 0, executed.receipts.size()),
+                                  salt_stream(executed, 1, executed.receipts.size()),
+                                  salt_stream(executed, 2, executed.changes.size())} {
+  const auto& receipts = executed.receipts;
+  const auto& changes = executed.changes;
+  change_hashes_.reserve(changes.size());
+  receipt_hashes_.reserve(receipts.size());
+  change_ranges_.reserve(receipts.size());
+  part_hasher hasher;
+  encoding_writer rest;
+  rest(executed.salt, executed.previous, executed.usage, executed.resume_after_ms);
+  rest.length(changes.size());
+  for (std::uint32_t i = 0; i < changes.size(); ++i) {
+    prefetch_after(changes, i);
+    const auto& each = changes[i];
+    change_hashes_.push_back(hasher.change(salt_of(salt_use::change, i), each,
+                                           digest_of_row(each.after, each.after_erased)));
+    rest(each.position, each.previous, each.created,
+         digest_of_row(each.before, each.before_erased));
+  }
+  // The digest must also cover changes that belong to no receipt.
+  std::uint32_t next = 0;
+  for (std::uint32_t i = 0; i < receipts.size(); ++i) {
+    prefetch_after(receipts, i);
+    const auto& each = receipts[i];
+    for (; next < changes.size() && changes[next].position < each.position; ++next)
+      rest(change_hashes_[next]);
+    const auto first = next;
+    while (next < changes.size() && changes[next].position == each.position)
+      ++next;
+    change_ranges_.emplace_back(first, next);
+    const auto request = hasher.request(salt_of(salt_use::request, i), each.request);
+    const auto details =
+        hasher.details(salt_of(salt_use::details, i), each, digest_of_events(each));
+    const auto changes_root = tree_root(std::span(change_hashes_).subspan(first, next - first));
+    receipt_hashes_.push_back(
+        hasher.receipt(each, next - first, request, details, changes_root));
+    rest(each.height, each.lane, each.seq, each.changes);
+  }
+  for (; next < changes.size(); ++next)
+    rest(change_hashes_[next]);
+  entry_ = {executed.height,
+            executed.block,
+            executed.time_ms,
+            static_cast<std::uint32_t>(receipts.size()),
+            tree_root(receipt_hashes_),
+            hash(digest_kind::execution, rest.written())};
+}
+
+part_salt block_tree::salt_of(salt_use use, std::uint32_t index) const {
+  part_salt salt;
+  std::memcpy(salt.data(), &salts_[static_cast<std::size_t>(use)][index * salt.size()],
+              salt.size());
+  return salt;
+}
+
+operation_proof block_tree::prove_operation(disclosure wanted) const {
+  const auto index = wanted.receipt;
+  const auto& x = executed_.receipts.at(index);
+  const auto [first, end] = changes_of(index);
+  operation_proof proof{
+      index, {x.id, x.position, x.author, x.author_node, x.author_key, x.result, end - first}};
+  part_hasher hasher;
+  if (const auto salt = salt_of(salt_use::request, index); wanted.request) {
+    wanted.request->salt = salt;
+    proof.request = std::move(*wanted.request);
+  } else {
+    proof.request = hasher.request(salt, x.request);
+  }
+  if (const auto salt = salt_of(salt_use::details, index); wanted.has_details) {
+    TALLYMESH_INVARIANT(!x.events_erased);
+    auto events = x.events.empty() ? std::nullopt : std::optional(encode_all(x.events));
+    proof.details = shown_details{salt, x.detail, x.step, x.gas, x.effects, std::move(events)};
+  } else {
+    proof.details = hasher.details(salt, x, digest_of_events(x));
+  }
+  std::vector<known_leaf> shown;
+  for (const auto place : wanted.changes) {
+    const auto& each = executed_.changes.at(place);
+    TALLYMESH_INVARIANT(place >= first && place < end && !each.after_erased);
+    proof.changes.push_back({place - first, salt_of(salt_use::change, place), each.table,
+                             each.key,
+                             each.after ? std::optional(to_bytes(*each.after)) : std::nullopt});
+    shown.push_back({place - first});
+  }
+  proof.changes_path = path_among(std::span(change_hashes_).subspan(first, end - first), shown);
+  return proof;
+}
+
+block_proof block_tree::prove(std::vector<disclosure> wanted) const {
+  block_proof proof{entry_, {}, {}};
+  std::vector<known_leaf> shown;
+  for (auto& each : wanted) {
+    shown.push_back({each.receipt});
+    proof.operations.push_back(prove_operation(std::move(each)));
+  }
+  proof.receipts_path = path_among(receipt_hashes_, shown);
+  return proof;
+}
+
+} // namespace tallymesh::proofs
+
+namespace tallymesh {
+
+digest execution_digest(const execution& x) {
+  return proofs::block_tree(x).entry().leaf_hash();
+}
+
+} // namespace tallymesh

@@ -1,0 +1,72 @@
+#include "messages/proofs/merkle.hpp"
+
+#include <algorithm>
+#include <bit>
+
+namespace tallymesh::proofs {
+
+digest node_hash(const digest& left, const digest& right) {
+  std::array<std::uint8_t, 65> data{1};
+  std::memcpy(&data[1], left.raw.data(), 32);
+  std::memcpy(&data[33], right.raw.data(), 32);
+  return plain_sha256(data);
+}
+
+/// Of a tree with at least two leaves.
+static std::uint64_t left_size(std::uint64_t size) { return std::bit_floor(size - 1); }
+
+digest tree_root(std::span<const digest> leaves) {
+  if (leaves.empty()) return plain_sha256({});
+  if (leaves.size() == 1) return leaves[0];
+  const auto left = left_size(leaves.size());
+  return node_hash(tree_root(leaves.first(left)), tree_root(leaves.subspan(left)));
+}
+
+digest subtree_root(std::uint64_t first, std::uint64_t end, const subtree_source& complete) {
+  if (std::has_single_bit(end - first)) return complete(first, end);
+  const auto middle = first + left_size(end - first);
+  return node_hash(complete(first, middle), subtree_root(middle, end, complete));
+}
+
+/// Computes a root from `leaves`, and calls `sibling` for the other subtrees, in the order of a
+/// path.
+static digest fold_path(std::span<const known_leaf> leaves, std::uint64_t first,
+                        std::uint64_t end, const subtree_source& sibling) {
+  if (leaves.empty()) return sibling(first, end);
+  if (end - first == 1) return leaves[0].hash;
+  const auto middle = first + left_size(end - first);
+  const auto on_left = static_cast<std::size_t>(
+      std::ranges::lower_bound(leaves, middle, {}, &known_leaf::index) - leaves.begin());
+  if (on_left == 0) {
+    const auto right = fold_path(leaves, middle, end, sibling);
+    return node_hash(sibling(first, middle), right);
+  }
+  const auto left = fold_path(leaves.first(on_left), first, middle, sibling);
+  return node_hash(left, fold_path(leaves.subspan(on_left), middle, end, sibling));
+}
+
+std::vector<digest> inclusion_path(std::span<const known_leaf> leaves, std::uint64_t size,
+                                   const subtree_source& subtree) {
+  std::vector<digest> path;
+  if (size > 0)
+    fold_path(leaves, 0, size, [&](std::uint64_t first, std::uint64_t end) {
+      return path.emplace_back(subtree(first, end));
+    });
+  return path;
+}
+
+std::optional<digest> root_from_path(std::span<const known_leaf> leaves, std::uint64_t size,
+                                     std::span<const digest> path) {
+  if ((!leaves.empty() && leaves.back().index >= size)
+      || std::ranges::adjacent_find(leaves, std::greater_equal(), &known_leaf::index)
+             != leaves.end())
+    return std::nullopt;
+  std::size_t needed = 0;
+  const auto next = [&](std::uint64_t, std::uint64_t) {
+    return ++needed <= path.size() ? path[needed - 1] : digest();
+  };
+  const auto root = size == 0 ? tree_root({}) : fold_path(leaves, 0, size, next);
+  return needed == path.size() ? std::optional(root) : std::nullopt;
+}
+
+} // namespace tallymesh::proofs

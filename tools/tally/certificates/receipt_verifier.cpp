@@ -1,0 +1,215 @@
+#include "tools/tally/certificates/receipt_verifier.hpp"
+
+#include "contracts/json/json_in.hpp"
+#include "messages/base/clock.hpp"
+#include "tools/client/declaration.hpp"
+#include "tools/client/request_signer.hpp"
+#include "tools/tally/certificates/receipts.hpp"
+
+#include <algorithm>
+#include <mutex>
+
+namespace tallymesh::tally {
+
+namespace {
+
+constexpr std::size_t receipts_in_one_proof = 1000;
+constexpr std::chrono::seconds wait_for_head{30};
+
+std::string_view take_first_line(std::string_view& lines) {
+  const auto line = lines.substr(0, lines.find('\n'));
+  lines.remove_prefix(std::min(line.size() + 1, lines.size()));
+  return line;
+}
+
+error unproven_receipt(const std::string& id, const std::string& problem) {
+  return make_error(errc::damaged, "cannot verify the receipt of operation " + id.substr(0, 32)
+                                       + ": " + problem
+                                       + ". Check with `tally trace` at another node what was "
+                                         "executed, and tell the operators");
+}
+
+/// `claimed`: a receipt of the REST interface, which can leave out events.
+bool has_same_events(const json::value& claimed, const proofs::shown_details& details) {
+  const auto proven = events_as_json(details);
+  const auto& listed = list_at(claimed, "events");
+  return proven && listed.size() <= proven->size()
+         && std::cmp_equal(proven->size() - listed.size(), number_at(claimed, "events_left_out"))
+         && std::equal(listed.begin(), listed.end(), proven->begin());
+}
+
+bool has_same_result(const json::value& claimed, const proofs::operation_facts& facts,
+                     const proofs::shown_details& details) {
+  const auto* effects = member(claimed, "effects");
+  const auto& counts = details.effects;
+  return text_at(claimed, "result") == to_string(facts.result)
+         && flag_at(claimed, "ok") == receipt{.result = facts.result}.ok()
+         && number_at(claimed, "position") == facts.position
+         && text_at(claimed, "detail") == details.detail
+         && number_at(claimed, "step") == details.step
+         && std::cmp_equal(number_at(claimed, "gas"), details.gas) && effects != nullptr
+         && number_at(*effects, "stored") == counts.stored
+         && number_at(*effects, "deleted") == counts.deleted
+         && number_at(*effects, "erased") == counts.erased
+         && number_at(*effects, "settled") == counts.settled
+         && number_at(*effects, "distributed") == counts.distributed
+         && has_same_events(claimed, details);
+}
+
+class proof_verifier final : public client::receipt_verifier {
+public:
+  explicit proof_verifier(trust_anchor anchor) : anchor_(std::move(anchor)) {}
+
+  result<void> expect(client::connection& node, std::string_view lines,
+                      bool blank_is_missing) override {
+    const std::lock_guard guard(mutex_);
+    TALLYMESH_TRY(const auto* author, author_at(node));
+    std::optional<error> failure;
+    const auto find_contract = [&](std::string_view name) -> const contracts::contract* {
+      const auto found = contract_named(node, std::string(name));
+      if (!found && found.error().code != errc::not_found) failure = found.error();
+      return found ? *found : nullptr;
+    };
+    contracts::operation_reader reader({.find_contract = find_contract,
+                                        .author = *author,
+                                        .lane = author->home,
+                                        .chain = anchor_.mesh.chain,
+                                        .now_ms = wall_clock_ms(),
+                                        .blank_is_missing = blank_is_missing});
+    while (!lines.empty()) {
+      const auto read = reader.read_json(take_first_line(lines));
+      if (failure) return *failure;
+      if (!read.content) continue; // the node explains what is wrong with it
+      if (read.encrypted_values > 0 && !read.content->author_signature)
+        return make_error(errc::refused,
+                          "--verify needs --sign-with for encrypted fields; otherwise the node "
+                          "encrypts the values, and the client cannot check how");
+      sent_[read.content->id].insert({author->full_name(), request_digest(*read.content)});
+    }
+    return {};
+  }
+
+  result<void> check(client::connection& node, std::string_view lines) override {
+    std::map<std::int64_t, std::vector<json::value>> by_height;
+    while (!lines.empty()) {
+      auto line = parse_json(take_first_line(lines));
+      const auto status = line ? text_at(*line, "status") : "";
+      if (status == "skipped" || status == "tried")
+        return unproven_receipt(text_at(*line, "id"), "the node has not submitted it");
+      if (status != "finalized") continue;
+      auto& of_block = by_height[number_at(*line, "height")];
+      of_block.push_back(std::move(*line));
+    }
+    for (const auto& [height, claims] : by_height)
+      for (std::span rest(claims); !rest.empty();) {
+        const auto part = rest.first(std::min(rest.size(), receipts_in_one_proof));
+        TALLYMESH_CHECK(check_block(node, height, part));
+        rest = rest.subspan(part.size());
+      }
+    forget(by_height);
+    return {};
+  }
+
+private:
+  /// The author, and the request digest.
+  using attempt = std::pair<std::string, digest>;
+
+  result<const contracts::principal*> author_at(client::connection& node) {
+    const auto url = node.target().url();
+    if (!authors_.contains(url)) {
+      TALLYMESH_TRY(const auto session, node.whoami());
+      auto& author = authors_[url] = client::principal_of(session);
+      if (const auto& signer = node.target().signer) author.key = signer->public_part();
+    }
+    return &authors_.at(url);
+  }
+
+  result<const contracts::contract*> contract_named(client::connection& node,
+                                                    const std::string& name) {
+    if (!contracts_.contains(name)) {
+      TALLYMESH_TRY(auto declared, client::contract_in_force(node, name));
+      contracts_.emplace(name, std::move(declared));
+    }
+    return &contracts_.at(name);
+  }
+
+  result<void> check_block(client::connection& node, std::int64_t height,
+                           std::span<const json::value> claims) {
+    std::vector<std::string> ids;
+    for (const auto& each : claims)
+      ids.push_back(text_at(each, "id"));
+    const auto text = fetch_proof(wait_for_head, [&] { return node.own_proof(ids); });
+    if (!text
+        && (text.error().code == errc::unavailable || text.error().code == errc::overloaded))
+      return text.error();
+    const auto proven = text ? check_proof(*text, anchor_) : text.error();
+    if (!proven) return unproven_receipt(ids[0], proven.error().context);
+    if (std::cmp_not_equal(proven->content.entry.height, height))
+      return unproven_receipt(ids[0], "the proof is for another block");
+    std::map<std::string, const proofs::operation_proof*> by_id;
+    for (const auto& each : proven->content.operations)
+      by_id[each.facts.id.hex()] = &each;
+    for (std::size_t i = 0; i < ids.size(); ++i)
+      if (const auto* problem = problem_of(claims[i], by_id[ids[i]]))
+        return unproven_receipt(ids[i], problem);
+    return {};
+  }
+
+  /// Null if the proof confirms the receipt.
+  const char* problem_of(const json::value& claimed, const proofs::operation_proof* proof) {
+    if (proof == nullptr) return "the proof is for other operations";
+    const auto* request = std::get_if<proofs::shown_request>(&proof->request);
+    const auto* details = std::get_if<proofs::shown_details>(&proof->details);
+    if (request == nullptr || details == nullptr)
+      return "the proof withholds its arguments or its details";
+    if (!was_sent(proof->facts.id, {author_name(proof->facts), request->id()}))
+      return "the mesh has executed another operation than the one that was sent";
+    if (!has_same_result(claimed, proof->facts, *details))
+      return "the node has reported another result than the proof has";
+    return nullptr;
+  }
+
+  bool was_sent(const operation_id& id, const attempt& executed) {
+    const std::lock_guard guard(mutex_);
+    const auto found = sent_.find(id);
+    return found != sent_.end() && found->second.contains(executed);
+  }
+
+  void forget(const std::map<std::int64_t, std::vector<json::value>>& verified) {
+    const std::lock_guard guard(mutex_);
+    for (const auto& [height, claims] : verified)
+      for (const auto& each : claims)
+        sent_.erase(*operation_id::from_hex(text_at(each, "id")));
+  }
+
+  const trust_anchor anchor_;
+  std::mutex mutex_;                                    ///< guards all below
+  std::map<std::string, contracts::principal> authors_; ///< by the URL of a gateway
+  std::map<std::string, contracts::contract> contracts_;
+  /// Each attempt to send an operation has other ciphertexts.
+  std::map<operation_id, std::set<attempt>> sent_;
+};
+
+} // namespace
+
+void verify_options::declare(command& to) {
+  to.flag("--verify", is_on,
+          "Do not trust the node: check that a quorum has signed each receipt, and that it is "
+          "for the operation that was sent");
+  to.option("--genesis", genesis, "With --verify: genesis file; default: that of --mesh");
+  to.option("--epochs", epochs,
+            "With --verify: a member's file `epochs`; default: the newest beside genesis");
+}
+
+result<std::shared_ptr<client::receipt_verifier>>
+verify_options::make_verifier(const place& where) const {
+  std::shared_ptr<client::receipt_verifier> verifier;
+  if (!is_on && !(genesis.empty() && epochs.empty()))
+    return make_error(errc::bad_config, "--genesis and --epochs need --verify");
+  if (!is_on) return verifier;
+  TALLYMESH_TRY(auto anchor, load_anchor(genesis.empty() ? where.mesh : genesis, epochs));
+  verifier = std::make_shared<proof_verifier>(std::move(anchor));
+  return verifier;
+}
+
+} // namespace tallymesh::tally

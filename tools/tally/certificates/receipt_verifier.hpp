@@ -1,0 +1,19 @@
+// The option --verify of commands that submit operations. Each receipt must have a proof, and
+// the proof must be for the operation that was sent. One proof covers up to 1,000 receipts of a
+// block. Any thread.
+#pragma once
+
+#include "tools/tally/mesh.hpp"
+
+namespace tallymesh::tally {
+
+struct verify_options {
+  bool is_on = false;
+  std::string genesis, epochs;
+
+  void declare(command& to);
+  /// For http_target::verifier; null without --verify. Errors: those of load_anchor.
+  result<std::shared_ptr<client::receipt_verifier>> make_verifier(const place& where) const;
+};
+
+} // namespace tallymesh::tally

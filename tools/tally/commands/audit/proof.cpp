@@ -1,0 +1,253 @@
+// `tally proof` and `tally verify`: receipts that an outsider can check.
+#include "contracts/rows/row.hpp"
+#include "tools/tally/certificates/consistency.hpp"
+#include "tools/tally/certificates/receipts.hpp"
+#include "tools/tally/commands/audit/verify.hpp"
+#include "tools/tally/commands/settle/settle.hpp"
+#include "tools/tally/source/rows.hpp"
+
+#include <algorithm>
+#include <iostream>
+
+namespace tallymesh::tally {
+
+namespace {
+
+// --- output
+
+using proof_lines = std::vector<std::vector<cell>>;
+
+void add_request_lines(const json::value& operation, proof_lines& lines) {
+  const auto& request = operation.at("request");
+  if (request.is_null()) return lines.push_back({"request", cell("withheld", colour::yellow)});
+  const auto contract = text_at(request, "contract");
+  lines.push_back({"request", (contract.empty() ? "" : contract + ".")
+                                  + text_at(request, "action") + " "
+                                  + json::serialize(request.at("arguments"))});
+}
+
+void add_result_lines(const json::value& operation, proof_lines& lines) {
+  const auto& details = operation.at("details");
+  auto result = text_at(operation, "result");
+  if (const auto step = number_at(details, "step"); step > 0)
+    result += " at step " + std::to_string(step);
+  if (const auto detail = text_at(details, "detail"); !detail.empty())
+    result += " (" + detail + ")";
+  lines.push_back(
+      {"result", cell(result, flag_at(operation, "ok") ? colour::green : colour::red)});
+  if (details.is_null()) lines.push_back({"details", cell("withheld", colour::yellow)});
+  for (const auto& each : list_at(details, "events"))
+    lines.push_back({"event", text_at(each, "name") + " " + json::serialize(each.at("what"))});
+}
+
+void add_change_lines(const json::value& operation, proof_lines& lines) {
+  for (const auto& each : list_at(operation, "changes")) {
+    const auto& row = each.at("row");
+    lines.push_back({row.is_null() ? "deleted" : "stored",
+                     text_at(each, "table") + " "
+                         + (row.is_null() ? "with the encoded key " + text_at(each, "row_key")
+                                          : json::serialize(row))});
+  }
+  if (const auto withheld = number_at(operation, "changes_withheld"); withheld > 0)
+    lines.push_back({"changes", cell(grouped(withheld) + " withheld", colour::yellow)});
+}
+
+void print_proof(const json::value& proven, const proof_basis& basis) {
+  proof_lines lines{{"block", "height " + std::to_string(number_at(proven, "height")) + ", "
+                                  + time_text(number_at(proven, "time_ms"))}};
+  for (const auto& each : list_at(proven, "operations")) {
+    const auto key = text_at(each, "author_key");
+    lines.push_back({"operation", text_at(each, "id")});
+    lines.push_back({"author", text_at(each, "author")
+                                   + (key.empty() ? ", by the word of its node: no signature "
+                                                    "of the account"
+                                                  : ", signed with the account's key " + key)});
+    add_request_lines(each, lines);
+    add_result_lines(each, lines);
+    add_change_lines(each, lines);
+  }
+  basis.add_to(lines);
+  print_table(std::cout, {{"what"}, {"value"}}, lines);
+  std::cout << '\n'
+            << painted(colour::green, "valid: " + std::to_string(basis.proven.size()) + " of "
+                                          + std::to_string(basis.voters) + " voters of epoch "
+                                          + std::to_string(basis.epoch) + " have signed it")
+            << '\n';
+}
+
+exit_code show_proof(const proven_block& proven, const invocation& args) {
+  const auto shown = as_json(proven);
+  if (!shown) return report(shown.error());
+  if (args.json())
+    print_json(*shown);
+  else
+    print_proof(*shown, proven.basis);
+  return exit_code::ok;
+}
+
+// --- tally proof
+
+struct proof_options {
+  place where;
+  std::string subject, key, entry, currency, author, to, genesis, epochs;
+  std::uint64_t within_s = 30;
+};
+
+struct fetched_proof {
+  std::string text;
+  proven_block proven;
+};
+
+result<fetched_proof> fetch_checked(const proof_options& options, const trust_anchor& anchor,
+                                    const std::function<result<json::value>()>& ask) {
+  TALLYMESH_TRY(auto text, fetch_proof(std::chrono::seconds(options.within_s), ask));
+  TALLYMESH_TRY(auto proven, check_proof(text, anchor));
+  if (proven.content.operations.size() > 1) return wrong_answer("its proof has more operations");
+  return fetched_proof{std::move(text), std::move(proven)};
+}
+
+result<fetched_proof> proof_of_operation(client::connection& client,
+                                         const proof_options& options,
+                                         const trust_anchor& anchor) {
+  const auto id = operation_id::from_hex(options.subject);
+  if (!id)
+    return make_error(errc::bad_config,
+                      "expected the id of an operation, with 32 hexadecimal characters, or "
+                      "TABLE and KEY");
+  const auto ask = [&] {
+    return client.operation_proof(id->hex(), {{"author", unless_empty(options.author)}});
+  };
+  TALLYMESH_TRY(auto fetched, fetch_checked(options, anchor, ask));
+  const auto& facts = fetched.proven.content.operations[0].facts;
+  if (facts.id != *id || (!options.author.empty() && author_name(facts) != options.author))
+    return wrong_answer("its proof is for operation " + facts.id.hex() + " of "
+                        + author_name(facts));
+  return fetched;
+}
+
+result<fetched_proof> proof_of_row(client::connection& client, const std::string& table_text,
+                                   const client::row_key& parts, const proof_options& options,
+                                   const trust_anchor& anchor) {
+  TALLYMESH_TRY(const auto name, table_name::from_text(table_text));
+  TALLYMESH_TRY(const auto contract, contract_in_force(client, name.contract));
+  const auto* table = contract.find_table(name.table);
+  if (table == nullptr) return make_error(errc::bad_config, "there is no table " + table_text);
+  TALLYMESH_TRY(const auto key, contracts::key_from_text(*table, table->key, parts));
+  const auto ask = [&] { return client.row_proof(table_text, parts); };
+  TALLYMESH_TRY(auto fetched, fetch_checked(options, anchor, ask));
+  const auto& changes = fetched.proven.content.operations[0].changes;
+  if (changes.size() != 1 || changes[0].table != table_text || changes[0].key != key)
+    return wrong_answer("its proof is for another row");
+  return fetched;
+}
+
+result<fetched_proof> make_proof(const proof_options& options, const trust_anchor& anchor) {
+  if (!options.entry.empty()) {
+    TALLYMESH_TRY(auto book,
+                  book_reader::open({.where = options.where, .currency = options.currency}));
+    auto key = key_parts(options.entry);
+    if (key.size() != 2) return make_error(errc::bad_config, "--entry expects PAYER,NUMBER");
+    key.insert(key.begin(), book.currency);
+    return proof_of_row(book.client, "settlement.entries", key, options, anchor);
+  }
+  TALLYMESH_TRY(const auto at, find_gateway(options.where));
+  client::connection client(at.target);
+  if (options.key.empty()) return proof_of_operation(client, options, anchor);
+  return proof_of_row(client, options.subject, key_parts(options.key), options, anchor);
+}
+
+exit_code run_proof(const proof_options& options, const invocation& args) {
+  const bool is_entry = !options.entry.empty(), is_row = is_entry || !options.key.empty();
+  if (options.subject.empty() != is_entry || (is_row && !options.author.empty())
+      || (!is_entry && !options.currency.empty()))
+    return report(make_error(errc::bad_config, "expected OPERATION [--author], or TABLE and "
+                                               "KEY, or --entry [--currency]"));
+  const auto anchor = load_anchor(
+      options.genesis.empty() ? options.where.mesh : options.genesis, options.epochs);
+  if (!anchor) return report(anchor.error());
+  const auto fetched = make_proof(options, *anchor);
+  if (!fetched) return report_absence(fetched.error());
+  if (!options.to.empty())
+    if (const auto written = write_certificate(options.to, fetched->text); !written)
+      return report(written.error());
+  return show_proof(fetched->proven, args);
+}
+
+// --- tally verify
+
+struct verify_file_options {
+  std::string file, mesh = "./mesh", genesis, epochs;
+};
+
+exit_code run_verify_file(const verify_file_options& options, const invocation& args) {
+  const auto anchor =
+      load_anchor(options.genesis.empty() ? options.mesh : options.genesis, options.epochs);
+  if (!anchor) return report(anchor.error());
+  const auto text = read_certificate(options.file);
+  if (!text) return report(text.error());
+  if (text->starts_with(proofs::proof_heading)) {
+    const auto proven = check_proof(*text, *anchor);
+    return proven ? show_proof(*proven, args) : report(proven.error());
+  }
+  const auto file = parse_json(*text);
+  if (!file)
+    return report(make_error(errc::malformed, options.file
+                                                  + " is damaged, or is neither a proof nor a "
+                                                    "certificate"));
+  return text_at(*file, "kind") == consistency_kind ? verify_consistency(*text, *anchor, args)
+                                                    : verify_erasure(*text, *anchor, args);
+}
+
+void add_verify_file(command& program) {
+  const auto options = std::make_shared<verify_file_options>();
+  auto& verify = program.add(
+      "verify",
+      "Verify a proof or a certificate, without a node.\nThe file is from `tally proof`, "
+      "`tally certificate` or `tally erase --certificate`. The output says\nwhat is proven, and "
+      "what you must still trust. The exit code is 2 if the file is invalid, and 1\nif a "
+      "certificate lacks signatures.",
+      {"tally verify receipt.proof --genesis genesis.toml",
+       "tally verify orders.json --genesis genesis.toml --epochs epochs"});
+  verify.argument("FILE", options->file, "The proof or certificate");
+  verify.option("--genesis", options->genesis, "Genesis file; default: that of --mesh");
+  verify.option("--epochs", options->epochs,
+                "A member's file `epochs`; default: the newest beside genesis");
+  verify.option("--mesh", options->mesh, "Mesh directory created by `tally init`",
+                "TALLYMESH_MESH");
+  verify.zone_option();
+  verify.on_run([options](const invocation& args) { return run_verify_file(*options, args); });
+}
+
+} // namespace
+
+void add_proof(command& program) {
+  const auto options = std::make_shared<proof_options>();
+  auto& proof = program.add(
+      "proof",
+      "Prove an operation or a row to an outsider.\nThe proof shows author, time and result, "
+      "and those arguments and changes that you may read. It\nreveals nothing else. For a row, "
+      "it shows only its last change; it does not prove that no later\none exists. Anyone can "
+      "check it with `tally verify` and the genesis file.",
+      {"tally proof 01932f6c1a2b3c4d5e6f708192a3b4c5 --to receipt.proof",
+       "tally proof orders.orders A-17 --to order.proof",
+       "tally proof --entry coop,17 --to entry.proof"});
+  proof.optional_argument("SUBJECT", options->subject,
+                          "Id of an operation, or contract.table");
+  proof.optional_argument("KEY", options->key,
+                          "Key of the row; separate its parts by commas");
+  proof.option("--author", options->author,
+               "Author of the operation, as account@node, if several have used its id");
+  proof.option("--entry", options->entry, "PAYER,NUMBER: an entry of a statement");
+  proof.option("--currency", options->currency,
+               "With --entry; default: the first currency of the mesh");
+  proof.option("--to", options->to, "Save the proof to this file");
+  proof.option("--within", options->within_s, "Seconds to wait for signatures", 1, 3600);
+  proof.option("--genesis", options->genesis, "Genesis file; default: that of --mesh");
+  proof.option("--epochs", options->epochs,
+               "A member's file `epochs`; default: the newest beside genesis");
+  options->where.declare(proof, true);
+  proof.on_run([options](const invocation& args) { return run_proof(*options, args); });
+  add_verify_file(program);
+}
+
+} // namespace tallymesh::tally
