@@ -48,7 +48,8 @@ struct block {
   bool is_flush() const { return closes && !closes->first.is_zero(); }
   template <class Archive>
   void serialize(Archive& a) {
-    a(epoch, view, height, parent_view, parent, cut, executed, time_ms, contradictions, closes, salt);
+    a(epoch, view, height, parent_view, parent, cut, executed, time_ms, contradictions, closes,
+      salt);
   }
 };
 

@@ -58,7 +58,7 @@ struct status {
   view_number finalized_view = 0;
   block_height finalized_height = 0;
   bool pending = false;
-  bool votes = true; ///< the sender is a voter and has its vote key (S16.7)
+  bool votes = true;            ///< the sender is a voter and has its vote key (S16.7)
   block_height head_height = 0; ///< of its newest head of this epoch (S37.5)
   template <class Archive>
   void serialize(Archive& a) {

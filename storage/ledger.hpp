@@ -4,8 +4,8 @@
 #pragma once
 
 #include "messages/epoch.hpp"
-#include "messages/receipt.hpp"
 #include "messages/proofs/signed_head.hpp"
+#include "messages/receipt.hpp"
 
 #include <filesystem>
 #include <functional>

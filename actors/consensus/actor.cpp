@@ -37,7 +37,8 @@ recovered load(const node::context& context, const node::epoch_state& epoch) {
                      std::nullopt};
   } else {
     auto tip = node::value_or_end(context.ledger->block(height), "consensus");
-    recovered.tip = {tip.block, std::move(tip.full_cut), node::value_or_end(context.ledger->log_root(height), "consensus"),
+    recovered.tip = {tip.block, std::move(tip.full_cut),
+                     node::value_or_end(context.ledger->log_root(height), "consensus"),
                      std::move(tip.finalization)};
   }
   recovered.tip.full_cut = with_all_lanes(recovered.tip.full_cut, epoch.nodes.lanes);

@@ -17,12 +17,12 @@ async_handler submit_operations, import_operations, get_receipt;     // operatio
 workload submission_workload(const call&);
 sync_handler get_tables, get_rows, get_one_row, get_access, get_history; // tables.cpp
 sync_handler get_changes, get_snapshot, get_digests, compare_table, get_search;
-sync_handler get_blocks, get_block, get_epochs, get_trace; // chain.cpp
+sync_handler get_blocks, get_block, get_epochs, get_trace;    // chain.cpp
 sync_handler get_operation_proof, get_row_proof, post_proofs; // proofs.cpp
-sync_handler get_contracts, get_contract;                  // contracts.cpp
-sync_handler get_session, get_accounts, renew_token;       // accounts.cpp
-sync_handler get_discrepancies, get_one_discrepancy;       // discrepancies.cpp
-async_handler poll_deliveries, acknowledge_deliveries;     // deliveries.cpp
+sync_handler get_contracts, get_contract;                     // contracts.cpp
+sync_handler get_session, get_accounts, renew_token;          // accounts.cpp
+sync_handler get_discrepancies, get_one_discrepancy;          // discrepancies.cpp
+async_handler poll_deliveries, acknowledge_deliveries;        // deliveries.cpp
 sync_handler get_lateness, get_row_deliveries;
 sync_handler get_syncs, post_sync, delete_sync; // syncs.cpp
 sync_handler stream_events;                     // events.cpp

@@ -22,9 +22,10 @@ static constexpr std::array<std::uint8_t, 16> parts_salt{'t', 'm', '.', 'p',
 
 static std::array<std::uint8_t, 16> personalisation(digest_kind kind) {
   static constexpr std::string_view names[] = {
-      "tm.genesis",  "tm.batch",  "tm.block",   "tm.execution",   "tm.write_set", "tm.table",
-      "tm.contract", "tm.record", "tm.author",  "tm.arguments",   "tm.row",
-      "tm.erasure",  "tm.event",  "tm.request", "tm.consistency", "tm.roster",    "tm.voucher"};
+      "tm.genesis", "tm.batch",    "tm.block",  "tm.execution", "tm.write_set",
+      "tm.table",   "tm.contract", "tm.record", "tm.author",    "tm.arguments",
+      "tm.row",     "tm.erasure",  "tm.event",  "tm.request",   "tm.consistency",
+      "tm.roster",  "tm.voucher"};
   std::array<std::uint8_t, 16> padded{};
   const auto name = names[static_cast<std::size_t>(kind)];
   std::copy(name.begin(), name.end(), padded.begin());
@@ -35,37 +36,61 @@ static std::array<std::uint8_t, 16> personalisation(digest_kind kind) {
 /// instructions. Returns the letter that is hashed first; 0 for other kinds.
 static std::uint8_t sha_letter(digest_kind kind) {
   static constexpr std::pair<digest_kind, std::uint8_t> letters[] = {
-      {digest_kind::arguments, 'a'}, {digest_kind::batch, 'b'},   
-      {digest_kind::event, 'e'},     {digest_kind::request, 'q'}, {digest_kind::row, 'r'},
-      {digest_kind::execution, 'x'}};
+      {digest_kind::arguments, 'a'}, {digest_kind::batch, 'b'}, {digest_kind::event, 'e'},
+      {digest_kind::request, 'q'},   {digest_kind::row, 'r'},   {digest_kind::execution, 'x'}};
   for (const auto& [each, letter] : letters)
     if (each == kind) return letter;
   return 0;
+}
+
+static constexpr std::size_t short_input_bytes = 512, sha_block_bytes = 64;
+/// Has room for the padding.
+using short_input = std::array<std::uint8_t, short_input_bytes + sha_block_bytes>;
+
+/// Pads the input itself (FIPS 180-4, 5.1.1), because SHA256_Final takes as long as a block.
+static digest short_sha256(short_input& input, std::size_t size) {
+  const auto padded = (size + 8) / sha_block_bytes * sha_block_bytes + sha_block_bytes;
+  std::memset(&input[size], 0, sha_block_bytes);
+  input[size] = 0x80;
+  const auto bits = htobe64(8 * size);
+  std::memcpy(&input[padded - sizeof bits], &bits, sizeof bits);
+  SHA256_CTX state;
+  SHA256_Init(&state);
+  SHA256_Update(&state, input.data(), padded);
+  digest out;
+  for (std::size_t i = 0; i < std::size(state.h); ++i) {
+    const auto word = htobe32(state.h[i]);
+    std::memcpy(&out.raw[i * sizeof word], &word, sizeof word);
+  }
+  return out;
 }
 
 static digest sha256(std::uint8_t letter, std::initializer_list<bytes_view> parts,
                      bool with_lengths) {
   SHA256_CTX state;
   SHA256_Init(&state);
-  std::array<std::uint8_t, 512> held; // one call for many short parts is faster
+  short_input held; // one call for many short parts is faster
   held[0] = letter;
   held[1] = with_lengths;
   std::size_t used = 2;
+  bool is_short = true;
   for (const auto part : parts) {
     if (with_lengths) {
       TALLYMESH_INVARIANT(part.size() <= UINT32_MAX);
       write_little_endian(held.data() + used, static_cast<std::uint32_t>(part.size()));
       used += 4;
     }
-    if (used + part.size() + 4 <= held.size()) {
+    if (used + part.size() + 4 <= short_input_bytes) {
       std::copy_n(part.data(), part.size(),
                   held.data() + used); // ranges::copy goes byte by byte
       used += part.size();
     } else {
+      is_short = false;
       SHA256_Update(&state, held.data(), std::exchange(used, 0));
       SHA256_Update(&state, part.data(), part.size());
     }
   }
+  if (is_short) return short_sha256(held, used);
   SHA256_Update(&state, held.data(), used);
   digest out;
   SHA256_Final(out.raw.data(), &state);
@@ -73,12 +98,14 @@ static digest sha256(std::uint8_t letter, std::initializer_list<bytes_view> part
 }
 
 digest plain_sha256(bytes_view raw) {
-  SHA256_CTX state;
-  SHA256_Init(&state);
-  SHA256_Update(&state, raw.data(), raw.size());
-  digest out;
-  SHA256_Final(out.raw.data(), &state);
-  return out;
+  if (raw.size() > short_input_bytes) {
+    digest out;
+    SHA256(raw.data(), raw.size(), out.raw.data());
+    return out;
+  }
+  short_input input;
+  std::copy_n(raw.data(), raw.size(), input.data());
+  return short_sha256(input, raw.size());
 }
 
 digest hash(digest_kind kind, bytes_view raw) {

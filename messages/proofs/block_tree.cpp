@@ -36,7 +36,7 @@ public:
   }
 
   template <class... Parts>
-  digest leaf(const Parts&... parts) {
+  [[gnu::flatten]] digest leaf(const Parts&... parts) {
     out_.clear();
     out_(leaf_prefix, parts...);
     return plain_sha256(out_.written());
@@ -131,7 +131,9 @@ block_tree::block_tree(const execution& executed)
   receipt_hashes_.reserve(receipts.size());
   change_ranges_.reserve(receipts.size());
   part_hasher hasher;
+  constexpr std::size_t usual_rest_bytes = 32; // of a receipt or a change
   encoding_writer rest;
+  rest.reserve((receipts.size() + changes.size()) * usual_rest_bytes);
   rest(executed.salt, executed.previous, executed.usage, executed.resume_after_ms);
   rest.length(changes.size());
   for (std::uint32_t i = 0; i < changes.size(); ++i) {

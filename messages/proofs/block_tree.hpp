@@ -115,8 +115,8 @@ bool is_consistent(const block_proof& proof);
 
 /// What a proof shall show of one operation. Erased parts cannot be shown.
 struct disclosure {
-  std::uint32_t receipt = 0;               ///< index in the execution
-  std::optional<shown_request> request{};  ///< without its salt
+  std::uint32_t receipt = 0;              ///< index in the execution
+  std::optional<shown_request> request{}; ///< without its salt
   bool has_details = false;
   std::vector<std::uint32_t> changes = {}; ///< indexes in the execution; ascending
 };

@@ -28,8 +28,8 @@ const roster& signers_of(const proof& content, const trust_root& mesh) {
 
 /// As in C2SP signed-note. The byte 1 stands for Ed25519.
 std::string signature_line(const roster::voter& signer, const signature& signed_by) {
-  const auto key_id =
-      plain_sha256(as_bytes(signer.name + "\n\x01" + std::string(as_text(signer.vote_key.raw))));
+  const auto key_id = plain_sha256(
+      as_bytes(signer.name + "\n\x01" + std::string(as_text(signer.vote_key.raw))));
   auto raw = to_bytes(bytes_view(key_id.raw).first(key_id_bytes));
   raw.insert(raw.end(), signed_by.raw.begin(), signed_by.raw.end());
   return std::string(signature_start) + signer.name + " " + to_base64(raw) + "\n";
@@ -85,9 +85,10 @@ private:
   result<void> read_checkpoint() {
     const auto origin = line();
     if (!origin.ends_with(mesh_.chain.hex()))
-      return make_error(errc::conflict,
-                        "the proof is damaged, or belongs to another mesh: genesis has the chain "
-                            + mesh_.chain.hex().substr(0, 16) + "…");
+      return make_error(
+          errc::conflict,
+          "the proof is damaged, or belongs to another mesh: genesis has the chain "
+              + mesh_.chain.hex().substr(0, 16) + "…");
     const auto height = line();
     std::from_chars(height.data(), height.data() + height.size(), proof_.head.height);
     proof_.head.root = digest_in(line());

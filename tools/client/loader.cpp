@@ -248,7 +248,8 @@ result<http_response> loader::post(connection& node, const chunk& rows, bool is_
     query.emplace_back("consistency", to_string(node.target().consistency));
   }
   // An earlier attempt may still be executed, so the client needs its receipt.
-  if (settings_.skips_unchanged && is_first && !verifier) query.emplace_back("unchanged", "skip");
+  if (settings_.skips_unchanged && is_first && !verifier)
+    query.emplace_back("unchanged", "skip");
   auto answer =
       node.submit_lines(std::move(lines), query, wait_for_receipts + std::chrono::seconds(10));
   if (verifier && answer && answer->status == 200)

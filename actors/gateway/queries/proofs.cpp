@@ -74,9 +74,8 @@ public:
       if (take(arguments.size()))
         chosen.request = {{}, request->contract, request->action, std::move(arguments)};
     }
-    chosen.has_details =
-        rights.may_know_action(*request, result)
-        && take(result.events.empty() ? 0 : limits::max_operation_event_bytes);
+    chosen.has_details = rights.may_know_action(*request, result)
+                         && take(result.events.empty() ? 0 : limits::max_operation_event_bytes);
     return chosen;
   }
 

@@ -432,8 +432,7 @@ void machine::read(node_index sender, const attestation& x) {
   if (x.item.position <= peer.attested || known != peer.early.end()
       || !note_signature(sender, settings_.keys.check(x.item)))
     return;
-  if (x.item.position <= executed_.block->content.height)
-    return compare_attestation(x.item);
+  if (x.item.position <= executed_.block->content.height) return compare_attestation(x.item);
   peer.early.emplace(x.item.position, x.item);
   if (peer.early.size() > early_attestations) peer.early.erase(peer.early.begin());
 }
@@ -1259,8 +1258,12 @@ void machine::schedule() {
 // --- status and repetition
 
 status machine::own_status() const {
-  return {frontier_, finalized_view_, executed_.block->content.height,
-          work_since_ms_.has_value(), !observe_only_, head_height()};
+  return {frontier_,
+          finalized_view_,
+          executed_.block->content.height,
+          work_since_ms_.has_value(),
+          !observe_only_,
+          head_height()};
 }
 
 void machine::send_status() { // S14.1

@@ -6,8 +6,8 @@
 
 #include "actors/machines/events.hpp"
 #include "messages/epoch.hpp"
-#include "messages/vote_record.hpp"
 #include "messages/proofs/signed_head.hpp"
+#include "messages/vote_record.hpp"
 
 #include <deque>
 #include <map>
@@ -49,8 +49,8 @@ using record = vote_record;
 /// The last block that was executed and stored; genesis for a new mesh.
 struct ledger_tip {
   block_ptr block;
-  std::vector<lane_tip> full_cut; ///< one tip for each of nodes.lanes
-  digest execution; ///< as in `executed`
+  std::vector<lane_tip> full_cut;          ///< one tip for each of nodes.lanes
+  digest execution;                        ///< as in `executed`
   std::optional<certificate> finalization; ///< of this block itself, if there is one
 };
 
@@ -211,8 +211,8 @@ private:
     std::int64_t range_served_ms = 0;
     status last;
     std::optional<block_height> reported_height; ///< of `last`, but never forgotten (S17.4)
-    std::map<block_height, signed_item> early; ///< attestations of heights not executed here
-    std::map<block_height, signature> agreeing; ///< S37.4: those above the head; both bounded
+    std::map<block_height, signed_item> early;   ///< attestations of heights not executed here
+    std::map<block_height, signature> agreeing;  ///< S37.4: those above the head; both bounded
     std::int64_t range_failed_ms = 0;
     std::int64_t range_free_ms = 0;   ///< no range request before that
     std::uint64_t bad_signatures = 0; ///< on the current link (S3.2)
@@ -409,10 +409,10 @@ private:
   std::int64_t entered_ms_ = 0;               ///< when the frontier was reached
   std::optional<std::int64_t> work_since_ms_; ///< none: no work (S11)
   std::int64_t nullify_repeat_ms_ = 0;
-  std::optional<std::int64_t> attest_ms_; ///< when the executed height must be attested
+  std::optional<std::int64_t> attest_ms_;      ///< when the executed height must be attested
   std::optional<signed_item> own_attestation_; ///< the newest
   proofs::head_ptr head_;
-  std::uint64_t slow_views_ = 0;          ///< k of S12
+  std::uint64_t slow_views_ = 0;    ///< k of S12
   std::vector<lane_tip> available_; ///< S1.5: one tip for each lane, seq 0 if there is none
   std::size_t busy_lanes_ = 0;      ///< in the last executed block, or waiting at that time
   bool cut_asked_ = false;          ///< cut_wanted was sent for this view and `available_`

@@ -300,8 +300,7 @@ private:
     const auto* contract = in_force_->find_contract(operation.contract);
     if (contract == nullptr && !is_transaction(operation))
       return refuse(outcome::unknown_contract, operation.contract);
-    if ((contract ? contract->author_signs : has_signed_step(operation))
-        && !answer.author_key)
+    if ((contract ? contract->author_signs : has_signed_step(operation)) && !answer.author_key)
       return refuse(outcome::unsigned_operation, operation.author);
     return mesh.nodes[home].acting(operation.author, *author);
   }

@@ -1258,6 +1258,38 @@ BOOST_AUTO_TEST_CASE(a_node_halts_when_f_plus_1_others_attest_a_different_execut
   BOOST_TEST(node.effects<halted>().size() == 1u);
 }
 
+BOOST_AUTO_TEST_CASE(s37_a_head_needs_a_quorum_with_the_own_root) {
+  subject node(not_first_leader);
+  const auto mine = hash(digest_kind::execution, as_bytes("mine"));
+  const auto attest = [&](int nth, const digest& root) {
+    node.hear(node.other(nth),
+              attestation{keyed(node.other(nth)).make(item_kind::attestation, 1, root)});
+  };
+  const auto block = block_after(node.genesis, 1, {tip_of(0, 1)});
+  node.propose(block);
+  node.hear(node.other(), certified(item_kind::finalize, 1, block->id));
+  attest(0, mine); // before this node has executed the block
+  node.tell(executed{1, mine});
+  attest(0, mine);
+  attest(1, block->id);
+  BOOST_TEST(!node.it->look().head);
+  attest(2, mine);
+  const auto head = node.it->look().head;
+  BOOST_TEST_REQUIRE((head && head->signatures.size() == 3));
+  for (const auto& [signer, signed_by] : head->signatures)
+    BOOST_TEST(keyed(0).check({item_kind::attestation, signer, 1, mine, signed_by}));
+
+  const auto repeats_for = [&](block_height executed_height, block_height head_height) {
+    node.hear(node.other(), status{2, 1, executed_height, false, true, head_height});
+    return std::ranges::any_of(node.effects<send>(), [](const send& each) {
+      return std::holds_alternative<attestation>(each.message);
+    });
+  };
+  BOOST_TEST(repeats_for(1, 0));
+  BOOST_TEST(!repeats_for(1, 1));
+  BOOST_TEST(!repeats_for(0, 0));
+}
+
 // --- epochs: actors/consensus/MEMBERSHIP.md
 
 static const digest next_roster = hash(digest_kind::roster, as_bytes("next"));

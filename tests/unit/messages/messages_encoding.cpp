@@ -300,6 +300,7 @@ BOOST_AUTO_TEST_CASE(the_encoding_of_a_block_is_fixed) {
   block.cut = {{0, 5, digest_of(0x22)}, {44, 6, digest_of(0x33)}};
   block.executed = {2, digest_of(0x44)};
   block.time_ms = -2;
+  block.salt = digest_of(0xbb);
   block.closes = {digest_of(0x99), digest_of(0xaa)};
   block.contradictions = {{{item_kind::nullify, 2, 7, {}, signature_of(0x66)},
                            {item_kind::finalize, 2, 7, digest_of(0x77), signature_of(0x88)}}};
@@ -313,7 +314,7 @@ BOOST_AUTO_TEST_CASE(the_encoding_of_a_block_is_fixed) {
                        "01000000",                                  // evidence
                        "04 0200 0700000000000000", repeated("00", 32), repeated("66", 64),
                        "05 0200 0700000000000000", repeated("77", 32), repeated("88", 64), "01",
-                       repeated("99", 32), repeated("aa", 32), "00000000"));
+                       repeated("99", 32), repeated("aa", 32), "00000000", repeated("bb", 32)));
 }
 
 BOOST_AUTO_TEST_CASE(the_encoding_of_a_vote_and_its_frame_is_fixed) {
@@ -360,13 +361,15 @@ BOOST_AUTO_TEST_CASE(the_encoding_of_an_execution_is_fixed) {
                        "0300000000000000 02000000 616c 0100", repeated("33", 32),
                        "0b 06000000 616d6f756e74 0000 01000000 0900000000000000",
                        "01000000 02000000 03000000 04000000 05000000",
-                       "00", // the events are not erased
+                       "00000000 00", // the author's node and key
+                       "00",          // the events are not erased
                        "01000000 04000000 70616964 01000000 01000000 61 01 01",
                        "01000000 0d000000 6f72646572732e6f7264657273 01000000 ab",
                        "06000000 0700000000000000 08000000", // position, previous
                        "0500000000000000 01000000",          // created
                        "00", "01 04000000 00000000",         // before, after
-                       repeated("22", 32), "00000000 00"));  // no usage, nothing deferred
+                       repeated("22", 32), "00000000 00",    // no usage, nothing deferred
+                       repeated("00", 32)));                 // salt
   BOOST_TEST(execution_digest(execution).hex()
              == "f369b8e606071a6ecb4cfd00aa48a930180d84de671e99df4e5f19cd09d32301");
   BOOST_TEST(erase_rows(execution.changes[0]));

@@ -40,9 +40,9 @@ credentials keys_of(std::uint32_t epoch, node_index node) {
 handover handover_after(const roster& before) {
   const auto nodes = before.validators(numbered(0));
   const auto next = roster_of(before.epoch + 1, nodes.size);
-  const auto last =
-      seal(keys_of(before.epoch, nodes.leader(1)),
-           block{.epoch = before.epoch, .view = 1, .height = 1, .closes = closing{next.id(), {}}});
+  const auto last = seal(
+      keys_of(before.epoch, nodes.leader(1)),
+      block{.epoch = before.epoch, .view = 1, .height = 1, .closes = closing{next.id(), {}}});
   certificate final_votes{item_kind::finalize, 1, last->id, {}};
   for (node_index i = 0; i < nodes.quorum(); ++i)
     final_votes.votes.emplace_back(
@@ -94,8 +94,8 @@ struct signed_log {
   /// The log has `size` blocks. Its other subtrees are arbitrary hashes.
   std::string prove(block_proof block, std::uint16_t signers, block_height size = 5) const {
     const known_leaf entry{block.entry.height - 1, block.entry.leaf_hash()};
-    const auto path = inclusion_path({&entry, 1}, size,
-                                     [](std::uint64_t, std::uint64_t end) { return numbered(end); });
+    const auto path = inclusion_path(
+        {&entry, 1}, size, [](std::uint64_t, std::uint64_t end) { return numbered(end); });
     signed_head head{static_cast<std::uint32_t>(handovers.size() + 1), size,
                      root_from_path({&entry, 1}, size, path).value()};
     for (node_index i = 0; i < signers; ++i)
@@ -194,7 +194,9 @@ BOOST_AUTO_TEST_CASE(a_proof_with_31_voters_is_below_8_kb) {
 BOOST_AUTO_TEST_CASE(withheld_parts_cannot_be_guessed) {
   const signed_log log(1);
   auto executed = execution_with(2);
-  const auto prove = [&] { return block_tree(executed).prove({{.receipt = 0, .changes = {0}}}); };
+  const auto prove = [&] {
+    return block_tree(executed).prove({{.receipt = 0, .changes = {0}}});
+  };
   const auto proof = prove();
   const auto extra = extra_of(log.prove(proof, 1));
   const auto has = [&](bytes_view part) {
@@ -235,7 +237,9 @@ BOOST_AUTO_TEST_CASE(withheld_parts_cannot_be_guessed) {
 BOOST_AUTO_TEST_CASE(erasing_other_rows_changes_no_proof) {
   const signed_log log(1);
   auto executed = execution_with(2);
-  const auto prove = [&] { return log.prove(block_tree(executed).prove({first_change_of(0)}), 1); };
+  const auto prove = [&] {
+    return log.prove(block_tree(executed).prove({first_change_of(0)}), 1);
+  };
   const auto before = prove();
   for (const auto index : {1, 2, 3})
     erase_rows(executed.changes[index]);

@@ -34,7 +34,8 @@ bool has_same_events(const json::value& claimed, const proofs::shown_details& de
   const auto proven = events_as_json(details);
   const auto& listed = list_at(claimed, "events");
   return proven && listed.size() <= proven->size()
-         && std::cmp_equal(proven->size() - listed.size(), number_at(claimed, "events_left_out"))
+         && std::cmp_equal(proven->size() - listed.size(),
+                           number_at(claimed, "events_left_out"))
          && std::equal(listed.begin(), listed.end(), proven->begin());
 }
 

@@ -81,11 +81,13 @@ result<proven_block> check_proof(std::string_view text, const trust_anchor& anch
   TALLYMESH_TRY(auto trusted, confirm_handovers(proof.handovers, anchor, "proof"));
   TALLYMESH_TRY(const bool has_ended, check_epoch_end(proof, anchor));
   const auto epoch = "epoch " + std::to_string(proof.head.epoch);
-  trusted.push_back(has_ended ? "that no quorum has kept its vote keys after " + epoch + " ended"
-                              : "that " + epoch + " had not ended (--epochs checks this)");
+  trusted.push_back(has_ended
+                        ? "that no quorum has kept its vote keys after " + epoch + " ended"
+                        : "that " + epoch + " had not ended (--epochs checks this)");
   const auto& signers = proof.handovers.empty() ? root.first : proof.handovers.back().next;
-  proof_basis basis{signers.epoch, signers.voters.size(),
-                    signers.validators(mesh.chain).quorum(), {}, {}, std::move(trusted)};
+  proof_basis basis{
+      signers.epoch,     signers.voters.size(), signers.validators(mesh.chain).quorum(), {}, {},
+      std::move(trusted)};
   for (const auto& each : proof.head.signatures)
     basis.proven.push_back(signers.find(each.first)->name);
   return proven_block{std::move(proof.block), std::move(basis)};

@@ -5,9 +5,9 @@
 #include "messages/base/keys.hpp"
 #include "tools/client/declaration.hpp"
 #include "tools/tally/certificates/consistency.hpp"
+#include "tools/tally/commands/audit/verify.hpp"
 #include "tools/tally/operations.hpp"
 #include "tools/tally/source/rows.hpp"
-#include "tools/tally/commands/audit/verify.hpp"
 
 #include <algorithm>
 #include <iostream>

@@ -102,7 +102,8 @@ result<fetched_proof> fetch_checked(const proof_options& options, const trust_an
                                     const std::function<result<json::value>()>& ask) {
   TALLYMESH_TRY(auto text, fetch_proof(std::chrono::seconds(options.within_s), ask));
   TALLYMESH_TRY(auto proven, check_proof(text, anchor));
-  if (proven.content.operations.size() > 1) return wrong_answer("its proof has more operations");
+  if (proven.content.operations.size() > 1)
+    return wrong_answer("its proof has more operations");
   return fetched_proof{std::move(text), std::move(proven)};
 }
 
@@ -203,7 +204,8 @@ void add_verify_file(command& program) {
   auto& verify = program.add(
       "verify",
       "Verify a proof or a certificate, without a node.\nThe file is from `tally proof`, "
-      "`tally certificate` or `tally erase --certificate`. The output says\nwhat is proven, and "
+      "`tally certificate` or `tally erase --certificate`. The output says\nwhat is proven, "
+      "and "
       "what you must still trust. The exit code is 2 if the file is invalid, and 1\nif a "
       "certificate lacks signatures.",
       {"tally verify receipt.proof --genesis genesis.toml",
@@ -231,10 +233,8 @@ void add_proof(command& program) {
       {"tally proof 01932f6c1a2b3c4d5e6f708192a3b4c5 --to receipt.proof",
        "tally proof orders.orders A-17 --to order.proof",
        "tally proof --entry coop,17 --to entry.proof"});
-  proof.optional_argument("SUBJECT", options->subject,
-                          "Id of an operation, or contract.table");
-  proof.optional_argument("KEY", options->key,
-                          "Key of the row; separate its parts by commas");
+  proof.optional_argument("SUBJECT", options->subject, "Id of an operation, or contract.table");
+  proof.optional_argument("KEY", options->key, "Key of the row; separate its parts by commas");
   proof.option("--author", options->author,
                "Author of the operation, as account@node, if several have used its id");
   proof.option("--entry", options->entry, "PAYER,NUMBER: an entry of a statement");

@@ -1,8 +1,8 @@
 // `tally call`: calls an action of a contract.
 #include "configs/document.hpp"
 #include "messages/base/json_keys.hpp"
-#include "tools/tally/operations.hpp"
 #include "tools/tally/certificates/receipt_verifier.hpp"
+#include "tools/tally/operations.hpp"
 
 #include <iostream>
 
@@ -61,8 +61,9 @@ void print(const client::receipt& receipt, const std::string& label) {
               << '\n';
 }
 
-exit_code submit_and_print(const place& at, const verify_options& verify, const client::operation& request,
-                           const std::string& label, const invocation& args) {
+exit_code submit_and_print(const place& at, const verify_options& verify,
+                           const client::operation& request, const std::string& label,
+                           const invocation& args) {
   auto where = find_gateway(at);
   if (!where) return report(where.error());
   const auto verifier = verify.make_verifier(at);
@@ -81,7 +82,8 @@ exit_code submit_and_print(const place& at, const verify_options& verify, const 
   else
     print(*receipt, printable(label));
   if (verify.is_on && !args.json())
-    std::cout << "verified: a quorum has signed the receipt of operation " << request.id << '\n';
+    std::cout << "verified: a quorum has signed the receipt of operation " << request.id
+              << '\n';
   return receipt->ok ? exit_code::ok : exit_code::differs;
 }
 
@@ -125,7 +127,8 @@ void add_transaction(command& program) {
   options->where.declare(subcommand, true);
   subcommand.on_run([options](const invocation& args) {
     const auto request = read_transaction(options->file);
-    return request ? submit_and_print(options->where, options->verify, *request, "transaction", args)
+    return request ? submit_and_print(options->where, options->verify, *request, "transaction",
+                                      args)
                    : report(request.error());
   });
 }
