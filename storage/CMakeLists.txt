@@ -3,6 +3,7 @@ add_library(tallymesh_storage STATIC
   compact_row.cpp
   compressed.cpp
   environment.cpp
+  rewrite.cpp
   journal.cpp
   journaled.cpp
   vote_log.cpp

@@ -9,7 +9,7 @@ namespace tallymesh::storage {
 
 namespace {
 
-constexpr database batches = journaled::records;
+constexpr database batches = journaled::records, forks = 2;
 
 std::string tip_name(bytes_view key) {
   field_reader in{key};
@@ -19,13 +19,28 @@ std::string tip_name(bytes_view key) {
 
 constexpr record_kind batch_kind{"batch_store", "batch", tip_name};
 
-bytes key_of(const lane_tip& tip) {
+bytes key_of(const batch_place& place) {
   bytes key;
   key.reserve(2 + 8 + 32);
-  put_integer(key, tip.lane);
-  put_integer(key, tip.seq);
+  put_integer(key, place.first);
+  put_integer(key, place.second);
+  return key;
+}
+
+bytes key_of(const lane_tip& tip) {
+  auto key = key_of(batch_place(tip.lane, tip.seq));
   put_bytes(key, tip.batch.raw);
   return key;
+}
+
+bool has_prefix(const journaled::record_map& records, const bytes& prefix) {
+  const auto at = records.lower_bound(prefix);
+  return at != records.end() && starts_with(at->first, prefix);
+}
+
+bool has_prefix(const transaction& t, const bytes& prefix) {
+  cursor at(t, batches);
+  return at.seek(prefix) && starts_with(at.key(), prefix);
 }
 
 lane_tip tip_of(bytes_view key) {
@@ -117,7 +132,7 @@ result<std::unique_ptr<batch_store>> batch_store::open(const std::filesystem::pa
                                                        const signing_domain& domain) {
   environment::description about;
   about.store = "batch_store";
-  about.databases = {"batches", "journal"};
+  about.databases = {"batches", "journal", "forks"};
   about.chain = domain.chain;
   TALLYMESH_TRY(auto env, environment::open(directory, std::move(about)));
   return std::unique_ptr<batch_store>(new batch_store(std::move(env), directory));
@@ -128,13 +143,26 @@ result<void> batch_store::put(std::span<const batch_ptr> added) {
   const std::lock_guard one_at_a_time(writing_);
   std::vector<batch_ptr> fresh;
   journaled::record_map values;
+  std::vector<bytes> forked;
   TALLYMESH_CHECK(records_->read([&](const journaled::snapshot& now) {
-    for (const auto& each : added)
-      if (const auto key = key_of(each->tip());
-          !now.get(key) && values.emplace(key, to_value(key, *each)).second)
-        fresh.push_back(each);
+    for (const auto& each : added) {
+      const auto key = key_of(each->tip());
+      if (now.get(key) || values.contains(key)) continue;
+      if (auto place = key_of(batch_place(each->content.lane, each->content.seq));
+          has_prefix(now.committed, place) || has_prefix(now.newest, place)
+          || has_prefix(values, place))
+        forked.push_back(std::move(place));
+      values.emplace(key, to_value(key, *each));
+      fresh.push_back(each);
+    }
   }));
-  TALLYMESH_CHECK(records_->add(values));
+  const auto put_with_forks = [&](write_transaction& t) {
+    for (const auto& [key, value] : values)
+      t.put(batches, key, value);
+    for (const auto& place : forked)
+      t.put(forks, place, {});
+  };
+  TALLYMESH_CHECK(forked.empty() ? records_->add(values) : records_->commit(put_with_forks));
   const std::lock_guard lock(recent_mutex_);
   for (auto& each : fresh)
     recent_bytes_ += recent_.emplace_back(std::move(each))->body.size();
@@ -152,8 +180,11 @@ result<void> batch_store::replace(std::span<const lane_tip> removed,
       take_recent(each);
       t.erase(batches, key_of(each));
     }
-    for (const auto& each : added)
+    for (const auto& each : added) {
+      const auto place = key_of(batch_place(each->content.lane, each->content.seq));
+      if (has_prefix(t, place)) t.put(forks, place, {});
       t.put(batches, key_of(each->tip()), to_value(key_of(each->tip()), *each));
+    }
   });
 }
 
@@ -229,72 +260,78 @@ std::uint64_t seq_in(std::span<const lane_tip> cut, node_index lane) {
   return at == cut.end() ? 0 : at->seq;
 }
 
-struct doomed_batch {
-  bytes key;
-  std::vector<std::uint32_t> places;
-};
-
 using picker = std::function<bool(const batch&, const operation&)>;
 
-std::vector<std::uint32_t> places_in(const batch& batch, const picker& which) {
-  std::vector<std::uint32_t> places;
+std::vector<std::uint32_t> picked_in(const batch& batch, const picker& which) {
+  std::vector<std::uint32_t> picked;
   for (std::uint32_t i = 0; i < batch.operations.size(); ++i)
-    if (!batch.operations[i].erased && which(batch, batch.operations[i])) places.push_back(i);
-  return places;
+    if (!batch.operations[i].erased && which(batch, batch.operations[i])) picked.push_back(i);
+  return picked;
 }
 
-/// Starts at `start` and sets it to where the next call must go on; empty at the end.
-std::vector<doomed_batch> find_doomed(const transaction& t, bytes& start,
-                                      std::span<const lane_tip> cut, const picker& which,
-                                      std::size_t max_bytes) {
-  std::vector<doomed_batch> found;
-  std::size_t taken = 0;
-  cursor at(t, batches);
-  for (bool more = at.seek(start); more; more = at.next()) {
-    if (taken > max_bytes) {
-      start.assign(at.key().begin(), at.key().end());
-      return found;
-    }
-    const auto tip = tip_of(at.key());
-    if (tip.seq > seq_in(cut, tip.lane)) continue;
-    const auto whole = open_stored(at.key(), at.value());
-    taken += whole->body.size();
-    auto places = places_in(whole->content, which);
-    if (places.empty()) continue;
-    found.push_back({bytes(at.key().begin(), at.key().end()), std::move(places)});
-  }
-  start.clear();
+/// Copies of the batches whose keys start with `place`.
+journaled::record_map batches_at(const journaled::snapshot& now, const bytes& place) {
+  journaled::record_map found;
+  cursor at(now.committed, batches);
+  for (bool more = at.seek(place); more && starts_with(at.key(), place); more = at.next())
+    found.emplace(to_bytes(at.key()), at.value());
+  for (auto each = now.newest.lower_bound(place);
+       each != now.newest.end() && starts_with(each->first, place); ++each)
+    found.insert(*each);
   return found;
 }
 
 } // namespace
 
-result<bytes> batch_store::erase(std::span<const lane_tip> cut, const picker& which,
-                                 bytes start, std::size_t max_bytes) {
-  if (start.empty()) TALLYMESH_CHECK(empty_journal());
-  TALLYMESH_TRY(const auto found, env_->read([&](const read_transaction& t) {
-    return find_doomed(t, start, cut, which, max_bytes);
-  }));
-  if (found.empty()) return start;
+result<std::vector<batch_place>> batch_store::forks_after(batch_place after,
+                                                          std::size_t limit) const {
+  return env_->read([&](const read_transaction& t) {
+    std::vector<batch_place> found;
+    const auto start = key_of(batch_place(after.first, after.second + 1));
+    cursor at(t, forks);
+    for (bool more = at.seek(start); more && found.size() < limit; more = at.next()) {
+      field_reader in{at.key()};
+      found.push_back({in.integer<node_index>(), in.integer<std::uint64_t>()});
+    }
+    return found;
+  });
+}
+
+result<std::size_t> batch_store::erase(std::span<const batch_place> places, const picker& which,
+                                       std::size_t max_bytes) {
+  // Without a lock, so that new batches need not wait for the decoding.
+  std::map<bytes, bytes> edited;
+  std::size_t done = 0;
+  for (std::size_t taken = 0; done < places.size() && taken <= max_bytes; ++done) {
+    TALLYMESH_TRY(const auto stored, records_->read([&](const journaled::snapshot& now) {
+      return batches_at(now, key_of(places[done]));
+    }));
+    TALLYMESH_CHECK(environment::guarded([&] {
+      for (const auto& [key, value] : stored) {
+        const auto whole = open_stored(key, value);
+        taken += whole->body.size();
+        if (const auto picked = picked_in(whole->content, which); !picked.empty())
+          edited[key] = to_value(key, *erase_arguments(*whole, picked));
+      }
+    }));
+  }
+  if (edited.empty()) return done;
   const std::lock_guard one_at_a_time(writing_);
-  TALLYMESH_CHECK(env_->write([&](write_transaction& t) {
-    for (const auto& each : found) {
-      const auto value = t.get(batches, each.key);
-      if (!value) fail_missing(tip_of(each.key));
-      const auto whole = open_stored(each.key, *value);
-      take_recent(whole->tip());
-      t.put(batches, each.key, to_value(each.key, *erase_arguments(*whole, each.places)));
+  TALLYMESH_CHECK(records_->commit([&](write_transaction& t) {
+    for (const auto& [key, value] : edited) {
+      take_recent(tip_of(key));
+      t.put(batches, key, value);
     }
     t.note_erased();
   }));
-  return start;
+  return done;
 }
 
-result<void>
-batch_store::rebuild(const std::function<void(std::size_t copied_bytes)>& on_progress) {
+result<std::unique_ptr<rewrite>> batch_store::begin_rewrite() {
+  TALLYMESH_TRY(auto begun, rewrite::begin(*env_));
   const std::lock_guard one_at_a_time(writing_);
   TALLYMESH_CHECK(records_->wipe());
-  return env_->rebuild(on_progress);
+  return begun;
 }
 bool batch_store::holds_erased() const { return env_->holds_erased(); }
 std::size_t batch_store::used_bytes() const { return env_->used_bytes(); }

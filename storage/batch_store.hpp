@@ -3,6 +3,7 @@
 #pragma once
 
 #include "messages/batch.hpp"
+#include "storage/rewrite.hpp"
 
 #include <deque>
 #include <filesystem>
@@ -14,6 +15,9 @@ namespace tallymesh::storage {
 
 class environment;
 class journaled;
+
+/// A lane and a seq. It has several batches if the lane has forked.
+using batch_place = std::pair<node_index, std::uint64_t>;
 
 class batch_store {
 public:
@@ -45,17 +49,20 @@ public:
   /// They are synced, even if the process that wrote them was killed.
   result<std::vector<batch_header>> headers_after(std::span<const lane_tip> cut) const;
 
-  /// Erases the arguments of all operations that `which` selects, in all batches up to `cut`
-  /// and in all branches of forks. Begins at `start` (empty: the first batch), and ends after
-  /// the batch that exceeds `max_bytes`. Returns the next `start`; empty at the end. Can be
-  /// interrupted and repeated. Errors: damaged, storage.
-  result<bytes>
-  erase(std::span<const lane_tip> cut,
+  /// Up to `limit` places after `after` that have had more than one batch.
+  result<std::vector<batch_place>> forks_after(batch_place after, std::size_t limit) const;
+
+  /// Erases the arguments of the operations that `which` selects, in all batches at these
+  /// places. Ends after the place that exceeds `max_bytes`, and returns how many are done. Can
+  /// be repeated. One thread at a time. Errors: damaged, storage.
+  result<std::size_t>
+  erase(std::span<const batch_place> places,
         const std::function<bool(const batch& batch, const operation& operation)>& which,
-        bytes start, std::size_t max_bytes);
-  /// Removes erased data from the file; see environment::rebuild.
-  result<void> rebuild(const std::function<void(std::size_t copied_bytes)>& on_progress = {});
-  bool holds_erased() const; ///< a rebuild is due
+        std::size_t max_bytes);
+  /// Removes erased data from the journal, and begins to remove it from the file; see
+  /// rewrite.hpp.
+  result<std::unique_ptr<rewrite>> begin_rewrite();
+  bool holds_erased() const; ///< a rewrite is due
   std::size_t used_bytes() const;
 
 private:

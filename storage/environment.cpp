@@ -1,5 +1,7 @@
 #include "storage/environment.hpp"
 
+#include "storage/file_copy.hpp"
+
 #include <array>
 #include <cerrno>
 #include <fcntl.h>
@@ -13,10 +15,8 @@ namespace tallymesh::storage {
 namespace {
 
 constexpr unsigned max_readers = 256;
-constexpr unsigned max_databases = 16 + 1;
+constexpr unsigned max_databases = 32 + 1;
 constexpr mode_t directory_mode = 0700, file_mode = 0600;
-/// Subdirectory in which a new file is created before it replaces the old one.
-constexpr const char* rebuilt_name = "rebuilt";
 
 /// The map has no page left. `environment::write` catches it, grows the map and tries again.
 struct map_is_full {};
@@ -82,7 +82,7 @@ void make_room_for_readers(const std::filesystem::path& directory) {
 
 std::string text_for(int code) {
   if (means_full(code))
-    return "the disk is full (" + std::string(std::strerror(code))
+    return std::string(full_disk_text) + " (" + std::string(std::strerror(code))
            + "); free some space, then start the node again";
   if (code == MDB_INVALID) return "the file is damaged or not a store";
   return mdb_strerror(code);
@@ -112,7 +112,7 @@ data_file_lock::data_file_lock(const std::filesystem::path& directory, int opera
     struct stat held {
     }, named{};
     check(locked && ::fstat(::fileno(raw), &held) == 0 && ::stat(path.c_str(), &named) == 0);
-    if (held.st_ino == named.st_ino) file_ = opened; // otherwise a rebuild has replaced it
+    if (held.st_ino == named.st_ino) file_ = opened; // otherwise a rewrite has replaced it
   }
 }
 
@@ -135,6 +135,12 @@ void reader_gate::close() {
   changed_.wait(lock, [this] { return inside_ == 0; });
 }
 
+bool reader_gate::try_close() {
+  const std::lock_guard lock(mutex_);
+  closed_ = inside_ == 0;
+  return closed_;
+}
+
 void reader_gate::open() {
   const std::lock_guard lock(mutex_);
   closed_ = false;
@@ -143,6 +149,19 @@ void reader_gate::open() {
 
 // --- transactions
 
+data_file::~data_file() {
+  if (env) mdb_env_close(env);
+}
+
+void changed_keys::add(database in, bytes_view key, std::size_t value_bytes) {
+  constexpr std::size_t share_of_page_bytes = 1024;
+  keys.emplace_back(in, to_bytes(key));
+  cost_bytes += share_of_page_bytes + value_bytes;
+}
+
+transaction::transaction(const environment& environment)
+    : env_(environment), file_(environment.current_file()) {}
+
 transaction::~transaction() {
   if (raw_) mdb_txn_abort(raw_);
 }
@@ -150,7 +169,7 @@ transaction::~transaction() {
 std::optional<bytes_view> transaction::get(database in, bytes_view key) const {
   auto name = to_lmdb(key);
   MDB_val value{};
-  const int code = mdb_get(raw_, env_.databases_[in], &name, &value);
+  const int code = mdb_get(raw_, file_->databases[in], &name, &value);
   if (code == MDB_NOTFOUND) return std::nullopt;
   if (code != 0) env_.fail_lmdb(code, "reading");
   if (value.mv_size > surely_small_bytes && !is_mapped(value.mv_data, value.mv_size))
@@ -158,26 +177,25 @@ std::optional<bytes_view> transaction::get(database in, bytes_view key) const {
   return bytes_view{static_cast<const std::uint8_t*>(value.mv_data), value.mv_size};
 }
 
-std::uint64_t transaction::entries(database in) const {
+MDB_stat transaction::statistics(database in) const {
   MDB_stat stat{};
-  if (const int code = mdb_stat(raw_, env_.databases_[in], &stat))
+  if (const int code = mdb_stat(raw_, file_->databases[in], &stat))
     env_.fail_lmdb(code, "reading");
-  return stat.ms_entries;
+  return stat;
+}
+
+std::uint64_t transaction::entries(database in) const { return statistics(in).ms_entries; }
+
+std::size_t transaction::page_bytes(database in) const {
+  const auto stat = statistics(in);
+  return (stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages) * stat.ms_psize;
 }
 
 read_transaction::read_transaction(const environment& environment) : transaction(environment) {
-  environment.gate_.enter();
-  if (const int code = mdb_txn_begin(environment.env_, nullptr, MDB_RDONLY, &raw_)) {
+  file_->gate.enter();
+  if (const int code = mdb_txn_begin(file_->env, nullptr, MDB_RDONLY, &raw_)) {
     raw_ = nullptr;
-    environment.gate_.leave();
-    environment.fail_lmdb(code, "beginning to read");
-  }
-}
-
-read_transaction::read_transaction(const environment& environment, inside_closed_gate)
-    : transaction(environment), entered_(false) {
-  if (const int code = mdb_txn_begin(environment.env_, nullptr, MDB_RDONLY, &raw_)) {
-    raw_ = nullptr;
+    file_->gate.leave();
     environment.fail_lmdb(code, "beginning to read");
   }
 }
@@ -185,11 +203,11 @@ read_transaction::read_transaction(const environment& environment, inside_closed
 read_transaction::~read_transaction() {
   mdb_txn_abort(raw_);
   raw_ = nullptr;
-  if (entered_) env_.gate_.leave();
+  file_->gate.leave();
 }
 
 write_transaction::write_transaction(environment& environment) : transaction(environment) {
-  if (const int code = mdb_txn_begin(environment.env_, nullptr, 0, &raw_)) {
+  if (const int code = mdb_txn_begin(file_->env, nullptr, 0, &raw_)) {
     raw_ = nullptr;
     environment.fail_lmdb(code, "beginning to write");
   }
@@ -202,17 +220,19 @@ static void check_write(const environment& env, int code) {
 
 void write_transaction::put(database in, bytes_view key, bytes_view value) {
   auto name = to_lmdb(key), raw_value = to_lmdb(value);
-  check_write(env_, mdb_put(raw_, env_.databases_[in], &name, &raw_value, 0));
+  if (changed_) changed_->add(in, key, value.size());
+  check_write(env_, mdb_put(raw_, file_->databases[in], &name, &raw_value, 0));
 }
 
 void write_transaction::erase(database in, bytes_view key) {
   auto name = to_lmdb(key);
-  const int code = mdb_del(raw_, env_.databases_[in], &name, nullptr);
+  if (changed_) changed_->add(in, key, 0);
+  const int code = mdb_del(raw_, file_->databases[in], &name, nullptr);
   if (code != MDB_NOTFOUND) check_write(env_, code);
 }
 
 void write_transaction::note_erased() {
-  put(env_.databases_.size() - 1, as_bytes(erased_key), {});
+  put(file_->databases.size() - 1, as_bytes(erased_key), {});
 }
 
 void write_transaction::commit() {
@@ -221,8 +241,10 @@ void write_transaction::commit() {
 
 // --- cursor
 
-cursor::cursor(const transaction& transaction, database in) : env_(transaction.env_) {
-  if (const int code = mdb_cursor_open(transaction.raw_, env_.databases_[in], &raw_))
+cursor::cursor(const transaction& transaction, database in)
+    : env_(transaction.env_), in_(in), changed_(transaction.changed_) {
+  if (const int code =
+          mdb_cursor_open(transaction.raw_, transaction.file_->databases[in], &raw_))
     env_.fail_lmdb(code, "reading");
 }
 
@@ -255,6 +277,7 @@ bool cursor::seek_before(bytes_view key) { return seek(key) ? previous() : last(
 
 void cursor::write(bytes_view key, bytes_view value, unsigned flags) {
   auto name = to_lmdb(key), raw_value = to_lmdb(value);
+  if (changed_) changed_->add(in_, key, value.size());
   check_write(env_, mdb_cursor_put(raw_, &name, &raw_value, flags));
 }
 
@@ -263,6 +286,7 @@ void cursor::append(bytes_view key, bytes_view value) { write(key, value, MDB_AP
 
 bool cursor::insert(bytes_view key, bytes_view value) {
   auto name = to_lmdb(key), raw_value = to_lmdb(value);
+  if (changed_) changed_->add(in_, key, value.size());
   const int code = mdb_cursor_put(raw_, &name, &raw_value, MDB_NOOVERWRITE);
   if (code == MDB_KEYEXIST) return false;
   check_write(env_, code);
@@ -270,6 +294,7 @@ bool cursor::insert(bytes_view key, bytes_view value) {
 }
 
 void cursor::erase() {
+  if (changed_ && move(MDB_GET_CURRENT)) changed_->add(in_, key_, 0);
   check_write(env_, mdb_cursor_del(raw_, 0));
   at_ = false;
 }
@@ -277,11 +302,23 @@ void cursor::erase() {
 // --- environment
 
 environment::environment(std::filesystem::path directory, description about)
-    : directory_(std::move(directory)), about_(std::move(about)) {}
+    : directory_(std::move(directory)), about_(std::move(about)) {
+  file_->map_bytes = first_map_bytes;
+}
 
 environment::~environment() {
-  if (env_) mdb_env_close(env_);
+  file_.reset(); // before another process can open it
   if (lock_ >= 0) ::close(lock_);
+}
+
+std::shared_ptr<data_file> environment::current_file() const {
+  const std::lock_guard lock(replacing_);
+  return file_;
+}
+
+std::shared_ptr<file_copy> environment::current_copy() const {
+  const std::lock_guard lock(replacing_);
+  return copy_;
 }
 
 error environment::describe_lmdb(int code, std::string_view doing) const {
@@ -393,8 +430,8 @@ bool environment::look() {
     fail(errc::damaged, where() + ": the file is cut off; it has "
                             + std::to_string(info.st_size) + " bytes and "
                             + std::to_string(used) + " are in use");
-  while (map_bytes_ < std::max<std::uint64_t>(map.me_mapsize, used))
-    map_bytes_ *= 2;
+  while (file_->map_bytes < std::max<std::uint64_t>(map.me_mapsize, used))
+    file_->map_bytes *= 2;
   check(mdb_txn_begin(look.env, nullptr, MDB_RDONLY, &look.txn));
   MDB_dbi meta = 0;
   const int code = mdb_dbi_open(look.txn, mark_database, 0, &meta);
@@ -423,30 +460,27 @@ void environment::make_fresh() {
     fail(errc::storage, "cannot create " + making.string() + ": " + text_for(errno));
   open_for_writing(making);
   open_databases(true);
-  if (const int code = mdb_env_sync(env_, 1)) fail_lmdb(code, "creating");
-  mdb_env_close(std::exchange(env_, nullptr));
-  take_place_of_old(making);
-}
-
-void environment::take_place_of_old(const std::filesystem::path& rebuilt) {
-  std::filesystem::rename(rebuilt / "data.mdb", directory_ / "data.mdb");
+  if (const int code = mdb_env_sync(file_->env, 1)) fail_lmdb(code, "creating");
+  mdb_env_close(std::exchange(file_->env, nullptr));
+  std::filesystem::rename(making / "data.mdb", directory_ / "data.mdb");
   sync_directory(directory_);
-  std::filesystem::remove_all(rebuilt);
+  std::filesystem::remove_all(making);
 }
 
-void environment::open_for_writing(const std::filesystem::path& directory) {
+void environment::open_for_writing(const std::filesystem::path& directory,
+                                   unsigned more_flags) {
   const auto check = [this](int code) {
     if (code != 0) fail_lmdb(code, "opening");
   };
-  check(mdb_env_create(&env_));
-  check(mdb_env_set_maxdbs(env_, max_databases));
-  check(mdb_env_set_maxreaders(env_, max_readers));
-  check(mdb_env_set_mapsize(env_, map_bytes_));
+  check(mdb_env_create(&file_->env));
+  check(mdb_env_set_maxdbs(file_->env, max_databases));
+  check(mdb_env_set_maxreaders(file_->env, max_readers));
+  check(mdb_env_set_mapsize(file_->env, file_->map_bytes));
   // MDB_NOTLS: a thread can have several read transactions. MDB_NOMETASYNC: the data is still
   // synced before the meta page is written, so a power loss never damages the store.
   make_room_for_readers(directory);
   const unsigned flags = MDB_NOTLS | (about_.sync_every_commit ? 0u : unsigned{MDB_NOMETASYNC});
-  check(mdb_env_open(env_, directory.c_str(), flags, file_mode));
+  check(mdb_env_open(file_->env, directory.c_str(), flags | more_flags, file_mode));
   cover_map();
 }
 
@@ -459,19 +493,19 @@ static int compare_keys(const MDB_val* a, const MDB_val* b) {
 
 void environment::open_databases(bool fresh) {
   write_locked([&](write_transaction& t) {
-    databases_.clear();
+    file_->databases.clear();
     const auto open_one = [&](const char* name) {
       MDB_dbi handle = 0;
       if (const int code = mdb_dbi_open(t.raw_, name, MDB_CREATE, &handle))
         check_write(*this, code);
       check_write(*this, mdb_set_compare(t.raw_, handle, compare_keys));
-      databases_.push_back(handle);
+      file_->databases.push_back(handle);
     };
     for (const auto& name : about_.databases)
       open_one(name.c_str());
     open_one(mark_database);
     if (fresh)
-      t.put(databases_.size() - 1, as_bytes(mark_key),
+      t.put(file_->databases.size() - 1, as_bytes(mark_key),
             store_mark(about_.store, format, about_.chain));
   });
 }
@@ -481,20 +515,21 @@ void environment::open_databases(bool fresh) {
 void environment::cover_map() {
   int file = -1;
   struct stat info {};
-  if (mdb_env_get_fd(env_, &file) != 0 || ::fstat(file, &info) != 0
-      || (static_cast<std::size_t>(info.st_size) < map_bytes_
-          && (::ftruncate(file, static_cast<off_t>(map_bytes_)) != 0 || ::fsync(file) != 0)))
+  if (mdb_env_get_fd(file_->env, &file) != 0 || ::fstat(file, &info) != 0
+      || (static_cast<std::size_t>(info.st_size) < file_->map_bytes
+          && (::ftruncate(file, static_cast<off_t>(file_->map_bytes)) != 0
+              || ::fsync(file) != 0)))
     fail(errc::storage, "cannot extend the file of " + where() + ": " + text_for(errno));
 }
 
-void environment::grow() {
-  gate_.close();
-  map_bytes_ *= 2;
-  const int code = mdb_env_set_mapsize(env_, map_bytes_);
-  gate_.open();
+/// The gate must be closed. This opens it.
+void environment::grow_closed() {
+  file_->map_bytes *= 2;
+  const int code = mdb_env_set_mapsize(file_->env, file_->map_bytes);
+  file_->gate.open();
   if (code != 0)
-    give_up(
-        describe_lmdb(code, "growing the map to " + std::to_string(map_bytes_ >> 20) + " MiB"));
+    give_up(describe_lmdb(code, "growing the map to " + std::to_string(file_->map_bytes >> 20)
+                                    + " MiB"));
   cover_map();
 }
 
@@ -519,7 +554,10 @@ result<std::unique_ptr<environment>> environment::open(const std::filesystem::pa
         fail(errc::storage, "cannot create " + env->where() + ": " + text_for(errno));
     }
     env->lock_directory();
-    std::filesystem::remove_all(directory / rebuilt_name); // of an interrupted rebuild
+    if (std::filesystem::exists(directory / rebuilt_name)) { // of an interrupted rewrite
+      sync_directory(directory); // it may have renamed its file already
+      std::filesystem::remove_all(directory / rebuilt_name);
+    }
     const bool fresh = !env->look();
     if (fresh && !env->about_.may_create) refuse();
     if (fresh) {
@@ -542,60 +580,49 @@ void environment::commit(write_transaction& t) {
 }
 
 void environment::write_locked(const std::function<void(write_transaction&)>& body) {
+  if (failed_) throw failure{*failed_};
   // The snapshot of a killed backup would keep all pages from being reused.
-  mdb_reader_check(env_, nullptr);
+  mdb_reader_check(file_->env, nullptr);
+  // Grows early, at a moment without readers, so that a full map rarely has to wait for them.
+  if (used_bytes() > file_->map_bytes / 4 * 3 && file_->gate.try_close()) grow_closed();
   for (;;) {
-    if (failed_) throw failure{*failed_};
     try {
+      changed_keys changed;
       write_transaction t(*this);
+      if (copy_) t.changed_ = &changed;
       body(t);
-      return commit(t);
+      commit(t);
+      if (copy_) copy_->note(std::move(changed));
+      return;
     } catch (const map_is_full&) {
-      grow();
+      file_->gate.close();
+      grow_closed();
     }
   }
 }
 
 result<void> environment::write(const std::function<void(write_transaction&)>& body) {
   return guarded([&] {
+    if (const auto copy = current_copy()) copy->limit_backlog();
     const std::lock_guard one_at_a_time(writing_);
     write_locked(body);
   });
 }
 
-// --- rebuilding
-
-namespace {
-
-constexpr std::size_t copied_at_once_bytes = std::size_t{64} << 20;
-/// Must stay free on the disk during a rebuild, because other stores still grow.
-constexpr std::size_t left_for_others_bytes = std::size_t{64} << 20;
-
-/// Another environment, while it is filled.
-struct copy_target {
-  MDB_env* env = nullptr;
-  MDB_txn* txn = nullptr;
-  ~copy_target() {
-    if (txn) mdb_txn_abort(txn);
-    if (env) mdb_env_close(env);
-  }
-};
-
-} // namespace
-
 std::size_t environment::used_bytes() const {
+  const auto file = current_file();
   MDB_envinfo info{};
   MDB_stat stat{};
-  gate_.enter(); // these read from the map
-  mdb_env_info(env_, &info);
-  mdb_env_stat(env_, &stat);
-  gate_.leave();
+  file->gate.enter(); // these read from the map
+  mdb_env_info(file->env, &info);
+  mdb_env_stat(file->env, &stat);
+  file->gate.leave();
   return (info.me_last_pgno + 1) * stat.ms_psize;
 }
 
 bool environment::holds_erased() const {
   const auto found = read([&](const read_transaction& t) {
-    return t.get(databases_.size() - 1, as_bytes(erased_key)).has_value();
+    return t.get(about_.databases.size(), as_bytes(erased_key)).has_value();
   });
   return !found || *found;
 }
@@ -603,93 +630,7 @@ bool environment::holds_erased() const {
 result<void> environment::sync() {
   return guarded([&] {
     const std::lock_guard one_at_a_time(writing_);
-    if (const int code = mdb_env_sync(env_, 1)) give_up(describe_lmdb(code, "syncing"));
-  });
-}
-
-void environment::copy_into(const std::filesystem::path& directory,
-                            const copy_listener& on_progress) const {
-  const auto check = [this](int code) {
-    if (code != 0) fail_lmdb(code, "making it anew");
-  };
-  copy_target to;
-  check(mdb_env_create(&to.env));
-  check(mdb_env_set_maxdbs(to.env, max_databases));
-  check(mdb_env_set_mapsize(to.env, map_bytes_));
-  check(mdb_env_open(to.env, directory.c_str(), MDB_NOTLS | MDB_NOSYNC, file_mode));
-  auto names = about_.databases;
-  names.emplace_back(mark_database);
-  const read_transaction source(*this, read_transaction::inside_closed_gate{});
-  std::size_t copied = 0, committed = 0;
-  // Each part is synced separately, because one sync at the end could take minutes without any
-  // sign of progress.
-  const auto commit = [&] {
-    check(mdb_txn_commit(std::exchange(to.txn, nullptr)));
-    check(mdb_env_sync(to.env, 1));
-    committed = copied;
-    if (on_progress) on_progress(copied);
-  };
-  for (database i = 0; i < names.size(); ++i) {
-    check(mdb_txn_begin(to.env, nullptr, 0, &to.txn));
-    MDB_dbi into = 0;
-    check(mdb_dbi_open(to.txn, names[i].c_str(), MDB_CREATE, &into));
-    cursor at(source, i);
-    for (bool more = at.seek({}); more; more = at.next()) {
-      if (i + 1 == names.size() && as_text(at.key()) == erased_key) continue;
-      auto key = to_lmdb(at.key()), value = to_lmdb(at.value());
-      check(mdb_put(to.txn, into, &key, &value, MDB_APPEND));
-      copied += key.mv_size + value.mv_size;
-      if (copied - committed < copied_at_once_bytes) continue;
-      commit();
-      check(mdb_txn_begin(to.env, nullptr, 0, &to.txn));
-    }
-    commit();
-  }
-}
-
-void environment::check_room_for_copy() const {
-  const auto needed = used_bytes() + left_for_others_bytes;
-  const auto free = std::filesystem::space(directory_).available;
-  if (free < needed)
-    fail(errc::too_large, where() + ": rebuilding the file needs up to "
-                              + std::to_string((needed >> 20) + 1) + " MiB on the disk, and "
-                              + std::to_string(free >> 20) + " are free; free some space");
-}
-
-result<void> environment::rebuild(const copy_listener& on_progress) {
-  return guarded([&] {
-    const std::lock_guard one_at_a_time(writing_);
-    if (failed_) throw failure{*failed_};
-    const data_file_lock no_snapshot(directory_, LOCK_EX | LOCK_NB);
-    if (!no_snapshot.is_held())
-      fail(errc::overloaded, where() + " cannot be rebuilt until the running backup has ended");
-    const auto fresh = directory_ / rebuilt_name;
-    std::filesystem::remove_all(fresh);
-    check_room_for_copy();
-    if (::mkdir(fresh.c_str(), directory_mode) != 0)
-      fail(means_full(errno) ? errc::too_large : errc::storage,
-           "cannot create " + fresh.string() + ": " + text_for(errno));
-    gate_.close();
-    try {
-      copy_into(fresh, on_progress);
-    } catch (...) {
-      gate_.open();
-      const bool is_full = disk_is_full(fresh / "data.mdb");
-      std::error_code ignored;
-      std::filesystem::remove_all(fresh, ignored);
-      if (is_full)
-        fail(errc::too_large, where()
-                                  + ": the disk became full while the file was rebuilt, so the "
-                                    "old file stays; free some space");
-      throw;
-    }
-    // If anything fails from here on, the gate stays closed: there is no open file to read, and
-    // the process must end.
-    mdb_env_close(std::exchange(env_, nullptr));
-    take_place_of_old(fresh);
-    open_for_writing(directory_);
-    open_databases(false);
-    gate_.open();
+    if (const int code = mdb_env_sync(file_->env, 1)) give_up(describe_lmdb(code, "syncing"));
   });
 }
 

@@ -16,6 +16,7 @@
 namespace tallymesh::storage {
 
 class environment;
+class file_copy;
 
 /// Which of a store's databases; an index into environment::description::databases.
 using database = std::size_t;
@@ -26,7 +27,8 @@ class reader_gate {
 public:
   void enter();
   void leave();
-  void close(); ///< waits for all inside to leave
+  void close();     ///< waits for all inside to leave
+  bool try_close(); ///< only if nobody is inside
   void open();
 
 private:
@@ -34,6 +36,22 @@ private:
   std::condition_variable changed_;
   std::size_t inside_ = 0;
   bool closed_ = false;
+};
+
+/// An open data.mdb. After a rewrite has replaced it, its readers keep it until they end.
+struct data_file {
+  ~data_file();
+  MDB_env* env = nullptr;
+  std::vector<MDB_dbi> databases; ///< `meta` is the last one
+  std::size_t map_bytes = 0;
+  reader_gate gate;
+};
+
+/// The records that writes have changed or deleted during a rewrite.
+struct changed_keys {
+  void add(database in, bytes_view key, std::size_t value_bytes);
+  std::vector<std::pair<database, bytes>> keys;
+  std::size_t cost_bytes = 0; ///< estimates what copying them writes
 };
 
 class transaction {
@@ -44,27 +62,25 @@ public:
   /// Valid until the transaction ends; in a writing one, until the next write.
   std::optional<bytes_view> get(database in, bytes_view key) const;
   std::uint64_t entries(database in) const;
+  std::size_t page_bytes(database in) const; ///< of all pages that the database uses
 
 protected:
-  explicit transaction(const environment& environment) : env_(environment) {}
+  explicit transaction(const environment& environment);
   ~transaction();
+  MDB_stat statistics(database in) const;
 
   friend class cursor;
   friend class environment;
   const environment& env_;
+  const std::shared_ptr<data_file> file_;
   MDB_txn* raw_ = nullptr;
+  changed_keys* changed_ = nullptr; ///< set for writes during a rewrite
 };
 
 class read_transaction : public transaction {
 public:
   explicit read_transaction(const environment& environment);
-  /// For the environment itself, while the gate is closed.
-  struct inside_closed_gate {};
-  read_transaction(const environment& environment, inside_closed_gate);
   ~read_transaction();
-
-private:
-  bool entered_ = true;
 };
 
 class write_transaction : public transaction {
@@ -72,7 +88,7 @@ public:
   explicit write_transaction(environment& environment);
   void put(database in, bytes_view key, bytes_view value);
   void erase(database in, bytes_view key); ///< does nothing if the key does not exist
-  /// This transaction removes data that must not stay in the file, so a rebuild is due.
+  /// This transaction removes data that must not stay in the file, so a rewrite is due.
   void note_erased();
   void commit();
 };
@@ -108,6 +124,8 @@ private:
   void write(bytes_view key, bytes_view value, unsigned flags);
 
   const environment& env_;
+  const database in_;
+  changed_keys* const changed_;
   MDB_cursor* raw_ = nullptr;
   bytes_view key_, value_;
   bool at_ = false;
@@ -115,13 +133,13 @@ private:
 
 /// In one line. They say so if the disk is full. `code`: errno, or an error of LMDB.
 std::string text_for(int code);
+inline constexpr std::string_view full_disk_text = "the disk is full";
 error describe(const std::filesystem::filesystem_error& x);
 /// Makes the names of its files durable. Fails with storage.
 void sync_directory(const std::filesystem::path& path);
 
-/// `flock` on the data.mdb of a directory: shared for a snapshot, exclusive for a rebuild.
-/// While another process has the store open, lock.mdb keeps the transaction number of the old
-/// file, which would corrupt a rebuilt one. Fails with storage.
+/// `flock` on the data.mdb of a directory: shared while another process has the store open,
+/// exclusive while a rewrite replaces data.mdb and lock.mdb. Fails with storage.
 class data_file_lock {
 public:
   data_file_lock(const std::filesystem::path& directory, int operation);
@@ -135,7 +153,7 @@ class environment {
 public:
   struct description {
     std::string store;                  ///< name of the store
-    std::vector<std::string> databases; ///< at most 16
+    std::vector<std::string> databases; ///< at most 32
     digest chain;
     bool may_create = true;
     std::string if_missing; ///< advice for the operator, if the store must not be created
@@ -179,20 +197,13 @@ public:
   /// Commits the changes of `body`, or none if it fails. `body` runs again if the map was full.
   result<void> write(const std::function<void(write_transaction&)>& body);
 
-  /// Copies all records into a new file, which replaces the old one. LMDB does not overwrite
-  /// deleted data, so this is the only way to remove it. Reads and writes wait until it is
-  /// done. After an error the old file is still in use; errc::too_large if the disk has no room
-  /// for both, errc::overloaded during a snapshot. `on_progress` reports the progress; it must
-  /// not read from the store.
-  using copy_listener = std::function<void(std::size_t copied_bytes)>;
-  result<void> rebuild(const copy_listener& on_progress = {});
-  /// True if a rebuild is due: see write_transaction::note_erased.
+  /// True if a rewrite is due: see write_transaction::note_erased and rewrite.hpp.
   bool holds_erased() const;
   /// Syncs all commits, also if sync_every_commit is false.
   result<void> sync();
   std::size_t used_bytes() const;
 
-  std::size_t map_bytes() const { return map_bytes_; }
+  std::size_t map_bytes() const { return current_file()->map_bytes; }
   const std::string& store() const { return about_.store; }
   std::string where() const { return about_.store + " at " + directory_.string(); }
   error describe_lmdb(int code, std::string_view doing) const;
@@ -203,43 +214,45 @@ private:
   friend class read_transaction;
   friend class write_transaction;
   friend class cursor;
+  friend class file_copy;
 
   environment(std::filesystem::path directory, description about);
+  std::shared_ptr<data_file> current_file() const;
+  std::shared_ptr<file_copy> current_copy() const;
   void lock_directory();
   bool look();
   void check_mark(bytes_view value) const;
   void make_fresh();
-  void take_place_of_old(const std::filesystem::path& rebuilt);
-  void open_for_writing(const std::filesystem::path& directory);
+  void open_for_writing(const std::filesystem::path& directory, unsigned more_flags = 0);
   void open_databases(bool fresh);
   void cover_map();
   void write_locked(const std::function<void(write_transaction&)>& body);
-  void check_room_for_copy() const;
-  void copy_into(const std::filesystem::path& directory,
-                 const copy_listener& on_progress) const;
   void commit(write_transaction& t);
-  void grow();
+  void grow_closed();
   [[noreturn]] void give_up(error why);
 
   std::filesystem::path directory_;
   description about_;
   int lock_ = -1;
-  MDB_env* env_ = nullptr;
-  std::vector<MDB_dbi> databases_;
-  std::size_t map_bytes_ = first_map_bytes;
-  mutable reader_gate gate_;
   std::mutex writing_;
+  /// The next two change only while this and `writing_` are locked.
+  mutable std::mutex replacing_;
+  std::shared_ptr<data_file> file_ = std::make_shared<data_file>();
+  std::shared_ptr<file_copy> copy_; ///< during a rewrite
   /// Of a commit. It is unknown what is on disk then, so all further writes fail with this
   /// error.
   std::optional<error> failed_;
 };
+
+/// Subdirectory in which a new file is created before it replaces the old one.
+inline constexpr const char* rebuilt_name = "rebuilt";
 
 /// The first record of every store. Its layout never changes, so that every version can read
 /// it.
 bytes store_mark(std::string_view store, std::uint32_t format, const digest& chain);
 inline constexpr const char* mark_database = "meta";
 inline constexpr std::string_view mark_key = "store";
-/// In the same database: a rebuild is due.
+/// In the same database: a rewrite is due.
 inline constexpr std::string_view erased_key = "erased";
 
 } // namespace tallymesh::storage

@@ -40,8 +40,10 @@ journal::~journal() {
 
 /// All pages are written now, so that later syncs need not change the file system's metadata.
 void journal::create() {
+  bytes pages;
   for (std::size_t page = 0; page < max_entries; ++page)
-    write(page, journal_page(kind_, page, 0, {}));
+    put_bytes(pages, journal_page(kind_, page, 0, {}));
+  write(0, pages);
   check(::fdatasync(descriptor_) == 0);
   sync_directory(file_.parent_path());
 }
@@ -98,14 +100,17 @@ void journal::write(std::size_t page, bytes_view content) {
     // Without the page cache, a sync takes a third less time. Some file systems refuse this.
     ::fcntl(descriptor_, F_SETFL, O_DIRECT);
   }
-  alignas(page_bytes) std::array<std::uint8_t, page_bytes> aligned;
-  TALLYMESH_INVARIANT(content.size() == page_bytes);
-  std::ranges::copy(content, aligned.begin());
+  TALLYMESH_INVARIANT(content.size() % page_bytes == 0);
+  struct alignas(page_bytes) aligned_page {
+    std::uint8_t content[page_bytes];
+  };
+  std::vector<aligned_page> aligned(content.size() / page_bytes);
+  std::memcpy(aligned.data(), content.data(), content.size());
   const auto write_page = [&] {
     errno = ENOSPC; // a short write sets none
-    return ::pwrite(descriptor_, aligned.data(), page_bytes,
+    return ::pwrite(descriptor_, aligned.data(), content.size(),
                     static_cast<off_t>(page * page_bytes))
-           == std::ssize(aligned);
+           == std::ssize(content);
   };
   // EINVAL: this file system needs larger blocks for direct writes.
   check(write_page()

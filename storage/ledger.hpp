@@ -6,6 +6,7 @@
 #include "messages/epoch.hpp"
 #include "messages/proofs/signed_head.hpp"
 #include "messages/receipt.hpp"
+#include "storage/rewrite.hpp"
 
 #include <filesystem>
 #include <functional>
@@ -22,6 +23,25 @@ enum class durability {
   lazy,   ///< a power loss can undo the last appends
 };
 
+/// Changes by operations up to this one are erased.
+struct erase_bound {
+  block_height height = 0;
+  std::uint32_t position = 0;
+};
+/// A row whose history is being erased.
+struct history_cursor {
+  std::string table;
+  bytes key;
+  erase_bound through;
+  change_place next{}; ///< height 0: the row's last change
+};
+/// A batch has an operation that concerns `subject`, but no change leads to it.
+struct mention {
+  bytes subject; ///< at most 300 bytes
+  node_index lane = 0;
+  std::uint64_t seq = 0;
+};
+
 struct ledger_commit {
   block_ptr block;
   std::vector<lane_tip> full_cut;          ///< one tip for each lane
@@ -30,6 +50,8 @@ struct ledger_commit {
   digest execution; ///< execution digest of `result`
   std::vector<index_change> indexes;
   std::optional<tallymesh::handover> handover = {}; ///< for a block that closes its epoch
+  std::vector<history_cursor> erasures = {};        ///< that the block orders, in their order
+  std::vector<mention> mentions = {};
 };
 
 struct ledger_head {
@@ -98,18 +120,6 @@ struct change_page {
   std::uint32_t next = 0; ///< pass it as `from` to continue; 0 at the end
 };
 
-/// Changes by operations up to this one are erased.
-struct erase_bound {
-  block_height height = 0;
-  std::uint32_t position = 0;
-};
-/// A row whose history is being erased.
-struct history_cursor {
-  std::string table;
-  bytes key;
-  erase_bound through;
-  change_place next{}; ///< height 0: the row's last change
-};
 /// An operation that made an erased change. Its arguments must be erased, too.
 struct erased_origin {
   block_height height = 0;
@@ -276,19 +286,28 @@ public:
   // --- erasing: README.md
   /// Erases the content of rows in their changes, newest first, so that each block is rewritten
   /// once for all rows. Ends after the block that exceeds `max_bytes`. Digests stay. Can be
-  /// interrupted and repeated. Errors: not_found, damaged, storage.
+  /// interrupted and repeated. One thread at a time. Errors: not_found, damaged, storage.
   result<erased_page> erase_histories(std::span<const history_cursor> histories,
                                       std::size_t max_bytes);
   /// Everything that blocks up to this height ordered to erase is erased on this node. A local
   /// note, not on the chain.
   result<block_height> erased_through() const;
-  result<void> set_erased_through(block_height height);
+  /// `erased`: the rows that were ordered since the last call.
+  result<void> set_erased_through(block_height height,
+                                  std::span<const history_cursor> erased = {});
+  /// Reads return nothing that blocks up to this height ordered to erase, although it can still
+  /// be stored. It changes with each order, so what was read before is then out of date.
+  result<block_height> unreadable_through() const;
+  /// The number of rows that were ordered after `erased_through`.
+  result<std::uint64_t> rows_to_erase() const;
+  /// Up to `limit` mentions of the subject of `after`, in later lanes or batches.
+  result<std::vector<mention>> mentions_after(const mention& after, std::size_t limit) const;
   /// True if the content of some rows was erased before this node received their blocks. It
   /// cannot execute anything until it has the blocks that ordered to erase them.
   result<bool> hides_rows() const;
-  /// Removes erased data from the file; see environment::rebuild.
-  result<void> rebuild(const std::function<void(std::size_t copied_bytes)>& on_progress = {});
-  bool holds_erased() const; ///< a rebuild is due
+  /// Removes erased data from the file; see rewrite.hpp.
+  result<std::unique_ptr<rewrite>> begin_rewrite();
+  bool holds_erased() const; ///< a rewrite is due
   /// Syncs all appends, also with durability::lazy.
   result<void> sync();
   std::size_t used_bytes() const;

@@ -194,6 +194,7 @@ void appender::collect(const ledger_commit& commit) {
 void appender::append(const ledger_commit& x, bytes_view packed) {
   check(x);
   put_block(x, packed);
+  put_erasure_records(t_, x);
   collect(x);
   head_ = head_of(*x.block, x.full_cut, x.execution);
 }

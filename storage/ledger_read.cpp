@@ -84,10 +84,10 @@ std::optional<certificate> read_finalization(const transaction& t, block_height 
                                     open_record(finalization_kind, key, *value));
 }
 
-execution_view view_execution(const transaction& t, block_height height) {
+readable_execution view_execution(const transaction& t, block_height height) {
   const auto value = t.get(blocks, part_key(height, block_part::execution));
   if (!value) fail_no_height(height);
-  return {height, *value};
+  return {t, height, *value};
 }
 
 constexpr block_height no_height = UINT64_MAX;
@@ -270,6 +270,7 @@ execution whole_execution(const transaction& t, block_height height) {
                                                    view_execution(t, height).encoded());
   if (execution_digest(found) != read_block(t, height).execution)
     fail_damaged(execution_kind, key, "it does not match its digest");
+  remove_unreadable(t, found);
   return found;
 }
 
@@ -330,8 +331,9 @@ result<std::unique_ptr<ledger>> ledger::open(const std::filesystem::path& direct
                                              durability durability) {
   environment::description about;
   about.store = "ledger";
-  about.databases = {"blocks",  "operations", "rows",   "indexes", "tables", "hidden",
-                     "erasing", "changed",    "epochs", "usage",   "heads"};
+  about.databases = {"blocks", "operations", "rows",    "indexes", "tables",
+                     "hidden", "erasing",    "changed", "epochs",  "usage",
+                     "heads",  "unreadable", "mentions"};
   about.chain = domain.chain;
   about.sync_every_commit = durability == durability::synced;
   TALLYMESH_TRY(auto env, environment::open(directory, std::move(about)));

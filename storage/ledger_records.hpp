@@ -14,7 +14,8 @@ extern template result<handover> decode<handover>(bytes_view);
 namespace tallymesh::storage::ledger_records {
 
 constexpr database blocks = 0, operations = 1, rows = 2, indexes = 3, tables = 4, hidden = 5,
-                   erasing = 6, changed = 7, epochs = 8, usage = 9, heads = 10;
+                   erasing = 6, changed = 7, epochs = 8, usage = 9, heads = 10, unreadable = 11,
+                   mentions = 12;
 /// The records of a height are neighbours in `blocks`, so that a small block changes few pages.
 enum class block_part : std::uint8_t { execution, finalization, block };
 inline bytes part_key(block_height height, block_part part) {
@@ -22,8 +23,6 @@ inline bytes part_key(block_height height, block_part part) {
   key.push_back(static_cast<std::uint8_t>(part));
   return key;
 }
-/// The one key of `erasing`.
-inline constexpr std::string_view through_key = "through";
 
 inline constexpr record_kind block_kind{"ledger", "block", height_name};
 inline constexpr record_kind finalization_kind{"ledger", "finalization", height_name};
@@ -77,6 +76,26 @@ bytes changed_key(std::uint16_t table, block_height height);
 /// For the record of the block at `height`, which is not stored yet.
 std::vector<digest> new_subtrees(const transaction& t, block_height height,
                                  const digest& execution);
+
+/// Writes what erasing needs to know of a block.
+void put_erasure_records(write_transaction& t, const ledger_commit& commit);
+
+/// An execution without the content that was ordered to be erased, even if it is still stored.
+class readable_execution : public execution_view {
+public:
+  readable_execution(const transaction& t, block_height height, bytes_view value)
+      : execution_view(height, value), t_(t), block_(height) {}
+  change change_at(std::uint32_t index) const;
+  receipt receipt_at(std::uint32_t index) const;
+  receipt receipt_of(std::uint32_t position) const;
+
+private:
+  receipt readable(receipt stored) const;
+  const transaction& t_;
+  block_height block_;
+};
+/// The same for a whole execution.
+void remove_unreadable(const transaction& t, execution& stored);
 
 /// Of the last block; `genesis` if there is none.
 ledger_head read_head(const transaction& t, const ledger_head& genesis);

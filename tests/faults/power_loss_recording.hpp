@@ -1,6 +1,6 @@
 // Runs a mesh of four nodes and records their disks. Clients submit operations, one node is
 // stopped so that views are nullified, one is killed and restarted, and a row is erased, which
-// rebuilds the stores. Main thread.
+// rewrites the stores. Main thread.
 #pragma once
 
 #include "tests/faults/power_loss_checks.hpp"

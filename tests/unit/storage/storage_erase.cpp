@@ -1,4 +1,4 @@
-// Erasing deletes the content of a row from all records, and a rebuild also from the free pages
+// Erasing deletes the content of a row from all records, and a rewrite also from the free pages
 // of the file. Digests and all other data stay.
 #include "storage/batch_store.hpp"
 #include "storage/environment.hpp"
@@ -9,6 +9,8 @@
 #include <atomic>
 #include <csignal>
 #include <fstream>
+#include <random>
+#include <set>
 #include <sys/file.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
@@ -36,12 +38,88 @@ history_cursor row_named(std::string_view key, std::string_view in = table) {
   return {std::string(in), raw(key), {4, 0}};
 }
 
+/// std::string::find is slow for the zeros of a sparse file.
+bool contains(std::string_view whole, std::string_view part) {
+  return ::memmem(whole.data(), whole.size(), part.data(), part.size()) != nullptr;
+}
+
 bool holds(const fs::path& directory, std::string_view text) {
   for (const auto& each : fs::directory_iterator(directory))
-    if (each.is_regular_file() && read_file(each.path()).find(text) != std::string::npos)
-      return true;
+    if (each.is_regular_file() && contains(read_file(each.path()), text)) return true;
   return false;
 }
+
+using stage = rewrite_progress::stage;
+
+std::unique_ptr<rewrite> required(result<std::unique_ptr<rewrite>> begun) {
+  require_ok(begun);
+  return std::move(*begun);
+}
+
+rewrite_progress advance(rewrite& running, std::size_t max_bytes = 1 << 20) {
+  const auto progress = running.advance(max_bytes);
+  require_ok(progress);
+  return *progress;
+}
+
+void finish(rewrite& running) {
+  while (advance(running).now != stage::done) {
+  }
+}
+
+template <class Store>
+void rewrite_all(Store& store) {
+  finish(*required(store.begin_rewrite()));
+}
+
+/// A store with two databases, and what it must contain.
+struct modelled_store {
+  using content = std::map<std::pair<database, bytes>, bytes>;
+  temporary_directory home;
+  std::unique_ptr<environment> env;
+  content expected;
+  std::mt19937 random{1};
+
+  modelled_store() { reopen(); }
+  void reopen() {
+    env.reset();
+    auto opened = environment::open(home / "store", {"plain", {"a", "b"}, test_domain().chain});
+    require_ok(opened);
+    env = std::move(*opened);
+  }
+  /// Uses each way to write, in one transaction.
+  void change(int records) {
+    require_ok(env->write([&](write_transaction& t) {
+      for (int i = 0; i < records; ++i) {
+        const database in = random() % 2;
+        const auto key = height_key(random() % 500);
+        const bytes value(random() % 200, static_cast<std::uint8_t>(random()));
+        const auto way = random() % 5;
+        cursor at(t, in);
+        if (way == 0) t.erase(in, key);
+        if (way == 1 && at.find(key)) at.erase();
+        if (way == 2) t.put(in, key, value);
+        if (way == 3) at.put(key, value);
+        if (way == 4 && !at.insert(key, value)) continue;
+        if (way < 2)
+          expected.erase({in, key});
+        else
+          expected[{in, key}] = value;
+      }
+    }));
+  }
+  bool is_as_expected() const {
+    content found;
+    require_ok(env->read([&](const read_transaction& t) {
+      for (database in = 0; in < 2; ++in) {
+        cursor at(t, in);
+        for (bool more = at.seek({}); more; more = at.next())
+          found[{in, to_bytes(at.key())}] = to_bytes(at.value());
+      }
+    }));
+    return found == expected;
+  }
+};
 
 /// A ledger with the rows "k" and "other", each changed in three blocks. The fourth block
 /// deletes "k".
@@ -169,16 +247,16 @@ BOOST_AUTO_TEST_CASE(a_row_that_never_existed_cannot_be_erased) {
     BOOST_TEST(is_error(filled.store->erase_histories({&row, 1}, SIZE_MAX), errc::not_found));
 }
 
-BOOST_AUTO_TEST_CASE(a_rebuilt_ledger_contains_no_erased_bytes) {
+BOOST_AUTO_TEST_CASE(a_rewritten_ledger_contains_no_erased_bytes) {
   filled_ledger filled;
   const auto before = filled.store->digests();
   BOOST_TEST(!filled.store->holds_erased());
   filled.erase();
   BOOST_TEST(filled.store->holds_erased());
   filled.reopen();
-  BOOST_TEST(filled.store->holds_erased(), "after a crash, a rebuild is still due");
+  BOOST_TEST(filled.store->holds_erased(), "after a crash, a rewrite is still due");
   BOOST_TEST(holds(filled.home / "ledger", "secret"), "LMDB leaves it in free pages");
-  require_ok(filled.store->rebuild());
+  rewrite_all(*filled.store);
   BOOST_TEST(!filled.store->holds_erased());
   BOOST_TEST(!holds(filled.home / "ledger", "secret"));
   BOOST_TEST(holds(filled.home / "ledger", "public"));
@@ -191,28 +269,202 @@ BOOST_AUTO_TEST_CASE(a_rebuilt_ledger_contains_no_erased_bytes) {
   BOOST_TEST(filled.store->head()->height == 5u);
 }
 
-BOOST_AUTO_TEST_CASE(a_rebuild_is_postponed_during_a_snapshot) {
+BOOST_AUTO_TEST_CASE(a_rewrite_keeps_all_writes_between_its_steps) {
+  modelled_store store;
+  store.change(1000);
+  const auto running = required(rewrite::begin(*store.env));
+  std::set<int> percentages;
+  for (rewrite_progress progress; progress.now != stage::done;) {
+    store.change(30);
+    progress = advance(*running, 1000);
+    percentages.insert(progress.copied_percent);
+  }
+  BOOST_TEST(percentages.size() > 20u);
+  BOOST_TEST(store.is_as_expected());
+  store.change(30);
+  store.reopen();
+  BOOST_TEST(store.is_as_expected());
+}
+
+BOOST_AUTO_TEST_CASE(a_rewrite_keeps_the_writes_of_another_thread) {
+  modelled_store store;
+  store.change(1000);
+  std::atomic<bool> stop = false;
+  std::atomic<int> rewrites = 0;
+  std::thread rewriter([&] { // the test framework is only for the main thread
+    while (!stop) {
+      const auto running = rewrite::begin(*store.env).value();
+      while (running->advance(8000).value().now != stage::done) {
+      }
+      ++rewrites;
+    }
+  });
+  while (rewrites < 3)
+    store.change(10);
+  stop = true;
+  rewriter.join();
+  BOOST_TEST(store.is_as_expected());
+}
+
+BOOST_AUTO_TEST_CASE(writers_copy_a_long_backlog_themselves) {
+  modelled_store store;
+  store.change(1000);
+  const auto running = required(rewrite::begin(*store.env));
+  advance(*running, 1000);
+  const auto& large = store.expected[{0, {0}}] = bytes(33 << 20, 'x');
+  require_ok(store.env->write([&](auto& t) { t.put(0, bytes{0}, large); }));
+  store.change(1);
+  BOOST_TEST(holds(store.home / "store" / "rebuilt", std::string(1000, 'x')));
+  finish(*running);
+  BOOST_TEST(store.is_as_expected());
+}
+
+BOOST_AUTO_TEST_CASE(a_kill_at_any_moment_of_a_rewrite_loses_no_write_and_no_erasure) {
+  modelled_store store;
+  store.change(200);
+  const auto counter = bytes{0};
+  for (int round = 0; round < 12; ++round) {
+    require_ok(store.env->write([](auto& t) { t.put(1, bytes{1}, as_bytes("secret")); }));
+    require_ok(store.env->write([](auto& t) {
+      t.erase(1, bytes{1});
+      t.note_erased();
+    }));
+    store.env.reset();
+    int ends[2];
+    BOOST_TEST_REQUIRE(::pipe(ends) == 0);
+    const auto child = ::fork();
+    BOOST_TEST_REQUIRE(child >= 0);
+    if (child == 0) {
+      const auto env =
+          environment::open(store.home / "store", {"plain", {"a", "b"}, test_domain().chain});
+      for (std::uint8_t count = 1; env && count != 0;) {
+        const auto running = rewrite::begin(**env);
+        for (auto now = stage::copying; now != stage::done && count != 0; ++count) {
+          if (!running || !(*env)->write([&](auto& t) { t.put(0, counter, bytes{count}); })
+              || ::write(ends[1], &count, 1) != 1)
+            ::_exit(1);
+          now = (*running)->advance(4000).value().now;
+        }
+      }
+      ::_exit(0);
+    }
+    ::close(ends[1]);
+    std::uint8_t confirmed = 0;
+    while (confirmed <= round / 2)
+      BOOST_TEST_REQUIRE(::read(ends[0], &confirmed, 1) == 1);
+    ::usleep(store.random() % 2000);
+    ::kill(child, SIGKILL);
+    while (::read(ends[0], &confirmed, 1) == 1) {
+    }
+    ::close(ends[0]);
+    ::waitpid(child, nullptr, 0);
+
+    store.reopen();
+    const auto stored = store.env->read([&](auto& t) { return to_bytes(*t.get(0, counter)); });
+    BOOST_TEST(stored->at(0) >= confirmed);
+    store.expected[{0, counter}] = *stored;
+    BOOST_TEST(store.is_as_expected());
+    BOOST_TEST((store.env->holds_erased() || !holds(store.home / "store", "secret")));
+  }
+}
+
+BOOST_AUTO_TEST_CASE(an_erasure_during_a_rewrite_needs_another_one) {
+  filled_ledger filled;
+  auto running = required(filled.store->begin_rewrite());
+  BOOST_TEST_REQUIRE((advance(*running, 1000).now == stage::copying));
+  filled.erase();
+  finish(*running);
+  BOOST_TEST(filled.store->holds_erased());
+  BOOST_TEST(!filled.store->execution_of(1)->changes[0].after.has_value());
+  rewrite_all(*filled.store);
+  BOOST_TEST(!filled.store->holds_erased());
+  BOOST_TEST(!holds(filled.home / "ledger", "secret"));
+}
+
+BOOST_AUTO_TEST_CASE(a_complete_copy_waits_for_a_snapshot_and_follows_the_writes) {
   filled_ledger filled;
   filled.erase();
+  const auto running = required(filled.store->begin_rewrite());
   {
     const data_file_lock snapshot(filled.home / "ledger", LOCK_SH);
-    BOOST_TEST(is_error(filled.store->rebuild(), errc::overloaded));
+    BOOST_TEST((advance(*running).now == stage::awaits_backup));
+    const auto next = filled.script.next({{std::string(table), "k", "later"}});
+    require_ok(filled.store->append(std::span(&next, 1)));
+    BOOST_TEST((advance(*running).now == stage::awaits_backup));
     BOOST_TEST(filled.store->holds_erased());
   }
-  require_ok(filled.store->rebuild());
+  BOOST_TEST((advance(*running, 1).now == stage::freeing));
+  BOOST_TEST((filled.store->row(table, raw("k"))->row == raw("later")));
 }
 
-BOOST_AUTO_TEST_CASE(a_rebuild_reports_its_progress) {
+BOOST_AUTO_TEST_CASE(a_long_read_holds_up_neither_the_new_file_nor_its_writes) {
+  modelled_store store;
+  require_ok(store.env->write([](auto& t) { t.put(0, bytes{0}, as_bytes("old")); }));
+  const auto running = required(rewrite::begin(*store.env));
+  {
+    const read_transaction reader(*store.env);
+    for (int i = 0; i < 3; ++i)
+      BOOST_TEST((advance(*running).now == stage::freeing));
+    require_ok(store.env->write([](auto& t) { t.put(0, bytes{0}, as_bytes("new")); }));
+    BOOST_TEST(as_text(*reader.get(0, bytes{0})) == "old");
+  }
+  BOOST_TEST((advance(*running).now == stage::done));
+}
+
+BOOST_AUTO_TEST_CASE(an_ordered_row_is_unreadable_before_it_is_erased) {
   filled_ledger filled;
-  std::vector<std::size_t> progress;
-  require_ok(filled.store->rebuild([&](std::size_t copied) { progress.push_back(copied); }));
-  BOOST_TEST_REQUIRE(!progress.empty());
-  BOOST_TEST(std::is_sorted(progress.begin(), progress.end()));
-  BOOST_TEST(progress.back() > 1000u);
-  BOOST_TEST(progress.back() < filled.store->used_bytes());
+  auto order = filled.script.next({{std::string(table), "other", "public four"},
+                                   {std::string(table), "other", std::nullopt},
+                                   {std::string(table), "other", "fresh"}});
+  auto with_events = *order.result;
+  for (auto& each : with_events.receipts)
+    each.events.push_back({"entered", {}});
+  order.execution = execution_digest(with_events);
+  order.result = std::make_shared<const execution>(with_events);
+  order.erasures = {{std::string(table), raw("other"), {5, 1}}};
+  require_ok(filled.store->append(std::span(&order, 1)));
+
+  const auto& store = *filled.store;
+  const auto check_reads = [&] {
+    BOOST_TEST(*store.unreadable_through() == 5u);
+    BOOST_TEST(!store.row_at(table, raw("other"), 3)->row.has_value());
+    BOOST_TEST(store.rows_at(table, 3, {}, SIZE_MAX)->rows.size() == 1u);
+    BOOST_TEST(!store.changes_of(2, 1, 0, SIZE_MAX)->changes.at(0).after.has_value());
+    BOOST_TEST(erased_parts(*store.execution_of(5)) == 5u);
+    BOOST_TEST((execution_digest(*store.execution_of(5)) == order.execution));
+    const auto history = store.history(table, raw("other"), {}, 10);
+    BOOST_TEST_REQUIRE(history->entries.size() == 6u);
+    for (const auto& each : history->entries) {
+      const bool is_new = &each == &history->entries.front();
+      BOOST_TEST((each.change.before || each.change.after) == is_new);
+      BOOST_TEST(each.receipt.events.size() == (is_new ? 1u : 0u));
+    }
+    BOOST_TEST(store.receipt(with_events.receipts[0].id, {"alice", 0})->events.empty());
+  };
+  check_reads();
+  BOOST_TEST(*store.rows_to_erase() == 1u);
+  require_ok(filled.store->set_erased_through(4, order.erasures));
+  BOOST_TEST(*store.rows_to_erase() == 1u, "that was an earlier order for the row");
+  BOOST_TEST(filled.erase(order.erasures).changed);
+  require_ok(filled.store->set_erased_through(5, order.erasures));
+  BOOST_TEST(*store.rows_to_erase() == 0u);
+  check_reads();
 }
 
-BOOST_AUTO_TEST_CASE(an_interrupted_rebuild_keeps_the_old_file_and_its_remains_are_deleted) {
+BOOST_AUTO_TEST_CASE(mentions_are_found_by_their_subject_in_pages) {
+  filled_ledger filled;
+  auto next = filled.script.next({});
+  next.mentions = {{raw("b"), 1, 2}, {raw("a"), 0, 1}, {raw("b"), 0, 7}, {raw("c"), 0, 1}};
+  require_ok(filled.store->append(std::span(&next, 1)));
+  const auto first = *filled.store->mentions_after({raw("b")}, 1);
+  BOOST_TEST_REQUIRE(first.size() == 1u);
+  BOOST_TEST(first[0].seq == 7u);
+  const auto rest = *filled.store->mentions_after(first[0], 10);
+  BOOST_TEST_REQUIRE(rest.size() == 1u);
+  BOOST_TEST(rest[0].lane == 1u);
+}
+
+BOOST_AUTO_TEST_CASE(an_interrupted_rewrite_keeps_the_old_file_and_its_remains_are_deleted) {
   filled_ledger filled;
   filled.store.reset();
   fs::create_directory(filled.home / "ledger" / "rebuilt");
@@ -222,15 +474,14 @@ BOOST_AUTO_TEST_CASE(an_interrupted_rebuild_keeps_the_old_file_and_its_remains_a
   BOOST_TEST(filled.store->head()->height == 4u);
 }
 
-BOOST_AUTO_TEST_CASE(a_disk_that_fills_up_during_a_rebuild_leaves_the_store_as_it_was) {
+BOOST_AUTO_TEST_CASE(a_disk_that_fills_up_during_a_rewrite_leaves_the_store_as_it_was) {
   filled_ledger filled;
   const auto long_one =
       filled.script.next({{std::string(table), "long", std::string(4 << 20, 'x')}});
   require_ok(filled.store->append(std::span(&long_one, 1)));
   filled.erase();
   filled.store.reset();
-  // A limit on the file size simulates a full disk. It is set in a child process, because it
-  // cannot be removed.
+  // A limit on the file size simulates a full disk. It applies to a whole process.
   const auto child = ::fork();
   BOOST_TEST_REQUIRE(child >= 0);
   if (child == 0) {
@@ -238,11 +489,20 @@ BOOST_AUTO_TEST_CASE(a_disk_that_fills_up_during_a_rebuild_leaves_the_store_as_i
     for (const int each : {SIGABRT, SIGBUS, SIGSEGV})
       std::signal(each, SIG_DFL);
     auto store = ledger::open(filled.home / "ledger", test_domain());
-    const rlimit limit{1 << 20, 1 << 20};
+    const rlimit limit{1 << 20, RLIM_INFINITY};
     std::signal(SIGXFSZ, SIG_IGN);
     if (!store || ::setrlimit(RLIMIT_FSIZE, &limit) != 0) ::_exit(1);
-    const auto failed = (*store)->rebuild();
+    const auto failed = (*store)->begin_rewrite();
     if (failed || failed.error().code != errc::too_large) ::_exit(2);
+    rlimit later{RLIM_INFINITY, RLIM_INFINITY};
+    ::setrlimit(RLIMIT_FSIZE, &later);
+    if (const auto running = (*store)->begin_rewrite(); running) {
+      ::setrlimit(RLIMIT_FSIZE, &limit);
+      const auto copied = (*running)->advance(16 << 20);
+      if (copied || copied.error().code != errc::too_large) ::_exit(4);
+    } else {
+      ::_exit(5);
+    }
     const auto row = (*store)->row(table, raw("other"));
     const bool good = row && row->row == raw("public three") && (*store)->holds_erased()
                       && !fs::exists(filled.home / "ledger" / "rebuilt");
@@ -254,12 +514,12 @@ BOOST_AUTO_TEST_CASE(a_disk_that_fills_up_during_a_rebuild_leaves_the_store_as_i
   BOOST_TEST(WEXITSTATUS(status) == 0);
   filled.reopen();
   BOOST_TEST(filled.store->holds_erased());
-  require_ok(filled.store->rebuild());
+  rewrite_all(*filled.store);
   BOOST_TEST(!holds(filled.home / "ledger", "secret"));
   BOOST_TEST(filled.store->head()->height == 5u);
 }
 
-BOOST_AUTO_TEST_CASE(readers_wait_for_a_rebuild_and_continue) {
+BOOST_AUTO_TEST_CASE(readers_continue_during_rewrites) {
   filled_ledger filled;
   std::atomic<bool> stop = false;
   std::atomic<int> wrong = 0;
@@ -270,7 +530,7 @@ BOOST_AUTO_TEST_CASE(readers_wait_for_a_rebuild_and_continue) {
         ++wrong;
   });
   for (int i = 0; i < 5; ++i)
-    require_ok(filled.store->rebuild());
+    rewrite_all(*filled.store);
   stop = true;
   reader.join();
   BOOST_TEST(wrong == 0);
@@ -291,19 +551,11 @@ BOOST_AUTO_TEST_CASE(erased_arguments_disappear_from_the_batch_and_from_the_file
   const auto is_it = [&](const batch&, const operation& operation) {
     return operation.id == id;
   };
-  const auto erase = [&](const lane_tip& up_to) {
-    std::size_t parts = 0;
-    bytes next;
-    do {
-      next = store.erase(std::span(&up_to, 1), is_it, next, 1).value();
-      ++parts;
-    } while (!next.empty());
-    return parts;
-  };
-  erase(lane[0]->tip());
-  BOOST_TEST(!store.holds_erased(), "the batch is above this cut");
-  BOOST_TEST(erase(lane[2]->tip()) == 3u);
-  BOOST_TEST(erase(lane[2]->tip()) == 3u, "parts also end if nothing is left to erase");
+  const std::vector<batch_place> places{{1, 1}, {1, 2}, {1, 3}};
+  BOOST_TEST(*store.erase(places, is_it, 1) == 1u);
+  BOOST_TEST(!store.holds_erased());
+  BOOST_TEST(*store.erase(places, is_it, SIZE_MAX) == 3u);
+  BOOST_TEST(store.forks_after({}, 10)->empty());
   const auto got = store.get(lane[1]->tip());
   require_ok(got);
   BOOST_TEST(((*got)->id == lane[1]->id));
@@ -311,7 +563,7 @@ BOOST_AUTO_TEST_CASE(erased_arguments_disappear_from_the_batch_and_from_the_file
   BOOST_TEST(store.descend(lane[1]->tip(), 1, SIZE_MAX, 1)->front()->erased == 1u);
   BOOST_TEST(((*store.get(lane[0]->tip()))->body == lane[0]->body));
   BOOST_TEST(store.holds_erased());
-  require_ok(store.rebuild());
+  rewrite_all(store);
   BOOST_TEST(!holds(home / "batches", "secret2"));
   BOOST_TEST(holds(home / "batches", "secret1"));
 }
@@ -323,10 +575,14 @@ BOOST_AUTO_TEST_CASE(arguments_are_erased_on_both_sides_of_a_fork) {
   auto& store = **opened;
   const auto one = make_batch(1, 1, {}, 300, "secret"),
              other = make_batch(1, 1, {}, 300, "else");
-  require_ok(store.put(std::vector{one, other}));
-  const auto cut = one->tip();
+  require_ok(store.put(std::vector{make_batch(2, 1, {}), make_batch(2, 1, {}, 1)}));
+  for (const auto& each : {one, other}) // the first one goes to the journal
+    require_ok(store.put({&each, 1}));
+  const auto forks = *store.forks_after({}, 10);
+  BOOST_TEST((forks == std::vector<batch_place>{{1, 1}, {2, 1}}));
+  BOOST_TEST(store.forks_after({1, 1}, 10)->size() == 1u);
   const auto any = [](const batch&, const operation&) { return true; };
-  require_ok(store.erase(std::span(&cut, 1), any, {}, SIZE_MAX));
+  require_ok(store.erase(forks, any, SIZE_MAX));
   for (const auto& each : {one, other})
     BOOST_TEST(((*store.get(each->tip()))->erased == each->content.operations.size()));
 }

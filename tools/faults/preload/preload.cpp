@@ -135,7 +135,7 @@ private:
     const auto size = ::readlink(link, path, sizeof path - 1);
     if (size < 0) return false;
     path[size] = '\0';
-    return true;
+    return std::strstr(path, " (deleted)") == nullptr; // such a file is lost with the power
   }
   bool name_of(const char* path, file_name& name) const {
     if (std::strncmp(path, data_, data_size_) != 0) return false;
