@@ -1,6 +1,7 @@
 #include "actors/contract_executor/actor.hpp"
 
 #include "actors/contract_executor/erased_blocks.hpp"
+#include "actors/contract_executor/erasure_index.hpp"
 #include "actors/contract_executor/execution_server.hpp"
 #include "actors/machines/contract_executor/receipt_set.hpp"
 #include "actors/runtime/messaging/peer_handles.hpp"
@@ -183,7 +184,7 @@ bool was_executed(const actor_state& state, const account_id& author, const oper
 
 /// Sends the result to the ledger writer. The next block is executed on top of it.
 void commit_block(self_ptr self, consensus::deliver final_block, execution finished,
-                  std::vector<index_change> indexes) {
+                  std::vector<index_change> indexes, const std::vector<batch_ptr>& batches) {
   auto& state = self->state;
   const auto outcome = std::make_shared<const execution>(std::move(finished));
   auto commit = std::make_shared<storage::ledger_commit>();
@@ -195,6 +196,7 @@ void commit_block(self_ptr self, consensus::deliver final_block, execution finis
   commit->result = outcome;
   commit->execution = execution_digest(*outcome);
   commit->indexes = std::move(indexes);
+  add_erasure_records(*commit, batches, *state.rules);
   state.height = outcome->height;
   state.execution = commit->execution;
   state.cut = std::move(final_block.full_cut);
@@ -234,7 +236,7 @@ void execute(self_ptr self, const std::vector<batch_ptr>& batches) {
     state.context->in_force.change(final_block.block->content.height, state.rules);
   }
   commit_block(self, std::move(final_block), std::move(executed.result),
-               std::move(executed.indexes));
+               std::move(executed.indexes), batches);
 }
 
 // --- blocks that cannot be executed here
@@ -295,7 +297,8 @@ void take_over(self_ptr self, execution execution) {
   }
   state.fetched_unstored = true;
   state.scheduler.reset();
-  commit_block(self, std::move(final_block), std::move(execution), std::move(indexes));
+  const auto batches = gather(state, final_block);
+  commit_block(self, std::move(final_block), std::move(execution), std::move(indexes), batches);
 }
 
 /// False if it has to wait.

@@ -5,6 +5,7 @@ add_library(tallymesh_node STATIC
   ../consensus/actor.cpp
   ../contract_executor/actor.cpp
   ../contract_executor/erased_blocks.cpp
+  ../contract_executor/erasure_index.cpp
   ../contract_executor/execution_server.cpp
   ../introspector/actions.cpp
   ../introspector/actor.cpp
