@@ -209,8 +209,8 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   reading state{file.string(), {}};
   section root(state, document, "", 1,
                {"node", "number", "genesis", "data_directory", "link_key_file", "vote_key_file",
-                "link", "gateway", "mempool", "consensus", "log", "durability", "operator",
-                "reconcile", "xml"});
+                "link", "gateway", "mempool", "consensus", "log", "durability", "erasure",
+                "operator", "reconcile", "xml"});
   auto link =
       root.table("link", {"listen", "handshake_timeout_ms", "heartbeat_ms", "peer_timeout_ms",
                           "reconnect_min_ms", "reconnect_max_ms", "queue_bytes"});
@@ -223,6 +223,7 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   auto consensus = root.table("consensus", {"delta_ms"});
   auto log = root.table("log", {"level", "format", "file"});
   auto durability = root.table("durability", {"ledger"});
+  auto erasure = root.table("erasure", {"rewrite_interval_ms"});
 
   node_config out;
   out.file = file;
@@ -236,6 +237,7 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   read_duration(consensus, "delta_ms", out.consensus.delta, 10, 60'000);
   read_log(log, out.log);
   durability.choice("ledger", out.durability.ledger, presence::optional, durabilities);
+  read_duration(erasure, "rewrite_interval_ms", out.erasure.rewrite_interval, 0, 2'592'000'000);
   read_operators(root, out);
   out.reconciles = read_reconciles(root, out.node, out.gateway.uses_tls());
   out.xml = read_xml(root, read);
@@ -458,6 +460,7 @@ std::vector<config_value> values_of(const node_config& config) {
   add("log.format", name_in(log_formats, config.log.format));
   add("log.file", config.log.file.empty() ? "standard error" : config.log.file.string());
   add("durability.ledger", name_in(durabilities, config.durability.ledger));
+  add("erasure.rewrite_interval_ms", number(config.erasure.rewrite_interval.count()));
   for (std::size_t i = 0; i < config.operators.size(); ++i) {
     const auto prefix = "operator[" + std::to_string(i) + "].";
     add(prefix + "name", config.operators[i].name);

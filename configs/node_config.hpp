@@ -77,6 +77,10 @@ struct durability_config {
   ledger_durability ledger = ledger_durability::synced;
 };
 
+struct erasure_config {
+  milliseconds rewrite_interval{1000}; ///< from the end of one rewrite to the next one
+};
+
 /// Someone who can inspect this node with `tally shell`.
 struct node_operator {
   std::string name;
@@ -99,6 +103,7 @@ struct node_config {
   consensus_config consensus;
   log_config log;
   durability_config durability;
+  erasure_config erasure;
   std::vector<node_operator> operators;
   std::vector<reconcile_config> reconciles;
   std::vector<xml_config> xml;

@@ -178,6 +178,17 @@ struct encrypted_field_report {
 };
 BOOST_DESCRIBE_STRUCT(encrypted_field_report, (), (field, keys, lost, nodes))
 
+/// What a node still has to do before it confirms erasures.
+struct erasure_report {
+  std::int64_t rows = 0;  ///< whose history is still stored
+  std::int64_t files = 0; ///< that contain erased data in their free pages
+  bool is_rewriting = false, awaits_backup = false;
+  std::int64_t copied_percent = 0; ///< of the file that is being rewritten
+  std::string lack_of_space;       ///< why it cannot be rewritten; empty if it can
+};
+BOOST_DESCRIBE_STRUCT(erasure_report, (),
+                      (rows, files, is_rewriting, awaits_backup, copied_percent, lack_of_space))
+
 struct account_usage_report {
   std::string account;
   std::int64_t gas_per_second = 0, bytes_per_second = 0, deferred = 0;
@@ -205,6 +216,7 @@ struct tree_report {
   std::vector<expiry_report> expiring;
   std::vector<sync_report> syncs;
   std::vector<encrypted_field_report> encryption; ///< only what needs attention
+  erasure_report erasure;
   std::vector<usage_report> usage;
   std::vector<std::string> contradicting; ///< names of nodes
   process_report process;
@@ -213,7 +225,8 @@ struct tree_report {
 BOOST_DESCRIBE_STRUCT(tree_report, (),
                       (node, now_ms, started_ms, last_block_ms, height, operations_executed,
                        halted, clock, bootstrapping, observing, observing_why, awaited_recovery,
-                       expiring, syncs, encryption, usage, contradicting, process, actors))
+                       expiring, syncs, encryption, erasure, usage, contradicting, process,
+                       actors))
 
 // --- links
 

@@ -194,6 +194,7 @@ node_status context::status() const {
   const auto count_actors = [&](bool child::*flag) {
     return static_cast<std::uint64_t>(std::ranges::count(actors, true, flag));
   };
+  const auto erasing = erasures.look();
   status.counters = {
       {"operations_executed_total", "Operations executed since the node started.", false,
        board_now.operations_executed},
@@ -208,6 +209,14 @@ node_status context::status() const {
        true,
        static_cast<std::uint64_t>(stale_for().value_or(std::chrono::milliseconds(0)).count()
                                   / 1000)},
+      {"erasure_rows", "Erased rows whose history is unreadable, but still stored.", true,
+       static_cast<std::uint64_t>(erasing.rows)},
+      {"erasure_files", "Files that must be rewritten to remove erased data.", true,
+       static_cast<std::uint64_t>(erasing.files)},
+      {"erasure_copied_percent", "Progress of the file that is being rewritten.", true,
+       static_cast<std::uint64_t>(erasing.copied_percent)},
+      {"erasure_lacks_space", "1 if the disk has no room to rewrite a file.", true,
+       erasing.lack_of_space.empty() ? 0u : 1u},
       {"actors_switched_off", "Optional actors that kept failing and are switched off.", true,
        count_actors(&child::is_switched_off)},
       {"actors_hung", "Actors that have work, but make no progress.", true,
@@ -246,37 +255,7 @@ void keep_evidence(const context& context, const evidence& x) {
   context.evidence->keep(std::chrono::steady_clock::now(), culprit, x);
 }
 
-/// Removes erased data from the free pages of a store that was too large to rewrite while the
-/// node ran. Without room for this, the node runs, but does not confirm its erasures.
-template <class Store>
-static void rebuild_if_due(Store& store, std::string_view name, const start_listener& held_up) {
-  using clock = std::chrono::steady_clock;
-  constexpr std::chrono::seconds pause_between_lines{5};
-  if (!store.holds_erased()) return;
-  const auto all_mib = store.used_bytes() >> 20;
-  spdlog::info("rewriting the {} to remove erased data: {} MiB; the node starts afterwards",
-               name, all_mib);
-  const auto begun = clock::now();
-  auto last_line = begun - pause_between_lines;
-  const auto done = store.rebuild([&](std::size_t copied) {
-    if (clock::now() - last_line < pause_between_lines) return;
-    last_line = clock::now();
-    const auto line =
-        fmt::format("rewriting the {}: {} of at most {} MiB", name, copied >> 20, all_mib);
-    spdlog::info("{}", line);
-    if (held_up) held_up(line);
-  });
-  if (!done && done.error().code != errc::too_large && done.error().code != errc::overloaded)
-    end_process(done.error(), name); // the store may be closed
-  if (!done)
-    return spdlog::error("cannot rewrite the {}, so its file still contains erased data: {}",
-                         name, done.error().context);
-  spdlog::info("rewrote the {} in {} s: {} MiB", name,
-               std::chrono::duration_cast<std::chrono::seconds>(clock::now() - begun).count(),
-               store.used_bytes() >> 20);
-}
-
-result<context_ptr> open_context(configs::node_config config, const start_listener& held_up) {
+result<context_ptr> open_context(configs::node_config config) {
   TALLYMESH_TRY(auto keys, configs::load_keys(config));
   TALLYMESH_TRY(auto executor, make_executor(config.mesh));
   const auto& mesh = config.mesh;
@@ -289,8 +268,6 @@ result<context_ptr> open_context(configs::node_config config, const start_listen
   if (!ledger) return ledger.error();
   auto batches = storage::batch_store::open(config.data_directory / "batches", domain);
   if (!batches) return batches.error();
-  rebuild_if_due(**ledger, "ledger", held_up);
-  rebuild_if_due(**batches, "batch store", held_up);
   const auto head = (*ledger)->head();
   if (!head) return head.error();
   TALLYMESH_TRY(const auto ended, (*ledger)->handovers());

@@ -9,6 +9,7 @@
 #include "actors/runtime/children.hpp"
 #include "actors/runtime/epochs.hpp"
 #include "actors/runtime/status/comparisons.hpp"
+#include "actors/runtime/status/erasure_board.hpp"
 #include "actors/runtime/status/evidence_log.hpp"
 #include "actors/runtime/status/expiries.hpp"
 #include "actors/runtime/status/key_board.hpp"
@@ -135,6 +136,7 @@ struct context {
   expiry_board expiries{};                    ///< gateway
   sync_board syncs{};                         ///< gateway
   key_board data_keys{};                      ///< steward
+  erasure_board erasures{};                   ///< steward
   usage_board usage{};                        ///< ledger writer
   std::atomic<bool> is_bootstrapping = false; ///< consensus; see bootstrap.hpp
 
@@ -157,13 +159,9 @@ struct context {
 };
 using context_ptr = std::shared_ptr<context>;
 
-/// Called every few seconds with a progress message while the start takes long.
-using start_listener = std::function<void(const std::string& line)>;
-
 /// Opens the stores and keys of a checked config. If the vote log is missing or damaged, logs
 /// this and continues without a vote key. Errors: those of stores, keys and contracts.
-result<context_ptr> open_context(configs::node_config config,
-                                 const start_listener& held_up = {});
+result<context_ptr> open_context(configs::node_config config);
 
 /// Adds to the evidence log (S18). Any thread.
 void keep_evidence(const context& context, const evidence& x);

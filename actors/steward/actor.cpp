@@ -25,8 +25,6 @@ using continue_atom = caf::atom_constant<caf::atom("continue")>;
 using rested_atom = caf::atom_constant<caf::atom("rested")>;
 
 constexpr std::size_t looked_at_once = 256;
-/// Pause before a duty is retried that failed because of a full disk or a running backup.
-constexpr std::int64_t duty_retry_ms = 20'000;
 
 /// Pause before the steward checks again whether the node has caught up.
 constexpr std::int64_t behind_retry_ms = 200;
@@ -37,9 +35,8 @@ struct actor_state {
   node::wiring_ptr wired;
   std::optional<class machine> machine;
   std::vector<duty> duties;
-  std::vector<bool> due;                   ///< for each duty, whether it must be checked
-  std::vector<bool> resting;               ///< for each duty, see duty::rests
-  std::optional<std::int64_t> retry_at_ms; ///< monotonic; set when the disk was full
+  std::vector<bool> due;     ///< for each duty, whether it must be checked
+  std::vector<bool> resting; ///< for each duty, see duty::rests
   node::alarm alarm;
   std::optional<contracts::node_role>
       acts_as;             ///< at the last check; none: it submitted nothing
@@ -100,11 +97,9 @@ void submit(self_ptr self, std::vector<operation> operations) {
 void set_alarm(self_ptr self) {
   auto& state = self->state;
   const auto now = node::now();
-  auto next = state.retry_at_ms;
-  if (const auto at = state.machine->look_at_ms()) {
-    const auto at_ms = now.monotonic_ms + std::max<std::int64_t>(*at - now.wall_ms, 100);
-    next = std::min(next.value_or(at_ms), at_ms);
-  }
+  std::optional<std::int64_t> next;
+  if (const auto at = state.machine->look_at_ms())
+    next = now.monotonic_ms + std::max<std::int64_t>(*at - now.wall_ms, 100);
   for (const auto& each : state.duties)
     if (const auto at_ms = each.resume_at_ms()) next = std::min(next.value_or(*at_ms), *at_ms);
   if (next) state.alarm.set(self, *next, now.monotonic_ms);
@@ -176,12 +171,6 @@ void look(self_ptr self) {
     const auto duty_began_ms = node::now().monotonic_ms;
     const auto owed = state.duties[i].look(context, submits ? looked_at_once : 0);
     if (state.duties[i].rests) rest(self, static_cast<std::uint32_t>(i), duty_began_ms);
-    if (!owed
-        && (owed.error().code == errc::too_large || owed.error().code == errc::overloaded)) {
-      state.retry_at_ms = node::now().monotonic_ms + duty_retry_ms;
-      spdlog::warn("{}: {}; trying again in 20 s", state.duties[i].name, owed.error().context);
-      continue;
-    }
     if (!owed) node::end_process(owed.error(), state.duties[i].name);
     submit(self, state.machine->take(
                      *owed, [&](const operation_id& id) { return fate_of(context, id); },
@@ -240,7 +229,6 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
       [=](node::alarm_atom, std::int64_t at_ms) {
         auto& now_state = self->state;
         if (!now_state.alarm.rang(self, at_ms, node::now().monotonic_ms)) return;
-        now_state.retry_at_ms.reset();
         now_state.due.assign(now_state.duties.size(), true);
         look_soon(self);
       },

@@ -12,7 +12,7 @@ namespace tallymesh::steward {
 std::vector<duty> duties_of(node::context& context) {
   return {taking_part(context),
           confirm_deliveries(),
-          erasing(),
+          erasing(context),
           certifying(),
           verify_proposals(),
           publishing_keys(),

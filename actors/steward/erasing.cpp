@@ -1,5 +1,6 @@
 #include "actors/steward/erasing.hpp"
 
+#include "actors/contract_executor/erasure_index.hpp"
 #include "contracts/builtin/erasure.hpp"
 #include "contracts/execution/members.hpp"
 #include "messages/erasure_place.hpp"
@@ -21,10 +22,13 @@ constexpr std::size_t max_round_orders = 10'000, max_round_operations = 250'000;
 /// A turn ends with the step that exceeds this. The duty then rests as long as it has worked.
 constexpr std::int64_t turn_ms = 25;
 constexpr std::int64_t round_pause_ms = 250; ///< collects orders for the next round
-/// Rewriting a store stops everything else, so larger ones are rewritten only when the node
-/// starts. Until then their free pages contain erased data, and the node does not confirm the
-/// erasures.
-constexpr std::size_t rebuilt_at_once_bytes = std::size_t{512} << 20;
+constexpr std::size_t step_mentions = 1000;
+/// A rewrite copies and syncs this much at once. The syncs of all stores on the disk can have
+/// to wait for it.
+constexpr std::size_t rewrite_step_bytes = std::size_t{2} << 20;
+/// While orders keep coming, a rewrite waits for this many rounds, so that it covers a burst.
+constexpr int max_rounds_before_rewrite = 3;
+constexpr std::int64_t backup_retry_ms = 250, space_retry_ms = 5000;
 
 using own_id = std::pair<account_id, operation_id>;
 
@@ -105,35 +109,10 @@ private:
     return moment;
   }
 
-  /// The table and key of the row whose values the step carries.
-  std::optional<std::pair<std::string, bytes>> row_of(const operation_step& step) const {
-    const auto text_named = [&](std::string_view name) {
-      const auto* found = find(step.arguments, name);
-      return found == nullptr ? std::string() : found->to_text();
-    };
-    if (step.contract == "reconciliation" && step.action == "attach") {
-      const auto* key = find(step.arguments, "row_key");
-      if (key == nullptr || key->as<bytes>() == nullptr) return std::nullopt;
-      return std::pair(text_named("subject"), *key->as<bytes>());
-    }
-    const bool expects = step.action == "delete" && find(step.arguments, "expect") != nullptr;
-    if (!expects && step.action != "store") return std::nullopt;
-    const auto* table =
-        rules_->find_table(std::string(step.contract) + "." + text_named("table"));
-    const auto* given = find(step.arguments, expects ? "key" : "row");
-    if (table == nullptr || given == nullptr) return std::nullopt;
-    const auto* row = given->as<value_map>();
-    const auto* values = given->as<value_list>();
-    if (row == nullptr && values == nullptr) return std::nullopt;
-    auto key = row ? contracts::key_of(*table, *row) : contracts::key_of(*table, *values);
-    if (!key) return std::nullopt;
-    return std::pair(table->full_name, std::move(*key));
-  }
-
   bool names_such_a_row(const batch& batch, const operation& operation) const {
     return std::ranges::any_of(steps_of(operation), [&](const operation_step& step) {
-      const auto row = row_of(step);
-      const auto at = row ? orders_.find(*row) : orders_.end();
+      const auto row = contract_executor::row_named_by(step, *rules_);
+      const auto at = row && row->key ? orders_.find({row->table, *row->key}) : orders_.end();
       return at != orders_.end()
              && moments_.at(at->second.height).is_before(at->second, batch, operation)
              && !runs_after(at->second, batch, operation);
@@ -211,8 +190,15 @@ private:
       through_ = found.front().height;
       return {};
     }
-    for (const auto& [row, x] : affected_.orders())
-      histories_.push_back({x.table, x.key, {x.height, x.position}});
+    std::set<std::string> tables;
+    for (const auto& [row, x] : affected_.orders()) {
+      rows_.push_back({x.table, x.key, {x.height, x.position}});
+      for (auto& each : contract_executor::subjects_of_row(x.table, x.key))
+        searches_.push_back({std::move(each)});
+      if (tables.insert(x.table).second)
+        searches_.push_back({contract_executor::subject_of_table(x.table)});
+    }
+    histories_ = rows_;
     step_ = is_empty() ? nullptr : &erasure_round::erase_histories;
     return {};
   }
@@ -220,20 +206,50 @@ private:
   result<void> erase_histories() {
     TALLYMESH_TRY(auto page, context_.ledger->erase_histories(histories_, step_bytes));
     affected_.add_origins(page.origins);
+    for (const auto& each : page.origins) {
+      add_place({each.lane, each.seq});
+      searches_.push_back({contract_executor::subject_of_operation(each.author, each.id)});
+    }
     histories_ = std::move(page.rest);
     if (!histories_.empty()) return {};
     // The ledger must be on disk first: after a power loss it would need the arguments again.
     TALLYMESH_CHECK(context_.ledger->sync());
-    step_ = &erasure_round::erase_arguments;
+    step_ = &erasure_round::find_mentions;
+    return {};
+  }
+
+  void add_place(const storage::batch_place& place) {
+    if (place.second <= seq_of(head_.full_cut, place.first)) places_.insert(place);
+  }
+
+  result<void> find_mentions() {
+    TALLYMESH_TRY(const auto found,
+                  context_.ledger->mentions_after(searches_.back(), step_mentions));
+    for (const auto& each : found)
+      add_place({each.lane, each.seq});
+    searches_.pop_back();
+    if (found.size() == step_mentions) searches_.push_back(found.back());
+    if (searches_.empty()) step_ = &erasure_round::find_forks;
+    return {};
+  }
+
+  /// A batch that no block has ordered is in no index, and can contain anything.
+  result<void> find_forks() {
+    TALLYMESH_TRY(const auto found, context_.batches->forks_after(last_fork_, step_mentions));
+    for (const auto& each : found)
+      add_place(last_fork_ = each);
+    if (found.size() < step_mentions) step_ = &erasure_round::erase_arguments;
     return {};
   }
 
   result<void> erase_arguments() {
     const auto is_affected = std::bind_front(&operations_to_erase::contains, &affected_);
-    TALLYMESH_TRY(next_batch_, context_.batches->erase(head_.full_cut, is_affected, next_batch_,
-                                                       step_bytes));
-    if (!next_batch_.empty()) return {};
-    TALLYMESH_CHECK(context_.ledger->set_erased_through(through_));
+    const std::vector next(places_.begin(),
+                           std::next(places_.begin(), std::min(places_.size(), step_mentions)));
+    TALLYMESH_TRY(const auto done, context_.batches->erase(next, is_affected, step_bytes));
+    places_.erase(places_.begin(), std::next(places_.begin(), done));
+    if (!places_.empty()) return {};
+    TALLYMESH_CHECK(context_.ledger->set_erased_through(through_, rows_));
     for (const auto& [row, x] : affected_.orders())
       spdlog::info("erased a row of {} and its history, as ordered by {}@{} at height {}",
                    x.table, x.author, x.node, x.height);
@@ -245,8 +261,12 @@ private:
   const storage::ledger_head head_; ///< later orders wait for the next round
   block_height through_;            ///< the orders up to this height are collected
   operations_to_erase affected_;
+  std::vector<storage::history_cursor> rows_;
+  // What is left to do.
   std::vector<storage::history_cursor> histories_;
-  bytes next_batch_;
+  std::vector<storage::mention> searches_; ///< each continues after this one
+  storage::batch_place last_fork_;
+  std::set<storage::batch_place> places_;
   result<void> (erasure_round::*step_)() = &erasure_round::collect_orders;
 };
 
@@ -438,49 +458,147 @@ private:
   std::size_t awaited_ = 0; ///< checked first, because most orders wait for the same node
 };
 
-/// Rewrites take at most 5% of the time, and make less than 1% of all writes wait over a
-/// second.
-std::int64_t pause_after_rewrite_ms(std::int64_t took_ms) {
-  constexpr std::int64_t second_ms = 1000;
-  return std::max(19 * took_ms, second_ms)
-         + 100 * std::max<std::int64_t>(took_ms - second_ms, 0);
-}
+std::int64_t monotonic_ms() { return node::now().monotonic_ms; }
 
-/// Erases in rounds, rewrites the files, and then confirms. Each `look` is one short turn,
-/// unless it rewrites.
+/// Rewrites the ledger and then the batch store, and knows which erasures have left the files.
+class file_cleaner {
+public:
+  /// No file contains what was ordered up to this height.
+  block_height cleared_through() const { return cleared_through_; }
+  /// When `work` must be called again; none if the files are clean.
+  std::optional<std::int64_t> resume_at_ms() const {
+    return files_left_ > 0 ? std::optional(resume_at_ms_) : std::nullopt;
+  }
+
+  /// Works for one turn. Without `may_begin`, it only continues.
+  result<void> work(const node::context& context, bool may_begin) {
+    if (!covered_) {
+      files_left_ = context.ledger->holds_erased() + context.batches->holds_erased();
+      TALLYMESH_TRY(const auto erased_through, context.ledger->erased_through());
+      if (files_left_ == 0) cleared_through_ = erased_through;
+      if (files_left_ == 0 || !may_begin || monotonic_ms() < resume_at_ms_) return {};
+      covered_ = erased_through;
+      began_ms_ = monotonic_ms();
+      stores_ = {store::batches, store::ledger};
+    }
+    const auto end_ms = monotonic_ms() + turn_ms;
+    while (covered_ && monotonic_ms() >= resume_at_ms_ && monotonic_ms() < end_ms) {
+      const auto done = advance(context);
+      if (!done && done.error().code != errc::too_large) return done;
+      if (!done) wait_for_space(done.error());
+    }
+    return {};
+  }
+  bool has_begun() const { return covered_.has_value(); }
+
+  void describe(introspection::erasure_report& out) const {
+    out.files = files_left_;
+    out.is_rewriting = rewrite_ != nullptr;
+    out.copied_percent = progress_.copied_percent;
+    out.awaits_backup = progress_.now == stage::awaits_backup;
+    out.lack_of_space = lack_of_space_;
+  }
+
+private:
+  using stage = storage::rewrite_progress::stage;
+  enum class store { ledger, batches };
+
+  result<void> advance(const node::context& context) {
+    if (stores_.empty()) return finish(context);
+    if (!rewrite_)
+      return stores_.back() == store::ledger ? begin(*context.ledger) : begin(*context.batches);
+    TALLYMESH_TRY(progress_, rewrite_->advance(rewrite_step_bytes));
+    if (progress_.now == stage::awaits_backup) resume_at_ms_ = monotonic_ms() + backup_retry_ms;
+    if (progress_.now != stage::done) return {};
+    rewrite_.reset();
+    progress_ = {};
+    stores_.pop_back();
+    files_left_ = std::max(files_left_ - 1, 1);
+    return {};
+  }
+
+  template <class Store>
+  result<void> begin(Store& next) {
+    if (!next.holds_erased()) {
+      stores_.pop_back();
+      return {};
+    }
+    TALLYMESH_TRY(rewrite_, next.begin_rewrite());
+    lack_of_space_.clear();
+    return {};
+  }
+
+  result<void> finish(const node::context& context) {
+    cleared_through_ = *std::exchange(covered_, std::nullopt);
+    spdlog::info("removed erased data from the files in {} ms", monotonic_ms() - began_ms_);
+    resume_at_ms_ = monotonic_ms() + context.config.erasure.rewrite_interval.count();
+    files_left_ = context.ledger->holds_erased() + context.batches->holds_erased();
+    return {};
+  }
+
+  /// The store is rewritten from its beginning then.
+  void wait_for_space(const error& why) {
+    if (lack_of_space_.empty())
+      spdlog::warn("erasing: {}; free some space, and it continues by itself", why.context);
+    lack_of_space_ = why.context;
+    rewrite_.reset();
+    progress_ = {};
+    resume_at_ms_ = monotonic_ms() + space_retry_ms;
+  }
+
+  block_height cleared_through_ = 0;
+  /// While the stores are rewritten: what was erased when this began. Later erasures can stay
+  /// in the free pages of the new files.
+  std::optional<block_height> covered_;
+  std::vector<store> stores_; ///< that are left; the last one is next
+  std::unique_ptr<storage::rewrite> rewrite_;
+  storage::rewrite_progress progress_;
+  int files_left_ = 0;
+  std::string lack_of_space_;
+  std::int64_t began_ms_ = 0, resume_at_ms_ = 0; ///< monotonic
+};
+
+/// Erases in rounds, rewrites the files, and then confirms. Each `look` is one short turn of
+/// each.
 class eraser {
 public:
+  explicit eraser(node::erasure_board& board) : board_(board) {}
+
   result<std::vector<owed>> look(const node::context& context, std::size_t limit) {
-    if (now_ms() < rest_until_ms_) {
+    const auto began_ms = monotonic_ms();
+    if (began_ms < rest_until_ms_) {
       resume_at_ms_ = rest_until_ms_;
       return std::vector<owed>{};
     }
-    resume_at_ms_.reset(); // after an error, the steward decides when to try again
-    auto began_ms = now_ms();
-    TALLYMESH_TRY(const bool has_erased, erase_until(context, began_ms + turn_ms));
-    auto worked_ms = now_ms() - began_ms;
-    if (!round_) TALLYMESH_CHECK(rewrite_if_due(*context.ledger, *context.batches));
-    if (has_erased && (needs_restart(*context.ledger) || needs_restart(*context.batches)))
-      spdlog::warn(
-          "restart this node to complete an erasure: its stores are too large to remove "
-          "the erased data from their files while it runs");
-    began_ms = now_ms();
+    resume_at_ms_.reset();
+    if (round_ || began_ms >= next_round_ms_) TALLYMESH_CHECK(erase_for_a_turn(context));
+    introspection::erasure_report report;
+    TALLYMESH_TRY(const auto rows, context.ledger->rows_to_erase());
+    report.rows = static_cast<std::int64_t>(rows);
+    const bool may_rewrite = !round_ && (rows == 0 || rounds_ >= max_rounds_before_rewrite);
+    const auto cleared_before = cleaner_.cleared_through();
+    TALLYMESH_CHECK(cleaner_.work(context, may_rewrite));
+    if (cleaner_.cleared_through() != cleared_before) rounds_ = 0;
+    cleaner_.describe(report);
+    board_.set(std::move(report));
     TALLYMESH_TRY(auto due, confirm(context, limit));
-    worked_ms += now_ms() - began_ms;
-    rest_until_ms_ = now_ms() + std::max(worked_ms, has_erased ? round_pause_ms : 0);
-    if (round_ || has_erased || (limit > 0 && due.empty() && is_searching(context)))
-      resume_at_ms_ = rest_until_ms_;
-    else if (can_rewrite(*context.ledger) || can_rewrite(*context.batches))
-      resume_at_ms_ = rewrite_at_ms_;
+
+    rest_until_ms_ = 2 * monotonic_ms() - began_ms + 1;
+    const auto resume_by = [&](std::int64_t at_ms) {
+      resume_at_ms_ = std::max(std::min(resume_at_ms_.value_or(at_ms), at_ms), rest_until_ms_);
+    };
+    if (round_ || (limit > 0 && due.empty() && is_searching(context))) resume_by(0);
+    if (rows > 0 || began_ms < next_round_ms_) resume_by(next_round_ms_);
+    if (const auto at_ms = cleaner_.resume_at_ms();
+        at_ms && (may_rewrite || cleaner_.has_begun()))
+      resume_by(*at_ms);
     return due;
   }
   std::optional<std::int64_t> resume_at_ms() const { return resume_at_ms_; }
 
 private:
-  static std::int64_t now_ms() { return node::now().monotonic_ms; }
-
-  /// True if a round with orders has ended.
-  result<bool> erase_until(const node::context& context, std::int64_t end_ms) {
+  result<void> erase_for_a_turn(const node::context& context) {
+    const auto end_ms = monotonic_ms() + turn_ms;
     if (!round_) {
       TALLYMESH_TRY(const auto erased_through, context.ledger->erased_through());
       TALLYMESH_TRY(auto head, context.ledger->head());
@@ -489,46 +607,24 @@ private:
     }
     do {
       TALLYMESH_CHECK(round_->advance());
-    } while (!round_->is_done() && now_ms() < end_ms);
-    if (!round_->is_done()) return false;
-    const bool has_erased = !round_->is_empty();
+    } while (!round_->is_done() && monotonic_ms() < end_ms);
+    if (!round_->is_done()) return {};
+    if (!round_->is_empty()) {
+      ++rounds_;
+      next_round_ms_ = monotonic_ms() + round_pause_ms;
+    }
     round_.reset();
-    return has_erased;
-  }
-
-  template <class Store>
-  static bool can_rewrite(const Store& store) {
-    return store.holds_erased() && store.used_bytes() <= rebuilt_at_once_bytes;
-  }
-  template <class Store>
-  static bool needs_restart(const Store& store) {
-    return store.holds_erased() && !can_rewrite(store);
-  }
-
-  result<void> rewrite_if_due(storage::ledger& ledger, storage::batch_store& batches) {
-    const auto began_ms = now_ms();
-    if (began_ms < rewrite_at_ms_ || !(can_rewrite(ledger) || can_rewrite(batches))) return {};
-    auto done = can_rewrite(ledger) ? ledger.rebuild() : result<void>();
-    if (done && can_rewrite(batches)) done = batches.rebuild();
-    const auto took_ms = now_ms() - began_ms, pause_ms = pause_after_rewrite_ms(took_ms);
-    rewrite_at_ms_ = now_ms() + pause_ms;
-    if (done)
-      spdlog::info("removed erased data from the files in {} ms; not again for {} s", took_ms,
-                   pause_ms / 1000);
-    return done;
+    return {};
   }
 
   /// True until all open orders were checked since the last rewrite or change of nodes.
   bool is_searching(const node::context& context) const {
-    return searched_through_ != cleared_through_
+    return searched_through_ != cleaner_.cleared_through()
            || removed_nodes_
                   != removed_nodes(context.in_force.look()->mesh(), context.config.node);
   }
 
   result<std::vector<owed>> confirm(const node::context& context, std::size_t limit) {
-    if (!context.ledger->holds_erased() && !context.batches->holds_erased()) {
-      TALLYMESH_TRY(cleared_through_, context.ledger->erased_through());
-    }
     if (const auto removed =
             removed_nodes(context.in_force.look()->mesh(), context.config.node);
         std::exchange(removed_nodes_, removed) != removed) {
@@ -539,15 +635,17 @@ private:
     TALLYMESH_TRY(auto due, confirmer(context).unattested(page_));
     if (!due.empty()) return due;
     // All duties share the limit of operations that are under way.
-    TALLYMESH_TRY(page_, open_.next_page(context, cleared_through_, limit / 2));
-    if (page_.empty()) searched_through_ = cleared_through_;
+    TALLYMESH_TRY(page_, open_.next_page(context, cleaner_.cleared_through(), limit / 2));
+    if (page_.empty()) searched_through_ = cleaner_.cleared_through();
     return confirmer(context).unattested(page_);
   }
 
+  node::erasure_board& board_;
   std::optional<erasure_round> round_;
-  std::int64_t rest_until_ms_ = 0, rewrite_at_ms_ = 0; ///< monotonic
+  int rounds_ = 0; ///< since the last rewrite has ended
+  file_cleaner cleaner_;
+  std::int64_t rest_until_ms_ = 0, next_round_ms_ = 0; ///< monotonic
   std::optional<std::int64_t> resume_at_ms_;
-  block_height cleared_through_ = 0; ///< no file contains what was ordered up to this height
   open_orders open_;
   std::vector<bytes> page_;                      ///< the orders that are being confirmed
   std::optional<block_height> searched_through_; ///< `open_` has no more up to this height
@@ -556,8 +654,8 @@ private:
 
 } // namespace
 
-duty erasing() {
-  const auto state = std::make_shared<eraser>();
+duty erasing(node::context& context) {
+  const auto state = std::make_shared<eraser>(context.erasures);
   return {.name = "erasing",
           .tables = {std::string(chain::orders_table), std::string(chain::attestations_table),
                      std::string(contracts::members_table)},

@@ -7,6 +7,6 @@
 
 namespace tallymesh::steward {
 
-duty erasing();
+duty erasing(node::context& context);
 
 } // namespace tallymesh::steward

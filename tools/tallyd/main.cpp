@@ -25,8 +25,6 @@ namespace tallymesh {
 namespace {
 
 constexpr int exit_software = 70, exit_config = 78;
-/// Extension of systemd's start timeout; renewed every few seconds.
-constexpr unsigned long long start_patience_us = 120'000'000;
 constexpr auto drain_deadline =
     std::chrono::milliseconds(4500); // leaves time to stop within 5 s
 
@@ -223,10 +221,7 @@ int run(configs::node_config config, const arguments& given) {
                                                       + failed.message()));
   start_logging(config);
   const auto name = config.node;
-  // Ask systemd for more time, otherwise it would kill and restart a slow start.
-  auto context = node::open_context(std::move(config), [](const std::string& line) {
-    sd_notifyf(0, "EXTEND_TIMEOUT_USEC=%llu\nSTATUS=%s", start_patience_us, line.c_str());
-  });
+  auto context = node::open_context(std::move(config));
   if (!context) {
     spdlog::critical("{}", context.error().context);
     return context.error().code == errc::bad_config ? exit_config : exit_software;

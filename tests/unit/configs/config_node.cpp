@@ -68,6 +68,8 @@ std::vector<bad_node> bad_files() {
        ":9: link.peer_timeout_ms: is 1500, expected at least twice heartbeat_ms, 2000"},
       {"an unknown level", good + "[log]\nlevel = \"loud\"\n",
        ":9: log.level: is \"loud\", expected one of: \"trace\""},
+      {"a negative interval", good + "[erasure]\nrewrite_interval_ms = -1\n",
+       ":9: erasure.rewrite_interval_ms: "},
       {"an unknown durability", good + "[durability]\nledger = \"maybe\"\n",
        ":9: durability.ledger: is \"maybe\", expected one of: \"synced\", \"lazy\""},
       {"a section that is a number", "link = 1\n" + good,
