@@ -186,7 +186,7 @@ void node_api::complete_receipts(const account_id& author, submission_result& re
     }
     // A client can wait for minutes with the receipts of its first operations.
     if (executed.events.empty()) continue;
-    if (!erased_through) erased_through = node.ledger.erased_through();
+    if (!erased_through) erased_through = node.ledger.unreadable_through();
     if (*erased_through && **erased_through < executed.height) continue;
     const auto stored = node.ledger.receipt(executed.id, author);
     if (!stored || stored->events_erased) erase_events(executed);

@@ -11,8 +11,8 @@ constexpr std::size_t max_kept = 12;
 constexpr std::chrono::seconds keep_for{10};
 constexpr std::size_t max_blocks_read = 200;
 
-/// Applies the erasures that a block orders to the block itself, as the ledger does a moment
-/// later. Otherwise the event that deletes an erased row would carry its values.
+/// Applies the erasures that a block orders to the block itself, as the ledger does when it
+/// is read. Otherwise the event that deletes an erased row would carry its values.
 static std::shared_ptr<const execution> without_erased(std::shared_ptr<const execution> block) {
   std::map<std::pair<std::string, bytes>, std::uint32_t> last_orders; // their positions
   for (const auto& each : block->changes) {
@@ -53,7 +53,7 @@ std::shared_ptr<const execution> event_source::keep(std::shared_ptr<const execut
 }
 
 result<std::shared_ptr<const execution>> event_source::block(block_height height) const {
-  TALLYMESH_TRY(const auto erased_through, node_.ledger.erased_through());
+  TALLYMESH_TRY(const auto erased_through, node_.ledger.unreadable_through());
   {
     const std::lock_guard lock(mutex_);
     read_until_ = std::chrono::steady_clock::now() + keep_for;

@@ -182,7 +182,8 @@ result<bytes> compare_rows(const query_context& context, const std::string& tabl
       context.cursor_binding(*declared, "comparison", as_bytes(std::to_string(height)));
   const bool is_first = question.after.empty();
   TALLYMESH_TRY(auto after, is_first ? bytes() : context.position_of(question.after, binding));
-  TALLYMESH_TRY(const auto erased_through, ledger.erased_through()); // erasing changes the past
+  TALLYMESH_TRY(const auto erased_through,
+                ledger.unreadable_through()); // erasing changes the past
   TALLYMESH_TRY(const auto rights, rights_digest(context, table));
   const auto name = hash(digest_kind::request, {encode(question.subject), binding,
                                                 encode(erased_through), rights.raw});

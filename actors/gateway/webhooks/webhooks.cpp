@@ -74,7 +74,7 @@ void webhooks::advance(const entry_ptr& hook) {
 void webhooks::read(const entry_ptr& hook) {
   auto at = hook->kept.at;
   auto rules = node_.rules();
-  const auto erased_through = node_.ledger.erased_through();
+  const auto erased_through = node_.ledger.unreadable_through();
   auto found = erased_through
                    ? source_.read(hook->kept.account, hook->kept.filter, at, max_ready_bytes)
                    : erased_through.error();
@@ -94,7 +94,7 @@ void webhooks::read(const entry_ptr& hook) {
 }
 
 bool webhooks::has_erased_since(block_height erased_through) const {
-  const auto now = node_.ledger.erased_through();
+  const auto now = node_.ledger.unreadable_through();
   return !now || *now != erased_through;
 }
 
