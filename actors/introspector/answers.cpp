@@ -170,6 +170,7 @@ tree_report tree(const node::context& context) {
                          each.is_silent() ? each.age().count() : 0, each.oldest_pending_ms,
                          each.refused, each.conflicts, each.rejected});
   out.encryption = keys_at_risk(context);
+  out.erasure = context.erasures.look();
   out.usage = usage(context);
   for (const auto& each : context.evidence->culprits())
     out.contradicting.push_back(each);

@@ -37,6 +37,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has actors that hang or are switched off"
           description: Run `why` in `tally shell`.
+      - alert: TallymeshErasureLacksSpace
+        expr: tallymesh_erasure_lacks_space > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has too little disk space to complete an erasure"
+          description: Free disk space; `why` in `tally shell` says how much.
       - alert: TallymeshBudgetLow
         expr: tallymesh_budget_left_bytes < tallymesh_budget_bytes / 10
         for: 5m

@@ -82,6 +82,7 @@ public:
   result<session> whoami();
   bool is_ready();
   document status() { return diagnose("/v1/status"); }
+  document why() { return diagnose("/v1/why"); }
   document usage() { return get("/v1/usage"); }
   document nodes() { return diagnose("/v1/nodes"); }
   document accounts() { return get("/v1/accounts"); }

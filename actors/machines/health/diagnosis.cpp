@@ -121,6 +121,7 @@ private:
     look_at_expiries(facts);
     look_at_syncs(facts);
     look_at_keys(facts);
+    look_at_erasure(facts);
   }
 
   /// Nothing that happens to it stops the mesh.
@@ -141,6 +142,20 @@ private:
       else
         add(weight::note, x.name, "certificate_expires", {{"day", day}});
     }
+  }
+
+  void look_at_erasure(const node_facts& x) {
+    const auto& now = x.tree.erasure;
+    if (now.rows > 0) add(weight::note, x.name, "erasure_rows", {{"rows", now.rows}});
+    if (!now.lack_of_space.empty())
+      add(weight::harms, x.name, "erasure_lacks_space", {{"reason", now.lack_of_space}});
+    else if (now.awaits_backup)
+      add(weight::note, x.name, "erasure_awaits_backup", {});
+    else if (now.is_rewriting)
+      add(weight::note, x.name, "erasure_rewrites",
+          {{"percent", now.copied_percent}, {"files", now.files}});
+    else if (now.files > 0 && now.rows == 0)
+      add(weight::note, x.name, "erasure_waits", {});
   }
 
   /// Only notes: any account can send such reports.

@@ -272,6 +272,18 @@ BOOST_AUTO_TEST_CASE(a_certificate_makes_the_mesh_unhealthy_only_after_it_has_ex
   }
 }
 
+BOOST_AUTO_TEST_CASE(an_erasure_makes_the_mesh_unhealthy_only_if_it_lacks_space) {
+  auto mesh = good_mesh();
+  mesh[3].tree.erasure = {.rows = 7, .files = 2, .is_rewriting = true, .copied_percent = 40};
+  const auto found = diagnose(mesh, true, {});
+  BOOST_TEST(reports(found, "service", "7 left"));
+  BOOST_TEST(reports(found, "service", "40% copied"));
+  BOOST_TEST(found.healthy);
+  mesh[3].tree.erasure.lack_of_space = "needs 900 MiB";
+  BOOST_TEST(reports(diagnose(mesh, true, {}), "service", "needs 900 MiB"));
+  BOOST_TEST(!diagnose(mesh, true, {}).healthy);
+}
+
 BOOST_AUTO_TEST_CASE(low_disk_space_is_reported) {
   auto mesh = good_mesh();
   mesh[3].ledger.disk = {.directory = "/data", .free_bytes = 12'000'000};

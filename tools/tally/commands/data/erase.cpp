@@ -34,7 +34,8 @@ exit_code run_order(const erase_options& options, const invocation& args) {
       act(options.where, table->contract, "erase",
           {{"table", table->table}, {"key", std::move(key)}, {"reason", options.reason}}, args);
   if (done == exit_code::ok && !args.json())
-    std::cout << "the nodes now erase the data; see who has finished: tally erase "
+    std::cout << "the row is unreadable now, and the nodes remove it from their files; see who "
+                 "has finished: tally erase "
                  "TABLE KEY --certificate OPERATION\n";
   return done;
 }
@@ -170,13 +171,29 @@ exit_code show(const result<std::vector<proven_erasure>>& proven, const invocati
   return is_complete(*proven) ? exit_code::ok : exit_code::differs;
 }
 
+/// Only administrators may ask their node, so an error is not reported.
+void print_progress(const place& where) {
+  const auto at = find_gateway(where);
+  if (!at) return;
+  if (const auto answer = client::connection(at->target).why())
+    for (const auto& each : list_at(*answer, "findings"))
+      if (text_at(each, "code").starts_with("erasure_"))
+        std::cout << printable(text_at(each, "node") + " " + text_at(each, "what")) << '\n';
+  std::cout << "the missing nodes continue by themselves; `why` in their `tally shell` shows "
+               "how far they are\n";
+}
+
 exit_code run_erase(const erase_options& options, const invocation& args) {
   if (options.certificate.empty() ? options.table.empty() : !options.reason.empty())
     return report(
         make_error(errc::bad_config, "expected TABLE and KEY with --reason, or --certificate"));
   if (options.certificate.empty()) return run_order(options, args);
   const auto anchor = load_anchor(options.where.mesh, options.epochs);
-  return anchor ? show(fetch(options, *anchor), args) : report(anchor.error());
+  if (!anchor) return report(anchor.error());
+  const auto proven = fetch(options, *anchor);
+  const auto code = show(proven, args);
+  if (proven && !is_complete(*proven) && !args.json()) print_progress(options.where);
+  return code;
 }
 
 } // namespace
