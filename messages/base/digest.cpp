@@ -43,20 +43,21 @@ static std::uint8_t sha_letter(digest_kind kind) {
   return 0;
 }
 
-static constexpr std::size_t short_input_bytes = 512, sha_block_bytes = 64;
-/// Has room for the padding.
-using short_input = std::array<std::uint8_t, short_input_bytes + sha_block_bytes>;
-
 /// Pads the input itself (FIPS 180-4, 5.1.1), because SHA256_Final takes as long as a block.
-static digest short_sha256(short_input& input, std::size_t size) {
-  const auto padded = (size + 8) / sha_block_bytes * sha_block_bytes + sha_block_bytes;
-  std::memset(&input[size], 0, sha_block_bytes);
-  input[size] = 0x80;
-  const auto bits = htobe64(8 * size);
-  std::memcpy(&input[padded - sizeof bits], &bits, sizeof bits);
+digest plain_sha256(bytes_view raw) {
+  constexpr std::size_t block_bytes = 64;
+  const auto tail = raw.last(raw.size() % block_bytes);
+  std::array<std::uint8_t, 2 * block_bytes> last;
+  const auto bits = htobe64(8 * raw.size());
+  const auto padded = tail.size() + sizeof bits < block_bytes ? block_bytes : 2 * block_bytes;
+  std::memset(&last[tail.size()], 0, block_bytes);
+  std::copy_n(tail.data(), tail.size(), last.data());
+  last[tail.size()] = 0x80;
+  std::memcpy(&last[padded - sizeof bits], &bits, sizeof bits);
   SHA256_CTX state;
   SHA256_Init(&state);
-  SHA256_Update(&state, input.data(), padded);
+  SHA256_Update(&state, raw.data(), raw.size() - tail.size());
+  SHA256_Update(&state, last.data(), padded);
   digest out;
   for (std::size_t i = 0; i < std::size(state.h); ++i) {
     const auto word = htobe32(state.h[i]);
@@ -69,7 +70,7 @@ static digest sha256(std::uint8_t letter, std::initializer_list<bytes_view> part
                      bool with_lengths) {
   SHA256_CTX state;
   SHA256_Init(&state);
-  short_input held; // one call for many short parts is faster
+  std::array<std::uint8_t, 512> held; // one call for many short parts is faster
   held[0] = letter;
   held[1] = with_lengths;
   std::size_t used = 2;
@@ -80,7 +81,7 @@ static digest sha256(std::uint8_t letter, std::initializer_list<bytes_view> part
       write_little_endian(held.data() + used, static_cast<std::uint32_t>(part.size()));
       used += 4;
     }
-    if (used + part.size() + 4 <= short_input_bytes) {
+    if (used + part.size() + 4 <= held.size()) {
       std::copy_n(part.data(), part.size(),
                   held.data() + used); // ranges::copy goes byte by byte
       used += part.size();
@@ -90,22 +91,11 @@ static digest sha256(std::uint8_t letter, std::initializer_list<bytes_view> part
       SHA256_Update(&state, part.data(), part.size());
     }
   }
-  if (is_short) return short_sha256(held, used);
+  if (is_short) return plain_sha256({held.data(), used});
   SHA256_Update(&state, held.data(), used);
   digest out;
   SHA256_Final(out.raw.data(), &state);
   return out;
-}
-
-digest plain_sha256(bytes_view raw) {
-  if (raw.size() > short_input_bytes) {
-    digest out;
-    SHA256(raw.data(), raw.size(), out.raw.data());
-    return out;
-  }
-  short_input input;
-  std::copy_n(raw.data(), raw.size(), input.data());
-  return short_sha256(input, raw.size());
 }
 
 digest hash(digest_kind kind, bytes_view raw) {

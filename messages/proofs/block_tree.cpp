@@ -36,7 +36,7 @@ public:
   }
 
   template <class... Parts>
-  [[gnu::flatten]] digest leaf(const Parts&... parts) {
+  digest leaf(const Parts&... parts) {
     out_.clear();
     out_(leaf_prefix, parts...);
     return plain_sha256(out_.written());

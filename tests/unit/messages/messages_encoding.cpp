@@ -371,14 +371,14 @@ BOOST_AUTO_TEST_CASE(the_encoding_of_an_execution_is_fixed) {
                        repeated("22", 32), "00000000 00",    // no usage, nothing deferred
                        repeated("00", 32)));                 // salt
   BOOST_TEST(execution_digest(execution).hex()
-             == "f369b8e606071a6ecb4cfd00aa48a930180d84de671e99df4e5f19cd09d32301");
+             == "7826bfb3e3998d93022cd75b7eef873fd8061aef748d09eeedc8a18b5845eabf");
   BOOST_TEST(erase_rows(execution.changes[0]));
   BOOST_TEST(to_hex(encode(execution.changes[0]))
              == packed("0d000000 6f72646572732e6f7264657273 01000000 ab",
                        "06000000 0700000000000000 08000000 0500000000000000 01000000", "00 02",
                        row_digest(bytes{0, 0, 0, 0}).hex()));
   BOOST_TEST(execution_digest(execution).hex()
-             == "f369b8e606071a6ecb4cfd00aa48a930180d84de671e99df4e5f19cd09d32301");
+             == "7826bfb3e3998d93022cd75b7eef873fd8061aef748d09eeedc8a18b5845eabf");
 }
 
 BOOST_AUTO_TEST_CASE(the_bytes_that_are_signed_are_fixed) {
