@@ -139,15 +139,6 @@ struct table_count {
   std::string table;
   std::uint64_t records = 0;
 };
-struct table_sum {
-  std::string table;
-  std::uint64_t records = 0;
-  digest content;
-};
-struct ledger_sums {
-  ledger_head head; ///< of the same snapshot
-  std::vector<table_sum> tables;
-};
 
 /// The digest of a table as it was after a block, computed in parts.
 struct table_sum_at {
@@ -230,7 +221,7 @@ public:
   result<account_id> author_of(change_place place) const;
 
   result<stored_row> row(std::string_view table, bytes_view key) const;
-  /// The row as it was after the block at `height`.
+  /// The row as it was after the block at `height`. Reads at most 17 of its changes.
   result<stored_row> row_at(std::string_view table, bytes_view key, block_height height) const;
   /// Rows after `after_key` (empty: from the first one), in key order.
   result<std::vector<table_row>> rows(std::string_view table, bytes_view after_key,
@@ -313,9 +304,6 @@ public:
   std::size_t used_bytes() const;
 
   result<std::vector<table_count>> tables() const;
-  /// Digest of all rows of a table, with the block it refers to. Reads the whole table.
-  result<ledger_sums> table_digest(std::string_view table) const;
-  result<ledger_sums> digests() const;
   /// Adds the next rows, of about `max_bytes`, to the digest of a table as it was after the
   /// block at `height`. Start with an empty `sum`, and call it until `sum.done`. Only rows
   /// `within` an ascending range.

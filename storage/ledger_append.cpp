@@ -79,6 +79,7 @@ private:
   void collect(const ledger_commit& commit);
   table_record& table(const std::string& name);
   void put_operations();
+  void put_version(bytes_view row, change_place place);
   void put_rows();
   void put_indexes();
   void put_tables();
@@ -212,26 +213,45 @@ void appender::put_operations() {
   });
 }
 
-void write_row(bytes& out, const row_write& x) {
+void write_row(bytes& out, const row_write& x, unsigned change_count) {
   out.clear();
   for (const auto& place : {x.place, x.row_change->created}) {
     put_varint(out, place.height);
     put_varint(out, place.index);
   }
   const auto& row = x.row_change->after;
-  out.push_back(static_cast<std::uint8_t>(row ? row_form::compact : row_form::none));
+  const auto with_count = [&](row_form form) {
+    return static_cast<std::uint8_t>(change_count << row_form_bits
+                                     | static_cast<unsigned>(form));
+  };
+  out.push_back(with_count(row ? row_form::compact : row_form::none));
   if (!row || compact_row(*row, x.record->names, out)) return;
-  out.back() = static_cast<std::uint8_t>(row_form::encoded);
+  out.back() = with_count(row_form::encoded);
   put_bytes(out, *row);
+}
+
+/// A block has at most one entry for a row: the first.
+void appender::put_version(bytes_view row, change_place place) {
+  bytes value;
+  put_varint(value, place.index);
+  cursor(t_, versions).insert(version_key(row, place.height), value);
 }
 
 void appender::put_rows() {
   const bool some_hidden = t_.entries(hidden) > 0;
   cursor at(t_, rows);
   bytes content, value;
+  std::optional<unsigned> count; // of the current row
   rows_.visit([&](bytes_view key, const row_write& each, bool is_last) {
+    if (each.row_change->previous.height == 0) {
+      count = 0;
+    } else {
+      if (!count) count = at.find(key) ? change_count_of(key, at.value()) : 0;
+      count = (*count + 1) % version_interval;
+      if (count == 0u) put_version(key, each.place);
+    }
     if (!is_last) return;
-    write_row(content, each);
+    write_row(content, each, *std::exchange(count, std::nullopt));
     value.clear();
     put_sealed(value, row_kind, key, content);
     at.put(key, value);
@@ -314,6 +334,15 @@ bytes index_start(std::uint16_t table, std::uint8_t index, bytes_view index_key)
   bytes key;
   key.reserve(index_prefix_bytes + index_key.size() + 32);
   put_index_start(key, table, index, index_key);
+  return key;
+}
+
+bytes version_key(bytes_view row, block_height height) {
+  auto key = to_bytes(row);
+  // With the length, the entries of a row are neighbours even if another key starts with its
+  // own.
+  key.insert(key.begin() + 2, static_cast<std::uint8_t>(row.size() - 2));
+  put_integer(key, height);
   return key;
 }
 

@@ -34,12 +34,19 @@ stored_row to_row(const table_record& table, bytes_view key, bytes_view value) {
     place->height = in.varint();
     place->index = static_cast<std::uint32_t>(in.varint());
   }
-  const row_form form{in.integer<std::uint8_t>()};
+  const auto form = static_cast<row_form>(in.integer<std::uint8_t>() % (1U << row_form_bits));
   if (form == row_form::encoded) x.row.emplace(in.rest);
   if (form == row_form::compact) x.row = expand_row(in.rest, table.names);
   if (!in.ok || (form != row_form::none && !x.row))
     fail_damaged(row_kind, key, "its form is not one of a row");
   return x;
+}
+
+unsigned change_count_of(bytes_view key, bytes_view value) {
+  field_reader in{open_record(row_kind, key, value)};
+  for (int i = 0; i < 4; ++i) // two places
+    in.varint();
+  return in.integer<std::uint8_t>() >> row_form_bits;
 }
 
 stored_block to_block(bytes_view key, bytes_view value) {
@@ -203,57 +210,66 @@ history_entry read_history(const transaction& t, change_place place) {
   return {place, std::move(change), std::move(receipt), all.time_ms()};
 }
 
-/// The newest change of a row up to `height`, starting at its last one. Adds the number of
-/// later changes to `steps`.
-std::optional<std::pair<change_place, change>> change_before(const transaction& t,
-                                                             change_place place,
-                                                             block_height height,
-                                                             std::size_t& steps) {
-  for (; place.height != 0; ++steps) {
-    const auto all = view_execution(t, place.height);
-    if (place.index >= all.count(part_kind::change))
-      fail_damaged(execution_kind, height_key(place.height), "it lacks a change");
-    auto found = all.change_at(place.index);
-    if (place.height <= height) return std::pair(place, std::move(found));
-    if (!(found.previous < place))
-      fail_damaged(execution_kind, height_key(place.height), "a change that follows itself");
-    place = found.previous;
+/// Reads the rows of one table as they were after one block.
+class past_reader {
+public:
+  past_reader(const transaction& t, std::string_view table, block_height height)
+      : t_(t), table_(table), height_(height) {}
+
+  stored_row row(bytes_view key, stored_row now) {
+    if (now.last.height <= height_) return now;
+    auto then = newest_change(key, now.last);
+    if (!then) return {};
+    return {std::move(then->second.after), then->first, then->second.created};
   }
-  return std::nullopt;
-}
 
-/// The row as it was after the block at `height`.
-stored_row row_after(const transaction& t, stored_row now, block_height height,
-                     std::size_t& steps) {
-  if (now.last.height <= height) return now;
-  auto then = change_before(t, now.last, height, steps);
-  if (!then) return {};
-  return {std::move(then->second.after), then->first, then->second.created};
-}
-
-/// The same for its digest, which remains if the row was erased.
-std::optional<digest> row_digest_after(const transaction& t, const stored_row& now,
-                                       block_height height, std::size_t& steps) {
-  if (now.last.height <= height && now.row) return row_digest(*now.row);
-  const auto then = change_before(t, now.last, height, steps);
-  if (!then) return std::nullopt;
-  return then->second.after ? row_digest(*then->second.after) : then->second.after_erased;
-}
-
-/// See README.md, "Digests".
-table_sum sum_up(const transaction& t, std::string_view name, const table_record& table) {
-  table_sum sum{std::string(name), 0, hash(digest_kind::table, as_bytes(name))};
-  const auto start = row_key(table.number, {});
-  cursor at(t, rows);
-  for (bool more = at.seek(start); more && starts_with(at.key(), start); more = at.next()) {
-    const auto row = to_row(table, at.key(), at.value());
-    if (!row.row) continue;
-    sum.content =
-        hash(digest_kind::table, {sum.content.raw, at.key().subspan(start.size()), *row.row});
-    ++sum.records;
+  /// The digest remains if the row was erased.
+  std::optional<digest> digest_of(bytes_view key, const stored_row& now) {
+    if (now.last.height <= height_ && now.row) return row_digest(*now.row);
+    const auto then = newest_change(key, now.last);
+    if (!then) return std::nullopt;
+    return then->second.after ? row_digest(*then->second.after) : then->second.after_erased;
   }
-  return sum;
-}
+
+  std::size_t steps = 0; ///< later changes that were read
+
+private:
+  /// The first change after the block that `versions` has. At most `version_interval` changes
+  /// lie between it and the block, and the same holds for `last` if there is none.
+  change_place start_of_search(bytes_view key, change_place last) {
+    if (last.height <= height_) return last;
+    if (!number_) number_ = find_table(t_, table_).value().number;
+    const auto wanted = version_key(row_key(*number_, key), height_ + 1);
+    const auto row = bytes_view(wanted).first(wanted.size() - sizeof height_);
+    cursor at(t_, versions);
+    if (!at.seek(wanted) || !starts_with(at.key(), row)) return last;
+    return {field_reader{at.key().subspan(row.size())}.integer<block_height>(),
+            static_cast<std::uint32_t>(field_reader{at.value()}.varint())};
+  }
+
+  std::optional<std::pair<change_place, change>> newest_change(bytes_view key,
+                                                               change_place last) {
+    for (auto place = start_of_search(key, last); place.height != 0; ++steps) {
+      const auto damaged = [&](std::string_view why) {
+        fail_damaged(execution_kind, height_key(place.height), why);
+      };
+      const auto all = view_execution(t_, place.height);
+      if (place.index >= all.count(part_kind::change)) damaged("it lacks a change");
+      auto found = all.change_at(place.index);
+      if (!std::ranges::equal(found.key, key))
+        damaged("the history of a row leads to another row");
+      if (place.height <= height_) return std::pair(place, std::move(found));
+      if (!(found.previous < place)) damaged("a change that follows itself");
+      place = found.previous;
+    }
+    return std::nullopt;
+  }
+
+  const transaction& t_;
+  const std::string_view table_;
+  const block_height height_;
+  std::optional<std::uint16_t> number_; ///< of the table
+};
 
 /// Skipping a change takes about as long as reading so much.
 constexpr std::size_t bytes_of_step = 400;
@@ -333,7 +349,7 @@ result<std::unique_ptr<ledger>> ledger::open(const std::filesystem::path& direct
   about.store = "ledger";
   about.databases = {"blocks", "operations", "rows",    "indexes", "tables",
                      "hidden", "erasing",    "changed", "epochs",  "usage",
-                     "heads",  "unreadable", "mentions"};
+                     "heads",  "unreadable", "mentions", "versions"};
   about.chain = domain.chain;
   about.sync_every_commit = durability == durability::synced;
   TALLYMESH_TRY(auto env, environment::open(directory, std::move(about)));
@@ -466,8 +482,7 @@ result<stored_row> ledger::row(std::string_view table, bytes_view key) const {
 result<stored_row> ledger::row_at(std::string_view table, bytes_view key,
                                   block_height height) const {
   return env_->read([&](const read_transaction& t) {
-    std::size_t steps = 0;
-    return row_after(t, one_row(t, table, key), height, steps);
+    return past_reader(t, table, height).row(key, one_row(t, table, key));
   });
 }
 
@@ -499,21 +514,22 @@ result<row_page> ledger::rows_at(std::string_view table, block_height height,
                                  const walk_range& within, std::size_t limit) const {
   return env_->read([&](const read_transaction& t) {
     row_page page;
-    std::size_t held = 0, steps = 0;
+    past_reader past(t, table, height);
+    std::size_t held = 0;
     bytes last;
     walk_rows_of(t, table,
                  {.from = after_key.empty() ? within.from : after_key, .to = within.to},
                  [&](bytes_view key, const stored_row& now) {
                    if (!after_key.empty() && std::ranges::equal(key, after_key)) return true;
-                   const bool is_full = held + steps * bytes_of_step > max_bytes;
-                   auto then = is_full ? stored_row{} : row_after(t, now, height, steps);
+                   const bool is_full = held + past.steps * bytes_of_step > max_bytes;
+                   auto then = is_full ? stored_row{} : past.row(key, now);
                    if (is_full || (then.row && page.rows.size() == limit)) {
                      page.next = last;
                      return false;
                    }
                    last.assign(key.begin(), key.end());
                    if (!then.row) {
-                     ++steps;
+                     held += bytes_of_step;
                      return true;
                    }
                    held += key.size() + then.row->size();
@@ -657,43 +673,26 @@ result<std::vector<table_count>> ledger::tables() const {
   });
 }
 
-result<ledger_sums> ledger::table_digest(std::string_view table) const {
-  return env_->read([&](const read_transaction& t) {
-    const auto record = find_table(t, table);
-    if (!record) fail(errc::not_found, "ledger: there is no table " + std::string(table));
-    return ledger_sums{read_head(t, genesis_), {sum_up(t, table, *record)}};
-  });
-}
-
 result<void> ledger::add_rows_at(std::string_view table, block_height height, table_sum_at& sum,
                                  std::size_t max_bytes, const walk_range& within) const {
   return env_->read([&](const read_transaction& t) {
     if (sum.last.empty()) sum.content = hash(digest_kind::table, as_bytes(table));
-    std::size_t held = 0, steps = 0;
+    past_reader past(t, table, height);
+    std::size_t held = 0;
     const auto after = sum.last;
     sum.done = true;
     walk_rows_of(t, table, {.from = after.empty() ? within.from : after, .to = within.to},
                  [&](bytes_view key, const stored_row& now) {
                    if (!after.empty() && std::ranges::equal(key, after)) return true;
-                   if (held + steps * bytes_of_step > max_bytes) return sum.done = false;
+                   if (held + past.steps * bytes_of_step > max_bytes) return sum.done = false;
                    sum.last.assign(key.begin(), key.end());
-                   const auto row = row_digest_after(t, now, height, steps);
+                   const auto row = past.digest_of(key, now);
                    held += key.size() + (now.row ? now.row->size() : bytes_of_step);
                    if (!row) return true;
                    sum.content = hash(digest_kind::table, {sum.content.raw, key, row->raw});
                    ++sum.records;
                    return true;
                  });
-  });
-}
-
-result<ledger_sums> ledger::digests() const {
-  return env_->read([&](const read_transaction& t) {
-    ledger_sums all{read_head(t, genesis_), {}};
-    cursor at(t, ledger_records::tables);
-    for (bool more = at.seek({}); more; more = at.next())
-      all.tables.push_back(sum_up(t, as_text(at.key()), to_table(at.key(), at.value())));
-    return all;
   });
 }
 

@@ -15,7 +15,7 @@ namespace tallymesh::storage::ledger_records {
 
 constexpr database blocks = 0, operations = 1, rows = 2, indexes = 3, tables = 4, hidden = 5,
                    erasing = 6, changed = 7, epochs = 8, usage = 9, heads = 10, unreadable = 11,
-                   mentions = 12;
+                   mentions = 12, versions = 13;
 /// The records of a height are neighbours in `blocks`, so that a small block changes few pages.
 enum class block_part : std::uint8_t { execution, finalization, block };
 inline bytes part_key(block_height height, block_part part) {
@@ -59,7 +59,13 @@ std::optional<table_record> find_table(const transaction& t, std::string_view na
 void put_row_key(bytes& out, std::uint16_t table, bytes_view key);
 bytes row_key(std::uint16_t table, bytes_view key);
 enum class row_form : std::uint8_t { none, encoded, compact };
+/// The byte of the form also counts the changes of a row, modulo `version_interval`. Each
+/// change that completes an interval is noted in `versions`.
+constexpr unsigned row_form_bits = 2, version_interval = 16;
 stored_row to_row(const table_record& table, bytes_view key, bytes_view value);
+unsigned change_count_of(bytes_view key, bytes_view value);
+/// `row`: a key of `rows`.
+bytes version_key(bytes_view row, block_height height);
 
 /// LMDB allows keys of 511 bytes: 3 for table and index, 255 for the row key, and the rest for
 /// the index key. If it is longer, it continues in the value and is not sorted any further.

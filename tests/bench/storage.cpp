@@ -154,10 +154,14 @@ void bench_ledger(const fs::path& home, durability durability, bool ids_by_time,
       must(store->row("orders.orders", key));
   });
   std::printf("%-8s one row read: %.2f us\n", name, 1e6 * reading / reads);
-  ledger_sums sums;
-  const auto summing = seconds_of([&] { sums = must(store->digests()); });
+  table_sum_at sum;
+  const auto height = must(store->head()).height;
+  const auto summing = seconds_of([&] {
+    while (!sum.done)
+      must(store->add_rows_at("orders.orders", height, sum, 128 * 1024));
+  });
   std::printf("%-8s digest of %llu rows: %.0f ms\n", name,
-              static_cast<unsigned long long>(sums.tables.at(0).records), 1e3 * summing);
+              static_cast<unsigned long long>(sum.records), 1e3 * summing);
   std::vector<double> times;
   for (int i = 0; i < 21; ++i) {
     load single(1, 1, true);

@@ -249,7 +249,7 @@ BOOST_AUTO_TEST_CASE(a_row_that_never_existed_cannot_be_erased) {
 
 BOOST_AUTO_TEST_CASE(a_rewritten_ledger_contains_no_erased_bytes) {
   filled_ledger filled;
-  const auto before = filled.store->digests();
+  const auto before = table_digest(*filled.store, table);
   BOOST_TEST(!filled.store->holds_erased());
   filled.erase();
   BOOST_TEST(filled.store->holds_erased());
@@ -260,7 +260,7 @@ BOOST_AUTO_TEST_CASE(a_rewritten_ledger_contains_no_erased_bytes) {
   BOOST_TEST(!filled.store->holds_erased());
   BOOST_TEST(!holds(filled.home / "ledger", "secret"));
   BOOST_TEST(holds(filled.home / "ledger", "public"));
-  BOOST_TEST((filled.store->digests()->tables[0].content == before->tables[0].content));
+  BOOST_TEST((table_digest(*filled.store, table) == before));
   // The ledger can be used as before, also after reopening.
   const auto next = filled.script.next({{std::string(table), "k", "later"}});
   require_ok(filled.store->append(std::span(&next, 1)));
@@ -611,8 +611,7 @@ BOOST_AUTO_TEST_CASE(
   }
   BOOST_TEST((late->row(table, raw("k"))->last == filled.store->row(table, raw("k"))->last));
   BOOST_TEST((late->head()->execution == filled.store->head()->execution));
-  const auto here = late->digests(), there = filled.store->digests();
-  BOOST_TEST((here->tables[0].content == there->tables[0].content));
+  BOOST_TEST((table_digest(*late, table) == table_digest(*filled.store, table)));
   BOOST_TEST(late->tables()->front().records == filled.store->tables()->front().records);
 }
 

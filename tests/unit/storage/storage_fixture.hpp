@@ -223,6 +223,14 @@ void require_ok(const result<T>& x) {
   BOOST_REQUIRE_MESSAGE(x.has_value(), why);
 }
 
+/// Of the newest rows of a table.
+inline digest table_digest(const ledger& store, std::string_view table) {
+  table_sum_at sum;
+  while (!sum.done)
+    require_ok(store.add_rows_at(table, store.head()->height, sum, 1000));
+  return sum.content;
+}
+
 template <class T>
 bool fails_with(const result<T>& x, std::string_view part) {
   return !x && x.error().context.find(part) != std::string::npos;

@@ -229,6 +229,33 @@ BOOST_AUTO_TEST_CASE(rows_can_be_read_as_they_were_after_any_block) {
   }
 }
 
+BOOST_AUTO_TEST_CASE(a_busy_row_is_read_at_any_height_without_reading_all_later_changes) {
+  const temporary_directory home;
+  const auto store = open_ledger(home / "ledger", durability::lazy);
+  ledger_script script;
+  std::vector<std::optional<std::string>> expected{std::nullopt}; // by height
+  std::vector<ledger_commit> pending;
+  for (std::size_t height = 1; height <= 120; ++height) {
+    steps changes{{"a.t", "k", "prefix"}, {"a.t", "k12", "longer"}};
+    auto row = expected.back();
+    for (std::size_t i = 0; i < (height % 30 == 0 ? 100 : height % 4); ++i) {
+      row = "v" + std::to_string(height) + "." + std::to_string(i);
+      if (height % 7 == 0 && i == 0) row.reset();
+      changes.push_back({"a.t", "k1", row});
+    }
+    expected.push_back(row);
+    pending.push_back(script.next(changes));
+    if (height % 5 < 2) require_ok(store->append(std::exchange(pending, {})));
+  }
+  for (block_height height = 0; height < expected.size(); ++height) {
+    const auto found = store->row_at("a.t", raw("k1"), height).value().row;
+    BOOST_TEST((found ? std::string(as_text(*found)) : "-") == expected[height].value_or("-"));
+    // Each later change that is read counts 400 bytes, and a full page would end before k12.
+    const auto page = store->rows_at("a.t", height, raw("k"), 18 * 400 + 100).value();
+    BOOST_TEST(page.next.empty(), "at height " << height);
+  }
+}
+
 BOOST_AUTO_TEST_CASE(changes_of_a_table_are_read_newest_first_without_gaps) {
   const temporary_directory home;
   const auto store = open_ledger(home / "ledger");
@@ -586,19 +613,11 @@ BOOST_AUTO_TEST_CASE(ledgers_with_the_same_rows_have_the_same_digests_whatever_t
       second.next({{"a.t", "gone", std::nullopt}, {"a.t", "l", "w"}, {"a.t", "k", "v"}})};
   require_ok(one->append(direct));
   require_ok(other->append(winding));
-  const auto a = one->digests(), b = other->digests();
-  BOOST_REQUIRE_EQUAL(a->tables.size(), 2u);
-  for (std::size_t i = 0; i < 2; ++i) {
-    BOOST_TEST(a->tables[i].table == b->tables[i].table);
-    BOOST_TEST(a->tables[i].records == b->tables[i].records);
-    BOOST_TEST((a->tables[i].content == b->tables[i].content));
-  }
-  BOOST_TEST((one->table_digest("a.t")->tables[0].content == a->tables[0].content));
-  BOOST_TEST(other->table_digest("a.t")->head.height == 2u);
+  for (const auto* table : {"a.t", "b.t"})
+    BOOST_TEST((table_digest(*one, table) == table_digest(*other, table)));
   const auto change = second.next({{"a.t", "k", "V"}});
   require_ok(other->append({&change, 1}));
-  BOOST_TEST((other->table_digest("a.t")->tables[0].content != a->tables[0].content));
-  BOOST_TEST(is_error(one->table_digest("no.table"), errc::not_found));
+  BOOST_TEST((table_digest(*one, "a.t") != table_digest(*other, "a.t")));
 }
 
 BOOST_AUTO_TEST_CASE(a_lazy_ledger_keeps_its_data_when_it_is_closed) {
@@ -676,7 +695,8 @@ BOOST_AUTO_TEST_CASE(a_flipped_byte_in_a_row_is_found_and_named) {
   BOOST_TEST(is_error(got, errc::damaged));
   BOOST_TEST(fails_with(got, "ledger: the row record of key"));
   BOOST_TEST(is_error(x.store->rows("a.t", {}, 9), errc::damaged));
-  BOOST_TEST(is_error(x.store->digests(), errc::damaged));
+  table_sum_at sum;
+  BOOST_TEST(is_error(x.store->add_rows_at("a.t", 1, sum, 1000), errc::damaged));
   BOOST_TEST(is_error(x.store->index_scan("a.t", 1, {}, {}, 9), errc::damaged));
 }
 
