@@ -13,6 +13,8 @@ add_library(tallymesh_storage STATIC
   ledger_log.cpp
   ledger_read.cpp
   snapshot.cpp
+  store_dump.cpp
+  write_log.cpp
 )
 tallymesh_target(tallymesh_storage)
 target_link_libraries(tallymesh_storage

@@ -15,7 +15,6 @@ namespace tallymesh::storage {
 namespace {
 
 constexpr unsigned max_readers = 256;
-constexpr unsigned max_databases = 32 + 1;
 constexpr mode_t directory_mode = 0700, file_mode = 0600;
 
 /// The map has no page left. `environment::write` catches it, grows the map and tries again.
@@ -588,9 +587,11 @@ void environment::write_locked(const std::function<void(write_transaction&)>& bo
   for (;;) {
     try {
       changed_keys changed;
+      const write_log::scope logging(log_, directory_);
       write_transaction t(*this);
-      if (copy_) t.changed_ = &changed;
+      if (copy_ || log_.is_followed()) t.changed_ = &changed;
       body(t);
+      log_.append(mdb_txn_id(t.raw_), about_.databases, changed);
       commit(t);
       if (copy_) copy_->note(std::move(changed));
       return;

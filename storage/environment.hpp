@@ -6,6 +6,7 @@
 
 #include "storage/format.hpp"
 #include "storage/record.hpp"
+#include "storage/write_log.hpp"
 
 #include <condition_variable>
 #include <filesystem>
@@ -160,6 +161,7 @@ public:
     bool sync_every_commit = true; ///< false: a power loss can undo the last commits
   };
   static constexpr std::uint32_t format = store_format;
+  static constexpr unsigned max_databases = 32 + 1; ///< with `meta`
   static constexpr std::size_t first_map_bytes = std::size_t{64} << 20;
 
   /// Does not change a store that is damaged or that has another format, kind or chain. Errors:
@@ -235,6 +237,7 @@ private:
   description about_;
   int lock_ = -1;
   std::mutex writing_;
+  write_log log_;
   /// The next two change only while this and `writing_` are locked.
   mutable std::mutex replacing_;
   std::shared_ptr<data_file> file_ = std::make_shared<data_file>();

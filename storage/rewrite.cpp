@@ -208,7 +208,7 @@ rewrite_progress file_copy::advance(std::size_t max_bytes) {
   if (failed_) throw failure{*failed_};
   if (database_ < store_.about_.databases.size()) return {stage::copying, copied_percent()};
   if (!replace_file()) return {stage::awaits_backup, 100};
-  std::filesystem::remove(directory_);
+  std::filesystem::remove_all(directory_);
   return {stage::freeing, 100};
 }
 

@@ -1,6 +1,6 @@
-// Copies the ledger and the batch store of a node, which may be running (README.md,
-// "Snapshots"). For `tally backup`; never call it in a process that has these stores open.
-// Any thread.
+// Copies the ledger and the batch store of a node, which may be running, and creates stores
+// from such copies (README.md, "Snapshots"). For `tally backup` and `tally restore`; never call
+// it in a process that has these stores open. Any thread.
 #pragma once
 
 #include "messages/base/result.hpp"
@@ -8,15 +8,32 @@
 
 #include <filesystem>
 #include <functional>
+#include <iosfwd>
 
 namespace tallymesh::storage {
 
-/// Both paths are data directories. The copies are not synced. `on_progress` is called about
-/// ten times a second. Errors: storage.
-result<void> take_snapshot(const std::filesystem::path& from, const std::filesystem::path& to,
-                           const std::function<void(std::uint64_t copied_bytes)>& on_progress);
+/// Reads `content` to its end, or fails. It may be slow: no transaction is open meanwhile.
+using snapshot_reader =
+    std::function<result<void>(const std::filesystem::path& name, std::istream& content)>;
 
-/// Opens the copies for writing, as a node would, and checks that the batch store contains the
+/// Calls `read` for each file of a snapshot of the data directory `from`. Returns the height of
+/// its ledger. After an error, discard all that was read. Errors: storage, damaged, and those
+/// of `read`.
+result<block_height> take_snapshot(const std::filesystem::path& from,
+                                   const snapshot_reader& read);
+
+/// Passes the content of a file to its argument, piece by piece.
+using snapshot_source =
+    std::function<result<void>(const std::function<result<void>(bytes_view)>&)>;
+
+/// True for the files of a snapshot that need `load_dump`. The others are copied as they are.
+bool is_dump(const std::filesystem::path& name);
+/// Creates the store of the file `name` in the data directory `to`. Errors: damaged, storage,
+/// and those of `source`.
+result<void> load_dump(const std::filesystem::path& to, const std::filesystem::path& name,
+                       const digest& chain, const snapshot_source& source);
+
+/// Opens the restored stores, as a node would, and checks that the batch store contains the
 /// ledger's cut. Returns the height. Errors: damaged, unsupported, conflict, storage.
 result<block_height> check_snapshot(const std::filesystem::path& directory,
                                     const signing_domain& domain);

@@ -60,7 +60,7 @@ def _forms(text, notation="text"):
     raw = bytes.fromhex(text) if notation == "hex" else text.encode()
     return raw, raw.hex().encode()
 
-# Prints where the directory of a node, or a backup, has the text. Bytes are given as `DIGITS hex`.
+# Prints where the directory of a node has the text. Bytes are given as `DIGITS hex`.
 def search_files(directory, *wanted):
     for name in sorted({name for name, content in _contents(directory) if any(each in content for each in _forms(*wanted))}):
         print(name)

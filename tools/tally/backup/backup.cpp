@@ -2,12 +2,14 @@
 
 #include "configs/mapping/mapping.hpp"
 #include "messages/base/clock.hpp"
+#include "messages/base/file_descriptor.hpp"
 #include "storage/snapshot.hpp"
-#include "storage/snapshot_stream.hpp"
 #include "tools/tally/commands.hpp"
 
+#include <fcntl.h>
 #include <fstream>
 #include <pwd.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -87,53 +89,16 @@ static result<bool> has_stores(const node_files& node) {
                         + " has no ledger; name its data directory with --data");
 }
 
-static result<block_height> copy_stores(const node_files& node, const fs::path& to) {
-  TALLYMESH_TRY(const bool started, has_stores(node));
-  if (!started) return 0;
+static result<void> copy_files(const locations& at, const node_files& node, const fs::path& to,
+                               const recipient_key& recipient, manifest& out) {
   progress bar("MiB copied", 0);
-  TALLYMESH_CHECK(storage::take_snapshot(node.data, to,
-                                         [&](std::uint64_t done) { bar.update(done >> 20); }));
-  const auto height = storage::check_snapshot(to, node.config.mesh.domain());
-  fs::remove(to / "ledger/lock.mdb");
-  fs::remove(to / "batches/lock.mdb");
-  return height;
-}
-
-static result<void> list_files(const fs::path& directory, manifest& out) {
-  progress bar("MiB hashed", 0);
-  std::uint64_t done = 0;
-  for (const auto& each : fs::recursive_directory_iterator(directory)) {
-    if (each.is_directory()) continue;
-    fs::permissions(each, fs::perms::owner_read | fs::perms::owner_write);
-    TALLYMESH_TRY(
-        out.files[each.path().lexically_relative(directory)],
-        checksum_of(each, {}, [&](std::size_t more) { bar.update((done += more) >> 20); }));
-  }
-  return {};
-}
-
-static result<void> copy_clear(const locations& at, const node_files& node, const fs::path& to,
-                               manifest& out) {
-  // First, so that no webhook is ahead of the ledger.
-  for (const auto& [name, file] : small_files(at, node)) {
-    fs::create_directories((to / name).parent_path());
-    fs::copy_file(file, to / name);
-  }
-  TALLYMESH_TRY(out.height, copy_stores(node, to / "data"));
-  return list_files(to, out);
-}
-
-/// In the same order as copy_clear. The copies cannot be opened, so the height is not known.
-static result<void> copy_encrypted(const locations& at, const node_files& node,
-                                   const fs::path& to, const public_key& recipient,
-                                   manifest& out) {
-  progress bar("MiB encrypted", 0);
   std::uint64_t done = 0;
   const auto advance = [&](std::size_t more) { bar.update((done += more) >> 20); };
   const auto add = [&](const fs::path& name, std::istream& content) -> result<void> {
-    TALLYMESH_TRY(out.files[name], write_encrypted(content, to / name, recipient, advance));
+    TALLYMESH_TRY(out.files[name], write_file(content, to / name, recipient, advance));
     return {};
   };
+  // First, so that no webhook is ahead of the ledger.
   for (const auto& [name, file] : small_files(at, node)) {
     std::ifstream content(file, std::ios::binary);
     if (!content)
@@ -143,9 +108,28 @@ static result<void> copy_encrypted(const locations& at, const node_files& node,
   }
   TALLYMESH_TRY(const bool started, has_stores(node));
   if (!started) return {};
-  return storage::stream_snapshot(node.data, [&](const fs::path& name, std::istream& content) {
+  const auto add_data = [&](const fs::path& name, std::istream& content) {
     return add("data" / name, content);
-  });
+  };
+  TALLYMESH_TRY(out.height, storage::take_snapshot(node.data, add_data));
+  return {};
+}
+
+/// Creates the directory, or empties what a killed backup has left. The result is its lock.
+static result<file_descriptor> claim_directory(const fs::path& directory) {
+  fs::create_directories(directory);
+  file_descriptor lock(
+      ::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+  struct stat info {};
+  if (!lock || ::fstat(lock.get(), &info) != 0 || info.st_uid != ::geteuid()
+      || (info.st_mode & 077) != 0)
+    return make_error(errc::conflict,
+                      directory.string() + " is not from a backup of this user; remove it");
+  if (::flock(lock.get(), LOCK_EX | LOCK_NB) != 0)
+    return make_error(errc::conflict, "another backup is writing " + directory.string());
+  for (const auto& each : fs::directory_iterator(directory))
+    fs::remove_all(each);
+  return lock;
 }
 
 result<manifest> create(const locations& at, const std::string& node,
@@ -155,15 +139,11 @@ result<manifest> create(const locations& at, const std::string& node,
   if (fs::exists(at.backup))
     return make_error(errc::conflict, at.backup.string() + " exists; name a new directory");
   const auto unfinished = at.backup.string() + ".incomplete";
-  if (!fs::create_directories(unfinished))
-    return make_error(errc::conflict,
-                      unfinished
-                          + " exists; remove it, unless another backup is still running");
+  TALLYMESH_TRY(const auto lock, claim_directory(unfinished));
   const work_directory work{unfinished};
   manifest manifest{node, files.config.mesh.chain.hex()};
   manifest.created_ms = wall_clock_ms();
-  TALLYMESH_CHECK(recipient ? copy_encrypted(at, files, work.path, *recipient, manifest)
-                            : copy_clear(at, files, work.path, manifest));
+  TALLYMESH_CHECK(copy_files(at, files, work.path, recipient, manifest));
   TALLYMESH_CHECK(sync_file_system(work.path));
   TALLYMESH_CHECK(write_manifest(work.path, manifest, recipient));
   fs::rename(work.path, at.backup);

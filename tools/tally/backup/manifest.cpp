@@ -66,17 +66,14 @@ result<void> write_manifest(const fs::path& directory, const manifest& x,
   json::array files;
   for (const auto& [name, sum] : x.files)
     files.push_back({{"name", name}, {"bytes", sum.size_bytes}, {"blake2b", sum.blake2b}});
-  json::object all{{"format", manifest_format},
-                   {"node", x.node},
-                   {"chain", x.chain},
-                   {"created_ms", x.created_ms},
-                   {"files", files}};
-  if (x.height) all["height"] = *x.height;
+  json::object all{{"format", manifest_format},  {"node", x.node},
+                   {"chain", x.chain},           {"height", x.height},
+                   {"created_ms", x.created_ms}, {"files", files}};
   const auto text = json::serialize(all) + '\n';
   if (!recipient) return configs::replace_file(directory / "manifest.json", text);
   std::istringstream content(text);
   TALLYMESH_CHECK(
-      write_encrypted(content, directory / encrypted_manifest, *recipient, [](std::size_t) {}));
+      write_file(content, directory / encrypted_manifest, recipient, [](std::size_t) {}));
   return sync_file_system(directory);
 }
 
@@ -102,7 +99,7 @@ result<manifest> read_manifest(const fs::path& directory, const decryption_key& 
                       file.string() + " has another format; run the version that wrote it");
   manifest manifest{text_at(*all, "node"), text_at(*all, "chain")};
   manifest.created_ms = number_at(*all, "created_ms");
-  if (!key) manifest.height = number_at(*all, "height");
+  manifest.height = number_at(*all, "height");
   if (!is_name(manifest.node)) return damaged_file(file, "names no node");
   const auto root = fs::canonical(directory);
   for (const auto& each : list_at(*all, "files")) {
@@ -123,10 +120,8 @@ result<manifest> read_manifest(const fs::path& directory, const decryption_key& 
   return manifest;
 }
 
-static result<void> read_pieces(const fs::path& file, const decryption_key& key,
+static result<void> read_pieces(std::istream& in, const fs::path& file,
                                 const piece_handler& on_piece) {
-  std::ifstream in(file, std::ios::binary);
-  if (key) return decrypt(in, printable(file.string()), *key, on_piece);
   for (std::string buffer(1 << 20, '\0'); in;) {
     const auto count = in.read(buffer.data(), std::ssize(buffer)).gcount();
     TALLYMESH_CHECK(on_piece(as_bytes(buffer).first(count)));
@@ -135,19 +130,29 @@ static result<void> read_pieces(const fs::path& file, const decryption_key& key,
   return {};
 }
 
+result<checksum> read_clear(const fs::path& file, const decryption_key& key,
+                            const piece_handler& on_piece) {
+  std::ifstream in(file, std::ios::binary);
+  running_checksum sum;
+  const auto add = [&](bytes_view piece) {
+    sum.add(piece);
+    return on_piece(piece);
+  };
+  TALLYMESH_CHECK(key ? decrypt(in, printable(file.string()), *key, add)
+                      : read_pieces(in, file, add));
+  return sum.finish();
+}
+
 result<checksum> checksum_of(const fs::path& file, const fs::path& copy,
                              const progress_handler& on_progress, const decryption_key& key) {
   std::ofstream out;
   if (!copy.empty()) out.open(copy, std::ios::binary);
   if (!out) return system_failure("write", copy);
-  running_checksum sum;
-  TALLYMESH_CHECK(read_pieces(file, key, [&](bytes_view piece) -> result<void> {
-    sum.add(piece);
+  return read_clear(file, key, [&](bytes_view piece) -> result<void> {
     on_progress(piece.size());
     if (out.is_open() && !(out << as_text(piece)).flush()) return system_failure("write", copy);
     return {};
-  }));
-  return sum.finish();
+  });
 }
 
 result<std::string> read_small_file(const fs::path& file, const decryption_key& key) {
@@ -164,18 +169,31 @@ result<std::string> read_small_file(const fs::path& file, const decryption_key& 
   return text;
 }
 
-result<checksum> write_encrypted(std::istream& content, const fs::path& file,
-                                 const public_key& recipient,
-                                 const progress_handler& on_progress) {
+result<checksum> write_file(std::istream& content, const fs::path& file,
+                            const recipient_key& recipient,
+                            const progress_handler& on_progress) {
+  // One sync of a whole store would hold up the syncs of a node on the same disk.
+  constexpr std::size_t max_unsynced_bytes = std::size_t{8} << 20;
   fs::create_directories(file.parent_path());
   std::ofstream out(file, std::ios::binary);
-  if (!out) return system_failure("write", file);
+  const file_descriptor opened(::open(file.c_str(), O_WRONLY | O_CLOEXEC));
+  if (!out || !opened) return system_failure("write", file);
+  const auto unwritable = [] {
+    return make_error(errc::storage, std::string("cannot write: ") + std::strerror(errno));
+  };
   running_checksum sum;
-  const auto done = encrypt(content, out, recipient, [&](bytes_view piece) {
+  std::size_t unsynced_bytes = 0;
+  const auto add = [&](bytes_view piece) -> result<void> {
+    if (!recipient && !(out << as_text(piece)).flush()) return unwritable();
     sum.add(piece);
     on_progress(piece.size());
-    return result<void>();
-  });
+    if ((unsynced_bytes += piece.size()) < max_unsynced_bytes) return {};
+    unsynced_bytes = 0;
+    if (::fdatasync(opened.get()) != 0) return unwritable();
+    return {};
+  };
+  const auto done = recipient ? encrypt(content, out, *recipient, add)
+                              : read_pieces(content, "its source", add);
   if (!done) return make_error(done.error().code, file.string() + ": " + done.error().context);
   return sum.finish();
 }

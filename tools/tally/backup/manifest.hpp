@@ -27,7 +27,7 @@ struct checksum {
 
 struct manifest {
   std::string node, chain;
-  std::optional<std::uint64_t> height{}; ///< unknown until an encrypted backup is restored
+  std::uint64_t height = 0;
   std::int64_t created_ms = 0;
   std::map<std::string, checksum> files; ///< by their path in the backup
 
@@ -41,6 +41,10 @@ result<void> write_manifest(const fs::path& directory, const manifest& x,
 /// one).
 result<manifest> read_manifest(const fs::path& directory, const decryption_key& key);
 
+/// Passes the clear text of a file to `on_piece`. Errors: storage, and those of `decrypt` and
+/// `on_piece`.
+result<checksum> read_clear(const fs::path& file, const decryption_key& key,
+                            const piece_handler& on_piece);
 /// Reads a file, and writes its clear text to `copy` unless that is empty. Errors: storage, and
 /// those of `decrypt`.
 result<checksum> checksum_of(const fs::path& file, const fs::path& copy,
@@ -48,10 +52,10 @@ result<checksum> checksum_of(const fs::path& file, const fs::path& copy,
                              const decryption_key& key = {});
 /// The clear text. Errors: those of `configs::read_file` and `decrypt`.
 result<std::string> read_small_file(const fs::path& file, const decryption_key& key);
-/// Creates `file` and its directory. Errors: those of `encrypt`.
-result<checksum> write_encrypted(std::istream& content, const fs::path& file,
-                                 const public_key& recipient,
-                                 const progress_handler& on_progress);
+/// Creates `file` and its directory. Errors: storage, and those of `encrypt`.
+result<checksum> write_file(std::istream& content, const fs::path& file,
+                            const recipient_key& recipient,
+                            const progress_handler& on_progress);
 error damaged_file(const fs::path& file, std::string_view problem);
 
 /// Makes all writes to the file system of this directory durable. Errors: storage.

@@ -8,17 +8,32 @@ namespace tallymesh::tally::backup {
 
 namespace {
 
-/// Copies the files into `to`, unless that is empty.
+/// Copies the files into `to`, unless that is empty. Dumps become stores of this `chain`.
 result<void> check_files(const fs::path& from, const manifest& listed,
-                         const decryption_key& key, const fs::path& to) {
+                         const decryption_key& key, const fs::path& to = {},
+                         const digest& chain = {}) {
   progress bar(to.empty() ? "MiB verified" : "MiB restored", listed.size_bytes() >> 20);
   std::uint64_t done = 0;
   const auto advance = [&](std::size_t more) { bar.update((done += more) >> 20); };
-  for (const auto& [name, wanted] : listed.files) {
-    const auto copy = to.empty() ? to : to / name;
+  for (const auto& each : listed.files) {
+    const auto file = from / each.first, copy = to.empty() ? to : to / each.first;
+    const auto in_data = fs::path(each.first).lexically_relative("data");
     if (!copy.empty()) fs::create_directories(copy.parent_path());
-    TALLYMESH_TRY(const auto found, checksum_of(from / name, copy, advance, key));
-    if (found != wanted) return damaged_file(from / name, "has the wrong checksum");
+    checksum found;
+    const auto read_dump = [&](const piece_handler& load) -> result<void> {
+      const auto on_piece = [&](bytes_view piece) {
+        advance(piece.size());
+        return load(piece);
+      };
+      TALLYMESH_TRY(found, read_clear(file, key, on_piece));
+      return {};
+    };
+    if (!to.empty() && storage::is_dump(in_data)) {
+      TALLYMESH_CHECK(storage::load_dump(to / "data", in_data, chain, read_dump));
+    } else {
+      TALLYMESH_TRY(found, checksum_of(file, copy, advance, key));
+    }
+    if (found != each.second) return damaged_file(file, "has the wrong checksum");
   }
   return {};
 }
@@ -35,10 +50,11 @@ public:
     const auto unfinished = node_.data / "restore.incomplete";
     if (!fs::create_directories(unfinished)) return not_empty();
     const work_directory work{unfinished};
-    TALLYMESH_CHECK(check_files(at_.backup, manifest_, key_, work.path));
+    TALLYMESH_CHECK(
+        check_files(at_.backup, manifest_, key_, work.path, node_.config.mesh.chain));
     TALLYMESH_TRY(const auto height,
                   storage::check_snapshot(work.path / "data", node_.config.mesh.domain()));
-    if (manifest_.height && height != *manifest_.height)
+    if (height != manifest_.height)
       return damaged_file(at_.backup, "has a ledger of another height");
     // First, so that an interrupted restore cannot use old votes either.
     if (!fs::exists(node_.vote_key_mark)) {
@@ -47,9 +63,7 @@ public:
     }
     TALLYMESH_CHECK(install(work.path));
     notes_.push_back(manifest_.node + outlook());
-    restored done{manifest_, node_.data, notes_};
-    done.origin.height = height;
-    return done;
+    return restored{manifest_, node_.data, notes_};
   }
 
 private:
@@ -183,7 +197,7 @@ private:
 
 result<manifest> verify(const fs::path& directory, const decryption_key& key) {
   TALLYMESH_TRY(auto listed, read_manifest(directory, key));
-  TALLYMESH_CHECK(check_files(directory, listed, key, {}));
+  TALLYMESH_CHECK(check_files(directory, listed, key));
   return listed;
 }
 

@@ -44,7 +44,7 @@ exit_code print_backup(const invocation& args, std::string_view verb,
   if (args.json()) {
     print_json({{"node", manifest.node},
                 {"chain", manifest.chain},
-                {"height", manifest.height ? json::value(*manifest.height) : json::value()},
+                {"height", manifest.height},
                 {"encrypted", encrypted},
                 {"created_ms", manifest.created_ms},
                 {"bytes", manifest.size_bytes()},
@@ -53,9 +53,9 @@ exit_code print_backup(const invocation& args, std::string_view verb,
   }
   std::cout << verb << " the backup of " << manifest.node << " from "
             << time_text(manifest.created_ms) << ": chain "
-            << printable(manifest.chain.substr(0, 12))
-            << (manifest.height ? ", height " + grouped(*manifest.height) : "") << ", "
-            << grouped(manifest.size_bytes()) << " bytes.\n";
+            << printable(manifest.chain.substr(0, 12)) << ", height "
+            << grouped(manifest.height) << ", " << grouped(manifest.size_bytes())
+            << " bytes.\n";
   for (const auto& each : notes)
     std::cout << printable(each) << '\n';
   return exit_code::ok;
