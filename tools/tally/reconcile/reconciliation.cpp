@@ -13,6 +13,7 @@
 #include "tools/tally/reconcile/tolerance.hpp"
 
 #include <algorithm>
+#include <atomic>
 #include <future>
 #include <iostream>
 #include <map>
@@ -251,15 +252,19 @@ private:
   result<void> compare_rows(row_reader& reader, comparison::terms terms) {
     const auto question = first_question(std::move(terms), request_.height);
     client::connection node(client_.target());
-    const auto remote = table_of(node);
+    std::atomic<std::uint64_t> node_rows = 0;
+    const auto remote = table_of(node, node_rows);
     auto first =
         std::async(std::launch::async, [&] { return ask_about_all(remote, question); });
     own_rows own(*table_, question.subject);
     TALLYMESH_CHECK(read_own(reader, own));
     own.finish();
-    TALLYMESH_TRY(auto answer, first.get());
+    TALLYMESH_TRY(auto answer, await_node(std::move(first), node_rows));
     const bool same_sums = answer.all == own.all();
-    TALLYMESH_TRY(const auto found, find_difference(own, remote, question, std::move(answer)));
+    auto search = std::async(std::launch::async, [&] {
+      return find_difference(own, remote, question, std::move(answer));
+    });
+    TALLYMESH_TRY(const auto found, await_node(std::move(search), node_rows));
     if (!same_sums && found.only_own.empty() && found.only_chain.empty()
         && own.repeated().empty())
       return make_error(errc::conflict, "the sums differ, but no row does; compare again");
@@ -273,18 +278,30 @@ private:
     return {};
   }
 
-  remote_table table_of(client::connection& node) const {
+  template <class T>
+  static T await_node(std::future<T> work, const std::atomic<std::uint64_t>& node_rows) {
+    progress bar("rows read by the node", 0);
+    while (work.wait_for(std::chrono::milliseconds(100)) != std::future_status::ready)
+      bar.update(node_rows);
+    return work.get();
+  }
+
+  /// Adds the rows that the node has read to `node_rows`.
+  remote_table table_of(client::connection& node, std::atomic<std::uint64_t>& node_rows) const {
     const auto ask = [&](const comparison::question& x) -> result<comparison::answer> {
       const auto raw = encode(x);
       TALLYMESH_TRY(const auto answer,
                     node.compare(request_.table, {raw.begin(), raw.end()}, x.height));
-      return decode<comparison::answer>(as_bytes(answer));
+      TALLYMESH_TRY(auto decoded, decode<comparison::answer>(as_bytes(answer)));
+      node_rows += decoded.all.rows;
+      return decoded;
     };
     const auto read = [&](block_height at, const auto& visit) -> result<void> {
       TALLYMESH_TRY(auto done,
                     read_snapshot(node, request_.table, at, [&](const table_page& page) {
                       for (const auto& row : page.rows)
                         visit(row);
+                      node_rows += page.rows.size();
                       return result<void>();
                     }));
       static_cast<void>(done);

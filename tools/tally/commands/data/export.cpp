@@ -107,6 +107,8 @@ exit_code export_table(export_options& options, const std::string& full_name) {
   }
   std::uint64_t count = 0;
   std::map<std::string, std::uint64_t> unreadable; // by field and cause
+  std::optional<progress> bar;                     // not between rows on a terminal
+  if (file.is_open() || ::isatty(STDOUT_FILENO) != 1) bar.emplace("rows of " + full_name, 0);
   const auto height = read_snapshot(
       client, full_name,
       options.height > 0 ? std::optional<block_height>(options.height) : std::nullopt,
@@ -125,9 +127,11 @@ exit_code export_table(export_options& options, const std::string& full_name) {
           ++count;
         }
         if (!out.flush()) return make_error(errc::storage, unwritable);
+        if (bar) bar->update(count);
         return {};
       },
       options.with_last_change);
+  bar.reset();
   if (!height) return report(height.error());
   for (const auto& [what, rows] : unreadable)
     std::cerr << "warning: " << what << " cannot be decrypted in " << grouped(rows)
