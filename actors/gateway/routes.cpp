@@ -125,7 +125,7 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
        "readSnapshot", "All rows as they were after one block"},
       {"POST", "/v1/tables/{table}/comparison", {}, reading(programs), scan, compare_table,
        "compareTable", "How a table differs from the data of the client"},
-      {"GET", "/v1/digest", {}, readers, scan, get_digests,
+      {"GET", "/v1/digest", {"at", "after"}, readers, scan, get_digests,
        "getDigests", "Digests of all tables"},
       {"GET", "/v1/search", {"q"}, readers, page, get_search,
        "search", "Find keys, operations, blocks, accounts and tables"},

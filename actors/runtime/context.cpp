@@ -173,6 +173,7 @@ node_status context::status() const {
   status.height = board_now.height;
   status.executed_height = board_now.height;
   status.attested_height = c.attested_height;
+  status.certified_bytes = certified_bytes;
   status.view = c.frontier;
   status.finalized_view = c.finalized_view;
   status.leader = name_of(c.leader);

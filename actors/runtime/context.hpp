@@ -139,6 +139,8 @@ struct context {
   erasure_board erasures{};                   ///< steward
   usage_board usage{};                        ///< ledger writer
   std::atomic<bool> is_bootstrapping = false; ///< consensus; see bootstrap.hpp
+  /// steward; see node_status
+  mutable std::atomic<std::uint64_t> certified_bytes = 0;
 
   node_index self() const { return config.self; }
   const configs::genesis& genesis() const { return config.mesh; }

@@ -14,7 +14,8 @@ namespace {
 
 namespace reconciliation = contracts::reconciliation;
 
-constexpr std::size_t part_bytes = std::size_t{4} << 20;
+/// Of one read transaction, and their number between two rests.
+constexpr std::size_t part_bytes = 128 * 1024, parts_per_turn = 32;
 constexpr std::size_t max_unsigned_orders = 4; ///< of one node, in one search
 
 bytes raw(bytes_view x) { return {x.begin(), x.end()}; }
@@ -30,16 +31,16 @@ public:
       for (const auto& each : stored)
         tables_->push_back({each.table, {}});
     }
-    for (; next_ < tables_->size(); ++next_) {
+    if (next_ < tables_->size()) {
       auto& certified = (*tables_)[next_];
       const auto added = ledger.add_rows_at(certified.name, height, certified.sum, part_bytes);
       if (!added && added.error().code != errc::damaged) return added.error();
       certified.is_damaged = !added;
       if (certified.is_damaged)
         spdlog::error("cannot compare {}: {}", certified.name, added.error().context);
-      if (!certified.is_damaged && !certified.sum.done) return false;
+      if (certified.is_damaged || certified.sum.done) ++next_;
     }
-    return true;
+    return next_ == tables_->size();
   }
 
   std::uint64_t records() const {
@@ -91,11 +92,14 @@ private:
 class certifier {
 public:
   result<std::vector<owed>> look(const node::context& context, std::size_t limit) {
+    // Work that has begun is finished, even if its order has expired meanwhile.
     std::vector<order> open;
-    for (const auto rules = context.in_force.look(); const auto& node : rules->mesh().nodes)
+    for (const auto& [id, begun] : begun_)
+      open.push_back({.id = id, .node = begun.node});
+    const auto rules = context.in_force.look();
+    for (const auto& node : rules->mesh().nodes)
       TALLYMESH_CHECK(add_unsigned_orders(context, *rules, node.name, open));
-    std::erase_if(statements_, [&](const auto& each) { return !is_among(open, each.first); });
-    std::erase_if(begun_, [&](const auto& each) { return !is_among(open, each.first); });
+    TALLYMESH_CHECK(forget_statements(context, *rules));
     std::erase_if(open, [&](const order& each) { return statements_.contains(each.id); });
     if (!open.empty()) {
       const auto& next = turns_.next(open, [](const order& each) { return each.node; });
@@ -104,7 +108,7 @@ public:
     is_unfinished_ = open.size() > 1 || !begun_.empty();
     std::vector<owed> all;
     for (const auto& [id, statement] : statements_)
-      if (all.size() < limit) all.push_back(statement);
+      if (all.size() < limit) all.push_back(statement.operation);
     return all;
   }
   bool is_unfinished() const { return is_unfinished_; }
@@ -121,8 +125,32 @@ private:
     all_table_sums all = {};   ///< if all tables are ordered
   };
 
-  static bool is_among(const std::vector<order>& all, const std::string& id) {
-    return std::any_of(all.begin(), all.end(), [&](const auto& each) { return each.id == id; });
+  struct signed_statement {
+    owed operation;
+    std::int64_t signed_ms = 0; ///< by the time of the chain
+  };
+
+  static result<bool> has_signed(const node::context& context,
+                                 const contracts::contract_set& rules, const std::string& id) {
+    const auto* signatures = rules.find_table(reconciliation::signatures_table);
+    TALLYMESH_INVARIANT(signatures != nullptr);
+    const auto own = contracts::key_of(*signatures, value_list{id, context.config.node});
+    TALLYMESH_INVARIANT(own.has_value());
+    TALLYMESH_TRY(const auto signature, context.ledger->row(signatures->full_name, *own));
+    return signature.row.has_value();
+  }
+
+  /// Those that are on the chain, or could not get there in the time that an order has.
+  result<void> forget_statements(const node::context& context,
+                                 const contracts::contract_set& rules) {
+    TALLYMESH_TRY(const auto head, context.ledger->head());
+    for (auto at = statements_.begin(); at != statements_.end();) {
+      TALLYMESH_TRY(const bool is_stored, has_signed(context, rules, at->first));
+      const bool has_expired =
+          at->second.signed_ms + reconciliation::max_order_ms < head.time_ms;
+      at = is_stored || has_expired ? statements_.erase(at) : std::next(at);
+    }
+    return {};
   }
 
   /// Adds orders of this node, the oldest first.
@@ -130,8 +158,7 @@ private:
                                    const contracts::contract_set& rules,
                                    const std::string& node, std::vector<order>& into) {
     const auto* orders = rules.find_table(reconciliation::certificates_table);
-    const auto* signatures = rules.find_table(reconciliation::signatures_table);
-    TALLYMESH_INVARIANT(orders != nullptr && signatures != nullptr);
+    TALLYMESH_INVARIANT(orders != nullptr);
     const auto& ledger = *context.ledger;
     TALLYMESH_TRY(const auto head, ledger.head());
     auto& from_ms = from_ms_[node];
@@ -153,12 +180,10 @@ private:
       TALLYMESH_INVARIANT(held.row.has_value()); // orders are never deleted
       const auto row = contracts::stored_row(*held.row);
       const auto& id = contracts::text_in(row, "id");
-      const auto own = contracts::key_of(*signatures, value_list{id, context.config.node});
-      TALLYMESH_INVARIANT(own.has_value());
       // All older ones are signed, so the next search starts here.
       if (found == 0) from_ms = contracts::number_in(row, "ordered_ms");
-      TALLYMESH_TRY(const auto signature, ledger.row(signatures->full_name, *own));
-      if (signature.row) continue;
+      TALLYMESH_TRY(const bool is_signed, has_signed(context, rules, id));
+      if (is_signed) continue;
       const auto* key_prefix = find(row, "key_prefix");
       into.push_back({id,
                       node,
@@ -177,13 +202,16 @@ private:
 
   result<void> continue_with(const node::context& context, order& next_order) {
     const bool covers_all = next_order.table == reconciliation::all_tables;
-    if (covers_all) {
-      TALLYMESH_TRY(next_order.sum.done,
-                    next_order.all.advance(*context.ledger, next_order.height));
-    } else {
-      TALLYMESH_CHECK(context.ledger->add_rows_at(next_order.table, next_order.height,
-                                                  next_order.sum, part_bytes,
-                                                  {next_order.keys.from, next_order.keys.to}));
+    for (std::size_t i = 0; i < parts_per_turn && !next_order.sum.done; ++i) {
+      context.certified_bytes += part_bytes;
+      if (covers_all) {
+        TALLYMESH_TRY(next_order.sum.done,
+                      next_order.all.advance(*context.ledger, next_order.height));
+      } else {
+        TALLYMESH_CHECK(context.ledger->add_rows_at(
+            next_order.table, next_order.height, next_order.sum, part_bytes,
+            {next_order.keys.from, next_order.keys.to}));
+      }
     }
     if (!next_order.sum.done) return {};
     TALLYMESH_TRY(const auto block, context.ledger->block(next_order.height));
@@ -219,7 +247,8 @@ private:
              {"content", raw(certified.content.raw)},
              {"signature", raw(attest(next_order.signer, certified).signed_by.raw)}}),
         .purpose = "certificate " + next_order.id};
-    statements_.emplace(next_order.id, std::move(statement));
+    TALLYMESH_TRY(const auto head, context.ledger->head());
+    statements_.emplace(next_order.id, signed_statement{std::move(statement), head.time_ms});
     begun_.erase(std::string(next_order.id));
     return {};
   }
@@ -228,8 +257,8 @@ private:
   std::map<std::string, std::int64_t> from_ms_;
   turns turns_;
   bool is_unfinished_ = false;
-  std::map<std::string, order> begun_;     ///< their digests are being computed
-  std::map<std::string, owed> statements_; ///< signed, and not on the chain yet
+  std::map<std::string, order> begun_;                 ///< their digests are being computed
+  std::map<std::string, signed_statement> statements_; ///< signed, and not on the chain yet
 };
 
 } // namespace

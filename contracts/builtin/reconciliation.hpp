@@ -15,7 +15,7 @@ constexpr std::string_view signatures_table = "reconciliation.signatures";
 constexpr std::string_view all_tables = "*.*";
 /// The indexes of `certificates_table`.
 constexpr std::uint8_t by_node = 0, by_account = 1;
-/// Nodes sign an order during this time.
+/// Nodes begin to work on an order during this time.
 constexpr std::int64_t max_order_ms = 3'600'000;
 /// Orders of one node. Its administrators have a reserve that other accounts cannot use up.
 constexpr std::size_t max_orders_per_hour = 300, reserved_orders_per_hour = 60;

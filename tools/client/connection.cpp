@@ -257,6 +257,24 @@ result<void> connection::each_row(std::string_view table, parameters conditions,
   return {};
 }
 
+connection::document
+connection::digests_at(std::optional<std::uint64_t> height,
+                       const std::function<void(const json::value& page)>& on_page) {
+  json::array tables;
+  for (parameters query{{"at", height}};;) {
+    TALLYMESH_TRY(auto page, get("/v1/digest", query, scan_timeout));
+    if (on_page) on_page(page);
+    for (const auto& each : list_at(page, "tables"))
+      tables.push_back(each);
+    const auto next = text_at(page, "next");
+    if (next.empty()) {
+      if (page.is_object()) page.get_object()["tables"] = std::move(tables);
+      return page;
+    }
+    query = {{"at", text::number_at(page, "height")}, {"after", next}};
+  }
+}
+
 result<std::string> connection::snapshot_page(std::string_view table, const parameters& query) {
   return exchange({.path = read_path(table_path(table) + "/snapshot", query), .timeout = 60s},
                   retry::anywhere);

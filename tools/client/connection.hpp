@@ -87,7 +87,10 @@ public:
   document nodes() { return diagnose("/v1/nodes"); }
   document accounts() { return get("/v1/accounts"); }
   document tables() { return get("/v1/tables"); }
-  document digests() { return get("/v1/digest", {}, scan_timeout); }
+  document digests() { return digests_at({}, {}); }
+  /// Joins all pages of GET /v1/digest. `on_page` can be empty.
+  document digests_at(std::optional<std::uint64_t> height,
+                      const std::function<void(const json::value& page)>& on_page);
   document epochs(std::int64_t after) { return get("/v1/epochs", {{"after", after}}); }
   document blocks(const parameters& query) { return get("/v1/blocks", query); }
   document block(std::uint64_t height) { return get("/v1/blocks/" + std::to_string(height)); }

@@ -14,6 +14,7 @@ target_link_libraries(tallymesh_database
 add_library(tallymesh_tally STATIC
   backup/encryption.cpp
   certificates/consistency.cpp
+  certificates/signature_wait.cpp
   certificates/erasure.cpp
   certificates/parts.cpp
   certificates/receipt_verifier.cpp

@@ -176,9 +176,15 @@ struct table_digests {
   block_height height;
   digest execution;
   digest salt; ///< a faulty leader can give nodes different ones
+  /// Those that were completed in this page.
   std::vector<table> tables{};
+  /// For progress: in all pages so far, and in the newest tables.
+  std::uint64_t rows_read = 0, rows_stored = 0;
+  std::string next{};
 };
-result<table_digests> digest_tables(const query_context& context);
+/// A page of the digests of all tables as they were after the block at `height`.
+result<table_digests> digest_tables(const query_context& context, block_height height,
+                                    const std::optional<std::string>& cursor);
 
 /// `question` and the result are encoded, as contracts/comparison describes them.
 result<bytes> compare_rows(const query_context& context, const std::string& table,

@@ -5,6 +5,7 @@
 #include "actors/gateway/queries/row_scan.hpp"
 #include "contracts/builtin/encryption.hpp"
 #include "contracts/comparison/comparison.hpp"
+#include "contracts/execution/builtin_rows.hpp"
 #include "contracts/rows/dates.hpp"
 #include "messages/encoding.hpp"
 #include "storage/ledger.hpp"
@@ -21,6 +22,34 @@ constexpr std::size_t max_compared_rows = 2'000'000;
 constexpr std::size_t part_bytes = 128 * 1024;
 constexpr std::size_t min_part_rows = 100; ///< what a part counts at least
 constexpr std::size_t max_question_bytes = 1024 * 1024;
+/// A page of digests reads as much as so many pages of rows, which takes up to a second.
+constexpr std::size_t digested_pages = 16;
+
+/// The content of a cursor of digests, so that the node keeps nothing between pages.
+struct digest_position {
+  std::string table;
+  storage::table_sum_at sum;
+  std::uint64_t earlier_rows = 0; ///< of the tables before it
+};
+
+bytes encode_digest_position(const digest_position& at) {
+  return encode(contracts::make_row({{"table", at.table},
+                                     {"last", at.sum.last},
+                                     {"content", to_bytes(at.sum.content.raw)},
+                                     {"rows", static_cast<std::int64_t>(at.sum.records)},
+                                     {"earlier", static_cast<std::int64_t>(at.earlier_rows)}}));
+}
+
+/// Cursors are authenticated, so this node has encoded it.
+digest_position decode_digest_position(bytes_view encoded) {
+  const auto fields = contracts::stored_row(encoded);
+  digest_position at{contracts::text_in(fields, "table"), {}};
+  at.sum.last = *find(fields, "last")->as<bytes>();
+  std::ranges::copy(*find(fields, "content")->as<bytes>(), at.sum.content.raw.begin());
+  at.sum.records = static_cast<std::uint64_t>(contracts::number_in(fields, "rows"));
+  at.earlier_rows = static_cast<std::uint64_t>(contracts::number_in(fields, "earlier"));
+  return at;
+}
 
 result<void> check_question(const comparison::question& question,
                             const contracts::table& table) {
@@ -128,9 +157,10 @@ result<table_page> read_snapshot(const query_context& context, const std::string
   const row_scan scan(context, *declared, height);
   std::size_t page_bytes = 0;
   // Pages do not end at other authors' rows: see list_rows.
-  for (std::size_t reads = 0; reads < max_page_reads && page_bytes < context.page_bytes;
-       ++reads) {
-    TALLYMESH_TRY(auto read, scan.read(after, context.page_bytes));
+  const auto read_bytes = std::min(part_bytes, context.page_bytes);
+  for (auto reads = max_page_reads * (context.page_bytes / read_bytes);
+       reads > 0 && page_bytes < context.page_bytes; --reads) {
+    TALLYMESH_TRY(auto read, scan.read(after, read_bytes));
     for (auto& each : read.rows) {
       auto row = visible.encoded({each.key, each.created}, each.row);
       if (!row) continue;
@@ -147,22 +177,39 @@ result<table_page> read_snapshot(const query_context& context, const std::string
   return page;
 }
 
-result<table_digests> digest_tables(const query_context& context) {
+result<table_digests> digest_tables(const query_context& context, block_height height,
+                                    const std::optional<std::string>& cursor) {
   const auto& ledger = context.node.ledger;
-  TALLYMESH_TRY(const auto head, ledger.head());
-  TALLYMESH_TRY(const auto tables, ledger.tables());
-  TALLYMESH_TRY(const auto salt, digest_salt(ledger, head.height));
-  table_digests digests{head.height, head.execution, hash(digest_kind::record, salt)};
-  for (const auto& each : tables) {
-    storage::table_sum_at sum;
-    while (!sum.done) {
-      TALLYMESH_CHECK(ledger.add_rows_at(each.table, head.height, sum, part_bytes));
-    }
-    if (sum.records == 0) continue; // it may be newer than the block
-    digests.tables.push_back(
-        {each.table, sum.records, hash(digest_kind::table, {salt, sum.content.raw})});
+  const auto binding = context.reader.full_name() + '\0' + "digests " + std::to_string(height);
+  digest_position at;
+  if (cursor) {
+    TALLYMESH_TRY(const auto position, context.position_of(cursor, as_bytes(binding)));
+    at = decode_digest_position(position);
   }
-  return digests;
+  TALLYMESH_TRY(const auto tables, ledger.tables());
+  TALLYMESH_TRY(const auto salt, digest_salt(ledger, height));
+  table_digests page{height, genesis_execution(context.node.chain),
+                     hash(digest_kind::record, salt)};
+  if (height > 0) {
+    TALLYMESH_TRY(const auto block, ledger.block(height));
+    page.execution = block.execution;
+  }
+  const auto read_bytes = std::min(part_bytes, context.page_bytes);
+  auto reads = digested_pages * (context.page_bytes / read_bytes);
+  for (const auto& each : tables) {
+    page.rows_stored += each.records;
+    if (each.table < at.table || !page.next.empty()) continue;
+    if (each.table != at.table) at = {each.table, {}, at.earlier_rows + at.sum.records};
+    for (; !at.sum.done && reads > 0; --reads)
+      TALLYMESH_CHECK(ledger.add_rows_at(each.table, height, at.sum, read_bytes));
+    if (!at.sum.done)
+      page.next = context.cursor_at(encode_digest_position(at), as_bytes(binding));
+    else if (at.sum.records > 0) // otherwise it may be newer than the block
+      page.tables.push_back(
+          {each.table, at.sum.records, hash(digest_kind::table, {salt, at.sum.content.raw})});
+  }
+  page.rows_read = at.earlier_rows + at.sum.records;
+  return page;
 }
 
 result<bytes> compare_rows(const query_context& context, const std::string& table,

@@ -51,6 +51,7 @@ result<response> get_status(const call& handled) {
   }
   out.field("executed_height", status.executed_height);
   out.field("attested_height", status.attested_height);
+  out.field("certified_bytes", status.certified_bytes);
   out.field("store_format", storage::store_format);
   out.field("link_protocol", peer_link::protocol_version).key("vms").begin_array();
   for (const auto& each : contracts::carried_vms()) {

@@ -228,7 +228,10 @@ result<response> compare_table(const call& handled) {
 }
 
 result<response> get_digests(const call& handled) {
-  TALLYMESH_TRY(const auto digests, digest_tables(handled.context()));
+  TALLYMESH_TRY(const auto head, handled.api.node.ledger.head());
+  TALLYMESH_TRY(const auto height, handled.number("at", head.height, 0, head.height));
+  TALLYMESH_TRY(const auto digests,
+                digest_tables(handled.context(), height, handled.find("after")));
   json_response out;
   out.begin_object().field("height", digests.height).field("salt_digest", digests.salt.hex());
   out.field("execution", digests.execution.hex()).key("tables").begin_array();
@@ -236,7 +239,10 @@ result<response> get_digests(const call& handled) {
     out.begin_object().field("table", each.name).field("records", each.rows);
     out.field("digest", each.salted.hex()).end_object();
   }
-  out.end_array().end_object();
+  out.end_array().field("rows_read", digests.rows_read);
+  out.field("rows_stored", digests.rows_stored);
+  if (!digests.next.empty()) out.field("next", digests.next);
+  out.end_object();
   return out.finish();
 }
 

@@ -45,7 +45,8 @@ struct node_status {
   block_height executed_height = 0;
   block_height attested_height = 0; ///< the highest that a quorum has attested
   std::uint64_t evidence = 0;
-  std::string clock; ///< what is wrong with this node's clock; empty if nothing
+  std::uint64_t certified_bytes = 0; ///< read for certificates since the start, roughly
+  std::string clock;                 ///< what is wrong with this node's clock; empty if nothing
   std::int64_t uptime_ms = 0;
   outcome_counts operations_by_outcome{}; ///< since the start
   std::vector<named_counter> counters;

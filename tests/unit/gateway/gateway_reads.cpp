@@ -689,14 +689,37 @@ BOOST_AUTO_TEST_CASE(the_digest_covers_every_table_at_one_height) {
   // An account could test guesses of hidden values if it could compute the digest from the
   // content and what /v1/blocks shows.
   const auto reported = text_of(before.at("tables").as_array().at(0), "digest");
-  const auto sums = at.node.ledger->digests().value();
-  const auto& content = sums.tables.at(0).content;
+  const auto head = at.node.ledger->head().value();
+  storage::table_sum_at sum;
+  BOOST_TEST(at.node.ledger->add_rows_at("divisions.cities", 1, sum, 1 << 20).has_value());
+  const auto& content = sum.content;
   BOOST_TEST(reported != content.hex());
-  for (const auto& salt : {digest{}, sums.head.block, sums.head.execution})
+  for (const auto& salt : {digest{}, head.block, head.execution})
     BOOST_TEST(reported != hash(digest_kind::table, {salt.raw, content.raw}).hex());
   at.fill(store_city("1000", "changed", "11"));
   BOOST_TEST(text_of(at.get("/v1/digest").json().at("tables").as_array().at(0), "digest")
              != text_of(before.at("tables").as_array().at(0), "digest"));
+}
+
+BOOST_AUTO_TEST_CASE(pages_of_digests_stay_at_their_height_while_rows_change) {
+  test_gateway at({.page_bytes = 1});
+  fill_cities(at, 50);
+  const auto digest_at_first_block = [&](bool with_writes) {
+    std::size_t pages = 0;
+    for (std::string after;; ++pages) {
+      const auto page = at.get("/v1/digest?at=1" + after).json();
+      if (!page.as_object().contains("next")) {
+        BOOST_TEST(pages > 1u);
+        BOOST_TEST(page.at("rows_read").to_number<int>() == 50);
+        return text_of(page.at("tables").as_array().at(0), "digest");
+      }
+      after = "&after=" + text_of(page, "next");
+      BOOST_TEST(at.get("/v1/digest?at=0" + after).get().status == 400u);
+      if (with_writes) at.fill(store_city(city_code(49), "v" + std::to_string(pages), "11"));
+    }
+  };
+  const auto undisturbed = digest_at_first_block(false);
+  BOOST_TEST(digest_at_first_block(true) == undisturbed);
 }
 
 BOOST_AUTO_TEST_CASE(concurrent_requests_for_digests_succeed) {

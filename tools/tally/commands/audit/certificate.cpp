@@ -5,6 +5,7 @@
 #include "messages/base/keys.hpp"
 #include "tools/client/declaration.hpp"
 #include "tools/tally/certificates/consistency.hpp"
+#include "tools/tally/certificates/signature_wait.hpp"
 #include "tools/tally/commands/audit/verify.hpp"
 #include "tools/tally/operations.hpp"
 #include "tools/tally/source/rows.hpp"
@@ -80,29 +81,28 @@ result<certified_table> ordered_table(client::connection& client, const std::str
   return out;
 }
 
+bool has_signed(const std::string& node, const std::vector<json::value>& signed_by) {
+  return std::ranges::any_of(signed_by,
+                             [&](const auto& each) { return text_at(each, "by") == node; });
+}
+
 /// Whether a node that is connected has not signed yet.
 bool is_awaited(const json::value& status, const std::vector<json::value>& signed_by) {
-  const auto has_signed = [&](const std::string& node) {
-    return std::any_of(signed_by.begin(), signed_by.end(),
-                       [&](const auto& each) { return text_at(each, "by") == node; });
-  };
   const auto& peers = list_at(status, "peers");
-  return !has_signed(text_at(status, "node"))
+  return !has_signed(text_at(status, "node"), signed_by)
          || std::any_of(peers.begin(), peers.end(), [&](const auto& each) {
-              return flag_at(each, "up") && !has_signed(text_at(each, "node"));
+              return flag_at(each, "up") && !has_signed(text_at(each, "node"), signed_by);
             });
 }
 
 result<std::vector<json::value>>
 wait_for_signatures(client::connection& client, const std::string& id, std::uint64_t within_s) {
   result<std::vector<json::value>> found = std::vector<json::value>{};
-  progress bar("signed", 0);
-  poll_until(std::chrono::seconds(within_s), std::chrono::milliseconds(100), [&] {
+  await_signatures(client, std::chrono::seconds(within_s), [&](const json::value& status) {
     found = list_table(client, signatures, {{"id", id}});
-    const auto status = client.status();
-    if (!found || !status) return true;
-    bar.update(found->size(), "waiting for the other nodes");
-    return !is_awaited(*status, *found);
+    if (!found) return signature_state{.is_complete = true};
+    return signature_state{!is_awaited(status, *found),
+                           has_signed(text_at(status, "node"), *found)};
   });
   return found;
 }
@@ -253,7 +253,9 @@ void add_certificate(command& program) {
                     "Only the rows whose key begins with these values, separated by commas; "
                     "default: the rows that you may read");
   subcommand.option("--to", options->to, "Save the certificate to this file");
-  subcommand.option("--within", options->within_s, "Seconds to wait for signatures", 1, 3600);
+  subcommand.option("--within", options->within_s,
+                    "Seconds to wait for signatures, besides the time for reading the table", 1,
+                    3600);
   subcommand.option("--id", options->id,
                     "Fetch an earlier order; it must match TABLE and --at, if given");
   subcommand.option("--genesis", options->genesis, "Genesis file; default: that of --mesh");

@@ -2,12 +2,15 @@
 // Otherwise it orders them through the chain, which needs only one node.
 #include "contracts/builtin/reconciliation.hpp"
 #include "messages/base/limits.hpp"
+#include "tools/tally/certificates/signature_wait.hpp"
 #include "tools/tally/comparison.hpp"
 #include "tools/tally/membership/overview.hpp"
 #include "tools/tally/operations.hpp"
 
 #include <algorithm>
 #include <iostream>
+#include <mutex>
+#include <numeric>
 #include <set>
 
 namespace tallymesh::tally {
@@ -134,16 +137,18 @@ public:
 
   void ask_each(const std::vector<gateway>& gateways) {
     auto clients = clients_of(gateways);
-    repeat([&] {
-      // A node reads all rows to compute its digest, which can take long.
-      const auto answers = ask_all(clients, &client::connection::digests);
+    const auto attempt = [&] {
+      const auto answers = read_digests(clients, await_height(clients));
       nodes.clear();
       for (std::size_t i = 0; i < answers.size(); ++i)
         nodes.push_back(node_digest::from(gateways[i].node, answers[i]));
       verdict = compare(nodes);
-      return verdict.complete
-             || std::ranges::count(answers, true, &result<json::value>::has_value) < 2;
-    });
+      return verdict.complete || count_of(answers) < 2;
+    };
+    if (!attempt() && clock::now() < deadline_ + reading_time_) {
+      deadline_ += reading_time_; // only once, so that the attempts end
+      poll_until(time_left(), std::chrono::milliseconds(200), attempt);
+    }
     for (std::size_t i = 0; verdict.complete && i < clients.size(); ++i)
       if (!nodes[i].failure) check_books(gateways[i].node, clients[i]);
   }
@@ -156,9 +161,9 @@ public:
     });
     result<bool> is_done = true;
     if (id)
-      repeat([&] {
+      await_signatures(client_, time_left(), [&](const json::value&) {
         is_done = collect(*id);
-        return !is_done || *is_done;
+        return signature_state{!is_done || *is_done, has_answered(own_.node)};
       });
     else
       for (const auto& name : overview_.members())
@@ -179,14 +184,77 @@ public:
   node_comparison verdict;
 
 private:
+  using clock = std::chrono::steady_clock;
+  using answer_list = std::vector<result<json::value>>;
+
+  static std::ptrdiff_t count_of(const answer_list& answers) {
+    return std::ranges::count(answers, true, &result<json::value>::has_value);
+  }
+
+  std::chrono::milliseconds time_left() const {
+    return std::chrono::ceil<std::chrono::milliseconds>(deadline_ - clock::now());
+  }
+
   void repeat(const std::function<bool()>& is_done) {
-    using namespace std::chrono;
     progress bar("asked", 0);
     std::uint64_t asked = 0;
-    poll_until(ceil<milliseconds>(deadline_ - steady_clock::now()), milliseconds(200), [&] {
+    poll_until(time_left(), std::chrono::milliseconds(200), [&] {
       bar.update(++asked, "waiting for all nodes");
       return is_done();
     });
+  }
+
+  struct common_height {
+    std::int64_t height = 0;
+    answer_list states; ///< errors for the nodes that have not reached it
+  };
+
+  /// Chooses the newest block of any node, and waits until all have it. It chooses again only
+  /// when more nodes answer, so that writes do not move the goal.
+  common_height await_height(std::vector<client::connection>& clients) {
+    common_height out;
+    std::ptrdiff_t max_answered = 0;
+    repeat([&] {
+      out.states = ask_all(clients, &client::connection::status);
+      const auto answered = count_of(out.states);
+      const bool chooses =
+          std::exchange(max_answered, std::max(max_answered, answered)) < answered;
+      for (const auto& each : out.states)
+        if (each && chooses) out.height = std::max(out.height, number_at(*each, "height"));
+      for (auto& each : out.states)
+        if (each && number_at(*each, "height") < out.height)
+          each = make_error(errc::unavailable,
+                            "it is at height " + std::to_string(number_at(*each, "height"))
+                                + ", others at " + std::to_string(out.height));
+      return count_of(out.states) == std::ssize(clients) || answered < 2;
+    });
+    return out;
+  }
+
+  /// All nodes read their rows at the same time, however long that takes.
+  answer_list read_digests(std::vector<client::connection>& clients, const common_height& at) {
+    const auto began = clock::now();
+    std::mutex mutex;
+    std::optional<progress> bar;
+    std::vector<std::uint64_t> rows_read(clients.size());
+    const auto answers = ask_all(clients, [&](client::connection& client) {
+      const auto number = static_cast<std::size_t>(&client - clients.data());
+      if (!at.states[number]) return at.states[number];
+      return client.digests_at(at.height, [&](const json::value& page) {
+        const std::lock_guard lock(mutex);
+        if (!bar)
+          bar.emplace("rows read", number_at(page, "rows_stored") * count_of(at.states));
+        rows_read[number] = number_at(page, "rows_read");
+        bar->update(std::reduce(rows_read.begin(), rows_read.end()));
+      });
+    });
+    reading_time_ = clock::now() - began;
+    return answers;
+  }
+
+  bool has_answered(const std::string& name) const {
+    const auto found = std::ranges::find(nodes, name, &node_digest::node);
+    return found != nodes.end() && !found->failure;
   }
 
   std::string state_of(const std::string& name) const {
@@ -257,7 +325,8 @@ private:
   const gateway own_;
   client::connection client_;
   membership::overview overview_;
-  const std::chrono::steady_clock::time_point deadline_;
+  clock::time_point deadline_;
+  clock::duration reading_time_{}; ///< of the last attempt
 };
 
 /// Empty unless the account has a token for each member in the mesh directory.
@@ -286,10 +355,10 @@ result<exit_code> run_compare(const compare_options& options, const invocation& 
     print_comparison(job.nodes, job.verdict);
   if (job.verdict.complete) return job.verdict.identical ? exit_code::ok : exit_code::differs;
   if (job.nodes.size() < 2) return make_error(errc::unavailable, "the mesh has only one node");
-  return make_error(errc::unavailable,
-                    "not all nodes could be compared within " + std::to_string(options.within_s)
-                        + " s. Check `tally status` for a stopped node, stop writing, or use a "
-                          "higher --within");
+  return make_error(
+      errc::unavailable,
+      "not all nodes could be compared within " + std::to_string(options.within_s)
+          + " s. Check `tally status` for a stopped node, or use a higher --within");
 }
 
 } // namespace
@@ -305,7 +374,9 @@ void add_compare(command& program) {
       "with the nodes that did not answer (exit code 2).",
       {"tally compare", "tally compare --mesh mesh --within 60 -o json",
        "tally compare --url https://hq.example.com:8700 --token TOKEN"});
-  compared.option("--within", options->within_s, "Seconds to wait for all nodes", 0, 3600);
+  compared.option("--within", options->within_s,
+                  "Seconds to wait for all nodes, besides the time for reading the tables", 0,
+                  3600);
   options->where.declare_for_nodes(compared, true);
   compared.on_run([options](const invocation& args) {
     const auto code = run_compare(*options, args);

@@ -1,0 +1,20 @@
+// Waits for the nodes to sign an order of `tally certificate` or `tally compare`. Shows
+// progress on stderr. Main thread.
+#pragma once
+
+#include "tools/tally/mesh.hpp"
+
+namespace tallymesh::tally {
+
+struct signature_state {
+  bool is_complete = false;
+  bool has_own = false; ///< the client's node has signed
+};
+
+/// Calls `look` with the status of the client's node until the signatures are complete. The
+/// time limit does not run while this node reads tables. After that, the other nodes get as
+/// long again, and `within`.
+void await_signatures(client::connection& client, std::chrono::milliseconds within,
+                      const std::function<signature_state(const json::value& status)>& look);
+
+} // namespace tallymesh::tally
