@@ -1,13 +1,14 @@
 // `tally bench`: repeats the measurements for all systems in turn, and reports their medians.
 #include "tools/tally/mesh.hpp"
+#include "tools/tally_lab/bench/large/large.hpp"
 #include "tools/tally_lab/bench/workloads.hpp"
 #include "tools/tally_lab/chart.hpp"
 #include "tools/tally_lab/commands.hpp"
 
 #include <algorithm>
+#include <iomanip>
 #include <iostream>
 #include <set>
-#include <sstream>
 #include <sys/resource.h>
 
 namespace tallymesh::tally::bench {
@@ -17,6 +18,7 @@ namespace {
 struct options : settings {
   std::vector<std::string> workloads;
   std::string against, rates = "max", svg;
+  std::string tasks = all_large_tasks, indexed_field = "province";
   std::uint64_t runs = 1;
 };
 
@@ -31,14 +33,6 @@ struct comparison {
   std::string workload, rate;
   std::vector<system_result> systems;
 };
-
-std::vector<std::string> split(const std::string& list) {
-  std::vector<std::string> out;
-  std::istringstream in(list);
-  for (std::string each; std::getline(in, each, ',');)
-    out.push_back(each);
-  return out;
-}
 
 figures median_of(const std::vector<figures>& runs) {
   std::map<std::string, std::vector<double>> all;
@@ -200,11 +194,62 @@ void check_options(const options& chosen) {
   }
 }
 
+void check_large_options(const options& chosen) {
+  if (chosen.workloads.size() > 1 || !chosen.against.empty() || chosen.rates != "max"
+      || chosen.runs > 1 || chosen.operations + chosen.clients + chosen.request_rows > 0
+      || !chosen.svg.empty())
+    fail("large runs alone, and has the options --rows, --tasks, --index, --seconds, --nodes "
+         "and --programs");
+  if (chosen.nodes < 4) fail("large needs four nodes");
+  if (chosen.table_rows > 0 && chosen.table_rows < 100) fail("large needs at least 100 rows");
+  if (chosen.indexed_field != "province" && chosen.indexed_field != "phone")
+    fail("--index " + chosen.indexed_field + ": expected province or phone");
+  for (const auto& task : split(chosen.tasks))
+    if (std::ranges::count(split(all_large_tasks), task) == 0)
+      fail("--tasks " + task + ": expected some of " + all_large_tasks);
+}
+
+/// Prints each line as soon as its task has ended; with JSON output, on stderr.
+exit_code run_large(const options& chosen, const invocation& args) {
+  constexpr std::pair<const char*, const char*> labels[] = {
+      {"seconds", "seconds"},    {"in_force_s", "in force, s"}, {"estimated_s", "estimate, s"},
+      {"writes", "writes"},      {"refused", "refused"},        {"p99_ms", "p99, ms"},
+      {"max_ms", "longest, ms"}, {"disk_mib", "MiB/node"}};
+  constexpr int task_width = 8, figure_width = 13;
+  check_large_options(chosen);
+  const large_settings large{chosen.programs, chosen.indexed_field, chosen.nodes,
+                             chosen.table_rows > 0 ? chosen.table_rows : 1'000'000,
+                             chosen.seconds};
+  auto& lines = args.json() ? std::cerr : std::cout;
+  lines << std::left << std::setw(task_width) << "task" << std::right;
+  for (const auto& [name, label] : labels)
+    lines << std::setw(figure_width) << label;
+  lines << std::endl;
+  json::array results;
+  bool has_refused = false;
+  measure_large(large, split(chosen.tasks),
+                [&](const std::string& task, const figures& measured) {
+                  lines << std::left << std::setw(task_width) << task << std::right;
+                  for (const auto& [name, label] : labels)
+                    lines << std::setw(figure_width)
+                          << (measured.contains(name) ? rounded(measured.at(name)) : "-");
+                  lines << std::endl;
+                  has_refused |= measured.contains("refused") && measured.at("refused") > 0;
+                  auto entry = as_json(measured);
+                  entry["task"] = task;
+                  entry["rows"] = large.rows;
+                  results.push_back(std::move(entry));
+                });
+  if (args.json()) print_json(results);
+  return has_refused ? exit_code::differs : exit_code::ok;
+}
+
 exit_code run(options chosen, const invocation& args) {
   if (chosen.workloads.empty()) chosen.workloads = {"bulk", "single", "one"};
   if (chosen.programs.empty()) chosen.programs = own_directory();
-  check_options(chosen);
   catch_interrupts();
+  if (std::ranges::count(chosen.workloads, "large") > 0) return run_large(chosen, args);
+  check_options(chosen);
   if (rlimit files{}; ::getrlimit(RLIMIT_NOFILE, &files) == 0) {
     files.rlim_cur = files.rlim_max;
     ::setrlimit(RLIMIT_NOFILE, &files);
@@ -245,10 +290,11 @@ void tallymesh::tally::add_bench(command& program) {
                   "its own nodes on this machine, with their data in TMPDIR.",
                   {"tally bench --against postgres,etcd --runs 5",
                    "tally bench single --rate max,25%,50%,75% --svg single.svg",
-                   "tally bench random --against lmdb"});
+                   "tally bench random --against lmdb", "tally bench large --rows 10000000",
+                   "tally bench large --tasks postgres,index --index phone -o json"});
   added.optional_arguments("WORKLOAD", chosen->workloads,
                            "bulk, single, one (these three by default), random, reads, lua, "
-                           "latest, signed, encrypted, catch-up, leader-kill, sync");
+                           "latest, signed, encrypted, catch-up, leader-kill, sync, large");
   added.option("--against", chosen->against,
                "List of postgres, etcd, lmdb, and directories of other builds");
   added.option("--programs", chosen->programs,
@@ -260,12 +306,15 @@ void tallymesh::tally::add_bench(command& program) {
                0, 100'000'000);
   added.option("--rate", chosen->rates,
                "List of max (closed loop), operations a second, or percentages of max");
-  added.option("--table-rows", chosen->table_rows, "Rows to store first; 0: by workload", 0,
+  added.option("--rows", chosen->table_rows, "Rows to store first; 0: by workload", 0,
                100'000'000);
   added.option("--clients", chosen->clients, "Requests in flight; 0: by workload and system", 0,
                4096);
   added.option("--request-rows", chosen->request_rows, "Rows in a bulk request; 0: by system",
                0, 10'000);
+  added.option("--tasks", chosen->tasks, "With large: what to do under steady writes");
+  added.option("--index", chosen->indexed_field,
+               "With large: the field to index, province or phone");
   added.option("--svg", chosen->svg, "Draw latency against throughput into this file");
   added.on_run([chosen](const invocation& args) { return bench::run(*chosen, args); });
 }

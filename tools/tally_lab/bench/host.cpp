@@ -87,6 +87,20 @@ double number_after(const std::string& text, const std::string& label) {
   return at == text.npos ? 0 : std::atof(text.c_str() + at + label.size());
 }
 
+std::vector<std::string> split(const std::string& list) {
+  std::vector<std::string> out;
+  std::istringstream in(list);
+  for (std::string each; std::getline(in, each, ',');)
+    out.push_back(each);
+  return out;
+}
+
+void sync_disk() {
+  const int directory = ::open(fs::temp_directory_path().c_str(), O_RDONLY);
+  ::syncfs(directory);
+  ::close(directory);
+}
+
 fs::path own_directory() { return fs::read_symlink("/proc/self/exe").parent_path(); }
 
 std::uint16_t free_port() {
@@ -184,10 +198,15 @@ pid_t workspace::start(std::vector<std::string> arguments) {
 
 void workspace::run(const std::vector<std::string>& arguments) {
   const auto child = start(arguments);
+  wait_until(arguments[0], [&] { return has_succeeded(child, arguments[0]); });
+}
+
+bool workspace::has_succeeded(pid_t child, const std::string& name) {
   int status = 0;
-  wait_until(arguments[0], [&] { return ::waitpid(child, &status, WNOHANG) == child; });
+  if (::waitpid(child, &status, WNOHANG) != child) return false;
   std::erase(children_, child);
-  if (status != 0) fail(arguments[0] + " failed");
+  if (status != 0) fail(name + " failed");
+  return true;
 }
 
 void workspace::stop(pid_t child) {

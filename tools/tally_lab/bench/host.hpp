@@ -3,6 +3,8 @@
 // std::runtime_error, and destructors clean up. Main thread.
 #pragma once
 
+#include "messages/base/result.hpp"
+
 #include <csignal>
 #include <cstdint>
 #include <filesystem>
@@ -16,6 +18,11 @@ namespace tallymesh::tally::bench {
 namespace fs = std::filesystem;
 
 [[noreturn]] void fail(const std::string& why);
+template <class T>
+T value_of(result<T> x) {
+  if (!x) fail(x.error().context);
+  return *std::move(x);
+}
 double now_s();
 /// After SIGINT or SIGTERM, `check_interrupt` throws.
 void catch_interrupts();
@@ -26,7 +33,11 @@ void wait_until(const std::string& description, const std::function<bool()>& don
 std::string read_text(const fs::path& file);
 /// The number after the first `label` in `text`, or 0.
 double number_after(const std::string& text, const std::string& label);
+/// The parts between commas.
+std::vector<std::string> split(const std::string& list);
 fs::path own_directory();
+/// Keeps the writes of a preparation out of the measurement.
+void sync_disk();
 
 std::uint16_t free_port();
 int connect_to(std::uint16_t port);
@@ -55,6 +66,8 @@ public:
   pid_t start(std::vector<std::string> arguments);
   /// Waits until the program has succeeded.
   void run(const std::vector<std::string>& arguments);
+  /// False while the child runs. Throws if it has failed.
+  bool has_succeeded(pid_t child, const std::string& name);
   void stop(pid_t child);
   usage used() const;
 

@@ -1,5 +1,5 @@
-// Replaces postgres.cpp, sync.cpp and etcd.cpp if their client libraries are not installed.
-#include "tools/tally_lab/bench/workloads.hpp"
+// Replaces the files for PostgreSQL and etcd if their client libraries are not installed.
+#include "tools/tally_lab/bench/large/large.hpp"
 
 namespace tallymesh::tally::bench {
 
@@ -8,5 +8,6 @@ constexpr auto advice = "install libpq-dev and libnghttp2-dev, run CMake and bui
 std::unique_ptr<database> start_postgres(std::size_t) { fail(advice); }
 std::unique_ptr<database> start_etcd(std::size_t) { fail(advice); }
 std::pair<figures, figures> measure_sync(const settings&) { fail(advice); }
+figures measure_concurrent_index(const large_settings&) { fail(advice); }
 
 } // namespace tallymesh::tally::bench

@@ -36,12 +36,6 @@ return {
 }
 )";
 
-template <class T>
-T value_of(result<T> x) {
-  if (!x) fail(x.error().context);
-  return *std::move(x);
-}
-
 void insert_after(const fs::path& file, const std::string& mark, const std::string& added) {
   auto text = read_text(file);
   const auto at = text.find(mark);

@@ -3,8 +3,6 @@
 #include "tools/tally_lab/bench/generator.hpp"
 
 #include <algorithm>
-#include <fcntl.h>
-#include <unistd.h>
 
 namespace tallymesh::tally::bench {
 
@@ -59,13 +57,6 @@ std::unique_ptr<database> start(const std::string& system, request_kind kind,
   if (system == unencrypted_mesh)
     return start_mesh(chosen.programs, chosen.nodes, request_kind::store);
   return start_mesh(system == "tallymesh" ? chosen.programs : system, chosen.nodes, kind);
-}
-
-/// Keeps the writes of the preparation out of the measurement.
-void sync_disk() {
-  const int directory = ::open(fs::temp_directory_path().c_str(), O_RDONLY);
-  ::syncfs(directory);
-  ::close(directory);
 }
 
 void add_latencies(figures& out, load_result& done) {
