@@ -24,6 +24,7 @@ add_library(tallymesh_tally STATIC
   contract/contract_files.cpp
   contract/encrypted_fields.cpp
   contract/proposals.cpp
+  contract/steps.cpp
   deliveries/inbox_file.cpp
   deliveries/subscriber.cpp
   membership/change.cpp

@@ -239,6 +239,9 @@ void compare_tables(text_lines& out, const contracts::table& before,
       out.push_back(subject + ": index " + each + " added");
   if (before.has_check != after.has_check)
     out.push_back(subject + (after.has_check ? ": check added" : ": check removed"));
+  if (after.migrates_from != 0 && after.migrates_from != before.migrates_from)
+    out.push_back(subject + ": migrate: converts every row if version "
+                  + std::to_string(after.migrates_from) + " is in force");
   compare_right(out, subject, "read", before.readers, after.readers);
   compare_right(out, subject, "store", before.storers, after.storers);
   compare_right(out, subject, "delete", before.deleters, after.deleters);

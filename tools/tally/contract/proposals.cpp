@@ -2,6 +2,7 @@
 
 #include "messages/base/limits.hpp"
 #include "tools/tally/commands.hpp"
+#include "tools/tally/contract/steps.hpp"
 
 #include <algorithm>
 #include <iostream>
@@ -11,6 +12,24 @@ namespace tallymesh::tally {
 namespace {
 
 constexpr std::size_t max_versions = 10'000;
+
+/// A proposal with all its votes waits while an earlier change of its contract runs steps.
+result<void> add_predecessor(client::connection& client, json::value& details) {
+  const auto& votes = details.at("votes_progress");
+  if (text_at(details, "state") != "voting"
+      || number_at(votes, "have") < number_at(votes, "needed"))
+    return {};
+  TALLYMESH_TRY(const auto changes, list_table(client, "mesh.progress", {}, max_versions));
+  for (const auto& each : changes)
+    if (text_at(each, "contract") == text_at(details, "contract")
+        && text_at(each, "phase") != "done")
+      details.as_object()["waits_for"] = text_at(each, "proposal");
+  return {};
+}
+
+std::string seconds_text(std::int64_t seconds) {
+  return duration_text(std::chrono::seconds(std::min<std::int64_t>(seconds, INT32_MAX)));
+}
 
 /// Adds the numbers of votes and good verdicts that an open proposal has and needs.
 result<void> add_progress(client::connection& client, json::value& details) {
@@ -34,7 +53,7 @@ result<void> add_progress(client::connection& client, json::value& details) {
   auto votes = progress("node_votes", "approve", "approvals");
   details.as_object()["verdicts_progress"] = std::move(verdicts);
   details.as_object()["votes_progress"] = std::move(votes);
-  return {};
+  return add_predecessor(client, details);
 }
 
 } // namespace
@@ -62,6 +81,11 @@ bool is_open(const json::value& proposal) {
   return state == "verifying" || state == "voting";
 }
 
+bool has_ended(const json::value& proposal) {
+  return !is_open(proposal) && text_at(proposal, "state") != "activating"
+         && !runs_steps(proposal);
+}
+
 std::string progress_text(const json::value& details) {
   if (!is_open(details)) return {};
   const auto count = [&](const char* key, const char* suffix) {
@@ -71,6 +95,8 @@ std::string progress_text(const json::value& details) {
            + std::to_string(number_at(*found, "needed")) + suffix;
   };
   const auto votes = count("votes_progress", " votes");
+  if (const auto earlier = text_at(details, "waits_for"); !earlier.empty())
+    return votes + ", and waits for the end of the change " + earlier;
   if (text_at(details, "state") != "verifying") return votes;
   return votes + " and " + count("verdicts_progress", " good verdicts");
 }
@@ -81,6 +107,7 @@ std::string outcome_text(const json::value& proposal) {
       {"withdrawn", "by its proposer"},
       {"timed_out", "expired"},
       {"voted_against", "too many nodes voted against it"},
+      {"cancelled", "cancelled by votes"},
       {"verification_failed", "too many nodes rejected it in verification, first"},
       {"outdated", "another version came into force in the meantime; propose it again"},
       {"same_state", "the contract was already in this state"},
@@ -106,12 +133,40 @@ std::string outcome_text(const json::value& proposal) {
     }
   for (const auto* field : {"outcome_node", "outcome_table"})
     if (const auto part = text_at(proposal, field); !part.empty()) text += " " + part;
-  if (const auto row = text_at(proposal, "outcome_row"); !row.empty()) text += " row " + row;
+  const auto* misfit = member(proposal, "misfit");
+  if (const auto row = misfit ? text_at(*misfit, "row") : text_at(proposal, "outcome_row");
+      !row.empty())
+    text += " row " + row;
   if (const auto cause = text_at(proposal, "outcome_cause"); !cause.empty()) {
     const auto detail = text_at(proposal, "outcome_detail");
     text += " " + cause + (detail.empty() ? "" : " (" + detail + ")");
   }
   return text;
+}
+
+std::string state_text(const json::value& proposal) {
+  if (is_open(proposal)) return "has " + progress_text(proposal);
+  auto text = "is " + text_at(proposal, "state");
+  if (const auto outcome = outcome_text(proposal); !outcome.empty()) text += ": " + outcome;
+  if (runs_steps(proposal)) text += "; " + steps_text(proposal);
+  return text;
+}
+
+void print_next_steps(const json::value& proposal) {
+  const auto id = printable(text_at(proposal, "id"));
+  if (runs_steps(proposal) || member(proposal, "waits_for") != nullptr)
+    std::cout << "next: tally contract status " << id << " --wait\n";
+  if (text_at(proposal, "state") == "activating")
+    std::cout << "      tally contract reject " << id << "   (a vote to cancel it)\n";
+  const auto outcome = text_at(proposal, "outcome");
+  if (outcome != "row_does_not_fit" && outcome != "key_would_change"
+      && outcome != "migration_failed")
+    return;
+  std::cout << "next: correct the rows or the contract, and propose it again; the old version "
+               "has all its data\n";
+  if (!text_at(proposal, "outcome_table").empty() && text_at(proposal, "outcome_row").empty()
+      && member(proposal, "misfit") == nullptr)
+    std::cout << "      only accounts that may read a row see its key here\n";
 }
 
 void print_proposal(const json::value& proposal) {
@@ -141,6 +196,14 @@ void print_proposal(const json::value& proposal) {
                                                                        : colour::yellow)});
   if (const auto progress = progress_text(proposal); !progress.empty())
     lines.push_back({"progress", progress});
+  if (runs_steps(proposal)) {
+    lines.push_back({"progress", steps_text(proposal)});
+    lines.push_back({"meanwhile", phase_meaning(proposal)});
+  }
+  if (const auto seconds = number_at(proposal, "estimated_seconds");
+      seconds > 0 && !has_ended(proposal))
+    lines.push_back({"estimate", "runs in steps for about " + seconds_text(seconds)
+                                     + " after the last vote"});
   print_table(std::cout, {{"what"}, {"value"}}, lines);
   lines.clear();
   for (const auto& each : list_at(proposal, "node_verdicts")) {
@@ -149,6 +212,7 @@ void print_proposal(const json::value& proposal) {
                      good ? cell("good", colour::green) : cell("bad", colour::red),
                      grouped(static_cast<std::uint64_t>(number_at(each, "tests"))),
                      grouped(static_cast<std::uint64_t>(number_at(each, "rows"))),
+                     member(each, "seconds") ? seconds_text(number_at(each, "seconds")) : "-",
                      grouped(static_cast<std::uint64_t>(number_at(each, "replayed"))),
                      grouped(static_cast<std::uint64_t>(number_at(each, "differing"))),
                      text_at(each, "findings", "-")});
@@ -160,6 +224,7 @@ void print_proposal(const json::value& proposal) {
                  {"verdict"},
                  {"tests", true},
                  {"rows", true},
+                 {"estimate", true},
                  {"replayed", true},
                  {"differing", true},
                  {"findings"}},
@@ -182,9 +247,9 @@ result<json::value> read_proposal(client::connection& client, const std::string&
   if (!row)
     return make_error(errc::not_found,
                       "there is no proposal " + id + "; tally contract status lists them");
-  auto details = with_votes(client, *row);
-  if (!details || !is_open(*row)) return details;
-  TALLYMESH_CHECK(add_progress(client, *details));
+  TALLYMESH_TRY(auto details, with_votes(client, *row));
+  TALLYMESH_CHECK(add_steps(client, details));
+  if (is_open(details)) TALLYMESH_CHECK(add_progress(client, details));
   return details;
 }
 

@@ -103,12 +103,8 @@ exit_code run_vote(const contract_options& options, const invocation& args, cons
   client::connection client(at->target);
   const auto now = read_proposal(client, options.proposal);
   if (!now) return report(now.error());
-  const auto title = printable(proposal_line(*now));
-  if (const auto progress = progress_text(*now); !progress.empty())
-    std::cout << title << " has " << progress << '\n';
-  else
-    std::cout << title << " is " << text_at(*now, "state") << ": "
-              << printable(outcome_text(*now)) << '\n';
+  std::cout << printable(proposal_line(*now) + " " + state_text(*now)) << '\n';
+  print_next_steps(*now);
   return ended;
 }
 
@@ -129,7 +125,9 @@ void add_votes(command& group) {
   } votes[] = {
       {"approve", "Vote for a proposal on behalf of your node.",
        [](const auto& o, const auto& t) { return run_vote(o, t, "approve", "approved"); }},
-      {"reject", "Vote against a proposal on behalf of your node.",
+      {"reject",
+       "Vote against a proposal on behalf of your node.\nWhile a change of large tables is "
+       "`activating`, this is a vote to cancel it.",
        [](const auto& o, const auto& t) { return run_vote(o, t, "reject", "rejected"); }},
       {"withdraw", "Withdraw your own proposal.",
        [](const auto& o, const auto& t) { return run_vote(o, t, "withdraw", "withdrawn"); }},

@@ -5,10 +5,12 @@
 #include "tools/tally/contract/contract_files.hpp"
 #include "tools/tally/contract/encrypted_fields.hpp"
 #include "tools/tally/contract/proposals.hpp"
+#include "tools/tally/contract/steps.hpp"
 #include "tools/tally/membership/overview.hpp"
 
 #include <algorithm>
 #include <iostream>
+#include <thread>
 
 namespace tallymesh::tally {
 
@@ -21,7 +23,9 @@ void print_proposals(const std::vector<json::value>& all) {
   for (const auto& each : all)
     lines.push_back({text_at(each, "id"), proposal_line(each), text_at(each, "state"),
                      text_at(each, "proposer"), time_text(number_at(each, "time_ms")),
-                     text_at(each, "outcome").empty() ? "-" : outcome_text(each)});
+                     runs_steps(each)                   ? steps_text(each)
+                     : text_at(each, "outcome").empty() ? "-"
+                                                        : outcome_text(each)});
   if (lines.empty())
     std::cout << "no proposals\n";
   else
@@ -55,30 +59,77 @@ result<void> print_encryption_differences(client::connection& client,
   return {};
 }
 
+/// Reads the proposal until it has ended. Reports on stderr when its phase changes, and every
+/// five seconds while it runs steps.
+result<json::value> follow_proposal(client::connection& client, const std::string& id) {
+  using namespace std::chrono_literals;
+  std::string last_stage;
+  auto next_report = std::chrono::steady_clock::now();
+  for (;; std::this_thread::sleep_for(250ms)) { // polling interval
+    TALLYMESH_TRY(auto proposal, read_proposal(client, id));
+    if (has_ended(proposal)) return proposal;
+    const auto stage = progress_text(proposal) + phase_meaning(proposal);
+    const auto now = std::chrono::steady_clock::now();
+    if (stage == last_stage && (!runs_steps(proposal) || now < next_report)) continue;
+    std::cerr << printable(proposal_line(proposal) + " " + state_text(proposal)) << '\n';
+    last_stage = stage;
+    next_report = now + 5s;
+  }
+}
+
+exit_code show_proposal(const gateway& at, const contract_options& options,
+                        const invocation& args) {
+  // A long change outlasts a restart of the node.
+  client::connection client(at.target,
+                            {.retry_for = std::chrono::seconds(options.wait ? 120 : 0)});
+  const auto details = options.wait ? follow_proposal(client, options.proposal)
+                                    : read_proposal(client, options.proposal);
+  if (!details) return report(details.error());
+  const auto ended = options.wait && text_at(*details, "state") != "accepted"
+                         ? exit_code::differs
+                         : exit_code::ok;
+  if (args.json()) {
+    print_json(*details);
+    return ended;
+  }
+  print_proposal(*details);
+  // The verdicts already say if the file is invalid.
+  if (const auto compared = print_encryption_differences(client, *details);
+      !compared && compared.error().code != errc::bad_config)
+    std::cerr << "tally: cannot compare the readers of encrypted fields: "
+              << printable(compared.error().context) << '\n';
+  print_next_steps(*details);
+  return ended;
+}
+
+/// Reads the details of those proposals that run steps.
+result<void> add_running_steps(client::connection& client,
+                               std::vector<json::value>& proposals) {
+  TALLYMESH_TRY(const auto changes, list_table(client, "mesh.progress", {}, max_listed));
+  for (const auto& change : changes) {
+    if (text_at(change, "phase") == "done") continue;
+    for (auto& each : proposals) {
+      if (text_at(each, "id") != text_at(change, "proposal")) continue;
+      TALLYMESH_TRY(each, read_proposal(client, text_at(change, "proposal")));
+    }
+  }
+  return {};
+}
+
 exit_code run_status(const contract_options& options, const invocation& args) {
   const auto at = find_gateway(options.where);
   if (!at) return report(at.error());
+  if (operation_id::from_hex(options.proposal)) return show_proposal(*at, options, args);
+  if (options.wait)
+    return report(
+        make_error(errc::bad_config,
+                   "--wait needs the ID of a proposal; `tally contract status` lists them"));
   client::connection client(at->target);
-  if (operation_id::from_hex(options.proposal)) {
-    const auto details = read_proposal(client, options.proposal);
-    if (!details) return report(details.error());
-    if (args.json()) {
-      print_json(*details);
-      return exit_code::ok;
-    }
-    print_proposal(*details);
-    // The verdicts already say if the file is invalid.
-    if (const auto compared = print_encryption_differences(client, *details);
-        !compared && compared.error().code != errc::bad_config)
-      std::cerr << "tally: cannot compare the readers of encrypted fields: "
-                << printable(compared.error().context) << '\n';
-    return exit_code::ok;
-  }
   const client::parameters query{{"contract", unless_empty(options.proposal)}};
   auto all = list_table(client, "mesh.proposals", query, max_listed);
   if (!all) return report(all.error());
-  if (!options.all && options.proposal.empty())
-    std::erase_if(*all, [](const json::value& x) { return !is_open(x); });
+  if (const auto added = add_running_steps(client, *all); !added) return report(added.error());
+  if (!options.all && options.proposal.empty()) std::erase_if(*all, has_ended);
   std::sort(all->begin(), all->end(), [](const json::value& a, const json::value& b) {
     const auto place = [](const json::value& x) {
       return std::pair(number_at(x, "height"), number_at(x, "position"));
@@ -304,13 +355,18 @@ exit_code run_verify(const contract_options& options, const invocation& args) {
 void add_contract_queries(command& group) {
   const auto asking = std::make_shared<contract_options>();
   auto& status = add_contract_command(
-      group, "status", "List open proposals, or show the verdicts and votes of one.",
+      group, "status",
+      "List open proposals, or show the verdicts, votes and progress of one.\nA change of "
+      "large tables runs in steps after the last vote, and is listed until they have ended.",
       {"tally contract status", "tally contract status orders",
-       "tally contract status 0193f2b04c8a7d6e5f40312233445566"},
+       "tally contract status 0193f2b04c8a7d6e5f40312233445566",
+       "tally contract status 0193f2b04c8a7d6e5f40312233445566 --wait"},
       asking, run_status);
   status.optional_argument("WHICH", asking->proposal,
                            "ID of a proposal, or name of a contract");
   status.flag("--all", asking->all, "Include decided proposals");
+  status.flag("--wait", asking->wait,
+              "Follow the proposal to its end; the exit code is 1 unless it was accepted");
 
   const auto showing = std::make_shared<contract_options>();
   add_contract_command(group, "show", "Print the source of a contract in the mesh.",
