@@ -40,7 +40,7 @@ SCREENS = {
     "table/shop.items": "A-1", "changes/deeds.deeds": "admin@hq", "record/shop.items/A-1": "shop.recount",
     "deliveries": "A-1", "statements": "625.00", "statement/2026-11/CNY/hq/platform": "7.50",
     "discrepancies": "shop.items", f"discrepancy/{ASKED}": "A-1", f"operation/{RECOUNTED}": "shop.recount",
-    "block/1": "1",
+    "block/1": "1", "proposals": "admin@hq",
 }
 
 
@@ -70,6 +70,7 @@ def fill_mesh():
               {"to": "platform", "amount": "7.50"}, {"to": "service", "amount": "3"})
     mesh.call("settlement.close_period", {"period": "2026-11"})
     ask_hq(ASKING)
+    mesh.call("mesh.propose_freeze", {"contract": "deeds"})
     wait_for(lambda: len(mesh.get("/v1/lateness")["deliveries"]) == 3)
 
 
@@ -226,6 +227,8 @@ class Screens(unittest.TestCase):
             "comparison": listed("actors/runtime/status/comparisons.hpp", r"names\[\](.*?)}", '"(.+?)"'),
             "delivery": choices("distribution", "state"), "discrepancy": choices("reconciliation", "state"),
             "answer": choices("reconciliation", "answer"), "entry": choices("settlement", "state"), "says": choices("settlement", "says"),
+            "proposal.kind": choices("lifecycle", "kind"), "phase": choices("lifecycle", "phase"),
+            "proposal.state": listed("contracts/builtin/lifecycle.lua", r'one_of\{("verifying".*?)\}', r'"(\w+)"'),
         }
         wanted = {f"{kind}.{code}" for kind, each in codes.items() for code in each}
         wanted |= {key for file in WEB.rglob("*.js") for key in re.findall(r"\bt\('([\w.]+)'", file.read_text())}
@@ -233,6 +236,43 @@ class Screens(unittest.TestCase):
         for key, (english, chinese) in texts.items():
             self.assertRegex(chinese, "[\u4e00-\u9fff]", key)
             self.assertEqual(set(re.findall(r"\{\w+\}", english)), set(re.findall(r"\{\w+\}", chinese)), key)
+
+    def test_a_large_change_shows_its_progress_and_the_row_that_stops_it(self):
+        source = """return {{ contract = "lines", version = {}, tables = {{ lines = {{ key = {{ "id" }}, {}
+          fields = {{ id = int64, number = int64 }}, read = {{ "level1" }}, store = {{ "level1" }} }} }} }}"""
+        rows = 30_000
+
+        def propose(version, more):
+            (scratch / "lines.lua").write_text(source.format(version, more))
+            proposal = json.loads(mesh.tally("contract", "propose", scratch / "lines.lua", "-o", "json"))["events"][0]["what"]["proposal"]
+            wait_for(lambda: mesh.get(f"/v1/tables/mesh.proposals/rows/{proposal}").get("row", {}).get("state") == "voting")
+            for node in ("coop", "platform"):
+                mesh.call("mesh.approve", {"proposal": proposal}, node=node)
+            return proposal
+
+        def signal_peers(number):
+            for node in ("coop", "platform"):
+                os.kill(int((mesh.directory / node / "tallyd.pid").read_text()), number)
+
+        mesh.call("mesh.approve", {"proposal": propose(1, "")})
+        mesh.call("lines.store", *({"table": "lines", "row": {"id": i, "number": i % rows}} for i in range(rows + 1)))
+        proposal = propose(2, 'unique = { { "number" } },')
+        browser.go(f"proposal/{proposal}")
+        browser.find("dl", "Estimated duration")
+        mesh.call("mesh.approve", {"proposal": proposal})
+        signal_peers(signal.SIGSTOP)  # without a quorum, the change stays in its phase
+        try:
+            browser.go(f"proposal/{proposal}")
+            browser.find(".card", f"of {rows + 1:,}")
+            self.assertEqual(len(browser.texts(".steps .bar")), 1)
+            self.assertEqual(browser.violations(), [])
+            browser.prefer("zh", "dark")
+            browser.find("h2", "正在准备新版本")
+        finally:
+            signal_peers(signal.SIGCONT)
+        browser.prefer("en", "light")
+        browser.find("dl", "A record does not fit")
+        browser.find("dd bdi", str(rows))
 
     def test_one_changed_field_of_256_is_one_line(self):
         mesh.store("wide", {"id": "W", **{f"f{i}": i for i in range(1, 256)}}, {"id": "W", "f200": 0}, {"id": "W", "f7": 8})

@@ -12,6 +12,7 @@ import { Find } from './screens/find.js';
 import { Login, Switch } from './screens/login.js';
 import { Mesh, Partner } from './screens/mesh.js';
 import { Overview } from './screens/overview.js';
+import { Proposal, Proposals } from './screens/proposals.js';
 import { Record } from './screens/record.js';
 import { Statement } from './screens/statement.js';
 import { Statements } from './screens/statements.js';
@@ -23,6 +24,8 @@ const screens = new Map(Object.entries({
   overview: [Overview, 'overview'],
   mesh: [Mesh, 'mesh'],
   partner: [Partner, 'mesh'],
+  proposals: [Proposals, 'mesh'],
+  proposal: [Proposal, 'mesh'],
   find: [Find, 'find'],
   table: [TableRows, 'find'],
   changes: [TableChanges, 'find'],

@@ -37,7 +37,7 @@ export function Mesh() {
   const keys = keyFindings(why);
   const dense = mesh?.nodes.length > mostLargeTiles;
   return html`
-    <${Page} title=${t('mesh')} actions=${html`<span class="muted">${t('mesh.about', session)}</span>`}>
+    <${Page} title=${t('mesh')} actions=${html`<span class="muted">${t('mesh.about', session)}</span><a class="button" href="#/proposals">${t('proposals')}</a>`}>
       <${Verdict} withAdvice=${!dense} />
       ${mesh && html`
         <div class="tiles ${dense ? 'dense' : ''}">

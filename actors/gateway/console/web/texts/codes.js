@@ -38,6 +38,8 @@ export default {
   'code.frozen': ['The contract is frozen; its tables can only be read.', '合约已冻结，数据只能查看。'],
   'code.valid_too_long': ['The operation is valid for too long. Check the clock of the node.',
     '操作的有效期过长，请检查节点时钟。'],
+  'code.breaks_next_version': ['The record does not fit the next version of the contract, which the nodes are activating.',
+    '该记录不符合正在启用的合约新版本。'],
   'code.malformed': ['The node cannot read this request. Check what you entered.', '节点无法识别该请求，请检查输入。'],
   'code.bad_signature': ['The signature is not valid.', '签名无效。'],
   'code.conflict': ['Someone has changed this meanwhile, so nothing was saved. Close this dialog and check it again.',
