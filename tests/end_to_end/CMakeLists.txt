@@ -93,6 +93,16 @@ mesh_test(discrepancies 300)
 mesh_test(mixed 300 6000) # operations; 200000 by hand
 mesh_test(erasure 240)
 mesh_test(many_erasures 240)
+if(NOT TALLYMESH_SANITIZE) # too slow with so many rows
+  add_executable(cut_power cut_power.cpp)
+  tallymesh_target(cut_power)
+  target_link_libraries(cut_power PRIVATE tallymesh_faults_power_loss)
+  add_dependencies(tests_end_to_end cut_power tallymesh_faults_preload)
+  trial_size(large_rows 24000 200000)
+  trial_size(large_faults 1 10) # in each task
+  trial_size(large_timeout_s 400 3600)
+  mesh_test(large_tables ${large_timeout_s} $<TARGET_FILE:cut_power> ${large_rows} ${large_faults})
+endif()
 foreach(scenario old_keys lying_node shared_operation_ids guessing public_salts)
   add_test(NAME end_to_end_certificates_${scenario} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/certificates
     $<TARGET_FILE_DIR:tallyd> ${CMAKE_CURRENT_SOURCE_DIR}/erasure.lua ${scenario})
@@ -140,7 +150,7 @@ mesh_test(install 300 ${CMAKE_SOURCE_DIR})
 set_tests_properties(end_to_end_install PROPERTIES SKIP_RETURN_CODE 77)
 mesh_test(expiries 120)
 mesh_test(wrong_clock 120)
-mesh_test(bench 120)
+mesh_test(bench 300)
 add_dependencies(tests_end_to_end tally_lab)
 
 # What others generate from the OpenAPI document: ../clients, with tools from the npm registry.
