@@ -192,7 +192,7 @@ class Screens(unittest.TestCase):
         browser.find(".toast", "Recorded in block")
 
     def test_all_screens_are_filled_accessible_and_translated(self):
-        names = {*NODES, "admin", "shop", "items", "notes", "deeds"}
+        names = {*NODES, "admin", "shop", "items", "notes", "deeds", "lines"}
         for screen, content in SCREENS.items():
             with self.subTest(screen):
                 browser.prefer("en", "light")
