@@ -46,7 +46,9 @@ public:
   explicit large_mesh(const large_settings& chosen)
       : chosen_(chosen), mesh_(start_mesh(chosen.programs, chosen.nodes, request_kind::store)),
         gateways_(value_of(find_gateways({.mesh = mesh_->directory()}))),
-        clients_(clients_of(gateways_, {.timeout = 120s})) {
+        clients_(clients_of(gateways_, {.timeout = 120s})),
+        readers_(clients_of(
+            value_of(find_gateways({.mesh = mesh_->directory(), .consistency = "bounded"})))) {
     if (chosen.rows > max_rows_in_default_budget)
       run_tally("raising the budgets", {"node", "budget", "*", "1024GiB"});
     activate("installing the contract");
@@ -226,15 +228,16 @@ private:
     });
   }
 
-  /// Asks the nodes in turn.
+  /// Asks the nodes in turn, for what each has stored.
   std::optional<client::row> find(const std::string& id) {
-    return value_of(clients_[reads_++ % clients_.size()].find_row(subscriber_table_name, {id}));
+    return value_of(readers_[reads_++ % readers_.size()].find_row(subscriber_table_name, {id}));
   }
 
   void check_new_field() {
     const auto id = subscriber(0).id, email = id + "@example.com";
     succeeded(clients_[0],
               client::operation::store(subscriber_table, {{"id", id}, {"email", email}}));
+    mesh_->wait_for_replicas();
     if (const auto row = find(id); !row || row->text("email") != email)
       fail("the new field has lost its value");
   }
@@ -282,7 +285,7 @@ private:
   const large_settings chosen_;
   const std::unique_ptr<mesh_database> mesh_;
   const std::vector<gateway> gateways_;
-  std::vector<client::connection> clients_, writers_;
+  std::vector<client::connection> clients_, readers_, writers_;
   workspace space_; ///< for commands and the backup
   subscriber_contract contract_;
   std::string erasure_id_;
