@@ -81,7 +81,7 @@ bool is_open(const json::value& proposal) {
   return state == "verifying" || state == "voting";
 }
 
-bool has_ended(const json::value& proposal) {
+bool proposal_has_ended(const json::value& proposal) {
   return !is_open(proposal) && text_at(proposal, "state") != "activating"
          && !runs_steps(proposal);
 }
@@ -201,7 +201,7 @@ void print_proposal(const json::value& proposal) {
     lines.push_back({"meanwhile", phase_meaning(proposal)});
   }
   if (const auto seconds = number_at(proposal, "estimated_seconds");
-      seconds > 0 && !has_ended(proposal))
+      seconds > 0 && !proposal_has_ended(proposal))
     lines.push_back({"estimate", "runs in steps for about " + seconds_text(seconds)
                                      + " after the last vote"});
   print_table(std::cout, {{"what"}, {"value"}}, lines);

@@ -9,7 +9,7 @@ namespace tallymesh::tally {
 /// Whether it still needs verdicts or votes.
 bool is_open(const json::value& proposal);
 /// Whether it is decided, and all its steps have run.
-bool has_ended(const json::value& proposal);
+bool proposal_has_ended(const json::value& proposal);
 /// Such as "install orders version 2".
 std::string proposal_line(const json::value& proposal);
 /// Adds the verdicts and votes of all nodes.

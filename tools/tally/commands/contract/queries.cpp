@@ -67,7 +67,7 @@ result<json::value> follow_proposal(client::connection& client, const std::strin
   auto next_report = std::chrono::steady_clock::now();
   for (;; std::this_thread::sleep_for(250ms)) { // polling interval
     TALLYMESH_TRY(auto proposal, read_proposal(client, id));
-    if (has_ended(proposal)) return proposal;
+    if (proposal_has_ended(proposal)) return proposal;
     const auto stage = progress_text(proposal) + phase_meaning(proposal);
     const auto now = std::chrono::steady_clock::now();
     if (stage == last_stage && (!runs_steps(proposal) || now < next_report)) continue;
@@ -129,7 +129,7 @@ exit_code run_status(const contract_options& options, const invocation& args) {
   auto all = list_table(client, "mesh.proposals", query, max_listed);
   if (!all) return report(all.error());
   if (const auto added = add_running_steps(client, *all); !added) return report(added.error());
-  if (!options.all && options.proposal.empty()) std::erase_if(*all, has_ended);
+  if (!options.all && options.proposal.empty()) std::erase_if(*all, proposal_has_ended);
   std::sort(all->begin(), all->end(), [](const json::value& a, const json::value& b) {
     const auto place = [](const json::value& x) {
       return std::pair(number_at(x, "height"), number_at(x, "position"));

@@ -200,7 +200,7 @@ private:
         out.emplace("in_force_s", now_s() - start_s);
       if (const auto seconds = number_at(proposal, "estimated_seconds"))
         out["estimated_s"] = seconds;
-      if (has_ended(proposal)) return std::nullopt;
+      if (proposal_has_ended(proposal)) return std::nullopt;
       return "the proposal " + state_text(proposal);
     });
     mesh_->wait_for_replicas();
