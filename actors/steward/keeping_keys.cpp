@@ -21,7 +21,7 @@ public:
       is_found_ = is_found_ || entry.declared.has_encrypted_fields();
     if (is_found_) return true;
     const auto& proposals = *rules.find_table("mesh.proposals");
-    for (const value state : {"verifying", "voting"}) {
+    for (const value state : {"verifying", "voting", "activating"}) {
       const auto prefix =
           contracts::encode_key(proposals, proposals.indexes[0], std::span(&state, 1));
       TALLYMESH_TRY(const auto open, context.ledger->index_scan(proposals.full_name, 0, prefix,

@@ -445,11 +445,9 @@ public:
 
   result<void, refusal> step(const value_map& progress) {
     const auto& table = text_in(progress, "table");
-    const auto* cursor = find(progress, "cursor");
     const auto before = tx_.mark();
     TALLYMESH_TRY(auto done,
-                  run_step(tx_, *tx_.rules().find_table(table),
-                           cursor ? std::optional(*cursor->as<bytes>()) : std::nullopt));
+                  run_step(tx_, *tx_.rules().find_table(table), cursor_in(progress)));
     if (done.misfit) {
       tx_.rewind(before);
       return abandon(refusal_for(std::move(*done.misfit)));
@@ -463,7 +461,9 @@ public:
   /// While building. The old version stays, and the new index entries are removed.
   result<void, refusal> abandon(decision why) {
     TALLYMESH_CHECK(close(tx_, proposal_, std::move(why)));
+    TALLYMESH_TRY(const auto progress, row_of(tx_, progress_table, id_));
     auto undoing = change();
+    undoing.built = {undoing.since, text_in(*progress, "table"), cursor_in(*progress)};
     undoing.phase = change_phase::undoing;
     undoing.since = tx_.next_place();
     put_in_force(version_during(undoing));
@@ -471,6 +471,10 @@ public:
   }
 
 private:
+  static std::optional<bytes> cursor_in(const value_map& progress) {
+    const auto* cursor = find(progress, "cursor");
+    return cursor ? std::optional(*cursor->as<bytes>()) : std::nullopt;
+  }
   const contract_entry& entry() const { return *tx_.rules().find_entry(contract_); }
   const contract_change& change() const { return *entry().change; }
 
@@ -543,7 +547,8 @@ private:
       TALLYMESH_TRY(const auto votes, count_votes(tx_, text_in(each, "id"), rules));
       if (votes.yes < rules.approvals) continue;
       --left;
-      TALLYMESH_CHECK(decide(tx_, each));
+      // The end of this change must not depend on another proposal.
+      if (const auto before = tx_.mark(); !decide(tx_, each)) tx_.rewind(before);
     }
     return {};
   }

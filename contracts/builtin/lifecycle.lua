@@ -76,8 +76,12 @@ return {
       key    = { "contract" },
       fields = { contract = name, proposal = id, before = digest, after = digest,
                  phase = one_of{"building", "finishing", "undoing"},
-                 since_height = natural, since_index = natural }, -- the phase's first change
+                 since_height = natural, since_index = natural, -- the phase's first change
+                 -- While undoing: where building began, and how far it had come.
+                 built_height = optional(natural), built_index = optional(natural),
+                 built_table = optional(party), built_cursor = optional(row_key) },
       read   = anyone,
+      hide   = { built_cursor = {} },
     },
     -- How far each of them has come. `rows` and `phase_ms` are those of the present phase.
     progress = {

@@ -34,11 +34,14 @@ result<shared_bytes, refusal> convert_row(code_runner* runner, const contract_en
 
 result<shared_bytes, refusal> present_row(code_runner& runner, const contract_set& rules,
                                           const table& table, bytes_view key, shared_bytes row,
-                                          change_place last, block_height height) {
+                                          change_place last, block_height height,
+                                          std::uint64_t& gas_used) {
   if (!table.conversion || !table.conversion->applies_to(last, height)) return row;
   auto gas_left = max_converted_row_gas;
-  return convert_row(&runner, rules.owner_of(table), table, table.conversion->migrates, key,
-                     row, gas_left);
+  auto converted = convert_row(&runner, rules.owner_of(table), table,
+                               table.conversion->migrates, key, row, gas_left);
+  gas_used += max_converted_row_gas - gas_left;
+  return converted;
 }
 
 void append_entries(const table& table, std::span<const std::uint8_t> indexes, bytes_view key,
@@ -74,7 +77,9 @@ void add_visited_rows(const change& progress, const table_source& tables, touche
 void append_own_entries(code_runner& runner, const contract_set& rules, const table& table,
                         const bytes& key, const held_row& held, bool add,
                         std::vector<index_change>& to) {
-  auto row = present_row(runner, rules, table, key, *held.row, held.last_change, UINT64_MAX);
+  std::uint64_t gas = 0;
+  auto row =
+      present_row(runner, rules, table, key, *held.row, held.last_change, UINT64_MAX, gas);
   TALLYMESH_INVARIANT(row.has_value());
   change moved{.table = table.full_name, .key = key};
   (add ? moved.after : moved.before) = std::move(*row);
@@ -117,9 +122,7 @@ std::vector<index_change> index_changes_of(const execution& block, const table_s
     if (const auto* table = before.find_table(name); table && row.before.row) {
       append_own_entries(runner, before, *table, key, row.before, false, all);
       const auto* change = table->change.get();
-      if (change
-          && (change->phase == change_phase::building
-              || row.before.last_change < change->since))
+      if (change && change->has_other_entries(key, row.before.last_change))
         append_other_entries(runner, *change, key, *row.before.row, false, all);
     }
     if (const auto* table = after.find_table(name); table && row.after.row) {

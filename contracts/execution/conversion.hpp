@@ -18,11 +18,12 @@ result<shared_bytes, refusal> convert_row(code_runner* runner, const contract_en
                                           bytes_view row, std::uint64_t& gas_left);
 
 /// The row as readers see it after the block at `height`: converted, if it was not rewritten
-/// yet. `table` is in `rules`. `last`: the row's last change. Refusals: none for a row of an
-/// intact ledger, since all were converted once before the switch.
+/// yet. `table` is in `rules`. `last`: the row's last change. Adds to `gas_used`. Refusals:
+/// none for a row of an intact ledger, since all were converted once before the switch.
 result<shared_bytes, refusal> present_row(code_runner& runner, const contract_set& rules,
                                           const table& table, bytes_view key, shared_bytes row,
-                                          change_place last, block_height height);
+                                          change_place last, block_height height,
+                                          std::uint64_t& gas_used);
 
 /// Appends the entries of the row in these indexes of `table`.
 void append_entries(const table& table, std::span<const std::uint8_t> indexes, bytes_view key,

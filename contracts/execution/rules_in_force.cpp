@@ -25,14 +25,15 @@ std::vector<value_map> rows_of(std::string_view table, const table_source& table
   return rows;
 }
 
-change_place since_in(const value_map& row) {
-  return {static_cast<block_height>(number_in(row, "since_height")),
-          static_cast<std::uint32_t>(number_in(row, "since_index"))};
+/// A place is stored in two fields, such as since_height and since_index.
+change_place place_in(const value_map& row, const std::string& name) {
+  return {static_cast<block_height>(number_in(row, name + "_height")),
+          static_cast<std::uint32_t>(number_in(row, name + "_index"))};
 }
 
-void put_since(value_map& row, change_place since) {
-  put(row, "since_height", static_cast<std::int64_t>(since.height));
-  put(row, "since_index", std::int64_t{since.index});
+void put_place(value_map& row, const std::string& name, change_place place) {
+  put(row, name + "_height", static_cast<std::int64_t>(place.height));
+  put(row, name + "_index", std::int64_t{place.index});
 }
 
 /// Reads versions of contracts from the tables.
@@ -68,7 +69,8 @@ struct version_reader {
       table.slots = *find(*layout, "slots")->as<bytes>();
       const auto* migrates = find(*layout, "migrates");
       if (migrates == nullptr) continue;
-      table.conversion = {.since = since_in(*layout), .migrates = *migrates->as<bool>()};
+      table.conversion = {.since = place_in(*layout, "since"),
+                          .migrates = *migrates->as<bool>()};
       if (find(*layout, "until_height"))
         table.conversion->until = number_in(*layout, "until_height");
     }
@@ -80,13 +82,16 @@ struct version_reader {
     const auto& name = text_in(row, "contract");
     TALLYMESH_TRY(auto before, read(name, *find(row, "before")));
     TALLYMESH_TRY(auto after, read(name, *find(row, "after")));
+    build_extent built{place_in(row, "built"), text_in(row, "built_table")};
+    if (const auto* cursor = find(row, "built_cursor")) built.cursor = *cursor->as<bytes>();
     using enum change_phase;
     const auto& phase = text_in(row, "phase");
-    return version_during({phase == to_string(building)    ? building
-                           : phase == to_string(finishing) ? finishing
-                                                           : undoing,
-                           since_in(row), std::make_shared<contract_entry>(std::move(before)),
-                           std::make_shared<contract_entry>(std::move(after))});
+    return version_during(
+        {phase == to_string(building)    ? building
+         : phase == to_string(finishing) ? finishing
+                                         : undoing,
+         place_in(row, "since"), std::make_shared<contract_entry>(std::move(before)),
+         std::make_shared<contract_entry>(std::move(after)), std::move(built)});
   }
 };
 
@@ -105,7 +110,7 @@ result<void, refusal> store_tables(transaction& tx, const contract& version) {
       put(row, name, value());
     if (const auto& conversion = table.conversion) {
       put(row, "migrates", conversion->migrates);
-      put_since(row, conversion->since);
+      put_place(row, "since", conversion->since);
       if (conversion->until != UINT64_MAX)
         put(row, "until_height", static_cast<std::int64_t>(conversion->until));
     }
@@ -196,7 +201,12 @@ result<void, refusal> store_layout(transaction& tx, const contract_entry& versio
                        {"contract", name},
                        {"phase", std::string(to_string(change->phase))},
                        {"proposal", proposal}});
-  put_since(row, change->since);
+  put_place(row, "since", change->since);
+  if (const auto& built = change->built; !built.table.empty()) {
+    put_place(row, "built", built.since);
+    put(row, "built_table", built.table);
+    if (built.cursor) put(row, "built_cursor", *built.cursor);
+  }
   return tx.put(changes_table, row);
 }
 

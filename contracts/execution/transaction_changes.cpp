@@ -65,9 +65,7 @@ result<void, refusal> transaction::remove_other_entries(const table_change& chan
                                                         const bytes& key, const held_row& held,
                                                         std::vector<index_change>& to) {
   const auto& plan = change.plan;
-  // A write in one of the later phases has removed them.
-  if (!held.row || (change.phase != change_phase::building && held.last_change >= change.since))
-    return {};
+  if (!held.row || !change.has_other_entries(key, held.last_change)) return {};
   if (change.phase == change_phase::finishing) {
     append_entries(*plan.before, plan.dropped, key, *held.row, false, to);
     return {};

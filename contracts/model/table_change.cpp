@@ -15,6 +15,14 @@ bool table_plan::has_work(change_phase phase) const {
   return after == nullptr || checks_values || checks_constraints || !added.empty();
 }
 
+bool table_change::has_other_entries(bytes_view key, change_place last) const {
+  if (phase == change_phase::building) return true;
+  if (last >= since) return false; // that write has removed them
+  const auto& name = plan.before->full_name;
+  return phase == change_phase::finishing || last >= built.since || name < built.table
+         || (name == built.table && built.cursor && order_of(key, *built.cursor) <= 0);
+}
+
 // --- comparing declarations
 
 /// Whether a value of `a` can be stored differently in `b`.

@@ -37,14 +37,25 @@ void assign_slots(const contract& before, contract& after);
 /// first.
 std::vector<table_plan> plans_for(const contract& before, const contract& after);
 
+/// How far the phase building had come when it was given up.
+struct build_extent {
+  change_place since;          ///< of that phase
+  std::string table;           ///< full name; the tables before it were complete
+  std::optional<bytes> cursor; ///< the last key that was visited in it
+};
+
 struct contract_change {
   change_phase phase{};
   change_place since; ///< rows with an earlier last change were not written in this phase
   std::shared_ptr<const contract_entry> before, after; ///< these have no `change`
+  build_extent built = {};                             ///< while undoing
 };
 
 struct table_change : contract_change {
   table_plan plan; ///< refers to `before` and `after`
+
+  /// Whether a row with this last change can have entries in the version that is not in force.
+  bool has_other_entries(bytes_view key, change_place last) const;
 };
 
 /// The version that is in force in this phase, with `change` set in it and in the tables that

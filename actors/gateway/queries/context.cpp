@@ -59,7 +59,8 @@ result<void> query_context::convert(const contracts::table& declared, bytes_view
                                     shared_bytes& row, change_place last,
                                     block_height height) const {
   if (!declared.conversion) return {};
-  auto present = contracts::present_row(code_, *rules, declared, key, row, last, height);
+  auto present =
+      contracts::present_row(code_, *rules, declared, key, row, last, height, conversion_gas_);
   if (!present)
     return make_error(errc::damaged, "a row of " + declared.full_name
                                          + " cannot be converted to the version in force");

@@ -46,9 +46,21 @@ public:
   /// force (contracts::row_conversion). Errors: those of ledger::row_at.
   result<storage::stored_row> row_at(const contracts::table& declared, bytes_view key,
                                      block_height height = UINT64_MAX) const;
-  /// Gives this form to a row that was read from the ledger. Errors: damaged.
-  result<void> convert(const contracts::table& declared, bytes_view key, shared_bytes& row,
-                       change_place last, block_height height = UINT64_MAX) const;
+  /// Gives this form to the first of these rows, for a limited time. Returns their number.
+  /// Errors: damaged.
+  template <class Row>
+  result<std::size_t> convert_some(const contracts::table& declared, std::vector<Row>& rows,
+                                   bytes Row::*key, block_height height = UINT64_MAX) const {
+    const auto end_gas = conversion_gas_ + contracts::default_operation_gas;
+    std::size_t count = 0;
+    for (; count < rows.size() && conversion_gas_ < end_gas; ++count) {
+      auto& each = rows[count];
+      TALLYMESH_CHECK(convert(declared, each.*key, each.row, each.last, height));
+    }
+    return count;
+  }
+  /// After about a second of conversions, a query should end its page.
+  bool may_convert_more() const { return conversion_gas_ < 1'000'000'000; }
   value decrypt(const contracts::table& declared, const contracts::field& type, bytes_view key,
                 const value& stored) const override;
   /// Nothing if this node does not have it, or the own node of a guest.
@@ -56,6 +68,8 @@ public:
   data_key_of(bytes_view ciphertext) const;
 
 private:
+  result<void> convert(const contracts::table& declared, bytes_view key, shared_bytes& row,
+                       change_place last, block_height height) const;
   std::optional<account_id> author_of(change_place change) const override;
   std::optional<change_place> creation_of(const contracts::table& declared, bytes_view key,
                                           block_height height) const override;
@@ -65,6 +79,7 @@ private:
                    std::optional<contracts::encryption::data_key>>
       data_keys_;
   mutable contracts::engine code_; ///< compiles a contract when its first row is converted
+  mutable std::uint64_t conversion_gas_ = 0;
 };
 
 /// `parts`: a text for each field of the key. Errors: malformed.

@@ -42,8 +42,12 @@ result<storage::row_page> row_scan::read(bytes_view after, std::size_t max_bytes
                                          const storage::walk_range& within,
                                          std::size_t limit) const {
   TALLYMESH_TRY(auto page, read_stored(after, max_bytes, within, limit));
-  for (auto& each : page.rows)
-    TALLYMESH_CHECK(context_.convert(declared_, each.key, each.row, each.last, height_));
+  TALLYMESH_TRY(const auto count,
+                context_.convert_some(declared_, page.rows, &storage::table_row::key, height_));
+  if (count < page.rows.size()) {
+    page.rows.resize(count);
+    page.next = page.rows.back().key;
+  }
   return page;
 }
 

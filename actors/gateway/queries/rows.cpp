@@ -33,8 +33,12 @@ result<storage::index_page> read_selected(const query_context& context,
                                   after, limit, context.page_bytes));
   const auto beyond = [&](const auto& each) { return each.index_key >= selected.to; };
   if (std::erase_if(page.entries, beyond) > 0) page.next.clear();
-  for (auto& each : page.entries)
-    TALLYMESH_CHECK(context.convert(table, each.row_key, each.row, each.last));
+  TALLYMESH_TRY(const auto count,
+                context.convert_some(table, page.entries, &storage::index_entry::row_key));
+  if (count < page.entries.size()) {
+    page.entries.resize(count);
+    page.next = page.entries.back().place;
+  }
   return page;
 }
 

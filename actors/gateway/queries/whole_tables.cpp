@@ -96,7 +96,7 @@ result<bytes> answer_from_hashes(const query_context& context, const contracts::
   const row_scan scan(context, table, height);
   comparison::responder wanted(question);
   for (const auto i : parts) {
-    if (wanted.held() > context.page_bytes) {
+    if (wanted.held() > context.page_bytes || !context.may_convert_more()) {
       answer.next = context.cursor_at(known.parts[i].after, binding);
       break;
     }
@@ -159,7 +159,7 @@ result<table_page> read_snapshot(const query_context& context, const std::string
   // Pages do not end at other authors' rows: see list_rows.
   const auto read_bytes = std::min(part_bytes, context.page_bytes);
   for (auto reads = max_page_reads * (context.page_bytes / read_bytes);
-       reads > 0 && page_bytes < context.page_bytes; --reads) {
+       reads > 0 && page_bytes < context.page_bytes && context.may_convert_more(); --reads) {
     TALLYMESH_TRY(auto read, scan.read(after, read_bytes));
     for (auto& each : read.rows) {
       auto row = visible.encoded({each.key, each.created}, each.row);
@@ -250,7 +250,7 @@ result<bytes> compare_rows(const query_context& context, const std::string& tabl
         if (const auto print = responder.add(each.key, *row)) seen->rows.push_back(*print);
     after = std::move(read.next);
   } while (!after.empty() && compared < max_compared_rows
-           && responder.held() < context.page_bytes);
+           && responder.held() < context.page_bytes && context.may_convert_more());
   seen->all = responder.all();
   if (is_first && after.empty()) hashed.keep(name, seen);
   return encode(responder.finish(height, context.cursor_at(after, binding)));
