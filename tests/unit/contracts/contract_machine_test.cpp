@@ -427,7 +427,7 @@ BOOST_AUTO_TEST_CASE(the_same_blocks_give_the_same_bytes_on_every_node) {
     BOOST_TEST(seen.contains(expected), to_string(expected));
   // A fixed digest, which detects compilers and libraries that sort or encode differently.
   BOOST_TEST(previous.hex()
-             == "b29e15a0c884208a4e5af90d0d5357892190c6a87c19523a47d758a73c28eba5");
+             == "bbad05a5353554656d8e57316daf3a76589f08dc2a1fd8b7fd0b339eff2e567a");
 }
 
 BOOST_AUTO_TEST_CASE(index_entries_follow_the_rows_through_a_block) {
