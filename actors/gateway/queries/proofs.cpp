@@ -164,6 +164,12 @@ result<std::string> prove_row(const query_context& context, const row_name& name
   if (!read && read.error().code != errc::not_found) return read.error();
   if (!read || read->entries.empty()) return no_such_row(*table);
   const auto place = read->entries.front().place;
+  // Readers already see another form of such a row.
+  if (const auto& last = read->entries.front().change;
+      table->conversion && table->conversion->applies_to(place, UINT64_MAX) && last.after
+      && contracts::visible_rows(context.rights, *table).has(last))
+    return make_error(errc::unavailable, "a new version of the contract has not rewritten this "
+                                         "row yet; `tally contract status` shows the progress");
   TALLYMESH_CHECK(check_provable(context, *table, read->entries.front().change));
   TALLYMESH_TRY(const auto head, head_covering(context.node, place.height));
   TALLYMESH_TRY(const auto executed, ledger.execution_of(place.height));

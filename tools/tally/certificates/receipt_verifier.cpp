@@ -39,6 +39,10 @@ bool has_same_events(const json::value& claimed, const proofs::shown_details& de
          && std::equal(listed.begin(), listed.end(), proven->begin());
 }
 
+bool is_refused_for_time(outcome result) {
+  return result == outcome::expired || result == outcome::valid_too_long;
+}
+
 bool has_same_result(const json::value& claimed, const proofs::operation_facts& facts,
                      const proofs::shown_details& details) {
   const auto* effects = member(claimed, "effects");
@@ -46,7 +50,8 @@ bool has_same_result(const json::value& claimed, const proofs::operation_facts& 
   return text_at(claimed, "result") == to_string(facts.result)
          && flag_at(claimed, "ok") == receipt{.result = facts.result}.ok()
          && number_at(claimed, "position") == facts.position
-         && text_at(claimed, "detail") == details.detail
+         // The node adds what it knows about its clock.
+         && (text_at(claimed, "detail") == details.detail || is_refused_for_time(facts.result))
          && number_at(claimed, "step") == details.step
          && std::cmp_equal(number_at(claimed, "gas"), details.gas) && effects != nullptr
          && number_at(*effects, "stored") == counts.stored
@@ -147,24 +152,36 @@ private:
     if (!proven) return unproven_receipt(ids[0], proven.error().context);
     if (std::cmp_not_equal(proven->content.entry.height, height))
       return unproven_receipt(ids[0], "the proof is for another block");
+    // Its voters can have kept their keys, and the operation is newer than `epochs`.
+    if (!anchor_.handovers.empty() && proven->basis.epoch < anchor_.handovers.back().next.epoch)
+      return unproven_receipt(ids[0], "the voters of an epoch that has ended have signed it");
+    const auto& signer = node.target().signer;
+    const auto key = signer ? std::optional(signer->public_part()) : std::nullopt;
     std::map<std::string, const proofs::operation_proof*> by_id;
     for (const auto& each : proven->content.operations)
       by_id[each.facts.id.hex()] = &each;
     for (std::size_t i = 0; i < ids.size(); ++i)
-      if (const auto* problem = problem_of(claims[i], by_id[ids[i]]))
+      if (const auto* problem = problem_of(claims[i], by_id[ids[i]], key))
         return unproven_receipt(ids[i], problem);
     return {};
   }
 
-  /// Null if the proof confirms the receipt.
-  const char* problem_of(const json::value& claimed, const proofs::operation_proof* proof) {
+  /// Null if the proof confirms the receipt. `key`: with which the operation was signed.
+  const char* problem_of(const json::value& claimed, const proofs::operation_proof* proof,
+                         const std::optional<public_key>& key) {
     if (proof == nullptr) return "the proof is for other operations";
     const auto* request = std::get_if<proofs::shown_request>(&proof->request);
     const auto* details = std::get_if<proofs::shown_details>(&proof->details);
     if (request == nullptr || details == nullptr)
-      return "the proof withholds its arguments or its details";
+      return "it was executed, but the proof withholds its arguments, as it does if one of its "
+             "rows was erased";
     if (!was_sent(proof->facts.id, {author_name(proof->facts), request->id()}))
       return "the mesh has executed another operation than the one that was sent";
+    // Such refusals come before the signature is checked.
+    if (const auto result = proof->facts.result; key && proof->facts.author_key != key
+                                                 && !is_refused_for_time(result)
+                                                 && result != outcome::unknown_account)
+      return "the mesh has executed it without a valid signature of the account";
     if (!has_same_result(claimed, proof->facts, *details))
       return "the node has reported another result than the proof has";
     return nullptr;

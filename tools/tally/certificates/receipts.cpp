@@ -10,7 +10,9 @@ namespace {
 result<bool> check_epoch_end(const proofs::proof& proof, const trust_anchor& anchor) {
   const auto epoch = proof.head.epoch;
   if (const auto* plan = find_plan(anchor.mesh.recoveries, epoch)) {
-    if (proof.block.entry.height <= plan->base_height()) return true;
+    if (const auto& entry = proof.block.entry;
+        entry.height <= plan->base_height() && entry.time_ms <= plan->block->content.time_ms)
+      return true;
     return make_error(errc::conflict, "void proof: the recovery " + plan->fingerprint()
                                           + " has given up its block");
   }

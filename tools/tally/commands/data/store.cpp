@@ -212,6 +212,8 @@ result<void> check_options(const store_options& options, bool is_file) {
       {options.is_trial && !options.call.empty(),
        "--dry-run needs --table; actions cannot be tried"},
       {options.is_trial && options.verify.is_on, "--dry-run has no receipts to --verify"},
+      {options.unchanged_since > 0 && options.verify.is_on,
+       "--unchanged-since trusts the node to say what is unchanged, so it excludes --verify"},
       {options.unchanged_since > 0 && !options.call.empty(), "--unchanged-since needs --table"},
       {!options.refused.empty() && !is_file, "--refused needs a file, which it reads again"},
       {!options.part.empty() && !is_file, "--part needs a file"},
