@@ -153,9 +153,9 @@ data_file::~data_file() {
 }
 
 void changed_keys::add(database in, bytes_view key, std::size_t value_bytes) {
-  constexpr std::size_t share_of_page_bytes = 1024;
+  constexpr std::size_t dirty_bytes = 4096; // a random key changes a page of its own
   keys.emplace_back(in, to_bytes(key));
-  cost_bytes += share_of_page_bytes + value_bytes;
+  cost_bytes += dirty_bytes + value_bytes;
 }
 
 transaction::transaction(const environment& environment)

@@ -168,6 +168,7 @@ bool file_copy::replace_file() {
   if (store_.failed_) throw failure{*store_.failed_};
   copy(0);
   if (failed_) throw failure{*failed_};
+  store_.log_.clear(); // it can have erased keys, and has transaction ids of the old file
   if (const int code = mdb_env_set_flags(target_->file_->env, MDB_NOSYNC, 0))
     store_.fail_lmdb(code, "rewriting");
   const auto renamed = environment::guarded([&] {

@@ -55,8 +55,11 @@ void pass_dump(store_dump& dump, const char* name, const snapshot_reader& read) 
 /// Empty before the first batch.
 std::string read_journal(const fs::path& from) {
   const auto read = [&] {
+    if (!fs::exists(from) || fs::is_empty(from)) return std::string();
     std::string all(journal::max_entries * journal::page_bytes, '\0');
-    return std::ifstream(from, std::ios::binary).read(all.data(), std::ssize(all)) ? all : "";
+    if (!std::ifstream(from, std::ios::binary).read(all.data(), std::ssize(all)))
+      fail(errc::storage, "cannot read " + from.string() + "; start the backup again");
+    return all;
   };
   // A read that overlaps a write can see a part of it.
   auto content = read();

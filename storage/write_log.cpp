@@ -75,6 +75,11 @@ void write_log::append(std::uint64_t transaction_id, const std::vector<std::stri
     clear_write_log(file_);
 }
 
+void write_log::clear() {
+  if (file_ && !clear_write_log(file_))
+    fail(errc::storage, "cannot empty the file `writes`: " + text_for(errno));
+}
+
 write_log_reader::write_log_reader(const std::filesystem::path& directory)
     : file_(open_write_log(directory)) {
   if (::flock(file_.get(), LOCK_EX) != 0)

@@ -32,6 +32,8 @@ public:
   /// `databases`: their names, without `meta`, which follows them.
   void append(std::uint64_t transaction_id, const std::vector<std::string>& databases,
               const changed_keys& changed);
+  /// While no backup runs. Fails with storage.
+  void clear();
 
 private:
   file_descriptor file_;

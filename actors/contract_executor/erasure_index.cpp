@@ -110,7 +110,7 @@ std::optional<named_row> row_named_by(const operation_step& step,
   const auto* table = rules.find_table(name);
   if (table == nullptr) return named_row{std::move(name), std::nullopt};
   auto key = row ? contracts::key_of(*table, *row) : contracts::key_of(*table, *values);
-  if (!key) return std::nullopt;
+  if (!key) return named_row{std::move(name), std::nullopt};
   return named_row{std::move(name), std::move(*key)};
 }
 

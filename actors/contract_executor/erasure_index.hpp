@@ -10,7 +10,7 @@ namespace tallymesh::contract_executor {
 
 struct named_row {
   std::string table;        ///< "contract.table"
-  std::optional<bytes> key; ///< none if there is no such table
+  std::optional<bytes> key; ///< none if there is no such table, or the key is invalid in it
 };
 /// The row whose values the step carries: to store them, to expect them, or to attach them.
 std::optional<named_row> row_named_by(const operation_step& step,
@@ -25,7 +25,7 @@ void add_erasure_records(storage::ledger_commit& commit, const std::vector<batch
 
 /// Operations that name this row, and have not changed it.
 std::array<bytes, 2> subjects_of_row(std::string_view table, bytes_view key);
-/// Operations that named a row of this table before it existed.
+/// Operations that named a row which this table could not have then.
 bytes subject_of_table(std::string_view table);
 /// Copies of an operation that were skipped.
 bytes subject_of_operation(const account_id& author, const operation_id& id);

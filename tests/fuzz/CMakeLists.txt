@@ -18,7 +18,7 @@ foreach(layer messages text contracts json storage)
   target_compile_options(tallymesh_${layer} PRIVATE -O1)
 endforeach()
 
-# No fuzz target reaches these, so they need no coverage counters. All users of the precompiled header of
+# Coverage counters would slow down the tests of these, and only fuzz_dump reaches one of them. All users of the precompiled header of
 # tallymesh_runtime must be among them.
 foreach(layer storage machines simulator fault_scripts runtime peer_link gateway_actors node shell command_line
         verification)
