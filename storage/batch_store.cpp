@@ -33,9 +33,9 @@ bytes key_of(const lane_tip& tip) {
   return key;
 }
 
-bool has_prefix(const journaled::record_map& records, const bytes& prefix) {
-  const auto at = records.lower_bound(prefix);
-  return at != records.end() && starts_with(at->first, prefix);
+bool has_prefix(const journaled::record_map& newest, const bytes& prefix) {
+  const auto at = newest.lower_bound(prefix);
+  return at != newest.end() && starts_with(at->first, prefix);
 }
 
 bool has_prefix(const transaction& t, const bytes& prefix) {

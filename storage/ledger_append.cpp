@@ -241,17 +241,19 @@ void appender::put_rows() {
   const bool some_hidden = t_.entries(hidden) > 0;
   cursor at(t_, rows);
   bytes content, value;
-  std::optional<unsigned> count; // of the current row
+  unsigned count = 0;   // of the current row
+  bool is_first = true; // of its writes
   rows_.visit([&](bytes_view key, const row_write& each, bool is_last) {
     if (each.row_change->previous.height == 0) {
       count = 0;
     } else {
-      if (!count) count = at.find(key) ? change_count_of(key, at.value()) : 0;
-      count = (*count + 1) % version_interval;
+      if (is_first) count = at.find(key) ? change_count_of(key, at.value()) : 0;
+      count = (count + 1) % version_interval;
       if (count == 0u) put_version(key, each.place);
     }
+    is_first = is_last;
     if (!is_last) return;
-    write_row(content, each, *std::exchange(count, std::nullopt));
+    write_row(content, each, count);
     value.clear();
     put_sealed(value, row_kind, key, content);
     at.put(key, value);

@@ -100,10 +100,10 @@ std::optional<std::uint64_t> write_log_reader::read(std::uint64_t newest_id, key
     names.emplace_back(as_text(in.take(in.varint())));
   names.emplace_back(mark_database);
   while (in.ok && !in.rest.empty()) {
-    const auto database = in.varint();
+    const auto number = in.varint();
     const auto key = in.take(in.varint());
-    in.ok = in.ok && database < names.size();
-    if (in.ok) into.emplace(names[database], to_bytes(key));
+    in.ok = in.ok && number < names.size();
+    if (in.ok) into.emplace(names[number], to_bytes(key));
   }
   if (!in.ok) fail_damaged(log_entry_kind, {}, "it is too short");
   offset_ += log_length_bytes + entry->size();
