@@ -10,6 +10,7 @@
 #include "contracts/rows/index_change.hpp"
 
 #include <algorithm>
+#include <chrono>
 #include <cstdlib>
 #include <map>
 #include <set>
@@ -127,26 +128,31 @@ void try_steps(findings& into, const candidate& x, const contracts::contract_ent
                contracts::transaction& tx, const storage::ledger_view& ledger,
                const surroundings& at, std::uint64_t& gas_left) {
   using enum contracts::change_phase;
-  // Agreeing on a step, running and storing it, as `tally bench large` has measured it.
-  constexpr double step_seconds = 0.1;
-  constexpr std::uint64_t usual_step_rows = contracts::step_gas / contracts::step_entry_gas;
-  double steps = 0;
+  // As `tally bench large` has measured it: a step takes a round of agreement, and three times
+  // its execution with storing. Rewriting a row takes a third longer than checking it.
+  constexpr double agreement_s = 0.1, work_factor = 3, finishing_factor = 1.3;
+  double all_s = 0;
   std::uint64_t checked_rows = 0;
   for (const auto& plan : contracts::plans_for(changing.change->before->declared,
                                                changing.change->after->declared)) {
-    auto step_rows = usual_step_rows;
+    auto step_rows = contracts::step_gas / contracts::step_entry_gas;
+    std::chrono::duration<double> work{0};
     if (plan.has_work(building) && gas_left >= contracts::step_gas) {
       const auto used = tx.gas_used();
+      const auto began = std::chrono::steady_clock::now();
       const auto step = run_step(tx, *changing.declared.find_table(plan.before->name), {});
+      work = std::chrono::steady_clock::now() - began;
       gas_left -= std::min(gas_left, tx.gas_used() - used);
       if (step && step->misfit) return into.refuse(public_text(*step->misfit, x));
       if (step) checked_rows += step->rows;
       if (step && !step->is_last && step->rows > 0) step_rows = step->rows;
     }
-    const double rows = sure(ledger.records(plan.before->full_name), at);
-    steps += rows / step_rows * (plan.has_work(building) + plan.has_work(finishing));
+    const auto steps = static_cast<double>(sure(ledger.records(plan.before->full_name), at))
+                       / static_cast<double>(step_rows);
+    all_s += steps * (agreement_s + work_factor * work.count())
+             * (plan.has_work(building) + finishing_factor * plan.has_work(finishing));
   }
-  into.seconds = static_cast<std::uint64_t>(steps * step_seconds) + 1;
+  into.seconds = static_cast<std::uint64_t>(all_s) + 1;
   into.note("it will be activated in steps, which take about " + std::to_string(*into.seconds)
             + " s; " + std::to_string(checked_rows) + " of " + std::to_string(into.rows)
             + " rows were tried, and no operations replayed");

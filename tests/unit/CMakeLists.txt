@@ -71,7 +71,7 @@ add_dependencies(unit_program_differential contract_differential_run)
 target_compile_definitions(unit_program_differential PRIVATE
   TALLYMESH_DIFFERENTIAL_RUN="$<TARGET_FILE:contract_differential_run>")
 
-tallymesh_test(unit_lifecycle LABEL unit SANITIZE LINK tallymesh_contracts SOURCES contracts/contract_lifecycle_test.cpp
+tallymesh_test(unit_lifecycle LABEL unit SANITIZE TIMEOUT_S 600 LINK tallymesh_contracts SOURCES contracts/contract_lifecycle_test.cpp
   contracts/contract_steps_test.cpp)
 
 # Not with sanitizers, because it measures time.

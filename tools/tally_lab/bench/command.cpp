@@ -200,7 +200,6 @@ void check_large_options(const options& chosen) {
       || !chosen.svg.empty())
     fail("large runs alone, and has the options --rows, --tasks, --index, --seconds, --nodes "
          "and --programs");
-  if (chosen.nodes < 4) fail("large needs four nodes");
   if (chosen.table_rows > 0 && chosen.table_rows < 100) fail("large needs at least 100 rows");
   if (chosen.indexed_field != "province" && chosen.indexed_field != "phone")
     fail("--index " + chosen.indexed_field + ": expected province or phone");
