@@ -347,8 +347,8 @@ result<std::unique_ptr<ledger>> ledger::open(const std::filesystem::path& direct
                                              durability durability) {
   environment::description about;
   about.store = "ledger";
-  about.databases = {"blocks", "operations", "rows",    "indexes", "tables",
-                     "hidden", "erasing",    "changed", "epochs",  "usage",
+  about.databases = {"blocks", "operations", "rows",     "indexes", "tables",
+                     "hidden", "erasing",    "changed",  "epochs",  "usage",
                      "heads",  "unreadable", "mentions", "versions"};
   about.chain = domain.chain;
   about.sync_every_commit = durability == durability::synced;

@@ -54,7 +54,7 @@ write_log::scope::~scope() {
 }
 
 void write_log::append(std::uint64_t transaction_id, const std::vector<std::string>& databases,
-                       const changed_keys& changed) {
+                       const changed_keys& written) {
   if (!is_followed_) return;
   bytes content, entry;
   put_varint(content, transaction_id);
@@ -63,7 +63,7 @@ void write_log::append(std::uint64_t transaction_id, const std::vector<std::stri
     put_varint(content, name.size());
     put_bytes(content, as_bytes(name));
   }
-  for (const auto& [in, key] : changed.keys) {
+  for (const auto& [in, key] : written.keys) {
     put_varint(content, in);
     put_varint(content, key.size());
     put_bytes(content, key);

@@ -31,7 +31,7 @@ public:
   /// Call it before the commit. If the file cannot be written, only the backup fails.
   /// `databases`: their names, without `meta`, which follows them.
   void append(std::uint64_t transaction_id, const std::vector<std::string>& databases,
-              const changed_keys& changed);
+              const changed_keys& written);
   /// While no backup runs. Fails with storage.
   void clear();
 

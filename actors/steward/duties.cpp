@@ -10,14 +10,9 @@
 namespace tallymesh::steward {
 
 std::vector<duty> duties_of(node::context& context) {
-  return {taking_part(context),
-          confirm_deliveries(),
-          erasing(context),
-          certifying(),
-          verify_proposals(),
-          publishing_keys(),
-          surveying_keys(context),
-          advance_changes()};
+  return {
+      taking_part(context), confirm_deliveries(), erasing(context),        certifying(),
+      verify_proposals(),   publishing_keys(),    surveying_keys(context), advance_changes()};
 }
 
 credentials signer_for(const node::context& context, const value_map& order) {

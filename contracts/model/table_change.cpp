@@ -78,11 +78,11 @@ static bool has_new_constraints(const table& a, const table& b) {
 /// The indexes of `a` whose slots `b` does not use.
 static std::vector<std::uint8_t> indexes_only_in(const table& a, const table& b) {
   std::set<std::uint8_t> used;
-  for (std::uint8_t i = 0; i < b.indexes.size(); ++i)
+  for (std::size_t i = 0; i < b.indexes.size(); ++i)
     used.insert(b.slot(i));
   std::vector<std::uint8_t> found;
-  for (std::uint8_t i = 0; i < a.indexes.size(); ++i)
-    if (!used.contains(a.slot(i))) found.push_back(i);
+  for (std::size_t i = 0; i < a.indexes.size(); ++i)
+    if (!used.contains(a.slot(i))) found.push_back(static_cast<std::uint8_t>(i));
   return found;
 }
 
@@ -90,7 +90,7 @@ static std::vector<std::uint8_t> indexes_only_in(const table& a, const table& b)
 
 static void assign_slots(const table& before, table& after, bool migrates) {
   std::set<std::uint8_t> used;
-  for (std::uint8_t i = 0; i < before.indexes.size(); ++i)
+  for (std::size_t i = 0; i < before.indexes.size(); ++i)
     used.insert(before.slot(i));
   after.slots.clear();
   std::uint8_t free = 0;

@@ -81,7 +81,7 @@ public:
 
   void check_nodes() {
     writes_->stop();
-    run_tally("checking the nodes", {"compare", "--within", "3600"});
+    if (chosen_.nodes > 1) run_tally("checking the nodes", {"compare", "--within", "3600"});
     const auto expected = chosen_.rows + inserted_ - erased_;
     const auto tables = value_of(clients_[0].tables());
     std::uint64_t found = 0;
@@ -301,7 +301,8 @@ void measure_large(const large_settings& chosen, const std::vector<std::string>&
   check_free_space(chosen);
   std::optional<large_mesh> mesh;
   for (const auto& task : split(all_large_tasks)) {
-    if (std::ranges::count(tasks, task) == 0) continue;
+    if (std::ranges::count(tasks, task) == 0 || (task == "compare" && chosen.nodes == 1))
+      continue;
     if (task == "postgres") {
       report(task, measure_concurrent_index(chosen));
       continue;
