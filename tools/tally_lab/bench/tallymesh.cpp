@@ -61,7 +61,8 @@ public:
     for (auto& each : nodes_)
       wait_until("the links of " + each.name, [&] {
         const auto status = each.http.status();
-        return status && number_at(*status, "peers_up") == number_at(*status, "peers_total");
+        return status && number_at(*status, "peers_up") == number_at(*status, "peers_total")
+               && each.http.is_ready();
       });
     if (kind != request_kind::settle) return;
     call_settlement("define_currency",
