@@ -28,7 +28,8 @@ constexpr const char* record_variable =
 constexpr const char* leash_variable = "TALLYMESH_FAULTS_LEASH"; ///< end with the parent
 
 /// The log has one record for each change of a file, followed by `size` bytes of content. A
-/// sync of a directory covers the names in it.
+/// sync of a directory covers the names in it. The library holds flock(2) on the log from a
+/// change until its record is complete.
 enum class recorded : std::uint32_t { write, sync, truncate, rename, remove };
 struct record_header {
   std::uint32_t kind = 0;      ///< a `recorded`

@@ -1,6 +1,6 @@
 // An LD_PRELOAD library that replaces the libc functions for writing, syncing, sending and
 // reading the clock, to make disks and clocks fail. Does nothing unless environment variables
-// enable it (control.hpp). Never allocates or throws, and locks only while it writes a record.
+// enable it (control.hpp). Never allocates or throws, and locks only if it records.
 // Runs on the thread of the caller.
 #include "tools/faults/preload/control.hpp"
 
@@ -14,6 +14,7 @@
 #include <fcntl.h>
 #include <mutex>
 #include <netinet/in.h>
+#include <sys/file.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
@@ -113,8 +114,21 @@ public:
     return name_of(path, name);
   }
 
+  /// Locks the log against other threads, and against a process that wants to kill this one.
+  void lock() {
+    if (!records()) return;
+    record_mutex_.lock();
+    while (::flock(record_, LOCK_EX) != 0 && errno == EINTR) {
+    }
+  }
+  void unlock() {
+    if (!records()) return;
+    ::flock(record_, LOCK_UN);
+    record_mutex_.unlock();
+  }
+
+  /// The caller holds the lock.
   void record(record_header head, const iovec* parts, int count) {
-    const std::scoped_lock alone(record_mutex_);
     timespec now{}; // with the lock held, so that the log is sorted by time
     real().clock_gettime(CLOCK_MONOTONIC, &now);
     head.at_us = std::int64_t{now.tv_sec} * 1'000'000 + now.tv_nsec / 1000;
@@ -223,6 +237,7 @@ ssize_t write_data(int number, const iovec* parts, int count, off_t offset, F di
   default:
     break;
   }
+  const std::scoped_lock until_recorded(self);
   const auto at = self.records() ? position(number, offset) : 0;
   const auto done = direct();
   const bool is_synced = (::fcntl(number, F_GETFL) & O_DSYNC) != 0;
@@ -265,6 +280,7 @@ int sync_data(int number, F direct) {
     record_header head;
     head.kind = static_cast<std::uint32_t>(recorded::sync);
     std::memcpy(head.name, name, sizeof name);
+    const std::scoped_lock until_recorded(self);
     self.record(head, nullptr, 0);
   }
   // An entry of the journal is valid now; it has no meta page.
@@ -274,6 +290,7 @@ int sync_data(int number, F direct) {
 }
 
 int truncate_data(int number, off_t size) {
+  const std::scoped_lock until_recorded(here());
   const int done = real().ftruncate(number, size);
   file_name name;
   if (done == 0 && here().records() && here().name_of(number, name)) {
@@ -293,6 +310,7 @@ int rename_data(int directory, const char* from, const char* to, F direct) {
   auto& self = here();
   const bool concerns = self.records() && self.name_at(directory, from, name)
                         && (to == nullptr || self.name_at(AT_FDCWD, to, target));
+  const std::scoped_lock until_recorded(self);
   const int done = direct();
   if (done == 0 && concerns) {
     record_header head;

@@ -2,6 +2,7 @@
 
 #include "configs/document.hpp"
 #include "configs/node_config.hpp"
+#include "messages/base/file_descriptor.hpp"
 #include "tools/faults/real/sockets.hpp"
 #include "tools/tally/mesh.hpp"
 
@@ -11,6 +12,7 @@
 #include <fcntl.h>
 #include <fstream>
 #include <spawn.h>
+#include <sys/file.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -409,6 +411,12 @@ bool real_mesh::running(std::uint16_t node) {
 
 void real_mesh::kill(std::uint16_t node) {
   if (!running(node)) return;
+  // A kill between a change and its record would leave an incomplete log.
+  const file_descriptor log(::open(nodes_[node].record.c_str(), O_RDONLY | O_CLOEXEC));
+  if (log) {
+    resume(node);
+    ::flock(log.get(), LOCK_EX);
+  }
   end(node);
   ++kills_;
 }
