@@ -345,6 +345,23 @@ BOOST_AUTO_TEST_CASE(votes_cancel_a_change_and_an_approved_version_follows_it) {
   check_indexes();
 }
 
+BOOST_AUTO_TEST_CASE(a_cancelled_migration_does_not_run_on_rows_that_it_never_reached) {
+  put({{"group", 1L}, {"id", 10'000L}, {"serial", -5L}});
+  approve(shop(2, first_fields, by_group + R"(, migrate = { from = 1, row = function(old)
+    if old.serial < 0 then for i = 1, 1000000000 do end end
+    return { id = old.id, ballast = old.ballast, group = old.group, serial = old.serial }
+  end })"));
+  step();
+  for (const auto node : {"desk", "hq"})
+    act("clerk", node, "reject", {{"proposal", proposal}});
+  end_block();
+  BOOST_TEST_REQUIRE(phase() == "undoing");
+
+  BOOST_TEST(remove(10'000) == "done");
+
+  BOOST_TEST(last_gas < max_migrated_row_gas);
+}
+
 BOOST_AUTO_TEST_CASE(rows_that_the_next_version_refers_to_stay) {
   for (std::int64_t id = 0; id < 7; ++id)
     put({{"id", id}}, "shop.groups");

@@ -911,6 +911,48 @@ BOOST_AUTO_TEST_CASE(removing_a_hidden_field_does_not_reveal_its_old_values) {
   }
 }
 
+BOOST_AUTO_TEST_CASE(costly_conversions_end_a_page_early_and_lose_no_row) {
+  // Each row needs about 4,000,000 gas.
+  const std::string source = R"(return { contract = "slow", version = 2, tables = { items = {
+    key = {"id"}, fields = { id = text{max=8}, shelf = text{max=8} }, index = { {"shelf"} },
+    read = {"level1"}, store = {"level1"},
+    migrate = { from = 1, row = function(old)
+      for i = 1, 400000 do end
+      return { id = old.id, shelf = old.shelf }
+    end } } } })";
+  test_gateway at({}, {}, {source});
+  std::vector<std::string> keys;
+  std::string lines;
+  for (int i = 10; i < 30; ++i)
+    lines += R"({"contract":"slow","action":"store","arguments":{"table":"items","row":{"id":")"
+             + keys.emplace_back(std::to_string(i)) + R"(","shelf":"a"}}})" + "\n";
+  at.fill(lines);
+  auto entry = *at.node.rules->find_entry("slow");
+  entry.declared.tables.at(0).conversion =
+      contracts::row_conversion{.since = {1, UINT32_MAX}, .migrates = true};
+  at.node.rules = at.node.rules->with(std::move(entry)).value();
+
+  for (const std::string filter : {"", "&shelf=a"}) {
+    const auto pages = pages_of(at, "/v1/tables/slow.items/rows?limit=1000" + filter, "after");
+    BOOST_TEST(pages.size() > 1u, "filter: " << filter);
+    BOOST_TEST(keys_of(pages) == keys, boost::test_tools::per_element());
+  }
+}
+
+BOOST_AUTO_TEST_CASE(a_row_has_no_proof_until_a_new_version_has_rewritten_it) {
+  test_gateway at;
+  fill_cities(at, 1);
+  at.node.redeclare([](contracts::contract& changed) {
+    std::ranges::find(changed.tables, "cities", &contracts::table::name)->conversion =
+        contracts::row_conversion{.since = {1, UINT32_MAX}};
+  });
+
+  const auto answer = at.get("/v1/tables/divisions.cities/rows/1000/proof");
+
+  BOOST_TEST(answer.get().status == 503u);
+  BOOST_TEST(answer.get().body.find("not rewritten") != std::string::npos, answer.get().body);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace gateway_reads_tests

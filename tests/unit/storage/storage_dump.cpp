@@ -1,6 +1,9 @@
 // A dump is consistent although another process keeps writing, and does not make its file grow.
 #include "storage/store_dump.hpp"
 
+#include "storage/batch_store.hpp"
+#include "storage/snapshot.hpp"
+
 #include "storage_fixture.hpp"
 
 #include <csignal>
@@ -220,6 +223,18 @@ BOOST_AUTO_TEST_CASE(an_incomplete_or_extended_dump_is_refused) {
     });
     BOOST_TEST(is_error(loaded, errc::damaged));
   }
+}
+
+BOOST_AUTO_TEST_CASE(a_snapshot_fails_if_it_cannot_read_the_whole_journal) {
+  const temporary_directory home;
+  require_ok(ledger::open(home / "ledger", test_domain()));
+  require_ok(batch_store::open(home / "batches", test_domain()));
+  std::ofstream(home / "batches/journal") << "too short";
+  const auto discard = [](const fs::path&, std::istream& content) -> result<void> {
+    content.ignore(std::numeric_limits<std::streamsize>::max());
+    return {};
+  };
+  BOOST_TEST(fails_with(take_snapshot(home / ".", discard), "journal; start the backup again"));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -3,6 +3,7 @@
 #include "storage/batch_store.hpp"
 #include "storage/environment.hpp"
 #include "storage/ledger.hpp"
+#include "storage/write_log.hpp"
 
 #include "storage_fixture.hpp"
 
@@ -395,6 +396,18 @@ BOOST_AUTO_TEST_CASE(a_complete_copy_waits_for_a_snapshot_and_follows_the_writes
   }
   BOOST_TEST((advance(*running, 1).now == stage::freeing));
   BOOST_TEST((filled.store->row(table, raw("k"))->row == raw("later")));
+}
+
+BOOST_AUTO_TEST_CASE(a_rewrite_removes_the_keys_that_were_logged_for_a_backup) {
+  modelled_store store;
+  const auto running = required(rewrite::begin(*store.env));
+  {
+    const write_log_reader backup(store.home / "store");
+    store.change(30);
+  }
+  BOOST_TEST_REQUIRE(!fs::is_empty(store.home / "store/writes"));
+  finish(*running);
+  BOOST_TEST(fs::is_empty(store.home / "store/writes"));
 }
 
 BOOST_AUTO_TEST_CASE(a_long_read_holds_up_neither_the_new_file_nor_its_writes) {

@@ -2,7 +2,12 @@
 #include "tools/tally/certificates/erasure.hpp"
 
 #include "messages/erasure_place.hpp"
+#include "tests/unit/client/server.hpp"
+#include "tests/unit/configs/config_fixture.hpp"
+#include "tests/unit/storage/storage_fixture.hpp"
 #include "tests/unit/tally/signing_mesh.hpp"
+#include "tools/tally/certificates/receipt_verifier.hpp"
+#include "tools/tally/certificates/receipts.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -65,6 +70,22 @@ struct erased_mesh : signing_mesh {
 
 json::object& first_of(json::value& file) {
   return file.get_object()["erasures"].get_array()[0].get_object();
+}
+
+/// For a block at height 1, signed by all voters of genesis.
+std::string proof_signed_by(const configs::genesis& mesh, std::int64_t time_ms) {
+  execution executed;
+  executed.height = 1;
+  executed.time_ms = time_ms;
+  executed.receipts.emplace_back().author = {"clerk", 0};
+  executed.receipts[0].author_node = mesh.nodes[0].name;
+  const auto shown = proofs::block_tree(executed).prove({proofs::disclosure{}});
+  proofs::signed_head head{mesh.epoch, 1, shown.entry.leaf_hash()};
+  for (std::uint8_t i = 0; i < mesh.nodes.size(); ++i) {
+    const auto voter = ed25519_credentials(i, mesh.domain(), signing_mesh::key_of(i), {});
+    head.signatures.emplace_back(i, voter.make(item_kind::attestation, 1, head.root).signed_by);
+  }
+  return proofs::write_proof({shown, {}, head, {}}, {mesh.chain, mesh.first_roster()});
 }
 
 } // namespace
@@ -167,6 +188,52 @@ BOOST_AUTO_TEST_CASE(a_voter_that_was_rekeyed_after_the_order_signs_with_its_new
   next.voters[1].link_key = key_of(9).public_part();
   hand_over(next);
   BOOST_TEST(erased_by().size() == 2u);
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+BOOST_AUTO_TEST_SUITE(receipt_proofs)
+
+BOOST_AUTO_TEST_CASE(a_proof_is_void_if_its_block_is_newer_than_the_base_of_a_recovery) {
+  signing_mesh nodes(3);
+  sealed_block base;
+  base.content.height = 20;
+  base.content.time_ms = 5000;
+  recovery_terms terms;
+  terms.next = nodes.mesh.first_roster();
+  terms.next.epoch = 2;
+  nodes.mesh.recoveries.push_back(recovery_plan::make(base, terms));
+
+  const auto in_time = check_proof(proof_signed_by(nodes.mesh, 5000), nodes.anchor());
+  const auto later = check_proof(proof_signed_by(nodes.mesh, 5001), nodes.anchor());
+
+  BOOST_TEST(in_time.has_value());
+  BOOST_TEST(storage::testing::fails_with(later, "void proof"));
+}
+
+BOOST_AUTO_TEST_CASE(a_new_receipt_is_refused_if_the_voters_of_an_ended_epoch_signed_it) {
+  signing_mesh nodes(4);
+  auto genesis_text = configs::fixture::genesis_text();
+  nodes.mesh = configs::parse_genesis(genesis_text, "genesis.toml").value();
+  for (std::uint8_t i = 0; i < 4; ++i)
+    genesis_text = configs::fixture::replaced(genesis_text, nodes.mesh.nodes[i].vote_key.hex(),
+                                              signing_mesh::key_of(i).public_part().hex());
+  nodes.mesh = configs::parse_genesis(genesis_text, "genesis.toml").value();
+  nodes.hand_over(nodes.mesh.first_roster());
+  const storage::testing::temporary_directory home;
+  const verify_options options{true, home / "genesis.toml", home / "epochs"};
+  std::ofstream(options.genesis) << genesis_text;
+  std::ofstream(options.epochs) << nodes.handovers;
+  const auto body = json::serialize(json::object{{"proof", proof_signed_by(nodes.mesh, 5000)}});
+  const client::fixture::server gate([&](const auto&) {
+    return client::fixture::server_answer{200, body, ""};
+  });
+  client::connection link(gate.target());
+  const auto line = R"({"status":"finalized","height":1,"id":")" + operation_id{}.hex() + "\"}";
+
+  const auto checked = options.make_verifier({}).value()->check(link, line);
+
+  BOOST_TEST(storage::testing::fails_with(checked, "an epoch that has ended"));
 }
 
 BOOST_AUTO_TEST_SUITE_END()
