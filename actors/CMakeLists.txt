@@ -1,7 +1,9 @@
 # The pure machines: neither CAF nor LMDB, so that the simulator links what the node runs.
 add_library(tallymesh_machines STATIC
   machines/consensus/describe.cpp
+  machines/consensus/leaders.cpp
   machines/consensus/machine.cpp
+  machines/consensus/pace.cpp
   machines/consensus/reads.cpp
   machines/contract_executor/execution_fetch.cpp
   machines/contract_executor/machine.cpp

@@ -126,7 +126,6 @@ void read_gateway(section section, gateway_config& out) {
 void read_mempool(section section, mempool_config& out, const genesis_limits& mesh) {
   out.batch_bytes = mesh.batch_bytes;
   section.number("batch_bytes", out.batch_bytes, 1024, mesh.batch_bytes);
-  read_duration(section, "batch_delay_ms", out.batch_delay, 0, 10'000);
   section.number("queue_bytes", out.queue_bytes, mebibyte, 4096 * mebibyte);
   section.number("queue_operations", out.queue_operations, 1, 10'000'000);
 }
@@ -218,8 +217,7 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
                                         "client_certificates", "tokens_file", "max_connections",
                                         "max_request_bytes", "max_staleness_ms",
                                         "webhook_targets", "hosts", "trusted_proxies"});
-  auto mempool = root.table(
-      "mempool", {"batch_bytes", "batch_delay_ms", "queue_bytes", "queue_operations"});
+  auto mempool = root.table("mempool", {"batch_bytes", "queue_bytes", "queue_operations"});
   auto consensus = root.table("consensus", {"delta_ms"});
   auto log = root.table("log", {"level", "format", "file"});
   auto durability = root.table("durability", {"ledger"});
@@ -452,7 +450,6 @@ std::vector<config_value> values_of(const node_config& config) {
   add("gateway.hosts", hosts);
   add("gateway.trusted_proxies", config.gateway.trusted_proxies_text);
   add("mempool.batch_bytes", number(config.mempool.batch_bytes), "genesis");
-  add("mempool.batch_delay_ms", number(config.mempool.batch_delay.count()));
   add("mempool.queue_bytes", number(config.mempool.queue_bytes));
   add("mempool.queue_operations", number(config.mempool.queue_operations));
   add("consensus.delta_ms", number(config.consensus.delta.count()));

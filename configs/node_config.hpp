@@ -50,7 +50,6 @@ struct gateway_config {
 
 struct mempool_config {
   std::size_t batch_bytes = 0; ///< default: genesis' limits.batch_bytes
-  milliseconds batch_delay{50};
   std::size_t queue_bytes = 64 * 1024 * 1024;
   std::size_t queue_operations = 100'000;
 };

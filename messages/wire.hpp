@@ -60,9 +60,13 @@ struct status {
   bool pending = false;
   bool votes = true;            ///< the sender is a voter and has its vote key (S16.7)
   block_height head_height = 0; ///< of its newest head of this epoch (S37.5)
+  bool declines = false;        ///< the sender asks the others to skip its views (S13.2)
+  std::uint32_t lead_ms = 0;    ///< its last lead time; 0: none (S13.3)
+  std::vector<node_index> unheard = {}; ///< voters that it has not heard lately (S13.1)
   template <class Archive>
   void serialize(Archive& a) {
-    a(frontier, finalized_view, finalized_height, pending, votes, head_height);
+    a(frontier, finalized_view, finalized_height, pending, votes, head_height, declines,
+      lead_ms, unheard);
   }
   auto operator<=>(const status&) const = default;
 };

@@ -97,6 +97,7 @@ void flush(self_ptr self) {
                   [](persist&) {},
                   [&](cut_wanted& x) { self->send(core.mempool, std::move(x)); },
                   [&](batches_wanted& x) { self->send(core.mempool, std::move(x)); },
+                  [&](pace_changed& x) { self->send(core.mempool, x); },
                   [&](deliver& x) { self->send(core.contract_executor, std::move(x)); },
                   [&](serve_range& x) { serve(self, x); },
                   [&](prune& x) { prune_late(state, x.through); },
@@ -127,7 +128,6 @@ settings machine_settings(const node::context& context, const node::epoch_state&
   if (const auto* plan = find_plan(context.genesis().recoveries, epoch.nodes.epoch))
     x.recovery = *plan;
   x.delta_ms = context.config.consensus.delta.count();
-  x.follow_batch_delay(context.config.mempool.batch_delay.count());
   return x;
 }
 

@@ -77,7 +77,8 @@ void flush(self_ptr self) {
     if (!each.handover) {
       const auto root = node::value_or_end(state.context->ledger->log_root(height), "ledger");
       self->send(wired.core.consensus,
-                 consensus::executed{height, root, sealed[i], each.result->resume_after_ms});
+                 consensus::executed{height, root, sealed[i], each.result->resume_after_ms,
+                                     each.result->receipts.size()});
     }
     const auto size_bytes = estimated_bytes(*each.result);
     for (const auto& feed : state.feeds)

@@ -58,6 +58,14 @@ struct batches_wanted {
   digest block; ///< returned in batches_ready or batches_invalid
   std::vector<lane_tip> parent_cut, cut;
   bool certified = false; ///< a quorum certified the block: store its batches even after a fork
+  std::optional<node_index> leader = {}; ///< it has them if it is honest (S1.8)
+};
+constexpr std::uint32_t max_window_percent = 400;
+/// What consensus has measured (consensus/pace.hpp). A new machine starts with the defaults.
+struct pace_changed {
+  std::uint32_t load_percent = 0;     ///< of the longest waits for more operations (S11)
+  std::uint32_t window_percent = 100; ///< of the basic window of a lane (S32.1)
+  bool operator==(const pace_changed&) const = default;
 };
 
 // --- from the mempool to consensus

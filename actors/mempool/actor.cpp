@@ -113,7 +113,6 @@ settings machine_settings(const node::context& context, const node::epoch_state&
     return key.sign(message);
   };
   settings.batch_bytes = chosen.batch_bytes != 0 ? chosen.batch_bytes : limits.batch_bytes;
-  settings.batch_delay_ms = chosen.batch_delay.count();
   settings.queue_bytes = chosen.queue_bytes;
   settings.queue_operations = chosen.queue_operations;
   settings.block_batches = limits.block_batches;
@@ -154,6 +153,7 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context,
           },
           [=](cut_wanted& x) { node::apply(self, std::move(x)); },
           [=](batches_wanted& x) { node::apply(self, std::move(x)); },
+          [=](pace_changed x) { node::apply(self, x); },
           [=](cut_finalized& x) { node::apply(self, std::move(x)); },
           [=](own_lane_doubted x) { node::apply(self, x); },
           [=](introspector::locate_atom, const operation_id& id) {

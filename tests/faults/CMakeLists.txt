@@ -119,6 +119,7 @@ fault_scripts(
   simulator_only/two_lost_and_recovered
   simulator_only/work_while_its_lane_comes_back
   slow_disks
+  slow_voter_comes_and_goes
   strangers_and_slow_readers
   three_islands
   three_traitors_of_ten
@@ -126,6 +127,7 @@ fault_scripts(
   twin_during_catch_up
   twin_from_the_start
   two_clocks_are_ahead
+  two_links_are_cut
   two_of_seven_restored
   two_traitors_of_seven
   unheard_node

@@ -81,11 +81,12 @@ byte parent[2 * VIEWS + 2];
 #endif
 #define FINAL(v) (FINALIZATION(v, 0) || FINALIZATION(v, 1))
 
-/* S7.1, S8: view v can be the current view of a node if all lower views are cleared and the node has
- * not voted in a later one. */
-#define BEYOND(v) (5 * (v))
+/* S7.1: view v can be the current view of a node if all lower views are cleared and the node has
+ * not signed notarize in a later one. */
+#define NOTARIZE_BITS 3171 /* the first two of each view */
+#define LATER(i, v) ((node[i] & NOTARIZE_BITS) >> (5 * (v)))
 #define CURRENT(i, v) \
-  (!S7_1 || ((node[i] >> BEYOND(v)) == 0 && (v == 1 || CLEARED(1)) && (v <= 2 || CLEARED(2))))
+  (!S7_1 || (LATER(i, v) == 0 && (v == 1 || CLEARED(1)) && (v <= 2 || CLEARED(2))))
 
 /* S7.5: all views between the view of the parent b and v are nullified. */
 #define OVER(u, b, v) (u <= VIEW_OF(b) || u >= (v) || NULLIFICATION(u))
@@ -141,9 +142,9 @@ inline settle() {
   :: MAY_NOTARIZE(i, v, x, b) -> SET(i, v, x); parent[BLOCK(v, x)] = b; \
      printf("a node notarizes block %d of view %d, whose parent is block %d\n", BLOCK(v, x), v, b)
 
-/* S8: a timer may expire at any time. */
+/* S8: a timer may expire at any time, and any view may be skipped in advance (S8.5). */
 #define NULLIFY(i, v) \
-  :: CURRENT(i, v) && !NULLIFIED(i, v) && (!S8 || !FINALIZED(i, v)) -> SET(i, v, 2); \
+  :: !NULLIFIED(i, v) && (!S8 || !FINALIZED(i, v)) -> SET(i, v, 2); \
      printf("a node nullifies view %d\n", v)
 
 #ifdef EARLY

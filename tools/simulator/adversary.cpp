@@ -209,6 +209,10 @@ parcel_ptr adversary::lie(const member& traitor, const wire_message& message) {
     altered.finalized_view = numbers[chance_.below(7)];
     altered.finalized_height = numbers[chance_.below(7)];
     altered.pending = chance_.chance(500);
+    altered.declines = chance_.chance(300);
+    altered.lead_ms = static_cast<std::uint32_t>(numbers[chance_.below(7)]);
+    for (const auto voter : home_.nodes.voters)
+      if (chance_.chance(300)) altered.unheard.push_back(voter);
     return make_parcel(altered);
   }
   if (std::holds_alternative<fetched_block>(message) && !by_digest_.empty()) {

@@ -217,10 +217,18 @@ void checker::check_vote(node_index node, const vote& item, const model_disk& di
     check_batches_stored(node, item, disk);
   }
   // S15: the certificates that cleared all lower views are stored before this vote is sent.
+  // S8.5: `nullify` can also follow directly on the node's vote in the view before.
   if (item.kind == item_kind::finalize) return;
+  const auto has_voted_in = [&](view_number view) {
+    const auto found = self.promised.find(view);
+    return found != self.promised.end() && (found->second.notarized || found->second.nullified);
+  };
   const auto first_view =
       std::max(self.finalized, disk.ledger().back().block->content.view) + 1;
-  for (auto view = first_view; view < item.position && !failed(); ++view)
+  auto end_view = item.position;
+  while (item.kind == item_kind::nullify && end_view > first_view && has_voted_in(end_view - 1))
+    --end_view;
+  for (auto view = first_view; view < end_view && !failed(); ++view)
     if (!self.cleared.contains(view))
       report(node, "stored before sent",
              describe(item) + ", and view " + std::to_string(view)

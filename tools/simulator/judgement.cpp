@@ -111,8 +111,9 @@ void world::watch_silence() {
       if (!each->honest() || each->dormant) continue;
       if (each->last_activity_us() > *silent_since_us_)
         return checker_.report(each->node(), "quiet when idle", "still " + each->last_deed());
-      // To each peer one message of each kind a second, and one more at the start.
-      const auto allowed = 2 * (watched_us / 1'000'000 + 1) * (size_ - 1);
+      // To each peer its status (S14.1) and one announcement a second, and both at the start.
+      const auto status_us = std::min<std::int64_t>(1'000'000, 2000 * delta_ms_);
+      const auto allowed = (watched_us / status_us + watched_us / 1'000'000 + 2) * (size_ - 1);
       if (each->talk() > allowed)
         return checker_.report(each->node(), "quiet when idle",
                                std::to_string(each->talk()) + " messages in "

@@ -95,7 +95,8 @@ struct describer {
   std::string operator()(const certificate& x) const { return describe(x); }
   std::string operator()(const status& x) const {
     return "frontier v" + number(x.frontier) + " final v" + number(x.finalized_view) + " h"
-           + number(x.finalized_height) + (x.pending ? " pending" : "");
+           + number(x.finalized_height) + (x.pending ? " pending" : "")
+           + (x.declines ? " declines" : "");
   }
   std::string operator()(const fetch_block& x) const { return brief(x.block); }
   std::string operator()(const fetched_block& x) const {

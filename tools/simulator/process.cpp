@@ -478,6 +478,7 @@ void process::carry(const consensus::effect& effect) {
                       },
                       [&](const machines::cut_wanted& each) { pass(lanes_event{each}); },
                       [&](const machines::batches_wanted& each) { pass(lanes_event{each}); },
+                      [&](const machines::pace_changed& each) { pass(lanes_event{each}); },
                       [&](const consensus::deliver& each) { queue_execution(each); },
                       [&](const consensus::serve_range& each) { serve(each); },
                       [&](const consensus::prune& each) {
@@ -631,9 +632,11 @@ void process::execute() {
       return;
     }
     const auto height = next.block->content.height;
+    // Simulated blocks are small. With the real number, no node would ever be busy (S11).
+    constexpr std::size_t operations = 100;
     if (!next.proof)
-      done.push_back(
-          {height, *executed, disk_.sealed(), disk_.ledger().back().resume_after_ms()});
+      done.push_back({height, *executed, disk_.sealed(),
+                      disk_.ledger().back().resume_after_ms(), operations});
     if (honest_) checks().executed(node_, height, *executed, disk_.sealed());
     home_.block_stored(disk_);
   }

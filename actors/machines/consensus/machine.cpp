@@ -119,6 +119,7 @@ void machine::restore(const record& entry) {
 std::vector<effect> machine::handle(const event& happened) {
   now_ = happened.at;
   out_.clear();
+  load_.advance(now_.monotonic_ms, delivered_ > 0);
   if (!halted_) {
     std::visit([this](const auto& payload) { on(payload); }, happened.payload);
     advance();
@@ -289,6 +290,13 @@ void machine::on(const executed& event) {
   std::erase_if(reported_, [&](const auto& each) { return !may_be_observed(each); });
   wanted_.clear(); // blocks that are still needed are requested again
   emit(prune{view});
+  report_pace(event.operations);
+}
+
+void machine::report_pace(std::size_t operations) {
+  load_.add_operations(operations);
+  const pace_changed measured{load_.percent(), lead_times_.window_percent()};
+  if (std::exchange(pace_, measured) != measured) emit(measured);
 }
 
 void machine::on(const alarm_rang&) {
@@ -327,6 +335,7 @@ void machine::read(node_index sender, const proposal& message) {
   }
   at.proposal = message.block;
   hold(message.block);
+  if (sender == block.leader) relay(message.block);
 }
 
 void machine::read(node_index sender, const vote& ballot) {
@@ -362,6 +371,7 @@ void machine::read(node_index sender, const certificate& x) {
 }
 
 void machine::read(node_index sender, const status& x) {
+  if (x.unheard.size() > settings_.nodes.size) return; // S3.1
   auto& peer = peers_[sender];
   // S16.3: a peer with a higher finalized view knows votes of this node that it has not sent.
   if (x.finalized_view <= finalized_view_ && !std::exchange(peer.greeted, true))
@@ -674,6 +684,7 @@ void machine::advance() {
   if (halted_) return;
   catch_up();
   advance_read_round();
+  hasten_status();
   if (now_.monotonic_ms >= next_status_ms_) send_status();
   schedule();
 }
@@ -687,10 +698,11 @@ bool machine::advance_frontier() {
     // S12.2: a view that was notarized after this node gave it up counts, too. If that happens
     // to f + 1 nodes in each view, nothing becomes final, so the timeouts must grow.
     const bool gave_up = !at->notarization || voted(item_kind::nullify, frontier_);
-    if (gave_up && !leader_is_silent(frontier_)) ++slow_views_;
+    if (gave_up && !is_skipped(frontier_)) ++slow_views_;
     ++frontier_;
   }
   if (frontier_ == before) return false;
+  measure_lead_time(before);
   entered_ms_ = now_.monotonic_ms;
   work_since_ms_.reset();
   nullify_repeat_ms_ = 0;
@@ -705,7 +717,8 @@ std::size_t machine::lanes_beyond(const std::vector<lane_tip>& tips) const {
 }
 
 std::int64_t machine::gather_until_ms() const {
-  return *work_since_ms_ + std::min(settings_.gather_ms, settings_.delta_ms / 4);
+  const auto max_wait_ms = std::min(settings_.gather_ms, settings_.delta_ms / 4);
+  return *work_since_ms_ + max_wait_ms * pace_.load_percent / 100;
 }
 
 /// S11 W1: under load, the leader waits briefly for more batches.
@@ -721,6 +734,7 @@ bool machine::try_propose() {
   if (silent() || settings_.nodes.leader(view) != self() || !work_since_ms_) return false;
   const auto* at = find_view(view);
   if ((at && at->proposal) || voted(item_kind::nullify, view)) return false; // S6.4
+  if (is_skipped(view)) return false;
   const auto choice = best_parent();
   auto* parent = find_block(choice.block);
   if (!parent) {
@@ -773,6 +787,7 @@ void machine::propose(const parent_choice& choice, std::vector<lane_tip> cut) {
   auto& at = view_at(view);
   at.proposal = block;
   at.proposed_here = true;
+  proposed_ = {view, now_.monotonic_ms};
   emit(persist{{own_proposal{block}}}); // S15, S6.3
   emit(broadcast{with_justification(block)});
 }
@@ -884,6 +899,7 @@ bool machine::try_notarize() {
   }
   const auto id = view_at(view).proposal->id;
   cast(item_kind::notarize, view, id, find_block(id));
+  skip_views_after(view);
   return true;
 }
 
@@ -902,11 +918,12 @@ bool machine::try_nullify() {
   if (voted(item_kind::finalize, view)) return false;                                   // S8
   const bool leader_gave_up = at && at->nullify.contains(settings_.nodes.leader(view)); // S8.3
   const bool expired = work_since_ms_ && now_.monotonic_ms >= nullify_deadline();       // S8.1
-  // S8.4: at least one of f + 1 nodes is honest. A node without work has no timer of its own,
-  // so it must join, or the view could stay open forever.
-  const bool others_gave_up = at && at->nullify.size() > settings_.nodes.faulty();
-  if (!leader_gave_up && !others_gave_up && !expired) return false;
+  // S8.4: a node without work has no timer of its own, so it must join, or the view could stay
+  // open forever.
+  const bool joins = at && others_gave_up(*at);
+  if (!leader_gave_up && !joins && !expired) return false;
   cast(item_kind::nullify, view, {}, nullptr);
+  if (expired) skip_views_after(view);
   return true;
 }
 
@@ -1077,7 +1094,8 @@ void machine::require(held_block& held, bool certified) {
     return;
   }
   held.batches = certified ? batches_state::asked_certified : batches_state::asked;
-  emit(batches_wanted{held.block->id, parent->full_cut, held.full_cut, certified});
+  emit(batches_wanted{held.block->id, parent->full_cut, held.full_cut, certified,
+                      held.block->leader});
 }
 
 void machine::want_block(const digest& id, node_index first_peer) {
@@ -1204,15 +1222,6 @@ void machine::measure_work() { // S11
   }
 }
 
-bool machine::heard_lately(node_index peer) const {
-  return peer == self() || now_.monotonic_ms < peers_[peer].heard_ms + 4 * settings_.delta_ms;
-}
-
-bool machine::leader_is_silent(view_number view) const { // S13
-  if (heard_lately(settings_.nodes.leader(view))) return false;
-  return settings_.nodes.has_quorum([this](node_index i) { return heard_lately(i); });
-}
-
 std::int64_t machine::backoff(std::int64_t base_ms) const { // S12.2
   auto scaled = base_ms;
   for (std::uint64_t i = 0; i < std::min(slow_views_, max_backoff_steps); ++i)
@@ -1222,7 +1231,7 @@ std::int64_t machine::backoff(std::int64_t base_ms) const { // S12.2
 
 std::int64_t machine::nullify_deadline() const { // S12.1, S13
   const auto since = std::max(entered_ms_, *work_since_ms_);
-  if (leader_is_silent(frontier_)) return since;
+  if (is_skipped(frontier_)) return since;
   const auto* at = find_view(frontier_);
   return since + backoff((at && at->proposal ? 3 : 2) * settings_.delta_ms);
 }
@@ -1263,13 +1272,19 @@ status machine::own_status() const {
           executed_.block->content.height,
           work_since_ms_.has_value(),
           !observe_only_,
-          head_height()};
+          head_height(),
+          reported_declines_,
+          lead_times_.latest_ms(),
+          reported_unheard_};
 }
 
 void machine::send_status() { // S14.1
+  if (std::exchange(reported_declines_, declines()))
+    skipped_until_ms_ = now_.monotonic_ms + 4 * settings_.delta_ms;
+  reported_unheard_ = unheard_voters();
   if (peers_.size() > 1) emit(broadcast{own_status()});
-  next_status_ms_ =
-      now_.monotonic_ms + (work_since_ms_ ? settings_.delta_ms : settings_.idle_status_ms);
+  const auto idle_ms = std::min(settings_.idle_status_ms, 2 * settings_.delta_ms);
+  next_status_ms_ = now_.monotonic_ms + (work_since_ms_ ? settings_.delta_ms : idle_ms);
 }
 
 /// S14.2: sends a peer what it lacks, at most once per Δ.
@@ -1532,8 +1547,8 @@ std::string machine::waiting_for() const {
   const auto* at = find_view(frontier_);
   const auto leader = std::to_string(settings_.nodes.leader(frontier_));
   if (!at || !at->proposal)
-    return leader_is_silent(frontier_)
-               ? "the leader, node " + leader + ", is silent; the view is being skipped"
+    return is_skipped(frontier_)
+               ? "the leader, node " + leader + ", is absent or declines; its view is skipped"
                : "the proposal of node " + leader;
   const auto of_quorum = " of " + std::to_string(settings_.nodes.quorum());
   if (!voted(item_kind::notarize, frontier_) && !voted(item_kind::nullify, frontier_))

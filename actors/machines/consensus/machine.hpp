@@ -4,6 +4,7 @@
 // that depend on it (S15).
 #pragma once
 
+#include "actors/machines/consensus/pace.hpp"
 #include "actors/machines/events.hpp"
 #include "messages/epoch.hpp"
 #include "messages/proofs/signed_head.hpp"
@@ -26,20 +27,16 @@ struct settings {
   validator_set nodes;
   credentials keys;
   std::int64_t delta_ms = 500; ///< Δ: expected upper bound of a message delay
-  /// The longest wait of a leader for more batches; also limited to Δ/4 (S11 W1).
+  /// How long a busy leader waits for more batches; also limited to Δ/4 (S11 W1).
   std::int64_t gather_ms = 20;
-  std::int64_t idle_status_ms = 1000;       ///< between status messages without work (S14.1)
+  /// Between status messages without work; also limited to 2Δ (S14.1).
+  std::int64_t idle_status_ms = 1000;
   std::int64_t clock_tolerance_ms = 30'000; ///< how far a block's time may be ahead (S7.6)
   std::size_t undelivered_blocks = 64;      ///< passed to the executor, not yet executed
   bool trusts_every_vote = false;           ///< ignores S16.4; for attackers in the simulator
   bool retired = false; ///< this node has left the mesh, so it asks for no more blocks (S28)
   /// The accepted plan that ends this epoch. The node only catches up to its block (S30.5).
   std::optional<recovery_plan> recovery = {};
-
-  /// A node that collects operations only briefly does not wait long for batches either.
-  void follow_batch_delay(std::int64_t delay_ms) {
-    gather_ms = std::min(gather_ms, delay_ms / 2);
-  }
 };
 
 using tallymesh::kept_block;
@@ -75,6 +72,7 @@ struct executed {
   std::optional<digest> sealed = {}; ///< the next roster, once the tables have it (S21)
   /// From the time of this block until another one can run a deferred operation (S33.5).
   std::optional<std::int64_t> resume_after_ms = {};
+  std::size_t operations = 0; ///< that the block has executed
 };
 
 /// S35.1: reads have arrived before this event. It replaces an open round. The node must never
@@ -130,9 +128,9 @@ struct read_round_ended {
   std::uint64_t round = 0;
 };
 
-using effect =
-    std::variant<persist, send, broadcast, set_alarm, cut_wanted, batches_wanted, deliver,
-                 serve_range, prune, observed, stop_voting, halted, read_round_ended>;
+using effect = std::variant<persist, send, broadcast, set_alarm, cut_wanted, batches_wanted,
+                            deliver, serve_range, prune, observed, stop_voting, halted,
+                            read_round_ended, pace_changed>;
 
 /// The most important values, for status, shell and simulator.
 struct snapshot {
@@ -248,6 +246,11 @@ private:
     digest block;
   };
 
+  struct proposal_time {
+    view_number view = 0;
+    std::int64_t at_ms = 0;
+  };
+
   // events
   void on(const started&);
   void on(const received&);
@@ -332,6 +335,23 @@ private:
   void note_reached_height(peer_record& peer);
   std::optional<std::int64_t> level_ms() const;
 
+  // skipped leaders and missing links (leaders.cpp)
+  bool heard_lately(node_index peer) const;
+  bool hears_quorum() const;
+  std::vector<node_index> unheard_voters() const;
+  bool reports_unheard(node_index peer, node_index voter) const;
+  std::size_t witnesses_of(node_index voter) const;
+  bool is_absent(node_index voter) const;
+  bool is_far_behind() const;
+  bool is_slow() const;
+  bool declines() const;
+  bool is_skipped(view_number view) const;
+  void skip_views_after(view_number view);
+  bool others_gave_up(const view_record& at) const;
+  void measure_lead_time(view_number first);
+  void relay(const block_ptr& block);
+  void hasten_status();
+
   // blocks
   held_block* find_block(const digest& id);
   held_block& hold(const block_ptr& block);
@@ -351,8 +371,7 @@ private:
   bool has_new_batches(const parent_choice& parent) const;                   // S11 W1
   bool has_open_suffix(const parent_choice& parent) const;                   // S11 W2
   void measure_work();
-  bool leader_is_silent(view_number view) const; // S13
-  bool heard_lately(node_index peer) const;
+  void report_pace(std::size_t operations);
   std::int64_t backoff(std::int64_t base_ms) const; // S12.2: base_ms * β
   std::int64_t nullify_deadline() const;
   void schedule();
@@ -417,7 +436,16 @@ private:
   std::size_t busy_lanes_ = 0;      ///< in the last executed block, or waiting at that time
   bool cut_asked_ = false;          ///< cut_wanted was sent for this view and `available_`
 
-  std::int64_t next_status_ms_ = 0;
+  std::optional<proposal_time> proposed_; ///< by this node, in a view that has not ended
+  lead_times lead_times_;
+  leading_pause pause_;
+  load_meter load_;
+  pace_changed pace_; ///< as the mempool knows it
+
+  bool reported_declines_ = false;    ///< in the last status for all peers
+  std::int64_t skipped_until_ms_ = 0; ///< until then, peers may act on an earlier status
+  std::vector<node_index> reported_unheard_;
+  std::int64_t next_status_ms_ = 0, next_early_status_ms_ = 0;
   std::int64_t alarm_ms_ = -1;
   std::optional<std::int64_t> range_asked_ms_;
   std::optional<std::int64_t>

@@ -15,7 +15,7 @@ constexpr std::int64_t stuck_us =
 constexpr std::int64_t little_room =
     256'000'000;                               ///< free bytes on the disk that cause a warning
 constexpr std::int64_t max_silence_ms = 5000;  ///< idle nodes report every second
-constexpr std::int64_t max_queued_ms = 15'000; ///< more than any `mempool.batch_delay_ms`
+constexpr std::int64_t max_queued_ms = 15'000; ///< far more than the wait for a batch
 constexpr std::int64_t heavy_gas_per_second = 20'000'000, heavy_bytes_per_second = 1'000'000;
 
 /// Whether an error message is about a full or broken disk.

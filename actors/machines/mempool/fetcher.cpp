@@ -9,7 +9,7 @@ namespace {
 /// Requests to one peer that are not answered yet, and requests in one rate window. A peer
 /// serves twice as many (machine.cpp), because its windows start at other times than ours.
 constexpr std::size_t unanswered_requests = 8;
-constexpr std::size_t requests_per_window = 8;
+constexpr std::size_t requests_per_window = 32;
 /// A peer that announces batches but does not deliver them is asked this often. Then its
 /// announcements are ignored: for `announce_ms` at first, in the end for 16 times as long.
 constexpr std::size_t requests_per_claim = 4;
@@ -94,6 +94,7 @@ void fetcher::add_for_cuts(const view& now, needs& out) {
     if (newest.seq <= each.after_seq) continue; // all of them are in memory
     auto& place =
         out.try_emplace(newest, need{each.after_seq, false, false, {}, 0}).first->second;
+    if (!each.certified) place.first = each.leader;
     place.certified = place.certified || each.certified;
     place.after_seq = std::min(place.after_seq, each.after_seq);
   }
@@ -166,7 +167,9 @@ void fetcher::choose_announced(const view& now, node_index index, needs& out) {
     known.behind_at = tip.seq;
     known.behind_since_ms = now.now_ms;
   }
-  const auto earliest_ms = known.behind_since_ms + options_.retry_ms;
+  // S1.8: without a link to the owner, it is useless to wait for its own message.
+  const bool may_arrive = now.up[index] || index == options_.self;
+  const auto earliest_ms = known.behind_since_ms + (may_arrive ? options_.retry_ms : 0);
   const auto choose = [&](const lane_tip& newest, node_index peer) {
     if (out.try_emplace(newest, need{tip.seq, false, false, peer, earliest_ms}).second)
       known.requested = newest;
@@ -192,6 +195,8 @@ std::optional<node_index> fetcher::choose_peer(const view& now, const lane_tip& 
            && (sent_[i].over(now.now_ms) || sent_[i].requests < requests_per_window);
   };
   if (why.only) return free(*why.only) ? why.only : std::nullopt;
+  // S1.8: otherwise faulty peers could make an honest leader seem slow (S13.3).
+  if (why.first && pending.attempts == 0 && free(*why.first)) return why.first;
   const auto& lane = now.lanes[newest.lane];
   const std::size_t n = now.up.size(), first = (options_.self + newest.seq) % n;
   std::vector<node_index> order;
@@ -260,6 +265,8 @@ fetcher::result fetcher::run(const view& now) {
         requests_.try_emplace(newest, request{0, false, {}, first_due(now, newest, why), 0})
             .first->second;
     if (why.only) mine.resume(now.now_ms); // given up for a cut that needs it no longer
+    if (why.first && mine.attempts == 0)   // it may have been planned for an announcement
+      mine.due_ms = std::min(mine.due_ms, first_due(now, newest, why));
     mine.after_seq = why.after_seq;
     mine.certified = why.certified;
     if (why.certified) mine.due_ms = std::min(mine.due_ms, now.now_ms + options_.retry_ms);

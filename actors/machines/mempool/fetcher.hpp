@@ -36,7 +36,8 @@ public:
   struct gap {
     lane_tip newest;
     std::uint64_t after_seq = 0;
-    bool certified = false; ///< the cut is in a certified block
+    bool certified = false;                ///< the cut is in a certified block
+    std::optional<node_index> leader = {}; ///< of that block
   };
   struct view {
     std::int64_t now_ms = 0;
@@ -89,6 +90,7 @@ private:
     bool for_buffered = false;      ///< links batches that wait in memory
     std::optional<node_index> only; ///< no other peer is known to have it
     std::int64_t earliest_ms = 0;
+    std::optional<node_index> first = {}; ///< is asked before the others
   };
   using needs = std::map<lane_tip, need>; ///< by newest batch
   /// How reliably a peer delivers the batches of one lane that it announces.

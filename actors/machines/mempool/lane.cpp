@@ -92,9 +92,11 @@ bool lane::has_room_for(const batch_header& x) const {
     weight += weight_of(each.operations, each.signatures);
     size += each.size_bytes;
   }
-  if (weight > limits.window_weight || size > limits.window_bytes) return false; // S32.1
+  if (weight > limits.max_weight || size > limits.max_bytes) return false; // S32.3
+  const bool fits_window =
+      weight <= limits.window_weight && size <= limits.window_bytes; // S32.1
   const auto count = chain.size() + 1;
-  if (count <= limits.batches // S32.2
+  if (fits_window && count <= limits.batches // S32.2
       && size + count * shares::batch_overhead_bytes <= limits.budget_bytes)
     return true;
   const auto has_it = [&](const claims& peer) { return peer.latest.seq >= x.tip.seq; };

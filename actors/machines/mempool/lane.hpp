@@ -20,9 +20,10 @@ constexpr std::size_t weight_of(std::size_t operations, std::size_t signatures) 
 struct lane {
   /// How much `chain` may hold of batches without a certificate (S32).
   struct capacity {
+    std::size_t max_weight = SIZE_MAX, max_bytes = SIZE_MAX;
+    /// By the round trip time, and by the owner's backlog and budget. Nodes can disagree on
+    /// these for long, so they do not apply to batches that `witnesses` peers have stored.
     std::size_t window_weight = SIZE_MAX, window_bytes = SIZE_MAX;
-    /// By the owner's backlog and budget. Nodes can disagree on these for long, so they do not
-    /// apply to batches that `witnesses` peers have stored.
     std::size_t batches = SIZE_MAX, budget_bytes = SIZE_MAX, witnesses = 1;
   };
   /// What one peer has announced of this lane.

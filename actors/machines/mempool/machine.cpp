@@ -11,7 +11,7 @@ constexpr std::size_t batch_overhead_bytes = 64;
 /// In one answer; a frame limits their size.
 constexpr std::size_t batches_per_answer = 1024;
 // For one peer in one rate window.
-constexpr std::size_t served_requests = 16;
+constexpr std::size_t served_requests = 64;
 constexpr std::uint64_t served_batches = 1024;
 constexpr std::uint64_t batches_per_request = 256;
 constexpr std::size_t tolerated_bad_signatures = 8;
@@ -311,23 +311,33 @@ bool machine::may_create_batch() const {
   const bool has_room = // S32
       own.chain.size()
           < std::min(settings_.lane_window, quotas_.room_in(settings_.keys.self).batches)
-      && unfinal.operations < settings_.lane_operations
-      && own_weight() < settings_.window_weight / 2
-      && unfinal.bytes < settings_.window_bytes / 2;
+      && unfinal.operations < widened(settings_.lane_operations)
+      && own_weight() < widened(settings_.window_weight) / 2
+      && unfinal.bytes < widened(settings_.window_bytes) / 2;
   // S1: while batches of this node are missing here, the next free number is unknown.
   return has_room && own.buffered.empty() && own.tip().seq >= own.highest_stored
          && own_lane_ == lane_trust::known;
 }
 
+/// True if so many own batches are not yet available that peers or links seem to be busy. Each
+/// batch causes n² announcements, so the limit is lower in a large mesh.
+bool machine::waits_for_quorum() const {
+  const auto& own = lanes_[settings_.keys.self];
+  const auto max_batches = std::clamp<std::uint64_t>(32 / settings_.nodes.size, 1, 4);
+  return own.tip().seq >= std::max(own.available.seq, own.final_tip.seq) + max_batches;
+}
+
 /// A batch costs every node a signature and a sync, as much as about 30 operations. Most
-/// clients send their next operation when they get a receipt, so it pays to wait for them.
+/// clients send their next operation when they get a receipt, so a busy node waits for them.
 std::int64_t machine::batch_due_ms() const {
   const auto& queued = submitted_.queued();
   if (queued.bytes >= settings_.batch_bytes
       || queued.operations >= limits::max_batch_operations)
     return now_ms_;
-  const auto latest_ms = submitted_.next_since_ms() + settings_.batch_delay_ms;
-  if (!settings_.seal_when_idle || !lanes_[settings_.keys.self].chain.empty()) return latest_ms;
+  const auto since_ms = submitted_.next_since_ms();
+  if (!settings_.seals_early || waits_for_quorum()) return since_ms + settings_.batch_delay_ms;
+  const auto latest_ms = since_ms + settings_.batch_delay_ms * pace_.load_percent / 100;
+  if (!lanes_[settings_.keys.self].chain.empty()) return latest_ms;
   return queued.operations >= expected_operations_ ? now_ms_
                                                    : std::min(latest_ms, expected_until_ms_);
 }
@@ -341,9 +351,11 @@ void machine::create_batch() {
   auto& own = lanes_[settings_.keys.self];
   const auto before = own.tip();
   batch next{settings_.nodes.epoch, settings_.keys.self, before.seq + 1, before.batch, {}};
+  // One batch must also fit into the window of a peer with a shorter round trip time.
+  const auto max_weight =
+      std::min(settings_.window_weight, widened(settings_.window_weight) - own_weight());
   const auto sealed =
-      submitted_.next_batch(std::move(next), settings_.batch_bytes,
-                            settings_.window_weight - own_weight(), settings_.keys);
+      submitted_.next_batch(std::move(next), settings_.batch_bytes, max_weight, settings_.keys);
   own.append(sealed, to_persist_);
   if (peers_.size() > 1) out_.emplace_back(broadcast{batch_message{sealed}});
 }
@@ -355,7 +367,12 @@ void machine::set_capacity(lane& lane) {
   const auto owner = lane.final_tip.lane;
   if (owner == settings_.keys.self) return;
   const auto room = quotas_.room_in(owner);
-  lane.limits = {settings_.window_weight, settings_.window_bytes, room.batches, room.bytes,
+  lane.limits = {settings_.window_weight * max_window_percent / 100,
+                 settings_.window_bytes * max_window_percent / 100,
+                 widened(settings_.window_weight),
+                 widened(settings_.window_bytes),
+                 room.batches,
+                 room.bytes,
                  settings_.nodes.faulty() + 1u};
 }
 
@@ -704,8 +721,8 @@ machine::verdict machine::check_lane(pending_cut& pending, node_index index,
     }
     if (!here) {
       const auto tip = lane.tip();
-      pending.gaps.push_back(
-          {at, tip.seq < at.seq ? std::max(stop.seq, tip.seq) : stop.seq, certified});
+      pending.gaps.push_back({at, tip.seq < at.seq ? std::max(stop.seq, tip.seq) : stop.seq,
+                              certified, pending.request.leader});
       return verdict::waiting;
     }
     size += here->size_bytes;
@@ -789,9 +806,9 @@ void machine::on(const cut_finalized& event) {
   if (in_own_lane().operations >= unfinal) return;
   expected_operations_ = unfinal + submitted_.queued().operations;
   // The more is queued already, the less there is to gain, and the more operations would wait.
-  expected_until_ms_ = now_ms_
-                       + std::min(settings_.regroup_ms, settings_.batch_delay_ms / 3) * unfinal
-                             * unfinal / (expected_operations_ * expected_operations_);
+  const auto max_wait_ms = settings_.regroup_ms * pace_.load_percent / 100;
+  expected_until_ms_ =
+      now_ms_ + max_wait_ms * unfinal * unfinal / (expected_operations_ * expected_operations_);
 }
 
 // --- fetching

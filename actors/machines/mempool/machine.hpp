@@ -21,8 +21,8 @@ struct settings {
   std::size_t batch_bytes =
       512 * 1024;                   ///< a batch is created when its operations reach this size
   std::int64_t batch_delay_ms = 50; ///< or when its first operation has waited this long
-  bool seal_when_idle = true;       ///< or when all own batches are final
-  /// How long an idle lane then waits at most for the clients of its last batch.
+  bool seals_early = true;          ///< or sooner, as the load allows (README.md)
+  /// How long a busy node waits at most for the clients of its last batch.
   std::int64_t regroup_ms = 16;
   std::size_t queue_bytes = 64 << 20; ///< operations accepted here and not yet final
   std::size_t queue_operations = 200'000;
@@ -30,7 +30,7 @@ struct settings {
   /// accounts take turns.
   std::size_t lane_window = 64, lane_operations = 4096;
   /// S32.1: what is stored of each lane above the final cut. An owner fills half of it, and
-  /// then adds one more batch.
+  /// then adds one more batch. These and `lane_operations` grow with the round trip time.
   std::size_t window_weight = 8192, window_bytes = 8 << 20;
   std::size_t block_batches = limits::max_block_batches;             ///< for each cut
   std::size_t block_payload_bytes = limits::max_block_payload_bytes; ///< for each cut
@@ -87,7 +87,7 @@ struct own_lane_doubted {};
 struct event {
   instant at;
   std::variant<started, operations_submitted, received, peer_up, peer_down, cut_wanted,
-               batches_wanted, cut_finalized, own_lane_doubted, alarm_rang>
+               batches_wanted, cut_finalized, own_lane_doubted, alarm_rang, pace_changed>
       payload;
 };
 
@@ -160,6 +160,7 @@ private:
   void on(const cut_finalized& event);
   void on(const own_lane_doubted&);
   void on(const alarm_rang&);
+  void on(const pace_changed& event) { pace_ = event; }
   void read(node_index sender, const batch_message& x);
   void read(node_index sender, const have_message& x);
   void read(node_index sender, const fetch_batches& x);
@@ -179,7 +180,9 @@ private:
   std::int64_t next_own_lane_check_ms() const;
   amount in_own_lane() const;
   std::size_t own_weight() const;
+  std::size_t widened(std::size_t window) const { return window * pace_.window_percent / 100; }
   bool may_create_batch() const;
+  bool waits_for_quorum() const;
   std::int64_t batch_due_ms() const;
   void create_due_batches();
   void create_batch();
@@ -238,6 +241,7 @@ private:
   std::vector<pending_cut> cuts_; ///< oldest first
   bool cuts_changed_ = false;
 
+  pace_changed pace_;
   quotas quotas_;
   submissions submitted_;
   courier courier_;

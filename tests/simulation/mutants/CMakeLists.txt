@@ -14,6 +14,7 @@ function(mutate patch source)
     COMMENT "Applying ${name}.patch" VERBATIM)
 endfunction()
 mutate(consensus consensus/machine.cpp)
+mutate(consensus_leaders consensus/leaders.cpp)
 mutate(consensus_reads consensus/reads.cpp)
 mutate(mempool mempool/machine.cpp)
 mutate(mempool_courier mempool/courier.cpp)
@@ -24,6 +25,7 @@ mutate(recovery recovery/plan.cpp)
 
 add_library(tallymesh_mutant_machines STATIC
   ${CMAKE_CURRENT_BINARY_DIR}/consensus_mutated.cpp
+  ${CMAKE_CURRENT_BINARY_DIR}/consensus_leaders_mutated.cpp
   ${CMAKE_CURRENT_BINARY_DIR}/consensus_reads_mutated.cpp
   ${CMAKE_CURRENT_BINARY_DIR}/mempool_mutated.cpp
   ${CMAKE_CURRENT_BINARY_DIR}/mempool_courier_mutated.cpp
@@ -32,6 +34,7 @@ add_library(tallymesh_mutant_machines STATIC
   ${CMAKE_CURRENT_BINARY_DIR}/mempool_submissions_mutated.cpp
   ${CMAKE_CURRENT_BINARY_DIR}/recovery_mutated.cpp
   ${CMAKE_SOURCE_DIR}/actors/machines/consensus/describe.cpp
+  ${CMAKE_SOURCE_DIR}/actors/machines/consensus/pace.cpp
   ${CMAKE_SOURCE_DIR}/actors/machines/mempool/quotas.cpp
   ${CMAKE_SOURCE_DIR}/actors/machines/shares/budget.cpp
   rules.cpp

@@ -514,14 +514,17 @@ BOOST_AUTO_TEST_CASE(s11_without_work_there_are_no_votes_no_proposals_and_nothin
   BOOST_TEST(!node.it->look().pending);
 }
 
-BOOST_AUTO_TEST_CASE(s11_a_leader_waits_briefly_for_the_parent_and_for_the_busy_lanes) {
+BOOST_AUTO_TEST_CASE(s11_a_busy_leader_waits_briefly_for_the_parent_and_for_the_busy_lanes) {
   for (const bool is_executed : {false, true})
     for (const bool are_both_back : {false, true}) {
-      subject leader(nodes.leader(2));
-      const auto parent = block_after(leader.genesis, 1, {tip_of(0, 1), tip_of(1, 1)});
+      subject leader(nodes.leader(3));
+      const auto slow = block_after(leader.genesis, 1, {});
+      leader.propose(slow).hear(leader.other(), certified(item_kind::finalize, 1, slow->id));
+      leader.after_ms(300).tell(executed{.height = 1, .operations = 1000});
+      const auto parent = block_after(slow, 2, {tip_of(0, 1), tip_of(1, 1)});
       leader.propose(parent);
-      leader.hear(leader.other(), certified(item_kind::finalize, 1, parent->id));
-      if (is_executed) leader.tell(executed{1, {}});
+      leader.hear(leader.other(), certified(item_kind::finalize, 2, parent->id));
+      if (is_executed) leader.tell(executed{2, {}});
       leader.tell(work_changed{{tip_of(0, 2), tip_of(1, are_both_back ? 2 : 1)}});
       if (!is_executed || !are_both_back) {
         BOOST_TEST(leader.effects<cut_wanted>().empty());
@@ -529,6 +532,13 @@ BOOST_AUTO_TEST_CASE(s11_a_leader_waits_briefly_for_the_parent_and_for_the_busy_
       }
       BOOST_TEST(leader.effects<cut_wanted>().size() == 1u);
     }
+}
+
+BOOST_AUTO_TEST_CASE(s11_a_leader_without_load_does_not_wait) {
+  subject leader(nodes.leader(2));
+  const auto parent = block_after(leader.genesis, 1, {tip_of(0, 1)});
+  leader.propose(parent).hear(leader.other(), certified(item_kind::notarize, 1, parent->id));
+  BOOST_TEST(leader.tell(work_changed{{tip_of(0, 2)}}).effects<cut_wanted>().size() == 1u);
 }
 
 BOOST_AUTO_TEST_CASE(s11_deferred_operations_are_work_when_they_can_run) {
@@ -650,11 +660,158 @@ BOOST_AUTO_TEST_CASE(s12_the_timeout_grows_to_25_times_and_a_finalization_resets
   BOOST_TEST(wait_for_nullify_ms(node, view + 1) == 2 * delta_ms);
 }
 
-BOOST_AUTO_TEST_CASE(s13_a_leader_whose_link_is_down_is_skipped_at_once) {
-  subject node(not_first_leader);
+BOOST_AUTO_TEST_CASE(s13_1_a_leader_is_skipped_when_at_most_f_others_hear_it) {
+  subject node(nodes.leader(2));
   node.tell(peer_down{first_leader});
+  BOOST_TEST((node.broadcasts<status>().at(0).unheard == std::vector{first_leader}));
   node.tell(work_changed{{tip_of(0, 1)}});
+  BOOST_TEST(!node.voted(item_kind::nullify), "only this link may be down");
+  node.hear(nodes.leader(3), status{.unheard = {first_leader}});
   BOOST_TEST(node.voted(item_kind::nullify));
+}
+
+BOOST_AUTO_TEST_CASE(s13_1_reports_of_others_do_not_skip_a_leader_that_is_heard) {
+  subject node(nodes.leader(2));
+  for (const view_number view : {3, 4})
+    node.hear(nodes.leader(view), status{.unheard = {first_leader}});
+  node.tell(work_changed{{tip_of(0, 1)}});
+  BOOST_TEST(!node.voted(item_kind::nullify));
+}
+
+BOOST_AUTO_TEST_CASE(s8_5_the_next_view_is_given_up_with_the_vote_in_this_one) {
+  subject node(nodes.leader(3));
+  node.hear(nodes.leader(2), status{.declines = true});
+  node.propose(block_after(node.genesis, 1, {tip_of(0, 1)}));
+  const auto votes = node.broadcasts<vote>();
+  BOOST_TEST_REQUIRE(votes.size() == 2u);
+  BOOST_TEST((votes[0].kind == item_kind::notarize && votes[0].position == 1));
+  BOOST_TEST((votes[1].kind == item_kind::nullify && votes[1].position == 2));
+}
+
+BOOST_AUTO_TEST_CASE(s8_5_a_view_is_not_skipped_after_a_finalize_vote) {
+  subject node(nodes.leader(3));
+  const auto second = block_after(node.genesis, 2, {});
+  node.propose(second).hear(node.other(), certified(item_kind::notarize, 2, second->id));
+  BOOST_TEST_REQUIRE(node.voted(item_kind::finalize));
+  node.hear(nodes.leader(2), status{.declines = true});
+  node.propose(block_after(node.genesis, 1, {tip_of(0, 1)}));
+  BOOST_TEST(node.voted(item_kind::notarize));
+  BOOST_TEST(!node.voted(item_kind::nullify));
+}
+
+BOOST_AUTO_TEST_CASE(s8_4_a_view_that_can_no_longer_become_final_is_given_up) {
+  subject node(nodes.leader(2));
+  const auto dead = nodes.leader(3), other = nodes.leader(4);
+  node.tell(work_changed{{tip_of(0, 1)}}).tell(peer_down{dead});
+  node.hear(other, status{.unheard = {dead}})
+      .hear(other, vote_of(other, item_kind::nullify, 1));
+  BOOST_TEST(!node.voted(item_kind::nullify), "the report may be false, and only a link down");
+  node.hear(first_leader, status{.unheard = {dead}});
+  BOOST_TEST(node.voted(item_kind::nullify));
+}
+
+BOOST_AUTO_TEST_CASE(s13_2_a_node_declines_while_f_plus_1_others_are_far_ahead) {
+  subject node(not_first_leader);
+  BOOST_TEST(
+      node.hear(node.other(0), status{.finalized_height = 50}).broadcasts<status>().empty());
+  node.hear(node.other(1), status{.finalized_height = 50});
+  BOOST_TEST(node.broadcasts<status>().at(0).declines);
+}
+
+BOOST_AUTO_TEST_CASE(s13_5_a_proposal_is_relayed_to_those_who_do_not_hear_its_leader) {
+  subject node(nodes.leader(2));
+  const auto cut_off = nodes.leader(3);
+  node.hear(cut_off, status{.unheard = {first_leader}});
+  const auto block = block_after(node.genesis, 1, {});
+  const auto sent = node.propose(block).effects<send>();
+  BOOST_TEST_REQUIRE(sent.size() == 1u);
+  BOOST_TEST(sent[0].to == cut_off);
+  BOOST_TEST((std::get<proposal>(sent[0].message).block->id == block->id));
+  BOOST_TEST(node.propose(block).effects<send>().empty(), "only once");
+}
+
+namespace {
+/// A node whose views take a chosen time, and peers that report their own lead times.
+struct timed_leader {
+  subject node{first_leader};
+  std::array<std::uint32_t, 3> reported_ms{40, 40, 40};
+  block_ptr tip = node.genesis;
+  bool declines = false;
+
+  void wait_ms(std::int64_t ms) {
+    for (; ms > 0; ms -= 100) {
+      for (int i = 0; i < 3; ++i)
+        node.hear(node.other(i), status{.frontier = 1000, .lead_ms = reported_ms[i]});
+      note(node.after_ms(std::min<std::int64_t>(ms, 100)));
+    }
+  }
+  void note(const subject& after_event) {
+    for (const auto& each : after_event.broadcasts<status>())
+      declines = each.declines;
+  }
+  void lead(std::int64_t duration_ms) {
+    while (nodes.leader(node.it->look().frontier) != node.self)
+      node.hear(node.other(), certified(item_kind::nullify, node.it->look().frontier));
+    const auto next = tip_of(0, tip->content.height + 1);
+    node.tell(work_changed{{next}}).tell(cut_built{tip->id, {next}});
+    tip = node.broadcasts<proposal>().at(0).block;
+    wait_ms(duration_ms);
+    note(node.hear(node.other(), certified(item_kind::finalize, tip->content.view, tip->id)));
+    node.tell(executed{tip->content.height, tip->id});
+  }
+};
+} // namespace
+
+BOOST_AUTO_TEST_CASE(s13_3_a_slow_leader_declines_for_longer_and_longer_until_it_is_fast) {
+  timed_leader leader;
+  for (const auto pause_ms : {16 * delta_ms, 32 * delta_ms}) {
+    leader.lead(600);
+    BOOST_TEST(leader.declines);
+    leader.wait_ms(pause_ms - 100);
+    BOOST_TEST(leader.declines);
+    leader.wait_ms(200);
+    BOOST_TEST(!leader.declines);
+  }
+  leader.lead(100);
+  BOOST_TEST(!leader.declines);
+}
+
+BOOST_AUTO_TEST_CASE(s13_3_a_leader_that_misses_its_view_is_slow) {
+  timed_leader leader;
+  leader.wait_ms(100);
+  leader.note(leader.node.hear(leader.node.other(), certified(item_kind::nullify, 1)));
+  BOOST_TEST(leader.declines);
+}
+
+BOOST_AUTO_TEST_CASE(s13_3_false_reports_do_not_make_a_leader_decline) {
+  timed_leader leader;
+  leader.reported_ms = {1, 400, 400};
+  leader.lead(600);
+  BOOST_TEST(!leader.declines);
+}
+
+BOOST_AUTO_TEST_CASE(s32_1_the_window_follows_the_shortest_lead_time) {
+  timed_leader leader;
+  const auto window_after = [&](std::int64_t lead_ms) {
+    leader.lead(lead_ms);
+    return leader.node.effects<pace_changed>().at(0).window_percent;
+  };
+  BOOST_TEST(window_after(100) == 400u);
+  BOOST_TEST(window_after(1) == 100u);
+}
+
+BOOST_AUTO_TEST_CASE(s11_load_needs_both_a_busy_executor_and_many_operations) {
+  const auto load_after = [](std::int64_t busy_ms, std::size_t operations) {
+    subject node(not_first_leader);
+    const auto block = block_after(node.genesis, 1, {});
+    node.propose(block).hear(node.other(), certified(item_kind::finalize, 1, block->id));
+    node.after_ms(busy_ms).tell(executed{.height = 1, .operations = operations});
+    const auto changes = node.effects<pace_changed>();
+    return changes.empty() ? 0 : changes[0].load_percent;
+  };
+  BOOST_TEST(load_after(200, 1000) == 100u);
+  BOOST_TEST(load_after(200, 10) == 0u);
+  BOOST_TEST(load_after(1, 1000) == 0u);
 }
 
 BOOST_AUTO_TEST_CASE(s13_a_node_without_links_does_not_skip_the_leader_at_once) {

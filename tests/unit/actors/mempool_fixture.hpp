@@ -42,7 +42,7 @@ inline settings settings_of(node_index self, std::uint16_t n) {
   x.keys = keys_of(self);
   x.sign_voucher = x.keys.sign;
   x.batch_delay_ms = 5;
-  x.seal_when_idle = false; // so that tests decide when a batch is made
+  x.seals_early = false; // so that tests decide when a batch is made
   return x;
 }
 

@@ -163,6 +163,27 @@ BOOST_AUTO_TEST_CASE(evidence_is_also_found_in_batches_that_were_not_requested) 
              "a batch that contradicts nothing and was not asked for is not kept");
 }
 
+BOOST_AUTO_TEST_CASE(without_a_link_to_the_owner_an_announced_batch_is_requested_at_once) {
+  subject node(4);
+  node.handle(peer_down{1});
+  const auto announce = [&](node_index lane) {
+    return sent<fetch_batches>(node.hear(3, have_message{{batch_of(lane, 1, {})->tip()}}));
+  };
+  BOOST_TEST(announce(1).size() == 1u);
+  BOOST_TEST(announce(2).empty(), "the owner's own message is on its way");
+}
+
+BOOST_AUTO_TEST_CASE(a_withheld_batch_of_a_proposal_is_soon_requested_from_its_leader) {
+  for (const node_index leader : {2, 3}) {
+    subject node(4);
+    auto cut = empty_cut(4);
+    cut[1] = batch_of(1, 1, {})->tip();
+    node.hear(1, have_message{{cut[1]}});
+    node.handle(batches_wanted{.parent_cut = empty_cut(4), .cut = cut, .leader = leader});
+    BOOST_TEST(all<send>(node.wait(node.chosen.fetch_retry_ms / 10)).at(0).to == leader);
+  }
+}
+
 BOOST_AUTO_TEST_CASE(a_gap_is_fetched_and_the_batches_after_it_are_stored_in_order) {
   subject node(4);
   const auto lane = lane_of(1, 4);
@@ -393,7 +414,7 @@ BOOST_AUTO_TEST_CASE(requests_of_a_peer_are_rate_limited) {
   for (int i = 0; i < 1000; ++i)
     served += all<serve_batches>(node.hear(3, fetch_batches{first->tip(), 0})).size();
   BOOST_TEST(served > 0u);
-  BOOST_TEST(served <= 16u);
+  BOOST_TEST(served <= 64u);
   BOOST_TEST(all<serve_batches>(node.hear(2, fetch_batches{first->tip(), 0})).size() == 1u,
              "other peers are not limited");
   node.wait(100);

@@ -26,11 +26,23 @@ BOOST_AUTO_TEST_CASE(operations_wait_for_the_batch_delay_and_leave_in_one_batch)
   BOOST_TEST(have[0].tips[0] == batches[0].batch->tip());
 }
 
-BOOST_AUTO_TEST_CASE(a_batch_waits_for_the_one_before_and_briefly_for_its_clients) {
+BOOST_AUTO_TEST_CASE(without_load_a_batch_waits_only_behind_four_that_are_not_available) {
+  subject node(4, 0, [](settings& x) { x.seals_early = true; });
+  lane_tip last;
+  for (std::uint32_t i = 0; i < 4; ++i)
+    last = broadcasts<batch_message>(node.submit({operation_of(i)})).at(0).batch->tip();
+  BOOST_TEST(broadcasts<batch_message>(node.submit({operation_of(4)})).empty());
+  for (const node_index peer : {1, 2})
+    node.hear(peer, have_message{{last}});
+  BOOST_TEST(broadcasts<batch_message>(node.wait(1)).size() == 1u);
+}
+
+BOOST_AUTO_TEST_CASE(under_load_a_batch_waits_for_the_one_before_and_briefly_for_its_clients) {
   subject node(4, 0, [](settings& x) {
-    x.seal_when_idle = settings{}.seal_when_idle;
+    x.seals_early = settings{}.seals_early;
     x.batch_delay_ms = settings{}.batch_delay_ms;
   });
+  node.handle(pace_changed{.load_percent = 100});
   auto cut = empty_cut(4);
   const auto sealed_by = [&](const std::vector<effect>& effects) -> std::size_t {
     const auto announced = broadcasts<batch_message>(effects);

@@ -84,8 +84,7 @@ BOOST_AUTO_TEST_CASE(s32_1_a_batch_beyond_the_window_waits_until_earlier_ones_ar
   const auto second = seal(keys_of(1), {1, 1, 2, first->id, many(8000, 200)});
   node.hear_batch(first);
   node.hear_batch(second);
-  for (const node_index peer : {1, 2, 3})
-    node.hear(peer, have_message{{second->tip()}});
+  node.hear(1, have_message{{second->tip()}});
   BOOST_TEST(sent<fetch_batches>(node.wait(5000)).empty(), "it has the batch in memory");
   BOOST_TEST(node.has(first));
   BOOST_TEST(!node.has(second));
@@ -94,6 +93,34 @@ BOOST_AUTO_TEST_CASE(s32_1_a_batch_beyond_the_window_waits_until_earlier_ones_ar
   cut[1] = first->tip();
   node.handle(cut_finalized{cut});
   BOOST_TEST(node.has(second));
+}
+
+BOOST_AUTO_TEST_CASE(s32_1_a_wider_window_admits_more_of_each_lane) {
+  subject node(4);
+  const auto batch = seal(keys_of(1), {1, 1, 1, {}, many(0, 9000)});
+  node.hear_batch(batch);
+  for (const std::uint32_t first : {0, 5000}) {
+    node.submit(many(first, 5000));
+    node.wait(100);
+  }
+  const auto before = batched(node, "clerk");
+  BOOST_TEST(!node.has(batch));
+
+  node.handle(pace_changed{.window_percent = 300});
+  BOOST_TEST(node.has(batch));
+  BOOST_TEST(batched(node, "clerk") > before);
+}
+
+BOOST_AUTO_TEST_CASE(s32_3_witnesses_widen_the_window_at_most_fourfold) {
+  subject node(4, 0, [](settings& x) { x.window_weight = 10; });
+  const auto first = seal(keys_of(1), {1, 1, 1, {}, many(0, 40)});
+  const auto second = seal(keys_of(1), {1, 1, 2, first->id, many(40, 1)});
+  node.hear_batch(first);
+  node.hear_batch(second);
+  for (const node_index peer : {1, 2, 3})
+    node.hear(peer, have_message{{second->tip()}});
+  BOOST_TEST(node.has(first));
+  BOOST_TEST(!node.has(second));
 }
 
 BOOST_AUTO_TEST_CASE(s32_1_signatures_count_for_the_window) {

@@ -257,7 +257,7 @@ public:
     case 6:
       return some_certificate();
     case 7:
-      return status{any(), any(), any(), flip()};
+      return status{any(), any(), any(), flip(), flip(), any(), flip(), 40, {1, 3}};
     case 8:
       return fetch_block{some_digest()};
     case 9:

@@ -194,7 +194,8 @@ private:
          executed_ += operations;
          self.ledger.push_back(delivery);
          handle(self, self.agreement,
-                consensus::executed{delivery.block->content.height, delivery.block->id});
+                consensus::executed{
+                    delivery.block->content.height, delivery.block->id, {}, {}, operations});
          handle(self, self.lanes, mempool::cut_finalized{delivery.full_cut});
          for (const auto& each : own)
            confirm(each->content);

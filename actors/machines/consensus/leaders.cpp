@@ -1,0 +1,128 @@
+// The part of the consensus machine that keeps dead, slow and badly connected nodes from
+// holding up the others (S13).
+#include "actors/machines/consensus/machine.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::consensus {
+
+bool machine::heard_lately(node_index peer) const {
+  return peer == self() || now_.monotonic_ms < peers_[peer].heard_ms + 4 * settings_.delta_ms;
+}
+
+bool machine::hears_quorum() const {
+  return settings_.nodes.has_quorum([this](node_index i) { return heard_lately(i); });
+}
+
+std::vector<node_index> machine::unheard_voters() const {
+  std::vector<node_index> unheard;
+  for (const auto voter : settings_.nodes.voters)
+    if (!heard_lately(voter)) unheard.push_back(voter);
+  return unheard;
+}
+
+bool machine::reports_unheard(node_index peer, node_index voter) const {
+  return std::ranges::count(peers_[peer].last.unheard, voter) > 0;
+}
+
+/// How many of the peers that this node hears do not report the voter as unheard.
+std::size_t machine::witnesses_of(node_index voter) const {
+  return std::ranges::count_if(settings_.nodes.voters, [&](node_index i) {
+    return i != self() && heard_lately(i) && !reports_unheard(i, voter);
+  });
+}
+
+bool machine::is_absent(node_index voter) const { // S13.1
+  return !heard_lately(voter) && witnesses_of(voter) <= settings_.nodes.faulty();
+}
+
+bool machine::is_far_behind() const {
+  constexpr block_height max_lag = 16;
+  const auto ahead = std::ranges::count_if(settings_.nodes.voters, [&](node_index i) {
+    return heard_lately(i)
+           && peers_[i].last.finalized_height > executed_.block->content.height + max_lag;
+  });
+  return ahead > settings_.nodes.faulty();
+}
+
+/// S13.3. Of q other nodes, f + 1 are honest, so false reports alone cannot make this true.
+bool machine::is_slow() const {
+  const std::int64_t own_ms = lead_times_.latest_ms();
+  return settings_.nodes.has_quorum([&](node_index i) {
+    const std::int64_t their_ms = peers_[i].last.lead_ms;
+    return i != self() && heard_lately(i) && their_ms > 0
+           && own_ms > 2 * their_ms + settings_.delta_ms / 10;
+  });
+}
+
+bool machine::declines() const { // S13.2
+  if (observe_only_ || !hears_quorum() || is_far_behind()) return true;
+  return pause_.lasts(now_.monotonic_ms) && is_slow();
+}
+
+bool machine::is_skipped(view_number view) const { // S13.4
+  const auto leader = settings_.nodes.leader(view);
+  const bool has_declined = leader == self()
+                                ? reported_declines_
+                                : heard_lately(leader) && peers_[leader].last.declines;
+  return (has_declined || is_absent(leader)) && hears_quorum();
+}
+
+/// S8.5: the nullifications of the next views then arrive together with the end of this one.
+void machine::skip_views_after(view_number view) {
+  for (auto next = view + 1; next < view + settings_.nodes.size && is_skipped(next); ++next) {
+    if (voted(item_kind::finalize, next)) return; // S8
+    if (!voted(item_kind::nullify, next)) cast(item_kind::nullify, next, {}, nullptr);
+  }
+}
+
+/// S8.4. One witness is enough here. Otherwise a false report and a cut link could end every
+/// view.
+bool machine::others_gave_up(const view_record& at) const {
+  if (at.nullify.empty()) return false;
+  const bool counts_absent = work_since_ms_ && hears_quorum();
+  const auto missing = std::ranges::count_if(settings_.nodes.voters, [&](node_index i) {
+    return at.nullify.contains(i)
+           || (counts_absent && !at.notarize.contains(i) && !heard_lately(i)
+               && witnesses_of(i) == 0);
+  });
+  return missing > settings_.nodes.faulty();
+}
+
+/// S13.3. The views from `first` up to the frontier have just ended.
+void machine::measure_lead_time(view_number first) {
+  std::optional<std::int64_t> duration_ms;
+  if (proposed_ && proposed_->view < frontier_)
+    duration_ms = now_.monotonic_ms - std::exchange(proposed_, std::nullopt)->at_ms;
+  const bool has_failed = std::any_of(
+      views_.lower_bound(first), views_.lower_bound(frontier_), [&](const auto& each) {
+        return each.second.nullification && settings_.nodes.leader(each.first) == self();
+      });
+  if (has_failed && duration_ms < settings_.delta_ms) {
+    // The others may have skipped the view before they learned that this node leads again.
+    if (silent() || reported_declines_ || now_.monotonic_ms < skipped_until_ms_) return;
+    duration_ms = 2 * settings_.delta_ms;
+  }
+  if (!duration_ms) return;
+  lead_times_.add(*duration_ms);
+  if (is_slow()) pause_.begin(now_.monotonic_ms, settings_.delta_ms);
+}
+
+/// S13.5.
+void machine::relay(const block_ptr& block) {
+  if (!settings_.nodes.votes(self())) return;
+  for (const auto voter : settings_.nodes.voters)
+    if (voter != block->leader && peers_[voter].up && reports_unheard(voter, block->leader))
+      emit(send{voter, with_justification(block)});
+}
+
+/// S14.1: the peers act on these parts of the status, so they learn of changes soon.
+void machine::hasten_status() {
+  if (!settings_.nodes.votes(self())) return;
+  if (declines() == reported_declines_ && unheard_voters() == reported_unheard_) return;
+  next_status_ms_ = std::min(next_status_ms_, next_early_status_ms_);
+  if (next_status_ms_ <= now_.monotonic_ms)
+    next_early_status_ms_ = now_.monotonic_ms + settings_.delta_ms / 10;
+}
+
+} // namespace tallymesh::consensus

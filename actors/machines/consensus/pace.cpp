@@ -1,0 +1,57 @@
+#include "actors/machines/consensus/pace.hpp"
+
+#include "actors/machines/events.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::consensus {
+
+void lead_times::add(std::int64_t duration_ms) {
+  constexpr std::size_t kept = 8;
+  last_.push_back(
+      static_cast<std::uint32_t>(std::clamp<std::int64_t>(duration_ms, 1, UINT32_MAX)));
+  if (last_.size() > kept) last_.pop_front();
+}
+
+std::uint32_t lead_times::window_percent() const {
+  constexpr std::uint64_t window_ms = 12; // for which one window is enough
+  const auto windows = last_.empty() ? 0 : std::ranges::min(last_) / window_ms;
+  return std::clamp<std::uint64_t>(100 * windows, 100, machines::max_window_percent);
+}
+
+void leading_pause::begin(std::int64_t now_ms, std::int64_t delta_ms) {
+  if (lasts(now_ms)) return;
+  const auto min_ms = 16 * delta_ms, max_ms = 128 * delta_ms;
+  length_ms_ = std::clamp(now_ms < end_ms_ + max_ms ? 2 * length_ms_ : 0, min_ms, max_ms);
+  end_ms_ = now_ms + length_ms_;
+}
+
+constexpr std::int64_t load_memory_ms = 250;
+
+void load_meter::advance(std::int64_t now_ms, bool was_busy) {
+  constexpr std::int64_t max_step_ms = 1'000'000;
+  const auto step_ms = std::clamp<std::int64_t>(now_ms - at_ms_, 0, max_step_ms);
+  at_ms_ = now_ms;
+  const auto approach = [&](std::int64_t& average, std::int64_t value) {
+    average += (value - average) * step_ms / (step_ms + load_memory_ms);
+  };
+  approach(busy_ppm_, was_busy ? 1'000'000 : 0);
+  approach(operations_per_ks_, 0);
+}
+
+void load_meter::add_operations(std::size_t count) {
+  constexpr std::size_t max_count = 1000; // so that one large block is soon forgotten
+  operations_per_ks_ += std::min(count, max_count) * 1'000'000 / load_memory_ms;
+}
+
+/// The executor does only about a quarter of the work for a block, so its limits are low.
+std::uint32_t load_meter::percent() const {
+  const auto tenths = [](std::int64_t value, std::int64_t idle, std::int64_t busy) {
+    return std::clamp<std::int64_t>(10 * (value - idle) / (busy - idle), 0, 10);
+  };
+  return 10
+         * std::min(tenths(busy_ppm_, 80'000, 240'000),
+                    tenths(operations_per_ks_, 200'000, 1'000'000));
+}
+
+} // namespace tallymesh::consensus
