@@ -69,6 +69,7 @@ add_library(tallymesh_gateway STATIC
   rest/encryption.cpp
   rest/events.cpp
   rest/forms.cpp
+  rest/import.cpp
   rest/metrics.cpp
   rest/monitoring.cpp
   rest/openapi.cpp

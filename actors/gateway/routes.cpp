@@ -13,7 +13,8 @@ namespace tallymesh::gateway {
 // The handlers in rest/. Only the table uses them, so they are declared here.
 namespace rest {
 sync_handler is_alive, is_ready, get_status, get_metrics, get_usage; // monitoring.cpp
-async_handler submit_operations, import_operations, get_receipt;     // operations.cpp
+async_handler import_operations;                                     // import.cpp
+async_handler submit_operations, get_receipt;                        // operations.cpp
 workload submission_workload(const call&);
 sync_handler get_tables, get_rows, get_one_row, get_access, get_history; // tables.cpp
 sync_handler get_changes, get_snapshot, get_digests, compare_table, get_search;

@@ -148,8 +148,8 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context,
             auto& state = self->state;
             state.clients.emplace(++state.last_ticket,
                                   actor_state::client{x->answer, x->operations.size()});
-            node::apply(self,
-                        operations_submitted{state.last_ticket, std::move(x->operations)});
+            node::apply(self, operations_submitted{state.last_ticket, std::move(x->operations),
+                                                   x->is_interrupted});
           },
           [=](cut_wanted& x) { node::apply(self, std::move(x)); },
           [=](batches_wanted& x) { node::apply(self, std::move(x)); },

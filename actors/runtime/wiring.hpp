@@ -66,6 +66,7 @@ using members_atom = caf::atom_constant<caf::atom("members")>;
 struct submission {
   std::vector<operation> operations;
   std::function<void(const std::vector<mempool::admission>&)> answer;
+  std::shared_ptr<bool> is_interrupted{}; ///< see mempool::operations_submitted
 };
 using submission_ptr = std::shared_ptr<submission>; ///< the mempool takes the operations out
 using commit_ptr = std::shared_ptr<storage::ledger_commit>; ///< the receiver moves from it

@@ -53,7 +53,8 @@ assembly::assembly(gateway_settings chosen, backend node)
     : settings(std::move(chosen)), api(console::with_sessions(std::move(node), sessions),
                                        limits_of(settings), ports_of(*this)),
       dispatcher(api, sessions, settings.hosts, settings.messages) {
-  // Each connection has at most two tasks at once, and each webhook one.
+  // Each connection has at most two tasks at once, and each webhook one. Further results of an
+  // import need no room, see node_api::offload.
   for (std::size_t i = 0; i < workloads.size(); ++i)
     pools.emplace_back(settings.workers_per_workload,
                        2 * settings.front.connections + max_webhooks);

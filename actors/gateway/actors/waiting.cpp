@@ -56,6 +56,8 @@ void send_outgoing(submissions_actor* self) {
   if (group.clients.empty()) return;
   auto sent = std::make_shared<node::submission>();
   sent->operations = std::move(group.operations);
+  if (const auto& sequence = group.clients.front()->sequence)
+    sent->is_interrupted = {sequence, &sequence->is_interrupted_in_mempool};
   sent->answer = [address = self->address(),
                   clients = std::move(group.clients)](const std::vector<admission>& verdicts) {
     if (const auto handle = caf::actor_cast<caf::actor>(address))
@@ -70,6 +72,12 @@ void forward_to_mempool(submissions_actor* self, const waiting_client_ptr& clien
                         std::vector<operation> operations) {
   constexpr std::size_t max_group_operations = 256;
   auto& group = self->state.outgoing;
+  // Alone, and at once: a restarted mempool must not get the rest of a sequence.
+  if (client->sequence) {
+    send_outgoing(self);
+    group = {{client}, std::move(operations)};
+    return send_outgoing(self);
+  }
   if (!group.clients.empty()
       && (group.clients.front()->account != client->account
           || group.operations.size() + operations.size() > max_group_operations))

@@ -23,6 +23,8 @@ struct api_limits {
   std::chrono::milliseconds max_staleness{60'000}; ///< S36.3
   submission_limits submissions{};
   subscription_limits subscriptions{};
+  /// What one import submits at once, and what it can have in flight.
+  std::size_t import_slice_operations = 2000, import_window_operations = 16'000;
 };
 
 /// How the interface reaches the gateway's actors. A message for one that is down is dropped,
@@ -86,6 +88,9 @@ public:
   event_source events{node};
   hashed_tables hashed;
   api_counters counters;
+  /// Operations that imports submit ahead of their receipts. Most of the room stays free for
+  /// other requests.
+  fair_quota import_places{limits.submissions.waiting_operations / 3};
   std::atomic<bool> is_stopping = false; ///< new requests are refused, and none may wait
 
   // --- operations

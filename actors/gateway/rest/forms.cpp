@@ -1,5 +1,7 @@
 #include "actors/gateway/rest/forms.hpp"
 
+#include <boost/unordered/unordered_flat_set.hpp>
+
 namespace tallymesh::gateway::rest {
 
 result<operation_id> operation_id_in(const call& handled) {
@@ -35,6 +37,29 @@ row_name row_in(const call& handled) { return {handled.path[0], handled.key}; }
 result<event_filter> event_filter_in(const call& handled) {
   return make_event_filter(handled.context(), {handled.find("kinds"), handled.find("contract"),
                                                handled.find("table"), handled.find("record")});
+}
+
+operation_lines take_lines(contracts::operation_reader& reader, std::string_view& text,
+                           std::size_t& line, std::size_t limit) {
+  constexpr std::size_t usual_line_bytes = 128;
+  const auto expected = std::min(text.size() / usual_line_bytes, limit);
+  operation_lines taken;
+  taken.operations.reserve(expected);
+  boost::unordered_flat_set<operation_id, id_hash> client_ids(expected);
+  while (!text.empty()) {
+    const auto end = std::min(text.find('\n'), text.size());
+    const auto content = text.substr(0, text.substr(0, end).find_last_not_of("\r ") + 1);
+    if (!content.empty() && taken.numbers.size() == limit) break;
+    text.remove_prefix(std::min(end + 1, text.size()));
+    ++line;
+    if (content.empty()) continue;
+    taken.numbers.push_back(line);
+    auto& read = taken.operations.emplace_back(reader.read_json(content));
+    if (read.content && read.client_id && !client_ids.insert(*read.client_id).second)
+      read.content =
+          make_error(errc::conflict, "an earlier line of this request has the same id");
+  }
+  return taken;
 }
 
 callback<operation_status> sending_status(const call& handled, const responder& respond,

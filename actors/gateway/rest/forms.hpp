@@ -19,6 +19,15 @@ result<std::optional<block_height>> height_in(const call& handled);
 /// Errors: those of make_event_filter.
 result<event_filter> event_filter_in(const call& handled);
 
+struct operation_lines {
+  std::vector<contracts::checked_operation> operations;
+  std::vector<std::size_t> numbers; ///< of their lines, from 1
+};
+/// Removes up to `limit` operations from the start of `text`. `line`: the number of the last
+/// line that was read; empty lines count, too.
+operation_lines take_lines(contracts::operation_reader& reader, std::string_view& text,
+                           std::size_t& line, std::size_t limit);
+
 void write_texts(json_out& out, std::string_view name, const auto& texts) {
   out.key(name).begin_array();
   for (const auto& each : texts)

@@ -1,22 +1,12 @@
-// Operations: one as JSON, many as NDJSON, any number as an import, and their receipts.
+// Operations: one as JSON, many as NDJSON, and their receipts.
 #include "actors/gateway/rest/forms.hpp"
 #include "messages/base/ascii.hpp"
 
 #include <algorithm>
-#include <boost/unordered/unordered_flat_set.hpp>
 
 namespace tallymesh::gateway::rest {
 
 namespace {
-
-constexpr std::size_t import_lines_at_once = 2000;
-constexpr std::size_t max_import_line_bytes = 1024 * 1024;
-constexpr std::size_t max_listed_refusals = 1000;
-
-struct operation_lines {
-  std::vector<contracts::checked_operation> operations;
-  std::vector<std::size_t> numbers; ///< of their lines, from 1
-};
 
 /// A store that is not submitted, because its row had these values at `height`.
 struct skipped_line {
@@ -24,31 +14,6 @@ struct skipped_line {
   operation_id id;
   block_height height;
 };
-
-/// Removes up to `limit` operations from the start of `text`. `line`: the number of the last
-/// line that was read; empty lines count, too.
-operation_lines take_lines(contracts::operation_reader& reader, std::string_view& text,
-                           std::size_t& line, std::size_t limit) {
-  constexpr std::size_t usual_line_bytes = 128;
-  const auto expected = std::min(text.size() / usual_line_bytes, limit);
-  operation_lines taken;
-  taken.operations.reserve(expected);
-  boost::unordered_flat_set<operation_id, id_hash> client_ids(expected);
-  while (!text.empty()) {
-    const auto end = std::min(text.find('\n'), text.size());
-    const auto content = text.substr(0, text.substr(0, end).find_last_not_of("\r ") + 1);
-    if (!content.empty() && taken.numbers.size() == limit) break;
-    text.remove_prefix(std::min(end + 1, text.size()));
-    ++line;
-    if (content.empty()) continue;
-    taken.numbers.push_back(line);
-    auto& read = taken.operations.emplace_back(reader.read_json(content));
-    if (read.content && read.client_id && !client_ids.insert(*read.client_id).second)
-      read.content =
-          make_error(errc::conflict, "an earlier line of this request has the same id");
-  }
-  return taken;
-}
 
 result<operation_lines> read_operations(const call& handled, bool is_ndjson,
                                         bool is_before_signing) {
@@ -223,84 +188,6 @@ void prepare_lines(const call& handled, operation_lines lines, wait_options wait
           }));
 }
 
-/// Only one part of an import is in memory.
-struct import_progress {
-  struct refused_line {
-    std::size_t number;
-    std::string code, detail;
-  };
-  std::string unread; ///< begins with line `lines` + 1
-  std::size_t lines = 0, ok = 0, refused = 0;
-  std::vector<refused_line> refusals;
-
-  /// False at the first operation that is not final.
-  bool count(const submission_result& result, const std::vector<std::size_t>& numbers) {
-    for (std::size_t i = 0; i < numbers.size(); ++i) {
-      const auto& [id, state, refusal, receipt, events_left_out] = result.operations[i];
-      if (!receipt
-          && (state != operation_state::refused || refusal.code == errc::overloaded
-              || refusal.code == errc::unavailable))
-        return false;
-      lines = numbers[i];
-      if (receipt && receipt->ok())
-        ++ok;
-      else if (++refused <= max_listed_refusals)
-        refusals.push_back(
-            {lines, std::string(receipt ? to_string(receipt->result) : refusal.name()),
-             valid_utf8(receipt ? detail_with_step(*receipt) : refusal.context)});
-    }
-    return true;
-  }
-
-  response report(const std::optional<error>& failure = {}) const {
-    const auto status = failure ? status_of(*failure) : 200;
-    json_response out(status, failure ? problem_type : "application/json");
-    out.begin_object();
-    if (failure) write_problem(out, status, failure->name(), failure->context);
-    out.field("lines", lines).field("ok", ok).field("refused", refused);
-    out.key("refusals").begin_array();
-    for (const auto& each : refusals) {
-      out.begin_object().field("line", each.number).field("code", each.code);
-      out.field("detail", each.detail).end_object();
-    }
-    out.end_array().end_object();
-    return with_status_headers(out.finish());
-  }
-};
-
-/// Submits the next lines when the last ones are final, so all are executed in order.
-void import_lines(const call_ptr& handled, bool blank_is_missing, const responder& respond) {
-  auto& progress = std::any_cast<import_progress&>(*handled->progress);
-  const auto is_last_part = !handled->request.is_partial;
-  std::string_view text = progress.unread;
-  if (!is_last_part) text = text.substr(0, text.rfind('\n') + 1);
-  const auto complete_bytes = text.size();
-  auto last_line = progress.lines;
-  auto reader = handled->api.make_reader(handled->caller, blank_is_missing);
-  auto [operations, numbers] = take_lines(reader, text, last_line, import_lines_at_once);
-  progress.unread.erase(0, complete_bytes - text.size());
-  if (operations.empty()) {
-    progress.lines = last_line;
-    if (progress.unread.size() > max_import_line_bytes)
-      return respond(progress.report(make_error(
-          errc::too_large, "line " + std::to_string(last_line + 1) + " has more than 1 MiB")));
-    return respond(is_last_part ? progress.report() : response{100});
-  }
-  handled->api.submit(
-      handled->caller, std::move(operations), {},
-      [=, &progress, numbers = std::move(numbers)](result<submission_result> finished) {
-        if (!finished) return respond(progress.report(finished.error()));
-        if (!progress.count(*finished, numbers))
-          return respond(progress.report(make_error(
-              errc::unavailable, "the mesh is busy or makes no progress; send the lines from "
-                                     + std::to_string(progress.lines + 1) + " on again")));
-        progress.lines = last_line;
-        handled->api.offload(handled->caller.full_name(), [=] {
-          respond.guard([&] { import_lines(handled, blank_is_missing, respond); });
-        });
-      });
-}
-
 } // namespace
 
 workload submission_workload(const call& handled) {
@@ -358,21 +245,6 @@ result<void> submit_operations(const call_ptr& handled, const responder& respond
     return make_error(errc::malformed,
                       "consistency and min_height are for reads, and for trial=true");
   return submit_or_try(handled, respond);
-}
-
-result<void> import_operations(const call_ptr& handled, const responder& respond) {
-  TALLYMESH_TRY(const bool blank_is_missing, handled->flag("blank", "missing"));
-  if (!handled->progress->has_value()) *handled->progress = import_progress();
-  auto& progress = std::any_cast<import_progress&>(*handled->progress);
-  if (!handled->request.content_type.starts_with(ndjson_type)) {
-    respond(problem(415, "unsupported", "the Content-Type must be application/x-ndjson"));
-  } else if (const auto caller = handled->api.reauthenticate(handled->token); !caller) {
-    respond(progress.report(caller.error()));
-  } else {
-    progress.unread += handled->request.body;
-    import_lines(handled, blank_is_missing, respond);
-  }
-  return {};
 }
 
 result<void> get_receipt(const call_ptr& handled, const responder& respond) {

@@ -20,8 +20,14 @@ void submissions::submit(operations_submitted x, const amount& in_lane, quotas& 
   auto& request = unanswered_[x.ticket];
   request.answer.ticket = x.ticket;
   request.answer.verdicts.reserve(x.operations.size());
-  for (auto& each : x.operations)
-    request.answer.verdicts.push_back(admit(each, &request, in_lane, limits, now_ms));
+  request.is_interrupted = x.is_interrupted;
+  for (auto& each : x.operations) {
+    const auto verdict = x.is_interrupted && *x.is_interrupted
+                             ? admission::overloaded
+                             : admit(each, &request, in_lane, limits, now_ms);
+    if (x.is_interrupted && is_temporary(verdict)) *x.is_interrupted = true;
+    request.answer.verdicts.push_back(verdict);
+  }
   unanswered_operations_ += x.operations.size();
   if (request.open == 0) answer(x.ticket);
 }
@@ -192,6 +198,7 @@ void submissions::refuse_queued(admission why) {
   }
   queued_ = {};
   for (auto& [ticket, each] : unanswered_) {
+    if (each.is_interrupted) *each.is_interrupted = true;
     each.answer.refuse(why);
     answers_.push_back(std::move(each.answer));
   }

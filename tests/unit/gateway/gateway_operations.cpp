@@ -287,6 +287,87 @@ BOOST_AUTO_TEST_CASE(one_id_on_two_lines_of_a_request_is_refused_the_second_time
   BOOST_TEST(at.node.pending_count() == 1u);
 }
 
+/// Slices of two lines, and three of them in flight.
+api_limits small_imports() {
+  api_limits limits;
+  limits.import_slice_operations = 2;
+  limits.import_window_operations = 6;
+  return limits;
+}
+
+/// Line N stores the name N in the same row. `more` follows these lines.
+test_gateway::pending_answer import_names(test_gateway& at, int count,
+                                          const std::string& more = {}) {
+  std::string body;
+  for (int line = 1; line <= count; ++line)
+    body += store_city("4301", std::to_string(line), "43") + '\n';
+  return at.ask("POST", "/v1/import", body + more, test_gateway::ndjson);
+}
+
+/// Executes the operations in the mempool, and returns the names that they store.
+std::string execute_names(test_gateway& at) {
+  std::string names;
+  for (const auto& each : at.node.pending)
+    names += *find(*find(each.arguments, "row")->as<value_map>(), "name")->as<std::string>();
+  at.executed(at.node.make_block());
+  return names;
+}
+
+BOOST_AUTO_TEST_CASE(an_import_keeps_a_window_of_lines_in_flight) {
+  test_gateway at(small_imports());
+  const auto answer = import_names(at, 8, "\nnonsense\n\n");
+  BOOST_TEST(execute_names(at) == "123456");
+  BOOST_TEST(!answer.arrived());
+  BOOST_TEST(execute_names(at) == "78");
+  BOOST_TEST(answer.json().at("lines").to_number<int>() == 11);
+  BOOST_TEST(answer.json().at("ok").to_number<int>() == 8);
+  BOOST_TEST(answer.json().at("refusals").at(0).at("line").to_number<int>() == 10);
+}
+
+BOOST_AUTO_TEST_CASE(imports_share_the_room_for_further_slices) {
+  auto limits = small_imports();
+  limits.submissions.waiting_operations = 16; // an account can be two operations ahead
+  test_gateway at(limits);
+  import_names(at, 6);
+  import_names(at, 6);
+  BOOST_TEST(execute_names(at) == "123412");
+}
+
+BOOST_AUTO_TEST_CASE(an_import_repeats_a_slice_that_found_no_room_before_later_ones) {
+  test_gateway at(small_imports());
+  int submissions = 0;
+  at.node.on_submit = [&] {
+    at.node.mempool = ++submissions == 1 ? test_node::mempool_answer::overloaded
+                                         : test_node::mempool_answer::accepted;
+  };
+  const auto answer = import_names(at, 8);
+  BOOST_TEST(execute_names(at) == "12");
+  BOOST_TEST(execute_names(at) == "34");
+  BOOST_TEST(execute_names(at) == "5678");
+  BOOST_TEST(answer.json().at("ok").to_number<int>() == 8);
+}
+
+BOOST_AUTO_TEST_CASE(an_import_ends_at_a_slice_that_is_refused_twice) {
+  test_gateway at(small_imports());
+  at.node.on_submit = [&] { at.node.mempool = test_node::mempool_answer::overloaded; };
+  const auto answer = import_names(at, 8);
+  BOOST_TEST(execute_names(at) == "12");
+  BOOST_TEST(answer.get().status == 503u);
+  BOOST_TEST(answer.json().at("lines").to_number<int>() == 2);
+}
+
+BOOST_AUTO_TEST_CASE(the_timeout_of_a_slice_starts_again_when_an_earlier_one_is_final) {
+  test_gateway at(small_imports());
+  const auto answer = import_names(at, 4);
+  at.node.pending.resize(2);
+  at.executed(at.node.make_block());
+  at.expire(*at.next_deadline());
+  BOOST_TEST(!answer.arrived());
+  at.expire(*at.next_deadline());
+  BOOST_TEST(answer.get().status == 503u);
+  BOOST_TEST(answer.json().at("lines").to_number<int>() == 2);
+}
+
 /// Processor time for a request with many waiting operations. `second` computes the second half
 /// of an id from the first half.
 template <class F>
