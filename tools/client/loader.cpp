@@ -13,6 +13,11 @@ using text::flag_at, text::json_quoted, text::number_at, text::parse_json, text:
 namespace {
 
 constexpr std::size_t max_request_bytes = 2 * 1024 * 1024;
+// Of a window that adapts. Small requests do not widen it, because they would need too many
+// connections.
+constexpr std::size_t first_window = 2, large_request_rows = 1000;
+constexpr std::size_t max_window_rows = 16'000, max_window_bytes = 8 * 1024 * 1024;
+constexpr auto quick_answer = std::chrono::seconds(1);
 constexpr std::size_t max_first_stored = 100;
 constexpr auto wait_for_receipts = std::chrono::milliseconds(20'000);
 constexpr auto first_pause = std::chrono::milliseconds(50);
@@ -69,9 +74,29 @@ loader::loader(const std::vector<http_target>& gateways, table_name table,
     lanes_.back()->gateway = each;
     lanes_.back()->last_receipt = started_;
   }
+  const std::lock_guard lock(mutex_);
   for (auto& each : lanes_)
-    for (std::size_t i = 0; i < settings_.window; ++i)
-      threads_.emplace_back([this, mine = each.get()] { work(*mine); });
+    set_window(*each, settings_.window == 0 ? first_window : settings_.window);
+}
+
+void loader::set_window(lane& mine, std::size_t window) {
+  mine.window = window;
+  for (; mine.threads < window; ++mine.threads)
+    threads_.emplace_back([this, &mine] { work(mine); });
+}
+
+/// Distant nodes need many rows in flight. At a slow node, they would only wait and time out.
+void loader::adapt_window(lane& mine, std::size_t rows, std::size_t size_bytes,
+                          bool was_quick) {
+  // After a failure, the destructor may be joining the threads.
+  if (settings_.window != 0 || settings_.is_trial || failure_) return;
+  auto window = mine.window;
+  if (!was_quick)
+    --window;
+  else if (rows >= large_request_rows && !mine.queue.empty())
+    ++window;
+  window = std::min({window, max_window_rows / rows, max_window_bytes / size_bytes});
+  set_window(mine, std::max(window, first_window));
 }
 
 loader::~loader() {
@@ -162,7 +187,7 @@ bool loader::enqueue(lane& mine, pending entry, const std::function<void()>& whi
   };
   if (mine.filling.size() >= settings_.request_rows
       || mine.filling_bytes + entry.text.size() > max_request_bytes) {
-    wait_while([&] { return mine.queue.size() >= 2 * settings_.window; });
+    wait_while([&] { return mine.queue.size() >= 2 * mine.window; });
     close(mine);
     changed_.notify_all();
   }
@@ -210,7 +235,9 @@ void loader::work(lane& mine) {
   connection node(mine.gateway);
   for (;;) {
     std::unique_lock lock(mutex_);
-    changed_.wait(lock, [&] { return failure_ || closing_ || !mine.queue.empty(); });
+    changed_.wait(lock, [&] {
+      return failure_ || (mine.queue.empty() ? closing_ : mine.busy < mine.window);
+    });
     if (failure_ || mine.queue.empty()) return;
     auto rows = std::move(mine.queue.front());
     mine.queue.pop_front();
@@ -219,10 +246,17 @@ void loader::work(lane& mine) {
     lock.unlock();
     changed_.notify_all();
     std::vector<std::uint64_t> keys;
-    for (const auto& each : rows)
+    const auto count = rows.size();
+    std::size_t size_bytes = 0;
+    for (const auto& each : rows) {
       if (each.key_hash != 0) keys.push_back(each.key_hash);
+      size_bytes += each.text.size();
+    }
+    const auto sent_at = clock::now();
     send(mine, node, rows);
+    const bool was_quick = clock::now() - sent_at < quick_answer;
     lock.lock();
+    adapt_window(mine, count, size_bytes, was_quick);
     for (const auto key : keys)
       open_keys_.erase(key);
     --mine.busy;

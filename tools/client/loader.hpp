@@ -50,7 +50,9 @@ struct load_summary {
 };
 
 struct load_settings {
-  std::size_t window = 2;                           ///< concurrent requests for each gateway
+  /// Concurrent requests for each gateway. 0: two, and up to 16 while large ones are answered
+  /// within a second. With 1, a gateway gets the rows in their order.
+  std::size_t window = 0;
   std::size_t request_rows = 1000;                  ///< operations in each request
   std::chrono::milliseconds give_up_after{120'000}; ///< time without any receipt from a gateway
   /// `table` names an action, and rows are its arguments.
@@ -103,13 +105,17 @@ private:
     std::size_t filling_bytes = 0;
     std::uint64_t filling_number = 0; ///< unique among the chunks of all lanes
     std::deque<chunk> queue;
-    std::size_t busy = 0; ///< chunks being sent
+    std::size_t busy = 0;   ///< chunks being sent
+    std::size_t window = 0; ///< the limit of `busy`
+    std::size_t threads = 0;
     clock::time_point last_receipt;
     std::string postponed_because; ///< the last temporary refusal since then
   };
 
   void append_step(std::string& text, const input_row& row) const;
   bool enqueue(lane& mine, pending entry, const std::function<void()>& while_waiting);
+  void set_window(lane& mine, std::size_t window);
+  void adapt_window(lane& mine, std::size_t rows, std::size_t size_bytes, bool was_quick);
   void work(lane& mine);
   bool send(lane& mine, connection& node, chunk& rows);
   result<http_response> post(connection& node, const chunk& rows, bool is_first) const;

@@ -552,7 +552,8 @@ void add_store(command& program) {
   store.flag("--all-nodes", options->all_nodes, "Distribute the rows over all nodes");
   store.option("--part", options->part,
                "Only part I of N equal parts of the file, written I/N");
-  store.option("--window", options->window, "Concurrent requests for each node", 1, 64);
+  store.option("--window", options->window,
+               "Concurrent requests for each node; 0: 2 to 16, by its speed", 0, 64);
   store.option("--request-rows", options->request_rows, "Rows in each request", 1, 10'000);
   store.option("--give-up-after", options->give_up_s,
                "Seconds to wait for a node that does not answer", 1, 86'400);
