@@ -122,8 +122,6 @@ void tallymesh::tally::add_scaling(command& program) {
                1'000'000);
   added.option("--km-ns", chosen->km_ns, "Delay for each kilometre of distance", 0, 100'000);
   added.option("--hop-us", chosen->hop_us, "Delay within a city", 0, 100'000);
-  added.option("--batch-delay-ms", chosen->batch_delay_ms,
-               "As mempool.batch_delay_ms in node.toml", 0, 1000);
   added.option("--svg", chosen->svg, "Draw the results into this file");
   added.on_run([chosen](const invocation& args) { return scaling::run(*chosen, args); });
 }

@@ -59,8 +59,6 @@ public:
       const auto keys = charged(simulation::quick_credentials(i, count, domain_));
       consensus::settings agreement{members, keys};
       mempool::settings lanes{members, keys};
-      lanes.batch_delay_ms = static_cast<std::int64_t>(costs_.batch_delay_ms);
-      agreement.follow_batch_delay(lanes.batch_delay_ms);
       nodes_.push_back(
           {i,
            {consensus::machine(agreement, batches_.recover_agreement(i))},

@@ -12,7 +12,6 @@ namespace tallymesh::tally::scaling {
 struct costs {
   std::uint64_t operation_us = 10, sign_us = 27, verify_us = 86, message_us = 6, event_us = 5;
   std::uint64_t sync_us = 100, uplink_mbit = 1000, km_ns = 7500, hop_us = 250;
-  std::uint64_t batch_delay_ms = 50;
 };
 
 /// A closed loop that ends after `requests`. They go to the nodes in turn.
