@@ -1,11 +1,15 @@
-// Tests which statements are refused for real processes. Runs no script.
+// Tests which statements are refused for real processes, and the model of packet loss on their
+// lines. Runs no script.
 #define BOOST_TEST_MODULE faults_real
 #include "tools/faults/language/parser.hpp"
 #include "tools/faults/real/real.hpp"
+#include "tools/faults/tcp_stream.hpp"
 
 #include <boost/test/unit_test.hpp>
+#include <map>
 
 using namespace tallymesh::faults;
+using namespace std::chrono_literals;
 
 namespace {
 
@@ -15,6 +19,13 @@ std::vector<std::string> refused(const std::string& lines) {
   const auto script = parse_script("name \"x\"\n" + lines + end_of_script, "my.fault");
   BOOST_REQUIRE_MESSAGE(script.has_value(), (script ? "" : script.error().context));
   return simulation_only(*script);
+}
+
+/// One segment that is sent at time 0, with a delay of 20 ms and 30 % loss.
+tcp_stream lossy_stream(tallymesh::simulation::random_source& chance) {
+  tcp_stream stream;
+  stream.send(0ms, 100, 20ms, 300'000, chance);
+  return stream;
 }
 
 } // namespace
@@ -49,4 +60,31 @@ BOOST_AUTO_TEST_CASE(byzantine_nodes_floods_and_failing_disks_are_supported) {
                      "at 2s flood n1 with slow_readers rate 5/s for 1s\n"
                      "at 3s crash n1 before send 2 for 1s\n")
                  .empty());
+}
+
+BOOST_AUTO_TEST_CASE(a_lost_segment_waits_for_a_timeout_that_doubles) {
+  tallymesh::simulation::random_source chance(1);
+  std::map<duration, double> share;
+  for (int i = 0; i < 10'000; ++i)
+    share[lossy_stream(chance).next_arrival()] += 1e-4;
+  BOOST_TEST(share[20ms] == 0.7, boost::test_tools::tolerance(0.05));
+  BOOST_TEST(share[260ms] == 0.3 * 0.7, boost::test_tools::tolerance(0.1));
+  BOOST_TEST(share[740ms] == 0.3 * 0.3 * 0.7, boost::test_tools::tolerance(0.2));
+}
+
+BOOST_AUTO_TEST_CASE(three_later_segments_repair_a_loss_and_wait_for_it) {
+  tallymesh::simulation::random_source chance(1);
+  tcp_stream stream;
+  for (int i = 0; i < 100 && (i == 0 || stream.next_arrival() != 260ms); ++i)
+    stream = lossy_stream(chance);
+
+  stream.send(5ms, 2000, 20ms, 0, chance); // two segments
+  BOOST_TEST(stream.next_arrival().count() == 260'000);
+  stream.send(10ms, 100, 20ms, 0, chance);
+  stream.send(100ms, 100, 20ms, 0, chance);
+
+  for (const auto arrival_us : {70'000, 70'000, 70'000, 120'000}) {
+    BOOST_TEST(stream.next_arrival().count() == arrival_us);
+    stream.pop();
+  }
 }

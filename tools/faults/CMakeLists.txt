@@ -8,6 +8,7 @@ add_library(tallymesh_fault_scripts OBJECT
   meaning.cpp
   reduction.cpp
   simulated.cpp
+  tcp_stream.cpp
 )
 tallymesh_target(tallymesh_fault_scripts)
 target_link_libraries(tallymesh_fault_scripts PUBLIC tallymesh_faults_language Threads::Threads)

@@ -1,7 +1,7 @@
 #include "tools/faults/real/lines.hpp"
 
 #include "tools/faults/real/sockets.hpp"
-#include "tools/simulator/random.hpp"
+#include "tools/faults/tcp_stream.hpp"
 
 #include <algorithm>
 #include <atomic>
@@ -11,19 +11,26 @@
 #include <mutex>
 #include <poll.h>
 #include <thread>
+#include <utility>
 
 namespace tallymesh::faults {
 
 namespace {
 
-using clock = std::chrono::steady_clock;
 using way = std::pair<std::uint16_t, std::uint16_t>;
 
 constexpr std::size_t chunk_bytes = 16 * 1024;
-/// Limit for waiting data in one direction. Above it, the proxy stops reading.
-constexpr std::size_t held_bytes = 1024 * 1024;
-/// Lost data arrives late, because TCP sends it again.
-constexpr std::chrono::milliseconds sent_again{200};
+constexpr int max_chunks_at_once = 8;
+/// Limit for waiting data in one direction. Above it, the proxy stops reading. It is the
+/// largest send buffer of Linux, and allows 200 MB/s with a delay of 20 ms.
+constexpr std::size_t held_bytes = 4 * 1024 * 1024;
+/// The same with a limited bandwidth. Waiting data stays slow after the line is restored.
+constexpr std::size_t narrow_held_bytes = 1024 * 1024;
+
+duration line_time() {
+  return std::chrono::duration_cast<duration>(
+      std::chrono::steady_clock::now().time_since_epoch());
+}
 
 struct way_state {
   line_quality quality{duration(0), duration(0), 0, 0, 0};
@@ -31,7 +38,6 @@ struct way_state {
 };
 
 struct chunk {
-  clock::time_point due;
   std::string content;
   std::size_t sent = 0;
 };
@@ -41,8 +47,9 @@ struct flow {
   way which;
   int from = -1, to = -1;
   std::deque<chunk> held;
-  std::size_t bytes = 0;
-  clock::time_point last_due{}, free_at{};
+  tcp_stream timing; ///< has a write for each chunk
+  std::size_t bytes = 0, limit_bytes = held_bytes;
+  duration free_at{};
   bool ended = false; ///< the sender closed
 };
 
@@ -89,8 +96,9 @@ struct lines::state {
   void run();
   void accept_from(const line_port& at);
   bool pump_in(flow& flow);
+  void hold(flow& flow, std::string content);
   bool pump_out(flow& x);
-  bool carry(relay& relay, const std::map<int, short>& ready);
+  bool carry(relay& relay, short near_events, short far_events);
   void close_connection(relay& x);
 };
 
@@ -170,42 +178,41 @@ void lines::state::run() {
     std::vector<pollfd> all{{wake.descriptor(), POLLIN, 0}};
     for (const auto& each : listeners)
       all.push_back({each.number, POLLIN, 0});
-    const auto now = clock::now();
-    auto wait = std::chrono::milliseconds(1000);
+    const auto now = line_time();
+    duration wait = std::chrono::milliseconds(500);
     for (auto& each : connections) {
       short near = 0, far = each.connecting ? POLLOUT : 0;
       const auto watch = [&](flow& x, short& in, short& out) {
-        if (!x.ended && x.bytes < held_bytes) in |= POLLIN;
+        if (!x.ended && x.bytes < x.limit_bytes) in |= POLLIN;
         if (x.held.empty() || each.connecting || look(x.which).cuts > 0) return;
-        const auto left = x.held.front().due - now;
+        const auto left = x.timing.next_arrival() - now;
         if (left <= left.zero())
           out |= POLLOUT;
         else
-          wait = std::min(wait, std::chrono::ceil<std::chrono::milliseconds>(left));
+          wait = std::min(wait, left);
       };
       watch(each.out, near, far);
       watch(each.back, far, near);
-      all.push_back({each.near, near, 0});
-      all.push_back({each.far, far, 0});
+      // A closed socket is always ready, so it is left out while nothing is due.
+      all.push_back({near != 0 ? each.near : -1, near, 0});
+      all.push_back({far != 0 ? each.far : -1, far, 0});
     }
-    if (::poll(all.data(), all.size(), static_cast<int>(wait.count())) < 0 && errno != EINTR)
-      return;
-    std::map<int, short> ready;
-    for (const auto& each : all)
-      ready[each.fd] = each.revents;
-    wake.drain();
-    for (auto each = connections.begin(); each != connections.end();) {
-      const auto known = ready.contains(each->near);
+    const timespec limit{0, std::chrono::nanoseconds(wait).count()};
+    if (::ppoll(all.data(), all.size(), &limit, nullptr) < 0 && errno != EINTR) return;
+    if (all[0].revents != 0) wake.drain();
+    const auto* polled = all.data() + 1 + listeners.size();
+    for (auto each = connections.begin(); each != connections.end(); polled += 2) {
       const bool astray = each->target != target_of(each->port);
-      if (astray || cut_off(each->out.which) || (known && !carry(*each, ready))) {
+      if (astray || cut_off(each->out.which)
+          || !carry(*each, polled[0].revents, polled[1].revents)) {
         close_connection(*each);
         each = connections.erase(each);
       } else {
         ++each;
       }
     }
-    for (const auto& each : listeners)
-      if (ready[each.number] & POLLIN) accept_from(each);
+    for (std::size_t i = 0; i < listeners.size(); ++i)
+      if (all[1 + i].revents & POLLIN) accept_from(listeners[i]);
   }
 }
 
@@ -232,19 +239,15 @@ void lines::state::accept_from(const line_port& at) {
 }
 
 /// False if the connection must be closed.
-bool lines::state::carry(relay& relay, const std::map<int, short>& ready) {
-  const auto at = [&](int number) {
-    const auto found = ready.find(number);
-    return found == ready.end() ? short{0} : found->second;
-  };
+bool lines::state::carry(relay& relay, short near_events, short far_events) {
   if (relay.connecting) {
-    if (at(relay.far) & (POLLERR | POLLHUP)) return false;
-    if (at(relay.far) & POLLOUT) relay.connecting = false;
+    if (far_events & (POLLERR | POLLHUP)) return false;
+    if (far_events & POLLOUT) relay.connecting = false;
   }
   constexpr short some = POLLIN | POLLHUP | POLLERR;
   for (auto* each : {&relay.out, &relay.back}) {
-    if (!each->ended && (at(each->from) & some) && each->bytes < held_bytes && !pump_in(*each))
-      return false;
+    const auto events = each->from == relay.near ? near_events : far_events;
+    if (!each->ended && (events & some) && !pump_in(*each)) return false;
     if (!relay.connecting && !pump_out(*each)) return false;
     // The sender has closed it, and all waiting data is sent.
     if (each->ended && each->held.empty()) return false;
@@ -253,36 +256,37 @@ bool lines::state::carry(relay& relay, const std::map<int, short>& ready) {
 }
 
 bool lines::state::pump_in(flow& flow) {
-  std::string content(chunk_bytes, '\0');
-  const auto count = ::read(flow.from, content.data(), content.size());
-  if (count < 0) return errno == EAGAIN || errno == EINTR;
-  if (count == 0) {
-    flow.ended = true;
-    return true;
+  char buffer[chunk_bytes];
+  // Limited, so that a busy line does not delay the others.
+  for (int i = 0; i < max_chunks_at_once && flow.bytes < flow.limit_bytes; ++i) {
+    const auto count = ::read(flow.from, buffer, sizeof buffer);
+    if (count < 0) return errno == EAGAIN || errno == EINTR;
+    flow.ended = count == 0;
+    if (count > 0) hold(flow, std::string(buffer, buffer + count));
+    if (std::cmp_less(count, sizeof buffer)) break;
   }
-  content.resize(static_cast<std::size_t>(count));
-  const auto now = clock::now();
-  const auto quality = look(flow.which).quality;
-  auto due = now
-             + std::chrono::microseconds(
-                 chance.between(quality.min_delay.count(), quality.max_delay.count()));
-  if (chance.below(1'000'000) < quality.lost_ppm) due += sent_again;
-  if (quality.bytes_per_s > 0) {
-    flow.free_at =
-        std::max(flow.free_at, now)
-        + std::chrono::microseconds(content.size() * 1'000'000 / quality.bytes_per_s);
-    due = std::max(due, flow.free_at);
-  }
-  flow.last_due = std::max(flow.last_due, due); // TCP keeps the order
-  flow.bytes += content.size();
-  flow.held.push_back({flow.last_due, std::move(content), 0});
   return true;
+}
+
+void lines::state::hold(flow& flow, std::string content) {
+  const auto now = line_time();
+  const auto quality = look(flow.which).quality;
+  duration delay(chance.between(quality.min_delay.count(), quality.max_delay.count()));
+  if (quality.bytes_per_s > 0) {
+    flow.free_at = std::max(flow.free_at, now)
+                   + duration(content.size() * 1'000'000 / quality.bytes_per_s);
+    delay = std::max(delay, flow.free_at - now);
+  }
+  flow.timing.send(now, content.size(), delay, quality.lost_ppm, chance);
+  flow.bytes += content.size();
+  flow.limit_bytes = quality.bytes_per_s > 0 ? narrow_held_bytes : held_bytes;
+  flow.held.push_back({std::move(content)});
 }
 
 bool lines::state::pump_out(flow& x) {
   while (!x.held.empty()) {
     auto& next = x.held.front();
-    if (next.due > clock::now() || look(x.which).cuts > 0) return true;
+    if (x.timing.next_arrival() > line_time() || look(x.which).cuts > 0) return true;
     const auto count = ::send(x.to, next.content.data() + next.sent,
                               next.content.size() - next.sent, MSG_NOSIGNAL);
     if (count < 0) return errno == EAGAIN || errno == EINTR;
@@ -290,6 +294,7 @@ bool lines::state::pump_out(flow& x) {
     x.bytes -= static_cast<std::size_t>(count);
     if (next.sent < next.content.size()) return true;
     x.held.pop_front();
+    x.timing.pop();
   }
   return true;
 }

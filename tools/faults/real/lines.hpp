@@ -1,6 +1,6 @@
 // The lines between real nodes: a TCP proxy on loopback for each pair. It passes the encrypted
-// bytes on unchanged, with a delay, with a limited bandwidth, or not at all. One thread handles
-// all lines. Public functions: any thread.
+// bytes on unchanged, with a delay, with a limited bandwidth, or not at all. Packet loss is
+// another delay (tcp_stream.hpp). One thread handles all lines. Public functions: any thread.
 #pragma once
 
 #include "messages/base/result.hpp"
