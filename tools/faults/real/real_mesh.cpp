@@ -111,6 +111,27 @@ result<fs::path> program_directory() {
   return path;
 }
 
+std::uint16_t link_port_in(const std::string& genesis, const std::string& node) {
+  return port_of(quoted_after(genesis, "address", genesis.find("name = \"" + node + "\"")));
+}
+
+result<void> redirect_links(const fs::path& mesh, const std::string& name, std::string genesis,
+                            const std::map<std::string, std::uint16_t>& ports) {
+  for (const auto& [peer, port] : ports) {
+    const auto at = genesis.find("address = ", genesis.find("name = \"" + peer + "\""));
+    const auto end = genesis.find('\n', at);
+    genesis.replace(at, end - at, "address = \"127.0.0.1:" + std::to_string(port) + "\"");
+  }
+  const auto file = "genesis-" + name + ".toml";
+  TALLYMESH_CHECK(write_text(mesh / file, genesis));
+  TALLYMESH_TRY(auto config, read_text(mesh / name / "node.toml"));
+  constexpr std::string_view shared = "../genesis.toml";
+  const auto at = config.find(shared);
+  if (at == config.npos)
+    return make_error(errc::unavailable, "tally init names no genesis in " + name);
+  return write_text(mesh / name / "node.toml", config.replace(at, shared.size(), "../" + file));
+}
+
 result<std::unique_ptr<real_mesh>>
 real_mesh::make(std::uint16_t nodes, const fs::path& directory, const roles& assigned) {
   std::unique_ptr<real_mesh> mesh(new real_mesh(directory, assigned));
@@ -240,8 +261,7 @@ result<std::uint16_t> real_mesh::join(std::uint16_t from, std::uint16_t to,
 
 result<void> real_mesh::read_addresses(std::uint16_t node) {
   auto& x = nodes_[node];
-  const auto at = genesis_.find("name = \"" + name_of(node) + "\"");
-  x.link_port = port_of(quoted_after(genesis_, "address", at));
+  x.link_port = link_port_in(genesis_, name_of(node));
   const auto config = read_text(directory_of(node) / "node.toml");
   const auto token = read_text(directory_of(node) / "admin.token");
   if (!config) return config.error();
@@ -255,35 +275,19 @@ result<void> real_mesh::read_addresses(std::uint16_t node) {
   return {};
 }
 
-/// Writes a genesis for one process, in which the addresses of the other nodes are our lines.
-/// This does not change the identity of the chain. `open`: false if the lines refuse
-/// connections.
+/// Creates the lines of one process. `open`: false if they refuse connections.
 result<std::vector<std::uint16_t>> real_mesh::redirect(std::uint16_t node,
                                                        const std::string& name, bool open) {
-  auto genesis = genesis_;
   std::vector<std::uint16_t> ports(size());
+  std::map<std::string, std::uint16_t> by_name;
   for (std::uint16_t peer = 0; peer < size() - roles_.newcomers.size(); ++peer) {
     if (peer == node) continue;
     const auto port =
         open ? join(node, peer, nodes_[peer].link_port) : lines_.add(node, peer, 0);
     if (!port) return port.error();
-    ports[peer] = *port;
-    const auto at =
-        genesis.find("address = ", genesis.find("name = \"" + name_of(peer) + "\""));
-    const auto end = genesis.find('\n', at);
-    genesis.replace(at, end - at, "address = \"127.0.0.1:" + std::to_string(*port) + "\"");
+    by_name[name_of(peer)] = ports[peer] = *port;
   }
-  const auto file = "genesis-" + name + ".toml";
-  if (auto done = write_text(directory_ / file, genesis); !done) return done.error();
-  auto config = read_text(directory_ / name / "node.toml");
-  if (!config) return config.error();
-  constexpr std::string_view shared = "../genesis.toml";
-  const auto at = config->find(shared);
-  if (at == config->npos)
-    return make_error(errc::unavailable, "tally init names no genesis in " + name);
-  config->replace(at, shared.size(), "../" + file);
-  if (auto done = write_text(directory_ / name / "node.toml", *config); !done)
-    return done.error();
+  TALLYMESH_CHECK(redirect_links(directory_, name, genesis_, by_name));
   return ports;
 }
 

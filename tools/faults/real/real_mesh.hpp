@@ -130,4 +130,12 @@ private:
 /// The folder with this program, tallyd and the preloaded library.
 result<std::filesystem::path> program_directory();
 
+/// `genesis`: the text that `tally init` wrote. 0 if it has no such node.
+std::uint16_t link_port_in(const std::string& genesis, const std::string& node);
+/// Gives the process in the folder `name` a genesis in which its peers have these ports. This
+/// does not change the identity of the chain. Errors: storage, unavailable.
+result<void> redirect_links(const std::filesystem::path& mesh, const std::string& name,
+                            std::string genesis,
+                            const std::map<std::string, std::uint16_t>& ports);
+
 } // namespace tallymesh::faults
