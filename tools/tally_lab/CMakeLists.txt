@@ -1,6 +1,9 @@
 add_library(tallymesh_chart STATIC chart.cpp)
 tallymesh_target(tallymesh_chart)
 target_link_libraries(tallymesh_chart PRIVATE tallymesh_tally)
+add_library(tallymesh_network_cases STATIC network_cases.cpp)
+tallymesh_target(tallymesh_network_cases)
+target_link_libraries(tallymesh_network_cases PRIVATE tallymesh_chart tallymesh_tally)
 add_subdirectory(bench)
 add_subdirectory(scaling)
 

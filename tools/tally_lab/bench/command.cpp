@@ -17,7 +17,7 @@ namespace {
 
 struct options : settings {
   std::vector<std::string> workloads;
-  std::string against, rates = "max", svg;
+  std::string against, rates = "max", svg, cases;
   std::string tasks = all_large_tasks, indexed_field = "province";
   std::uint64_t runs = 1;
 };
@@ -178,8 +178,13 @@ const workload& workload_named(const std::string& name) {
 
 void check_options(const options& chosen) {
   for (const auto& name : chosen.workloads)
-    if (name != "sync" && workload_named(name).is_mesh_only && chosen.nodes < 4)
+    if ((name == "network" || (name != "sync" && workload_named(name).is_mesh_only))
+        && chosen.nodes < 4)
       fail(name + " needs four nodes");
+  if (chosen.delay_ms > 0
+      && (!std::ranges::all_of(split(chosen.against), is_mesh)
+          || std::ranges::count(chosen.workloads, "sync") > 0))
+    fail("--delay-ms does not apply to postgres, etcd, lmdb and sync");
   for (const auto& system : split(chosen.against))
     if (is_mesh(system) && !fs::exists(fs::path(system) / "tallyd"))
       fail("--against " + system
@@ -197,7 +202,7 @@ void check_options(const options& chosen) {
 void check_large_options(const options& chosen) {
   if (chosen.workloads.size() > 1 || !chosen.against.empty() || chosen.rates != "max"
       || chosen.runs > 1 || chosen.operations + chosen.clients + chosen.request_rows > 0
-      || !chosen.svg.empty())
+      || chosen.delay_ms > 0 || !chosen.svg.empty())
     fail("large runs alone, and has the options --rows, --tasks, --index, --seconds, --nodes "
          "and --programs");
   if (chosen.table_rows > 0 && chosen.table_rows < 100) fail("large needs at least 100 rows");
@@ -243,6 +248,34 @@ exit_code run_large(const options& chosen, const invocation& args) {
   return has_refused ? exit_code::differs : exit_code::ok;
 }
 
+/// Prints each line as soon as its case has ended; with JSON output, on stderr.
+exit_code run_network(const options& chosen, const invocation& args) {
+  const auto systems = split("tallymesh," + chosen.against);
+  if (chosen.workloads.size() > 1 || !std::ranges::all_of(systems, is_mesh)
+      || chosen.rates != "max" || chosen.table_rows + chosen.request_rows > 0
+      || !chosen.svg.empty())
+    fail("network runs alone or against other builds, and without --rate, --rows, "
+         "--request-rows and --svg");
+  const auto cases = network_cases(chosen.cases);
+  network_table table(args.json() ? std::cerr : std::cout);
+  json::array results;
+  for (const auto& tested : cases) {
+    comparison done{tested.name};
+    for (const auto& system : systems)
+      done.systems.push_back({system});
+    for (std::uint64_t run = 0; run < chosen.runs; ++run)
+      for (auto& each : done.systems)
+        each.runs.push_back(measure_network(each.system, tested, chosen));
+    for (auto& each : done.systems) {
+      each.median = median_of(each.runs);
+      table.add(tested, chosen.nodes, each.system, each.median);
+    }
+    add_json(results, done);
+  }
+  if (args.json()) print_json(results);
+  return exit_code::ok;
+}
+
 exit_code run(options chosen, const invocation& args) {
   if (chosen.workloads.empty()) chosen.workloads = {"bulk", "single", "one"};
   if (chosen.programs.empty()) chosen.programs = own_directory();
@@ -253,6 +286,7 @@ exit_code run(options chosen, const invocation& args) {
     files.rlim_cur = files.rlim_max;
     ::setrlimit(RLIMIT_NOFILE, &files);
   }
+  if (std::ranges::count(chosen.workloads, "network") > 0) return run_network(chosen, args);
   json::array results;
   std::vector<chart> charts;
   for (const auto& name : chosen.workloads) {
@@ -283,17 +317,19 @@ exit_code run(options chosen, const invocation& args) {
 
 void tallymesh::tally::add_bench(command& program) {
   const auto chosen = std::make_shared<bench::options>();
-  auto& added =
-      program.add("bench",
-                  "Measure a new mesh, and other databases beside it.\nEach measurement starts "
-                  "its own nodes on this machine, with their data in TMPDIR.",
-                  {"tally bench --against postgres,etcd --runs 5",
-                   "tally bench single --rate max,25%,50%,75% --svg single.svg",
-                   "tally bench random --against lmdb", "tally bench large --rows 10000000",
-                   "tally bench large --tasks postgres,index --index phone -o json"});
-  added.optional_arguments("WORKLOAD", chosen->workloads,
-                           "bulk, single, one (these three by default), random, reads, lua, "
-                           "latest, signed, encrypted, catch-up, leader-kill, sync, large");
+  auto& added = program.add(
+      "bench",
+      "Measure a new mesh, and other databases beside it.\nEach measurement starts "
+      "its own nodes on this machine, with their data in TMPDIR.",
+      {"tally bench --against postgres,etcd --runs 5",
+       "tally bench single --rate max,25%,50%,75% --svg single.svg",
+       "tally bench random --against lmdb", "tally bench network --cases steady,dead,far",
+       "tally bench large --rows 10000000",
+       "tally bench large --tasks postgres,index --index phone -o json"});
+  added.optional_arguments(
+      "WORKLOAD", chosen->workloads,
+      "bulk, single, one (these three by default), random, reads, lua, "
+      "latest, signed, encrypted, catch-up, leader-kill, sync, large, network");
   added.option("--against", chosen->against,
                "List of postgres, etcd, lmdb, and directories of other builds");
   added.option("--programs", chosen->programs,
@@ -311,6 +347,9 @@ void tallymesh::tally::add_bench(command& program) {
                4096);
   added.option("--request-rows", chosen->request_rows, "Rows in a bulk request; 0: by system",
                0, 10'000);
+  added.option("--delay-ms", chosen->delay_ms,
+               "One-way delay between nodes; 0: 20 with network, otherwise none", 0, 300);
+  added.option("--cases", chosen->cases, "With network: list of cases (default: all)");
   added.option("--tasks", chosen->tasks, "With large: what to do under steady writes");
   added.option("--index", chosen->indexed_field,
                "With large: the field to index, province or phone");

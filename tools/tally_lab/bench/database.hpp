@@ -2,10 +2,12 @@
 // at most one request in flight. Failures and refused operations are thrown. Main thread.
 #pragma once
 
+#include "tools/faults/real/lines.hpp"
 #include "tools/tally_lab/bench/host.hpp"
 #include "tools/tally_lab/bench/records.hpp"
 
 #include <memory>
+#include <optional>
 
 namespace tallymesh::tally::bench {
 
@@ -14,7 +16,7 @@ enum class request_kind { store, read, settle, signed_store, encrypted_store };
 struct traffic {
   request_kind kind = request_kind::store;
   std::uint64_t clients = 1, request_rows = 1;
-  bool avoids_last_node = false; ///< because it will be killed
+  bool avoids_last_node = false; ///< because it will be killed or disturbed
   bool reads_latest = false;
 };
 
@@ -46,11 +48,17 @@ public:
   virtual bool last_node_leads() = 0;
   virtual void kill_last_node() = 0;
   virtual void restart_killed() = 0;
+  /// Only for a mesh that was started with lines.
+  virtual faults::lines& network() = 0;
+  /// Streams `records` in one request to the first node, but no longer than `seconds`. Returns
+  /// their number when all are final.
+  virtual std::uint64_t import_rows(record_range records, double seconds) = 0;
 };
 
-/// `programs`: the directory of tally and tallyd.
+/// `programs`: the directory of tally and tallyd. With `line`, all links go through a proxy.
 std::unique_ptr<mesh_database> start_mesh(const fs::path& programs, std::size_t nodes,
-                                          request_kind kind);
+                                          request_kind kind,
+                                          const std::optional<faults::line_quality>& line = {});
 std::unique_ptr<database> start_postgres(std::size_t nodes);
 std::unique_ptr<database> start_etcd(std::size_t nodes);
 std::unique_ptr<database> start_lmdb(std::size_t nodes);

@@ -1,10 +1,14 @@
 // A mesh with default settings. Clients are spread over the gateways of all running nodes.
 #include "tools/client/request_signer.hpp"
+#include "tools/faults/real/real_mesh.hpp"
 #include "tools/tally/operations.hpp"
 #include "tools/tally_lab/bench/database.hpp"
 
 #include <cstring>
 #include <fstream>
+#include <poll.h>
+#include <sstream>
+#include <sys/socket.h>
 #include <unistd.h>
 
 namespace tallymesh::tally::bench {
@@ -52,11 +56,24 @@ std::size_t occurrences(std::string_view text, std::string_view word) {
   return count;
 }
 
+bool is_whole_response(const std::string& text) {
+  const auto head = text.find("\r\n\r\n");
+  return head != text.npos && text.size() >= head + 4 + number_after(text, "Content-Length:");
+}
+
+std::string http_chunk(const std::string& content) {
+  std::ostringstream out;
+  out << std::hex << content.size() << "\r\n" << content << "\r\n";
+  return out.str();
+}
+
 class local_mesh : public mesh_database {
 public:
-  local_mesh(const fs::path& programs, std::size_t count, request_kind kind)
+  local_mesh(const fs::path& programs, std::size_t count, request_kind kind,
+             const std::optional<faults::line_quality>& line)
       : programs_(programs) {
     configure(count, kind);
+    if (line) add_lines(*line);
     restart_killed();
     for (auto& each : nodes_)
       wait_until("the links of " + each.name, [&] {
@@ -117,9 +134,7 @@ public:
   void receive(std::size_t client, std::vector<std::size_t>& finished) override {
     auto& link = connections_[client];
     auto& text = link.response += read_some(link.socket);
-    const auto head = text.find("\r\n\r\n");
-    if (head == text.npos || text.size() < head + 4 + number_after(text, "Content-Length:"))
-      return;
+    if (!is_whole_response(text)) return;
     const auto ok =
         occurrences(text, kind_ == request_kind::read ? R"("row":{)" : R"("ok":true)");
     if (!text.starts_with("HTTP/1.1 200") || ok != link.expected)
@@ -185,6 +200,42 @@ public:
             {programs_ / "tallyd", "--config", space_ / "mesh" / each.name / "node.toml"});
   }
 
+  faults::lines& network() override { return lines_; }
+
+  std::uint64_t import_rows(record_range records, double seconds) override {
+    constexpr std::uint64_t chunk_rows = 500;
+    const auto end_s = now_s() + seconds;
+    const int socket = connect({}).front();
+    // Rows that wait in this buffer at the end make the import longer than `seconds`.
+    constexpr int buffer_bytes = 256 * 1024;
+    ::setsockopt(socket, SOL_SOCKET, SO_SNDBUF, &buffer_bytes, sizeof buffer_bytes);
+    write_all(socket, "POST /v1/import" + connections_[0].headers
+                          + "\r\nContent-Type: application/x-ndjson"
+                            "\r\nTransfer-Encoding: chunked\r\n\r\n");
+    std::uint64_t sent = 0;
+    while (sent < records.count && now_s() < end_s) {
+      check_interrupt();
+      body_.clear();
+      for (const auto end = std::min(sent + chunk_rows, records.count); sent < end; ++sent) {
+        append_operation(body_, records.first + sent, records.among);
+        body_ += '\n';
+      }
+      write_all(socket, http_chunk(body_));
+    }
+    write_all(socket, http_chunk(""));
+    std::string response;
+    const auto has_response = [&] {
+      if (pollfd readable{socket, POLLIN, 0}; ::poll(&readable, 1, 100) > 0)
+        response += read_some(socket);
+      return is_whole_response(response);
+    };
+    wait_until("the end of the import", has_response, 900);
+    if (!response.starts_with("HTTP/1.1 200") || number_after(response, R"("ok":)") != sent)
+      fail("an import of " + std::to_string(sent)
+           + " rows failed: " + response.substr(0, 1000));
+    return sent;
+  }
+
 private:
   struct node {
     std::string name;
@@ -218,6 +269,22 @@ private:
     }
   }
 
+  void add_lines(const faults::line_quality& quality) {
+    const auto genesis = read_text(directory() / "genesis.toml");
+    for (std::uint16_t from = 0; from < nodes_.size(); ++from) {
+      std::map<std::string, std::uint16_t> ports;
+      for (std::uint16_t to = 0; to < nodes_.size(); ++to) {
+        if (to == from) continue;
+        const auto& peer = nodes_[to].name;
+        ports[peer] = value_of(lines_.add(from, to, faults::link_port_in(genesis, peer)));
+        lines_.set(from, to, quality);
+      }
+      const auto done = faults::redirect_links(directory(), nodes_[from].name, genesis, ports);
+      if (!done) fail(done.error().context);
+    }
+    if (const auto started = lines_.start(); !started) fail(started.error().context);
+  }
+
   void call_settlement(std::string_view action, json::object arguments) {
     client::connection writer(nodes_[0].http.target());
     const auto receipt =
@@ -241,6 +308,7 @@ private:
     connections_.clear();
   }
 
+  faults::lines lines_;
   workspace space_;
   fs::path programs_;
   signing_key key_ = signing_key::generate();
@@ -256,8 +324,9 @@ private:
 } // namespace
 
 std::unique_ptr<mesh_database> start_mesh(const fs::path& programs, std::size_t nodes,
-                                          request_kind kind) {
-  return std::make_unique<local_mesh>(fs::absolute(programs), nodes, kind);
+                                          request_kind kind,
+                                          const std::optional<faults::line_quality>& line) {
+  return std::make_unique<local_mesh>(fs::absolute(programs), nodes, kind, line);
 }
 
 } // namespace tallymesh::tally::bench

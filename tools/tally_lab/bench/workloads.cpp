@@ -48,15 +48,21 @@ traffic default_traffic(const std::string& system, bool is_bulk) {
   return {.clients = system == "postgres" ? 64u : system == "etcd" ? 500u : 256u};
 }
 
+fs::path programs_of(const std::string& system, const settings& chosen) {
+  return system == "tallymesh" ? chosen.programs : system;
+}
+
 std::unique_ptr<database> start(const std::string& system, request_kind kind,
                                 const settings& chosen) {
   if (system == "postgres") return start_postgres(chosen.nodes);
   // As many members as tolerate the same number of failures.
   if (system == "etcd") return start_etcd((chosen.nodes - 1) / 3 * 2 + 1);
   if (system == "lmdb") return start_lmdb(chosen.nodes);
+  std::optional<faults::line_quality> line;
+  if (chosen.delay_ms > 0) line = delayed_line(chosen.delay_ms);
   if (system == unencrypted_mesh)
-    return start_mesh(chosen.programs, chosen.nodes, request_kind::store);
-  return start_mesh(system == "tallymesh" ? chosen.programs : system, chosen.nodes, kind);
+    return start_mesh(chosen.programs, chosen.nodes, request_kind::store, line);
+  return start_mesh(programs_of(system, chosen), chosen.nodes, kind, line);
 }
 
 void add_latencies(figures& out, load_result& done) {
@@ -121,6 +127,22 @@ figures catch_up(mesh_database& mesh, const traffic& shape, record_range records
   });
 }
 
+void check_rows(const std::string& system, database& target, std::uint64_t expected) {
+  if (const auto rows = target.count_rows(); rows != expected)
+    fail(system + " has " + std::to_string(rows) + " rows instead of "
+         + std::to_string(expected));
+}
+
+void begin_fault(mesh_database& mesh, const network_case& tested, std::uint64_t delay_ms) {
+  if (tested.fault == network_fault::dead_voter) mesh.kill_last_node();
+  for (std::uint16_t from = 0; from < mesh.nodes(); ++from)
+    for (std::uint16_t to = 0; to < mesh.nodes(); ++to)
+      if (const auto line = tested.line_between(from, to, mesh.nodes(), delay_ms))
+        mesh.network().set(from, to, *line);
+      else
+        mesh.network().cut(from, to);
+}
+
 } // namespace
 
 bool is_mesh(const std::string& system) {
@@ -169,15 +191,50 @@ figures measure(const std::string& system, const workload& workload, const setti
   auto out = workload.name == "leader-kill" ? kill_leader(*mesh, load, work)
              : workload.name == "catch-up"  ? catch_up(*mesh, shape, records)
                                             : observe(*target, nodes, work);
-  const std::uint64_t expected = reads ? table_rows : records.first + out["operations"];
-  const auto rows = target->count_rows();
-  if (rows != expected)
-    fail(system + " has " + std::to_string(rows) + " rows instead of "
-         + std::to_string(expected));
+  const std::uint64_t rows = reads ? table_rows : records.first + out["operations"];
+  check_rows(system, *target, rows);
   out.insert({{"rows", rows},
               {"nodes", target->nodes()},
               {"clients", shape.clients},
               {"request_rows", shape.request_rows}});
+  return out;
+}
+
+figures measure_network(const std::string& system, const network_case& tested,
+                        const settings& chosen) {
+  constexpr std::uint64_t unlimited = 500'000'000;
+  const bool is_steady = tested.load == network_load::steady;
+  const auto rate = is_steady ? network_case::steady_per_s : 0;
+  const traffic shape{.clients = is_steady ? or_else(chosen.clients, 256) : 1,
+                      .avoids_last_node = tested.has_faulty_voter()};
+  const auto delay_ms = or_else(chosen.delay_ms, network_case::default_delay_ms);
+  const auto mesh = start_mesh(programs_of(system, chosen), chosen.nodes, request_kind::store,
+                               tested.healthy_line(delay_ms));
+  sync_disk();
+  generator load(*mesh, shape);
+  auto rows = load.run("warming up", {0, shape.clients}).operations;
+  mesh->wait_for_replicas();
+  begin_fault(*mesh, tested, delay_ms);
+  rows += load.run("settling", {rows, unlimited}, network_case::settle_s, rate).operations;
+
+  const record_range records{rows, or_else(chosen.operations, unlimited)};
+  const double limit_s = chosen.operations > 0 ? INFINITY : chosen.seconds;
+  const auto start_s = now_s();
+  auto done = tested.load == network_load::import_rows
+                  ? load_result{mesh->import_rows(records, limit_s)}
+                  : load.run(tested.name, records, limit_s, rate);
+  // The clock does not wait for the faulty node, because no client does.
+  const auto seconds = now_s() - start_s;
+  rows += done.operations;
+  mesh->network().heal();
+  mesh->wait_for_replicas();
+  check_rows(system, *mesh, rows);
+  figures out{{"operations", done.operations},
+              {"seconds", seconds},
+              {"operations_per_s", done.operations / seconds},
+              {"rows", rows},
+              {"nodes", mesh->nodes()}};
+  add_latencies(out, done);
   return out;
 }
 

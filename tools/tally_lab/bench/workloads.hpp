@@ -3,6 +3,7 @@
 #pragma once
 
 #include "tools/tally_lab/bench/database.hpp"
+#include "tools/tally_lab/network_cases.hpp"
 
 namespace tallymesh::tally::bench {
 
@@ -11,6 +12,7 @@ struct settings {
   std::string programs;
   std::uint64_t nodes = 4, seconds = 5;
   std::uint64_t operations = 0, table_rows = 0, clients = 0, request_rows = 0;
+  std::uint64_t delay_ms = 0; ///< one way, between all nodes of a mesh
 };
 
 struct workload {
@@ -34,6 +36,10 @@ bool supports(const std::string& system, const workload& workload);
 /// `rate`: operations a second; 0 for a closed loop.
 figures measure(const std::string& system, const workload& workload, const settings& chosen,
                 double rate);
+
+/// `system`: tallymesh, or the directory of another build.
+figures measure_network(const std::string& system, const network_case& tested,
+                        const settings& chosen);
 
 /// `tally sync` between two PostgreSQL servers. Returns its figures, and those of PostgreSQL's
 /// own means: logical replication, COPY, and a table without triggers.
