@@ -14,7 +14,8 @@ namespace {
 
 struct options : costs {
   std::uint64_t max_nodes = 100, rounds = 2;
-  std::string svg;
+  std::uint64_t seconds = 5, delay_ms = network_case::default_delay_ms;
+  std::string workload, cases, svg;
 };
 
 using series = std::map<std::uint16_t, outcome>; ///< by number of nodes
@@ -69,7 +70,35 @@ void add_line(chart& to, const load& offered, const series& results, double outc
   to.lines.push_back(line);
 }
 
+/// Prints each line as soon as its case has ended; with JSON output, on stderr.
+exit_code run_network(const options& chosen, const invocation& args) {
+  auto cases = network_cases(chosen.cases);
+  const auto imports = std::erase_if(
+      cases, [](const network_case& each) { return each.load == network_load::import_rows; });
+  if (imports > 0 && !chosen.cases.empty())
+    throw std::runtime_error("the model has no gateway; use tally bench network for imports");
+  std::vector<std::uint16_t> sizes{4, 7, 31};
+  std::erase_if(sizes, [&](std::uint16_t size) { return size > chosen.max_nodes; });
+  network_table table(args.json() ? std::cerr : std::cout);
+  json::array list;
+  for (const auto nodes : sizes)
+    for (const auto& tested : cases) {
+      auto measured = simulate(nodes, chosen, tested, chosen.delay_ms, chosen.seconds);
+      table.add(tested, nodes, "model", measured);
+      json::object entry{{"workload", tested.name}, {"nodes", nodes}};
+      for (const auto& [name, value] : measured)
+        entry[name] = value;
+      list.push_back(std::move(entry));
+    }
+  if (args.json()) print_json(list);
+  return exit_code::ok;
+}
+
 exit_code run(const options& chosen, const invocation& args) {
+  if (chosen.workload == "network") return run_network(chosen, args);
+  if (!chosen.workload.empty())
+    throw std::runtime_error("unknown workload " + chosen.workload
+                             + "; expected network or none");
   std::vector<double> sizes{4, 7, 16, 31, 64, 100};
   std::erase_if(sizes, [&](double x) { return x > chosen.max_nodes; });
   chart throughput{
@@ -106,7 +135,10 @@ void tallymesh::tally::add_scaling(command& program) {
       "scaling",
       "Simulate throughput and latency by number of nodes.\nPlaces 4 to 100 nodes in the "
       "provincial capitals of China. Percentages show how busy a resource is.",
-      {"tally scaling --svg scaling.svg", "tally scaling --max-nodes 31 --uplink-mbit 100"});
+      {"tally scaling --svg scaling.svg", "tally scaling --max-nodes 31 --uplink-mbit 100",
+       "tally scaling network --max-nodes 7"});
+  added.optional_argument("WORKLOAD", chosen->workload,
+                          "network: the cases of `tally bench network`, for 4, 7 and 31 nodes");
   added.option("--max-nodes", chosen->max_nodes, "Leave out larger meshes", 4, 100);
   added.option("--rounds", chosen->rounds, "Requests of each client", 1, 30);
   added.option("--operation-us", chosen->operation_us, "CPU time of an operation at each node",
@@ -122,6 +154,11 @@ void tallymesh::tally::add_scaling(command& program) {
                1'000'000);
   added.option("--km-ns", chosen->km_ns, "Delay for each kilometre of distance", 0, 100'000);
   added.option("--hop-us", chosen->hop_us, "Delay within a city", 0, 100'000);
+  added.option("--cases", chosen->cases, "With network: list of cases (default: all)");
+  added.option("--delay-ms", chosen->delay_ms, "With network: one-way delay between all nodes",
+               1, 300);
+  added.option("--seconds", chosen->seconds, "With network: virtual duration of a case", 1,
+               120);
   added.option("--svg", chosen->svg, "Draw the results into this file");
   added.on_run([chosen](const invocation& args) { return scaling::run(*chosen, args); });
 }

@@ -2,12 +2,14 @@
 
 #include "messages/base/overload.hpp"
 #include "messages/peer_protocol.hpp"
+#include "tools/faults/tcp_stream.hpp"
 #include "tools/simulator/disk.hpp"
 #include "tools/simulator/quick_credentials.hpp"
 #include "tools/tally_lab/scaling/capitals.hpp"
 
 #include <algorithm>
 #include <chrono>
+#include <cmath>
 #include <cstring>
 
 namespace tallymesh::tally::scaling {
@@ -17,6 +19,9 @@ namespace {
 constexpr double start_us = 200'000, limit_us = 300e6; // links are up at the start
 constexpr std::int64_t epoch_ms = 1'760'000'000'000;
 constexpr std::size_t row_bytes = 130, packet_header_bytes = 74; // IP, TCP and TLS
+constexpr std::size_t range_blocks = 256;                        // as in the consensus actor
+
+using message_ptr = std::shared_ptr<const machines::received>;
 
 /// A thread or a line: does one piece of work at a time, in order of arrival.
 struct resource {
@@ -39,20 +44,39 @@ struct actor {
   std::uint64_t alarm = 0;
 };
 
+/// One direction between two nodes.
+struct peer_line {
+  double delay_us = 0;
+  std::uint64_t lost_ppm = 0;
+  bool is_cut = false;
+};
+
+/// The messages on a line that loses packets.
+struct lossy_queue {
+  faults::tcp_stream timing;
+  std::deque<message_ptr> messages;
+  std::uint64_t alarm = 0;
+};
+
+/// By nearest rank.
+double percentile_ms(const std::vector<double>& sorted_us, int percent) {
+  return sorted_us[(sorted_us.size() * percent + 99) / 100 - 1] / 1000;
+}
+
 struct node {
   node_index index;
   actor<consensus::machine, consensus::event, consensus::persist> agreement;
   actor<mempool::machine, mempool::event, mempool::persist> lanes;
   simulation::full_cut delivered;
   resource links, uplink, executor;
-  std::vector<double> delay_us;           ///< to each node
+  std::vector<peer_line> lines;           ///< to each node
   std::vector<consensus::deliver> ledger; ///< from height 1
 };
 
 class model {
 public:
   model(std::uint16_t count, const costs& prices, const load& offered)
-      : costs_(prices), load_(offered), batches_(domain_, count) {
+      : costs_(prices), load_(offered), batches_(domain_, count), entry_nodes_(count) {
     const auto members = validator_set::make(domain_.chain, domain_.epoch, count);
     for (node_index i = 0; i < count; ++i) {
       batches_.add_key(domain_.epoch, simulation::quick_vote_key(i, 0));
@@ -65,32 +89,62 @@ public:
            {mempool::machine(lanes, batches_.recover_lanes(mempool::lane_trust::unsure))},
            simulation::empty_cut(count)});
       for (node_index to = 0; to < count; ++to)
-        nodes_[i].delay_us.push_back(costs_.hop_us + distance_km(i, to) * costs_.km_ns / 1000);
+        nodes_[i].lines.push_back({costs_.hop_us + distance_km(i, to) * costs_.km_ns / 1000});
     }
   }
 
   outcome run() {
-    for (auto& each : nodes_) {
-      start(each, each.lanes);
-      start(each, each.agreement);
-    }
+    start_nodes();
     for (std::uint64_t i = 0; i < load_.clients; ++i)
       submit_soon();
-    while (executed_ < load_.requests * load_.request_rows * nodes_.size()) {
-      if (tasks_.empty() || now_us_ > limit_us)
-        throw std::runtime_error("the simulated mesh did not finish within 300 s");
-      const auto next = tasks_.extract(tasks_.begin());
-      now_us_ = next.key();
-      next.mapped()();
-    }
+    run_until([&] { return executed_ >= load_.requests * load_.request_rows * nodes_.size(); });
     return summary();
+  }
+
+  std::map<std::string, double> run(const network_case& tested, std::uint64_t delay_ms,
+                                    double seconds) {
+    for (auto& each : nodes_)
+      for (auto& line : each.lines)
+        line.delay_us = tested.healthy_line(delay_ms).min_delay.count();
+    start_nodes();
+    at(start_us, [&] { begin_fault(tested, delay_ms); });
+    if (tested.load == network_load::steady) {
+      entry_nodes_ -= tested.has_faulty_voter() ? 1 : 0;
+      at(start_us, [this] { submit_steadily(); });
+    } else {
+      entry_nodes_ = 1;
+      submit_soon();
+    }
+    const auto settled_us = start_us + network_case::settle_s * 1e6;
+    run_until([&] { return !requests_.empty() && requests_.back().began_us >= settled_us; });
+    const auto first = requests_.size() - 1;
+    load_ends_us_ = now_us_ + seconds * 1e6;
+    run_until([&] { return now_us_ >= load_ends_us_ && confirmed_ == requests_.size(); });
+
+    const auto times_us = sorted_latencies_us(first);
+    return {{"operations", times_us.size()},
+            {"operations_per_s", times_us.size() * 1e6 / (now_us_ - requests_[first].began_us)},
+            {"p50_ms", percentile_ms(times_us, 50)},
+            {"p90_ms", percentile_ms(times_us, 90)},
+            {"p99_ms", percentile_ms(times_us, 99)}};
   }
 
 private:
   struct request {
     double began_us;
     std::uint64_t open_rows;
+    double latency_us = 0;
   };
+
+  void run_until(const std::function<bool()>& is_done) {
+    while (!is_done()) {
+      if (tasks_.empty() || now_us_ > limit_us)
+        throw std::runtime_error("the simulated mesh did not finish within 300 s");
+      const auto next = tasks_.extract(tasks_.begin());
+      now_us_ = next.key();
+      next.mapped()();
+    }
+  }
 
   void at(double when_us, std::function<void()> callback) {
     tasks_.emplace(std::max(when_us, now_us_), std::move(callback));
@@ -106,6 +160,13 @@ private:
       return verify(xs...);
     };
     return keys;
+  }
+
+  void start_nodes() {
+    for (auto& each : nodes_) {
+      start(each, each.lanes);
+      start(each, each.agreement);
+    }
   }
 
   template <class Actor>
@@ -147,7 +208,8 @@ private:
 
   // --- effects
 
-  /// Passes messages between the two machines. The remaining effects matter only after faults.
+  /// Passes messages between the two machines. The remaining effects matter only after restarts
+  /// or attacks.
   template <class Effect>
   void carry(node& self, const Effect& x) {
     if constexpr (std::is_convertible_v<Effect, decltype(consensus::event::payload)>)
@@ -169,12 +231,16 @@ private:
 
   void carry(node& self, const consensus::serve_range& x) {
     fetched_range answer;
+    std::size_t finalized = 0;
     for (auto i = x.from - 1; i < self.ledger.size(); ++i) {
+      if (finalized > 0 && answer.blocks.size() >= range_blocks) break;
       answer.blocks.push_back(self.ledger[i].block);
       if (!self.ledger[i].finalization) continue;
       answer.finalization = *self.ledger[i].finalization;
-      return transmit(self, answer, x.to);
+      finalized = answer.blocks.size();
     }
+    answer.blocks.resize(finalized);
+    if (finalized > 0) transmit(self, answer, x.to);
   }
 
   void carry(node& self, const consensus::deliver& delivery) {
@@ -202,27 +268,71 @@ private:
 
   // --- the network
 
+  /// A dead node is one whose lines are all cut.
+  void begin_fault(const network_case& tested, std::uint64_t delay_ms) {
+    for (auto& each : nodes_)
+      for (node_index to = 0; to < nodes_.size(); ++to) {
+        if (to == each.index) continue;
+        if (const auto line = tested.line_between(each.index, to, nodes_.size(), delay_ms)) {
+          each.lines[to] = {static_cast<double>(line->min_delay.count()), line->lost_ppm};
+          continue;
+        }
+        each.lines[to].is_cut = true;
+        handle(each, each.lanes, machines::peer_down{to});
+        handle(each, each.agreement, machines::peer_down{to});
+      }
+  }
+
   /// To `count` nodes, beginning with `first`.
   void transmit(node& sender, const wire_message& content, std::size_t first,
                 std::size_t count = 1) {
     const auto message =
         std::make_shared<const machines::received>(machines::received{sender.index, content});
-    const auto line_us =
-        8.0 * (make_frame(content).size() + packet_header_bytes) / costs_.uplink_mbit;
+    const auto frame_bytes = make_frame(content).size();
+    const auto line_us = 8.0 * (frame_bytes + packet_header_bytes) / costs_.uplink_mbit;
     if (now_us_ >= start_us) messages_ += count;
     for (auto i = first; i < first + count; ++i) {
       auto& to = nodes_[i % nodes_.size()];
+      const auto& line = sender.lines[to.index];
+      if (line.is_cut) continue;
       const auto sent_us =
           sender.uplink.use(sender.links.use(now_us_, costs_.message_us), line_us);
-      at(sent_us + sender.delay_us[to.index], [this, &to, message] {
-        at(to.links.use(now_us_, costs_.message_us), [this, &to, message] {
-          if (receiver_of_kind(message->message.index()) == peer_actor::mempool)
-            handle(to, to.lanes, *message);
-          else
-            handle(to, to.agreement, *message);
-        });
-      });
+      if (line.lost_ppm > 0)
+        at(sent_us, [=, this, &to] { send_with_loss(to, message, frame_bytes); });
+      else
+        at(sent_us + line.delay_us, [this, &to, message] { arrive(to, message); });
     }
+  }
+
+  void send_with_loss(node& to, const message_ptr& message, std::size_t frame_bytes) {
+    const auto& line = nodes_[message->sender].lines[to.index];
+    auto& queue = lossy_queues_[{message->sender, to.index}];
+    queue.timing.send(faults::duration(std::llround(now_us_)), frame_bytes,
+                      faults::duration(std::llround(line.delay_us)), line.lost_ppm, chance_);
+    queue.messages.push_back(message);
+    schedule_arrival(to, queue);
+  }
+
+  /// Replaces the earlier plan, because each new message can speed up a retransmission.
+  void schedule_arrival(node& to, lossy_queue& queue) {
+    if (queue.messages.empty()) return;
+    at(queue.timing.next_arrival().count(), [this, &to, &queue, alarm = ++queue.alarm] {
+      if (alarm != queue.alarm) return;
+      arrive(to, queue.messages.front());
+      queue.messages.pop_front();
+      queue.timing.pop();
+      schedule_arrival(to, queue);
+    });
+  }
+
+  void arrive(node& to, const message_ptr& message) {
+    at(to.links.use(now_us_, costs_.message_us), [this, &to, message] {
+      if (to.lines[message->sender].is_cut) return;
+      if (receiver_of_kind(message->message.index()) == peer_actor::mempool)
+        handle(to, to.lanes, *message);
+      else
+        handle(to, to.agreement, *message);
+    });
   }
 
   // --- clients
@@ -234,9 +344,14 @@ private:
     next_request_us_ += load_.request_rows * costs_.operation_us;
   }
 
+  void submit_steadily() {
+    submit();
+    at(now_us_ + 1e6 / network_case::steady_per_s, [this] { submit_steadily(); });
+  }
+
   void submit() {
     const std::uint64_t number = requests_.size();
-    if (number == load_.requests) return;
+    if (number == load_.requests || now_us_ >= load_ends_us_) return;
     requests_.push_back({now_us_, load_.request_rows});
     operation operation{.contract = "bench", .action = "store", .author = "admin"};
     put(operation.arguments, "row", bytes(row_bytes));
@@ -246,7 +361,7 @@ private:
       std::memcpy(operation.id.raw.data(), id, sizeof id);
       all.operations.push_back(operation);
     }
-    auto& to = nodes_[number % nodes_.size()];
+    auto& to = nodes_[number % entry_nodes_];
     handle(to, to.lanes, std::move(all));
   }
 
@@ -254,21 +369,28 @@ private:
     for (const auto& each : executed.operations) {
       std::uint64_t number = 0;
       std::memcpy(&number, each.id.raw.data(), sizeof number);
-      if (--requests_[number].open_rows > 0) continue;
-      latencies_us_.push_back(now_us_ - requests_[number].began_us);
-      waited_us_ += latencies_us_.back();
-      submit_soon();
+      auto& answered = requests_[number];
+      if (--answered.open_rows > 0) continue;
+      answered.latency_us = now_us_ - answered.began_us;
+      waited_us_ += answered.latency_us;
+      ++confirmed_;
+      if (load_.clients > 0) submit_soon();
     }
   }
 
+  std::vector<double> sorted_latencies_us(std::size_t first_request) const {
+    std::vector<double> times_us;
+    for (auto i = first_request; i < requests_.size(); ++i)
+      times_us.push_back(requests_[i].latency_us);
+    std::ranges::sort(times_us);
+    return times_us;
+  }
+
   outcome summary() {
-    std::ranges::sort(latencies_us_);
-    const auto percentile_ms = [&](int percent) {
-      return latencies_us_[(latencies_us_.size() * percent + 99) / 100 - 1] / 1000;
-    };
+    const auto times_us = sorted_latencies_us(0);
     const double took_us = now_us_ - start_us, operations = load_.requests * load_.request_rows;
-    outcome out{operations / took_us * 1e6, percentile_ms(50), percentile_ms(99),
-                messages_ / operations};
+    outcome out{operations / took_us * 1e6, percentile_ms(times_us, 50),
+                percentile_ms(times_us, 99), messages_ / operations};
     out.real_event_us = in_machines_.count() / events_;
     out.unsealed = unsealed_us_ / waited_us_;
     for (const auto& node : nodes_)
@@ -288,11 +410,14 @@ private:
   const signing_domain domain_{{}, 1};
   simulation::model_disk batches_; ///< shared: the machines know which ones their node has
   std::deque<node> nodes_;
+  std::size_t entry_nodes_; ///< so many first nodes get the requests
+  std::map<std::pair<node_index, node_index>, lossy_queue> lossy_queues_;
+  simulation::random_source chance_{1};
   std::multimap<double, std::function<void()>> tasks_;
   std::vector<request> requests_;
-  std::vector<double> latencies_us_;
+  std::size_t confirmed_ = 0;
   double now_us_ = 0, signatures_us_ = 0, unsealed_us_ = 0, waited_us_ = 0;
-  double next_request_us_ = start_us;
+  double next_request_us_ = start_us, load_ends_us_ = INFINITY;
   std::chrono::duration<double, std::micro> in_machines_{};
   std::uint64_t events_ = 0, executed_ = 0, messages_ = 0; ///< by all nodes together
 };
@@ -301,6 +426,14 @@ private:
 
 outcome simulate(std::uint16_t nodes, const costs& prices, const load& offered) {
   return model(nodes, prices, offered).run();
+}
+
+std::map<std::string, double> simulate(std::uint16_t nodes, const costs& prices,
+                                       const network_case& tested, std::uint64_t delay_ms,
+                                       double seconds) {
+  const std::uint64_t waiting_clients = tested.load == network_load::steady ? 0 : 1;
+  return model(nodes, prices, {"network", waiting_clients, 1, UINT64_MAX})
+      .run(tested, delay_ms, seconds);
 }
 
 } // namespace tallymesh::tally::scaling

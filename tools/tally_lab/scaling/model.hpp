@@ -1,6 +1,8 @@
-// A mesh without faults in virtual time: the real machines of consensus and mempool, with costs
+// A mesh in virtual time: the real machines of consensus and mempool, with costs
 // for processors, disks and the network (../bench/README.md). Deterministic. Calling thread.
 #pragma once
+
+#include "tools/tally_lab/network_cases.hpp"
 
 #include <cstdint>
 #include <map>
@@ -14,7 +16,8 @@ struct costs {
   std::uint64_t sync_us = 100, uplink_mbit = 1000, km_ns = 7500, hop_us = 250;
 };
 
-/// A closed loop that ends after `requests`. They go to the nodes in turn.
+/// A closed loop that ends after `requests`. They go to the nodes in turn. Without `clients`,
+/// an answer causes no new request.
 struct load {
   const char* name;
   std::uint64_t clients, request_rows, requests;
@@ -29,5 +32,11 @@ struct outcome {
 
 /// Throws if the mesh does not execute all operations.
 outcome simulate(std::uint16_t nodes, const costs& prices, const load& offered);
+
+/// The same figures as `tally bench network`, for any case but an import. All lines have
+/// `delay_ms`, whatever the distance. Throws if a request gets no answer.
+std::map<std::string, double> simulate(std::uint16_t nodes, const costs& prices,
+                                       const network_case& tested, std::uint64_t delay_ms,
+                                       double seconds);
 
 } // namespace tallymesh::tally::scaling
