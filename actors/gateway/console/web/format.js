@@ -29,6 +29,7 @@ export function t(key, parameters = {}) {
   const text = texts.get(key)?.[locale === 'zh-CN' ? 1 : 0] ?? key;
   return text.replace(/\{(\w+)(?:\|(.*?)\|(.*?))?\}/g, (_, name, one, many) => {
     const value = parameters[name];
+    if (value === undefined) console.error(`no ${name} for the text ${key}`);
     if (one !== undefined) return Number(value) === 1 ? one : many;
     return typeof value === 'number' ? number(value) : value;
   });

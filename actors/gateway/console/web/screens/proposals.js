@@ -100,9 +100,9 @@ function Nodes({ verdicts, votes }) {
   const verdictOf = (x) => x && html`${answer('verdict', x.good)}<${Detail} text=${x.findings} />`;
   const voteOf = (x) => x && html`${answer('vote', x.approve)}${x.reason && html`<small><${Name}>${x.reason}<//></small>`}`;
   return nodes.length > 0 && html`
-    <${Card} title=${t('nodes')}>
+    <${Card} title=${t('proposal.verdicts')}>
       <${Table} rows=${nodes} columns=${[
-        [t('usage.node'), (node) => node],
+        [t('proposal.node'), (node) => node],
         [t('proposal.verdict'), (node) => verdictOf(at(verdicts, node))],
         [t('proposal.vote'), (node) => voteOf(at(votes, node))],
       ]} />

@@ -115,6 +115,8 @@ export default {
   'proposals.none': ['No change has been proposed.', '暂无变更提案。'],
   'proposals.hint': ['Administrators propose one with `tally contract propose`.', '管理员可通过 `tally contract propose` 发起提案。'],
   'proposal': ['Proposal', '提案'],
+  'proposal.node': ['Node', '节点'],
+  'proposal.verdicts': ['Verdicts and votes', '验证与表决'],
   'proposal.kind.install': ['Install version {version} of {contract}', '启用 {contract} 第 {version} 版'],
   'proposal.kind.rollback': ['Return to version {version} of {contract}', '将 {contract} 回退到第 {version} 版'],
   'proposal.kind.freeze': ['Freeze {contract}', '冻结 {contract}'],
