@@ -31,10 +31,15 @@ sanitized_mesh(supervision contracts/library/divisions)
 sanitized_mesh(nodes tests/end_to_end/nodes observer)
 sanitized_mesh(xml_messages contracts/library/interconnect ${CMAKE_SOURCE_DIR}/configs/examples/messages)
 sanitized_program(end_to_end_shell --run_test=*/a_killed_actor*,a_lost_node*,removing_a_key*)
-foreach(target end_to_end_one_process end_to_end_remote_actors unit_gateway unit_node unit_peer_link_link
+foreach(target end_to_end_one_process end_to_end_remote_actors unit_node unit_peer_link_link
     unit_peer_link_operator unit_supervision)
   sanitized_program(${target})
 endforeach()
+if(TALLYMESH_SANITIZE MATCHES thread)
+  set(gateway_tests --run_test=!gateway_reads) # these are slow, and send one request at a time
+endif()
+sanitized_program(unit_gateway ${gateway_tests})
+set_tests_properties(sanitized_unit_gateway PROPERTIES COST 600) # the longest test starts first
 
 if(TALLYMESH_SANITIZE MATCHES thread)
   add_library(tallymesh_caf_annotations OBJECT caf_annotations.cpp)
