@@ -48,6 +48,11 @@ public:
                std::string(R"("table":"entries","key":[")") + erased_row
                    + R"("],"reason":"a test")");
   }
+  result<void> store_another() {
+    return act(
+        "e3", "store",
+        R"("table":"entries","row":{"id":"e0000000000000000000000000000002","filler":"kept"})");
+  }
   /// True when all nodes have signed that they erased the row.
   bool is_done() {
     const auto orders = tally::list_table(over_, "erasure.erasures", {}, 1);
@@ -103,6 +108,8 @@ public:
       return make_error(errc::unavailable, "not every node erased in time");
     recording.erased = erased_text;
     recording.erased_us = microseconds(clock::now());
+    // Disks are examined after writes, and the load may have ended.
+    if (auto done = erasing.store_another(); !done) return done.error();
     if (!tally::poll_until(patience, 20ms, [&] { return load.open() == 0; }))
       return make_error(errc::unavailable, "not everything was acknowledged in time");
     for (std::uint16_t i = 0; i < node_count; ++i)
