@@ -24,15 +24,20 @@ function(sanitized_mesh script contract)
 endfunction()
 
 sanitized_mesh(mixed tests/end_to_end/mixed 600) # operations
-sanitized_mesh(webhooks contracts/library/divisions 2) # kills
-sanitized_mesh(deliveries tests/end_to_end/deliveries)
-sanitized_mesh(contract_life contracts/library/divisions)
-sanitized_mesh(supervision contracts/library/divisions)
-sanitized_mesh(nodes tests/end_to_end/nodes observer)
-sanitized_mesh(xml_messages contracts/library/interconnect ${CMAKE_SOURCE_DIR}/configs/examples/messages)
-sanitized_program(end_to_end_shell --run_test=*/a_killed_actor*,a_lost_node*,removing_a_key*)
-foreach(target end_to_end_one_process end_to_end_remote_actors unit_node unit_peer_link_link
-    unit_peer_link_operator unit_supervision)
+# Each of the long scenarios runs in one preset, and with `tools/test --full` in both.
+if(TALLYMESH_SANITIZE MATCHES thread OR DEFINED ENV{TALLYMESH_FULL_TRIALS})
+  sanitized_mesh(supervision contracts/library/divisions)
+  sanitized_mesh(webhooks contracts/library/divisions 2) # kills
+  sanitized_mesh(nodes tests/end_to_end/nodes observer)
+endif()
+if(NOT TALLYMESH_SANITIZE MATCHES thread OR DEFINED ENV{TALLYMESH_FULL_TRIALS})
+  sanitized_mesh(contract_life contracts/library/divisions)
+  sanitized_mesh(deliveries tests/end_to_end/deliveries)
+  sanitized_mesh(xml_messages contracts/library/interconnect ${CMAKE_SOURCE_DIR}/configs/examples/messages)
+  sanitized_program(end_to_end_shell --run_test=*/a_killed_actor*,a_lost_node*,removing_a_key*)
+  sanitized_program(end_to_end_one_process)
+endif()
+foreach(target end_to_end_remote_actors unit_node unit_peer_link_link unit_peer_link_operator unit_supervision)
   sanitized_program(${target})
 endforeach()
 if(TALLYMESH_SANITIZE MATCHES thread)
