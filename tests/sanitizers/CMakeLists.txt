@@ -40,7 +40,7 @@ endif()
 foreach(target end_to_end_remote_actors unit_node unit_peer_link_link unit_peer_link_operator unit_supervision)
   sanitized_program(${target})
 endforeach()
-if(TALLYMESH_SANITIZE MATCHES thread)
+if(TALLYMESH_SANITIZE MATCHES thread AND NOT DEFINED ENV{TALLYMESH_FULL_TRIALS})
   set(gateway_tests --run_test=!gateway_reads) # these are slow, and send one request at a time
 endif()
 sanitized_program(unit_gateway ${gateway_tests})
