@@ -8,6 +8,7 @@ add_library(tallymesh_messages STATIC
   batch.cpp
   block.cpp
   consistency.cpp
+  encoded_map.cpp
   epoch.cpp
   erasure.cpp
   introspection.cpp

@@ -23,7 +23,7 @@ batch_header sealed_batch::header() const {
 }
 
 std::size_t id_hash::operator()(const operation_id& id, const account_id& author) const {
-  constexpr std::size_t before_name = 4, max_words = before_name + limits::max_name_bytes;
+  constexpr std::size_t before_name = 4, max_words = before_name + limits::max_name_bytes / 8;
   static const auto key = [] {
     std::array<__uint128_t, max_words> out;
     random_bytes({reinterpret_cast<std::uint8_t*>(out.data()), sizeof out});
@@ -35,8 +35,12 @@ std::size_t id_hash::operator()(const operation_id& id, const account_id& author
   const auto name = as_bytes(std::string_view(author.name).substr(0, limits::max_name_bytes));
   auto sum =
       key[0] + key[1] * word(0) + key[2] * word(8) + key[3] * (name.size() << 16 | author.home);
-  for (std::size_t i = 0; i < name.size(); ++i)
-    sum += key[before_name + i] * name[i];
+  for (std::size_t i = 0; i < name.size(); i += 8) {
+    std::uint64_t eight = 0;
+    for (const auto byte : name.subspan(i, std::min<std::size_t>(8, name.size() - i)))
+      eight = eight << 8 | byte;
+    sum += key[before_name + i / 8] * eight;
+  }
   return static_cast<std::size_t>(sum >> 64);
 }
 
@@ -92,9 +96,9 @@ private:
   std::uint32_t erased_ = 0;
 };
 
-sealed_batch read_batch(bytes body) {
+sealed_batch read_batch(shared_bytes body) {
   sealed_batch batch;
-  encoding_reader in(body);
+  encoding_reader in(&body);
   in(batch.content.epoch, batch.content.lane, batch.content.seq, batch.content.parent);
   auto& operations = batch.content.operations;
   operation_totals totals(body.size() / usual_operation_bytes);
@@ -117,12 +121,20 @@ sealed_batch write_batch(batch content) {
   out.length(content.operations.size());
   out.reserve(content.operations.size() * usual_operation_bytes);
   operation_totals totals(content.operations.size());
+  std::vector<std::size_t> ends;
+  ends.reserve(content.operations.size());
   for (const auto& each : content.operations) {
     const auto start = out.size();
     out(each);
     totals.add(each, out.written().subspan(start));
+    ends.push_back(out.size());
   }
-  batch.body = out.copy();
+  batch.body = shared_bytes(out.written());
+  // Like a decoded batch, it keeps no other buffer. The arguments end each operation.
+  for (std::size_t i = 0; i < ends.size(); ++i)
+    if (auto& each = content.operations[i]; !each.erased)
+      each.arguments = encoded_map::adopt(batch.body.slice(
+          bytes_view(batch.body).first(ends[i]).last(each.arguments.encoding().size())));
   totals.move_into(batch);
   batch.content = std::move(content);
   return batch;
@@ -136,7 +148,7 @@ batch_ptr seal(const credentials& signer, batch content) {
   return std::make_shared<const sealed_batch>(std::move(x));
 }
 
-result<batch_ptr> open_batch(bytes body, const signature& signed_by) {
+result<batch_ptr> open_batch(shared_bytes body, const signature& signed_by) {
   constexpr auto max_body_bytes =
       limits::max_batch_bytes + limits::max_batch_operations * max_growth_bytes;
   if (body.size() > max_body_bytes)

@@ -83,7 +83,7 @@ struct batch_header {
 /// Immutable and shared.
 struct sealed_batch {
   batch content;
-  bytes body;
+  shared_bytes body; ///< the arguments of the operations are parts of it
   digest id;
   signature signed_by;
   std::uint32_t erased = 0;   ///< number of operations whose arguments are erased
@@ -108,7 +108,7 @@ batch_ptr seal(const credentials& signer, batch content);
 
 /// Decodes `body` and checks its form and limits, but not the signature. Errors: malformed,
 /// too_large.
-result<batch_ptr> open_batch(bytes body, const signature& signed_by);
+result<batch_ptr> open_batch(shared_bytes body, const signature& signed_by);
 
 /// The same batch without the arguments of the operations at `places` (indexes from 0, in any
 /// order). Id and signature stay the same.

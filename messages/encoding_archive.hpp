@@ -5,10 +5,8 @@
 #pragma once
 
 #include "messages/base/limits.hpp"
-#include "messages/base/little_endian.hpp"
-#include "messages/base/shared_bytes.hpp"
+#include "messages/encoded_map.hpp"
 #include "messages/encoding.hpp"
-#include "messages/value.hpp"
 
 #include <array>
 #include <cereal/cereal.hpp>
@@ -43,7 +41,7 @@ public:
   bytes copy() const { return {room_.data(), room_.data() + size_}; }
   void clear() { size_ = 0; }
   /// Makes room for `more` bytes.
-  void reserve(std::size_t more) {
+  [[gnu::always_inline]] void reserve(std::size_t more) {
     if (more > room_.size() - size_) grow(more);
   }
 
@@ -53,12 +51,12 @@ public:
     size_ += part.size();
   }
   template <std::unsigned_integral T>
-  void integer(T x) {
+  [[gnu::always_inline]] void integer(T x) {
     std::uint8_t part[sizeof(T)];
     write_little_endian(part, x);
     raw(part);
   }
-  void length(std::size_t x) {
+  [[gnu::always_inline]] void length(std::size_t x) {
     TALLYMESH_INVARIANT(x <= UINT32_MAX);
     integer(static_cast<std::uint32_t>(x));
   }
@@ -84,7 +82,16 @@ class encoding_reader
 public:
   explicit encoding_reader(bytes_view in)
       : cereal::InputArchive<encoding_reader, cereal::AllowEmptyClassElision>(this), in_(in) {}
+  /// What it reads can share the memory of `in`, which must outlive the reader.
+  explicit encoding_reader(const shared_bytes* in) : encoding_reader(bytes_view(*in)) {
+    owner_ = in;
+  }
 
+  /// `part`: of the input.
+  shared_bytes keep(bytes_view part) const {
+    return owner_ ? owner_->slice(part) : shared_bytes(part);
+  }
+  bytes_view rest() const { return in_; }
   bytes_view raw(std::size_t size) {
     if (size > in_.size() - reserved_) fail_truncated();
     const auto part = in_.first(size);
@@ -125,6 +132,7 @@ private:
   }
 
   bytes_view in_;
+  const shared_bytes* owner_ = nullptr;
   std::size_t reserved_ = 0; ///< at most in_.size()
 };
 
@@ -171,11 +179,14 @@ inline void save(encoding_writer& out, const std::string& x) {
   out.length(x.size());
   out.raw(as_bytes(x));
 }
+inline std::string_view load_text(encoding_reader& in) {
+  const auto text = as_text(in.raw(in.integer<std::uint32_t>()));
+  if (!is_utf8(text)) throw malformed_bytes{"text that is not UTF-8"};
+  return text;
+}
 inline void load(encoding_reader& in, std::string& x) {
-  const auto raw = in.raw(in.integer<std::uint32_t>());
-  if (!is_utf8(as_text(raw))) throw malformed_bytes{"text that is not UTF-8"};
   x.clear();
-  x.append(as_text(raw)); // faster than assign
+  x.append(load_text(in)); // faster than assign
 }
 
 template <class T>
@@ -192,7 +203,7 @@ inline void save(encoding_writer& out, const shared_bytes& x) {
   out.raw(x);
 }
 inline void load(encoding_reader& in, shared_bytes& x) {
-  x = shared_bytes(in.raw(in.integer<std::uint32_t>()));
+  x = in.keep(in.raw(in.integer<std::uint32_t>()));
 }
 
 /// The length of the shortest encoding of a T, which is that of a default-constructed one.
@@ -293,9 +304,13 @@ inline void load(encoding_reader& in, value& x) {
   in(x.data);
 }
 
+inline void save(encoding_writer& out, const encoded_map& x) { out.raw(x.encoding()); }
+/// Accepts exactly what the decoder of a value_map accepts.
+void load(encoding_reader& in, encoded_map& x);
+
 /// Arguments and events: 0 and the content, or 1 and what remains after erasure.
 template <class T, class Erased>
-void save(encoding_writer& out, const erasable<std::vector<T>, Erased>& x) {
+void save(encoding_writer& out, const erasable<T, Erased>& x) {
   out(x.erased.has_value());
   if (x.erased)
     out(*x.erased);
@@ -303,11 +318,11 @@ void save(encoding_writer& out, const erasable<std::vector<T>, Erased>& x) {
     out(x.content);
 }
 template <class T, class Erased>
-void load(encoding_reader& in, erasable<std::vector<T>, Erased>& x) {
+void load(encoding_reader& in, erasable<T, Erased>& x) {
   bool erased = false;
   in(erased);
   x.erased.reset();
-  x.content.clear();
+  x.content = {};
   if (erased)
     in(x.erased.emplace());
   else

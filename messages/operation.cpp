@@ -21,19 +21,21 @@ value make_step(std::string contract, std::string action, value_map arguments) {
   return step;
 }
 
-std::vector<operation_step> transaction_steps(const value_map& arguments) {
-  const bool has_steps = arguments.size() == 1 && arguments[0].first == "steps";
-  const auto* list = has_steps ? arguments[0].second.as<value_list>() : nullptr;
-  if (list == nullptr || list->size() > limits::max_transaction_steps) return {};
+std::vector<operation_step> transaction_steps(const encoded_map& arguments) {
+  const map_view given(arguments);
+  const auto list = given.size() == 1 ? given.find("steps") : bytes_view();
+  if (!holds<value_list>(list) || length_of(list) > limits::max_transaction_steps) return {};
   std::vector<operation_step> steps;
-  for (const auto& each : *list) {
-    const auto* parts = each.as<value_list>();
-    if (parts == nullptr || parts->size() != 3) return {};
-    const auto *contract = (*parts)[0].as<std::string>(),
-               *action = (*parts)[1].as<std::string>();
-    const auto* given = (*parts)[2].as<value_map>();
-    if (contract == nullptr || action == nullptr || given == nullptr) return {};
-    steps.push_back({*contract, *action, *given});
+  for (auto rest = content_of(list); !rest.empty();) {
+    const auto step = take_value(rest);
+    if (!holds<value_list>(step) || length_of(step) != 3) return {};
+    auto parts = content_of(step);
+    const auto contract = take_value(parts), action = take_value(parts);
+    if (!holds<std::string>(contract) || !holds<std::string>(action)
+        || !holds<value_map>(parts))
+      return {};
+    steps.push_back({as_text(content_of(contract)), as_text(content_of(action)),
+                     arguments.part(entries_of(parts))});
   }
   return steps;
 }
@@ -43,13 +45,19 @@ std::vector<operation_step> steps_of(const operation& operation) {
   return {{operation.contract, operation.action, operation.arguments}};
 }
 
+std::size_t encoded_size(const operation& operation) {
+  encoding_writer out;
+  out(operation);
+  return out.size();
+}
+
 static erased_arguments size_and_digest(bytes_view encoded_arguments) {
   return {static_cast<std::uint32_t>(encoded_arguments.size()),
           hash(digest_kind::arguments, encoded_arguments)};
 }
 
 static erased_arguments arguments_of(const operation& x) {
-  return x.erased ? *x.erased : size_and_digest(encode(x.arguments));
+  return x.erased ? *x.erased : size_and_digest(x.arguments.encoding());
 }
 
 /// Digests cover this encoding instead of the arguments, so erasing them changes no digest.

@@ -4,9 +4,9 @@
 
 #include "messages/base/digest.hpp"
 #include "messages/base/limits.hpp"
+#include "messages/encoded_map.hpp"
 #include "messages/encoding.hpp"
 #include "messages/signed_item.hpp"
-#include "messages/value.hpp"
 
 namespace tallymesh {
 
@@ -54,7 +54,7 @@ struct operation {
       action; ///< an action of the contract, or "store", "delete", "erase", "distribute"
   /// store: {"table": text, "row": map}; delete: {"table": text, "key": list of values};
   /// both can have "expect": a map, "absent" or "present"
-  value_map arguments;
+  encoded_map arguments;
   std::string author;              ///< an account, without its node
   std::int64_t valid_until_ms = 0; ///< last valid block time, milliseconds since 1970
   std::optional<signature> author_signature;
@@ -70,7 +70,7 @@ struct operation {
   template <class Archive>
   void serialize(Archive& a) {
     a(id, contract, action, author, valid_until_ms, author_signature, home, carried,
-      erasable<value_map, erased_arguments>{arguments, erased});
+      erasable<encoded_map, erased_arguments>{arguments, erased});
   }
 };
 
@@ -85,14 +85,17 @@ inline bool is_transaction(const operation& operation) {
 /// Refers to the operation that it is part of.
 struct operation_step {
   std::string_view contract, action;
-  const value_map& arguments;
+  encoded_map arguments;
 };
 
 value make_step(std::string contract, std::string action, value_map arguments);
 /// The steps in the arguments of a transaction. None if they are malformed or too many.
-std::vector<operation_step> transaction_steps(const value_map& arguments);
+std::vector<operation_step> transaction_steps(const encoded_map& arguments);
 /// The same for any operation: one that is no transaction is its own only step.
 std::vector<operation_step> steps_of(const operation& operation);
+
+/// Of `encode(operation)`, in bytes.
+std::size_t encoded_size(const operation& operation);
 
 /// The node at which an operation in this lane was submitted.
 inline node_index origin_of(const operation& operation, node_index lane) {

@@ -2,7 +2,7 @@
 // that covers both and all earlier results. Value types; any thread.
 #pragma once
 
-#include "messages/base/shared_bytes.hpp"
+#include "messages/base/short_bytes.hpp"
 #include "messages/usage.hpp"
 
 namespace tallymesh {
@@ -150,8 +150,8 @@ bool erase_rows(change& x);
 struct index_change {
   std::string table;      ///< "contract.table"
   std::uint8_t index = 0; ///< its slot, see contracts::table::slots
-  bytes index_key;        ///< ordered encoding of the indexed values
-  bytes row_key;
+  short_bytes index_key;  ///< ordered encoding of the indexed values
+  short_bytes row_key;
   bool add = false; ///< false: remove the entry
 
   bool operator==(const index_change&) const = default;

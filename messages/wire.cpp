@@ -18,7 +18,7 @@ std::size_t min_encoded_bytes<block_ptr>() {
 
 static void save(encoding_writer& out, const batch_ptr& x) { out(x->body, x->signed_by); }
 static void load(encoding_reader& in, batch_ptr& x) {
-  bytes body;
+  shared_bytes body;
   signature signed_by;
   in(body, signed_by);
   auto opened = open_batch(std::move(body), signed_by);

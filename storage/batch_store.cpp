@@ -63,7 +63,7 @@ struct stored_batch {
 };
 constexpr std::size_t content_bytes = 32 + 4 + 64;
 constexpr std::size_t batch_piece_bytes = 128 * 1024;
-/// Of bodies. Decoded, they need about four times as much memory.
+/// Of bodies. Decoded, they need about twice as much memory.
 constexpr std::size_t max_recent_bytes = 8 * 1024 * 1024;
 constexpr std::size_t max_recent_batches = 1024;
 

@@ -7,9 +7,8 @@ namespace tallymesh::storage {
 namespace {
 
 constexpr std::size_t max_names_bytes = 16 * 1024;
-/// By type of value (messages/README.md): null, bool, int64, decimal. Text and bytes follow.
-constexpr std::size_t fixed_bytes[] = {0, 1, 8, 9};
-constexpr std::size_t scalar_types = std::size(fixed_bytes) + 2;
+/// Null, bool, int64, decimal, text and bytes.
+constexpr std::size_t scalar_types = std::size(scalar_bytes) + 2;
 
 std::size_t take_length(field_reader& in) {
   const auto raw = in.take(4);
@@ -39,7 +38,7 @@ bool compact_fields(field_reader in, bytes& names, bytes& out) {
     const auto name = in.take(take_length(in));
     const auto type = in.integer<std::uint8_t>();
     const auto content =
-        in.take(type < std::size(fixed_bytes) ? fixed_bytes[type] : take_length(in));
+        in.take(type < std::size(scalar_bytes) ? scalar_bytes[type] : take_length(in));
     if (!in.ok || type >= scalar_types) return false;
     const auto offset = offset_of(name, names, expected);
     if (!offset) return false;
@@ -75,7 +74,7 @@ std::optional<shared_bytes> expand_row(bytes_view compact, bytes_view names) {
     out.length(name.size());
     out.raw(name);
     out.integer(static_cast<std::uint8_t>(form % scalar_types));
-    if (form % scalar_types >= std::size(fixed_bytes)) out.length(content.size());
+    if (form % scalar_types >= std::size(scalar_bytes)) out.length(content.size());
     out.raw(content);
   }
   if (!in.ok || !in.rest.empty()) return std::nullopt;

@@ -3,7 +3,6 @@
 #include "actors/contract_executor/erased_blocks.hpp"
 #include "actors/contract_executor/erasure_index.hpp"
 #include "actors/contract_executor/execution_server.hpp"
-#include "actors/machines/contract_executor/receipt_set.hpp"
 #include "actors/runtime/messaging/peer_handles.hpp"
 #include "actors/runtime/tables/ledger_tables.hpp"
 #include "contracts/builtin/zero_sum.hpp"
@@ -30,27 +29,22 @@ using serve_atom = caf::atom_constant<caf::atom("serve")>;
 /// The operations of executed blocks that are not stored yet.
 class unstored_ids {
 public:
-  void add(node::execution_ptr x) { blocks_.push_back({std::move(x), {}}); }
+  void add(node::execution_ptr x, receipt_set ids) {
+    blocks_.push_back({std::move(x), std::move(ids)});
+  }
   void stored(block_height through) {
     while (!blocks_.empty() && blocks_.front().execution->height <= through)
       blocks_.pop_front();
   }
   bool contains(const account_id& author, const operation_id& id) const {
-    return std::ranges::any_of(blocks_, [&](const entry& x) {
-      if (!x.ids) {
-        x.ids.emplace().reserve(x.execution->receipts.size());
-        for (const auto& each : x.execution->receipts)
-          x.ids->add(each);
-      }
-      return x.ids->contains(author, id);
-    });
+    return std::ranges::any_of(blocks_,
+                               [&](const entry& x) { return x.ids.contains(author, id); });
   }
 
 private:
   struct entry {
     node::execution_ptr execution;
-    mutable std::optional<receipt_set>
-        ids; ///< built on first use: many blocks are stored before
+    receipt_set ids; ///< refers to `execution`
   };
   std::deque<entry> blocks_;
 };
@@ -183,10 +177,10 @@ bool was_executed(const actor_state& state, const account_id& author, const oper
 }
 
 /// Sends the result to the ledger writer. The next block is executed on top of it.
-void commit_block(self_ptr self, consensus::deliver final_block, execution finished,
-                  std::vector<index_change> indexes, const std::vector<batch_ptr>& batches) {
+void commit_block(self_ptr self, consensus::deliver final_block, executed_block finished,
+                  const std::vector<batch_ptr>& batches) {
   auto& state = self->state;
-  const auto outcome = std::make_shared<const execution>(std::move(finished));
+  const auto outcome = std::make_shared<const execution>(std::move(finished.result));
   auto commit = std::make_shared<storage::ledger_commit>();
   commit->block = std::move(final_block.block);
   commit->full_cut = final_block.full_cut;
@@ -195,12 +189,12 @@ void commit_block(self_ptr self, consensus::deliver final_block, execution finis
     commit->handover = {state.rules->mesh().newest, std::move(*final_block.proof)};
   commit->result = outcome;
   commit->execution = execution_digest(*outcome);
-  commit->indexes = std::move(indexes);
+  commit->indexes = std::move(finished.indexes);
   add_erasure_records(*commit, batches, *state.rules);
   state.height = outcome->height;
   state.execution = commit->execution;
   state.cut = std::move(final_block.full_cut);
-  state.ahead_ids.add(outcome);
+  state.ahead_ids.add(outcome, std::move(finished.ids));
   self->send(state.wired->core.ledger_writer, std::move(commit));
 }
 
@@ -235,8 +229,7 @@ void execute(self_ptr self, const std::vector<batch_ptr>& batches) {
     state.rules = std::move(executed.rules);
     state.context->in_force.change(final_block.block->content.height, state.rules);
   }
-  commit_block(self, std::move(final_block), std::move(executed.result),
-               std::move(executed.indexes), batches);
+  commit_block(self, std::move(final_block), std::move(executed), batches);
 }
 
 // --- blocks that cannot be executed here
@@ -298,7 +291,10 @@ void take_over(self_ptr self, execution execution) {
   state.fetched_unstored = true;
   state.scheduler.reset();
   const auto batches = gather(state, final_block);
-  commit_block(self, std::move(final_block), std::move(execution), std::move(indexes), batches);
+  executed_block fetched{std::move(execution), std::move(indexes), state.rules};
+  for (const auto& each : fetched.result.receipts)
+    fetched.ids.add(each);
+  commit_block(self, std::move(final_block), std::move(fetched), batches);
 }
 
 /// False if it has to wait.

@@ -90,18 +90,22 @@ private:
 
 std::optional<named_row> row_named_by(const operation_step& step,
                                       const contracts::contract_set& rules) {
+  if (step.action != "store" && step.action != "delete"
+      && !is_attachment(step.contract, step.action))
+    return std::nullopt;
+  const auto arguments = step.arguments.decoded();
   const auto text_named = [&](std::string_view name) {
-    const auto* found = find(step.arguments, name);
+    const auto* found = find(arguments, name);
     return found == nullptr ? std::string() : found->to_text();
   };
   if (is_attachment(step.contract, step.action)) {
-    const auto* key = find(step.arguments, "row_key");
+    const auto* key = find(arguments, "row_key");
     if (key == nullptr || key->as<bytes>() == nullptr) return std::nullopt;
     return named_row{text_named("subject"), *key->as<bytes>()};
   }
-  const bool expects = step.action == "delete" && find(step.arguments, "expect") != nullptr;
+  const bool expects = step.action == "delete" && find(arguments, "expect") != nullptr;
   if (!expects && step.action != "store") return std::nullopt;
-  const auto* given = find(step.arguments, expects ? "key" : "row");
+  const auto* given = find(arguments, expects ? "key" : "row");
   if (given == nullptr) return std::nullopt;
   const auto* row = given->as<value_map>();
   const auto* values = given->as<value_list>();

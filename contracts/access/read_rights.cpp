@@ -99,7 +99,7 @@ bool read_rights::may_read_arguments(const operation& executed, const receipt& r
                                      bool sees_all_changes) const {
   if (result.author == reader.id()) return true;
   // Only then the changes have all that the arguments have.
-  return executed.action == "store" && find(executed.arguments, "expect") == nullptr
+  return executed.action == "store" && !map_view(executed.arguments).has("expect")
          && result.result == outcome::done && result.changes > 0 && sees_all_changes;
 }
 

@@ -104,11 +104,12 @@ std::vector<argument> find_arguments(const contract_finder& find_contract,
     finder.add_step(find_contract(contract), action, arguments);
     return std::move(finder.found);
   }
-  for (const auto& each : transaction_steps(arguments)) {
+  auto* steps = member_as<value_list>(arguments, "steps");
+  for (auto& each : steps ? std::span(*steps) : std::span<value>()) {
     ++finder.step;
-    // They are part of `arguments`.
-    finder.add_step(find_contract(each.contract), each.action,
-                    const_cast<value_map&>(each.arguments));
+    auto* parts = each.as<value_list>();
+    if (auto* given = parts && parts->size() == 3 ? parts->back().as<value_map>() : nullptr)
+      finder.add_step(find_contract((*parts)[0].to_text()), (*parts)[1].to_text(), *given);
   }
   return std::move(finder.found);
 }

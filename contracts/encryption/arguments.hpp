@@ -35,10 +35,6 @@ using contract_finder = std::function<const contract*(std::string_view name)>;
 std::vector<argument> find_arguments(const contract_finder& find_contract,
                                      std::string_view contract, std::string_view action,
                                      value_map& arguments);
-inline std::vector<argument> find_arguments(const contract_finder& find_contract,
-                                            operation& request) {
-  return find_arguments(find_contract, request.contract, request.action, request.arguments);
-}
 
 /// The first values of a row's key, which name its scope.
 bytes scope_key_of(const table& declared, bytes_view row_key);

@@ -16,25 +16,25 @@ actor acting(const call_facts& facts) {
 
 // --- the price of arguments
 
-static std::uint64_t decoding_gas(const value& argument);
+static std::uint64_t decoding_gas(bytes_view argument);
 
-static std::uint64_t decoding_gas(const value_map& arguments) {
+static std::uint64_t decoding_gas(map_view arguments) {
   std::uint64_t gas = 0;
-  for (const auto& [name, argument] : arguments)
-    gas += prices.byte * name.size() + decoding_gas(argument);
+  for (map_view::cursor each(arguments); each.at() != nullptr; each.next())
+    gas += prices.byte * each.at()->name.size() + decoding_gas(each.at()->encoded);
   return gas;
 }
 
-static std::uint64_t decoding_gas(const value& argument) {
+static std::uint64_t decoding_gas(bytes_view argument) {
   // The bytes are copied, checked and hashed.
   constexpr auto byte = 3 * prices.byte;
   auto gas = prices.value;
-  if (const auto* text = argument.as<std::string>()) return gas + byte * text->size();
-  if (const auto* raw = argument.as<bytes>()) return gas + byte * raw->size();
-  if (const auto* map = argument.as<value_map>()) return gas + decoding_gas(*map);
-  if (const auto* list = argument.as<value_list>())
-    for (const auto& each : *list)
-      gas += decoding_gas(each);
+  if (holds<std::string>(argument) || holds<bytes>(argument))
+    return gas + byte * length_of(argument);
+  if (holds<value_map>(argument)) return gas + decoding_gas(map_view(entries_of(argument)));
+  if (holds<value_list>(argument))
+    for (auto rest = content_of(argument); !rest.empty();)
+      gas += decoding_gas(take_value(rest));
   return gas;
 }
 
@@ -71,35 +71,55 @@ result<void> engine::prepare(const contract_set& rules) {
 namespace {
 
 /// The arguments of native store and delete: the table, a row or key, and perhaps `expect`.
-template <class T>
 struct subject {
   const table& where;
-  const T& content;
-  const value* expected;
+  bytes_view content, expected; ///< encoded; `expected` can be empty
 };
 
+/// `T`: the type of the argument `first`.
 template <class T>
-result<subject<T>, refusal> subject_of(const contract& contract, const value_map& arguments,
-                                       std::string_view first) {
-  const bool has_expect = !arguments.empty() && arguments[0].first == "expect";
-  const std::span<const value_map::value_type> given(arguments.begin() + has_expect,
-                                                     arguments.end());
-  if (given.size() != 2 || given[0].first != first || given[1].first != "table")
+result<subject, refusal> subject_of(const contract& contract, map_view arguments,
+                                    std::string_view first) {
+  map_view::cursor next(arguments);
+  const auto take = [&](std::string_view name) {
+    if (next.at() == nullptr || next.at()->name != name) return bytes_view();
+    const auto encoded = next.at()->encoded;
+    next.next();
+    return encoded;
+  };
+  const auto expected = take("expect"), content = take(first), table = take("table");
+  if (content.empty() || table.empty() || next.at() != nullptr)
     return refuse(outcome::malformed_arguments, "");
-  const auto* argument = given[0].second.as<T>();
-  if (argument == nullptr) return refuse(outcome::malformed_arguments, first);
-  const auto* table_name = given[1].second.as<std::string>();
-  if (table_name == nullptr) return refuse(outcome::malformed_arguments, "table");
-  const auto* found = contract.find_table(*table_name);
-  if (found == nullptr) return refuse(outcome::unknown_table, *table_name);
-  return subject<T>{*found, *argument, has_expect ? &arguments[0].second : nullptr};
+  if (!holds<T>(content)) return refuse(outcome::malformed_arguments, first);
+  if (!holds<std::string>(table)) return refuse(outcome::malformed_arguments, "table");
+  const auto table_name = as_text(content_of(table));
+  const auto* found = contract.find_table(table_name);
+  if (found == nullptr) return refuse(outcome::unknown_table, table_name);
+  return subject{*found, content, expected};
 }
 
-/// The first of `fields` that `actor` may not see in `row`, or null.
-const field* first_hidden(const table& table, const value_map& fields, const actor& actor,
-                          const value_map& row) {
+/// A calling contract can pass what has no valid encoding.
+result<value, refusal> decode_argument(bytes_view encoded, std::string_view name) {
+  auto decoded = decode<value>(encoded);
+  if (!decoded) return refuse(outcome::malformed_arguments, name);
+  return std::move(*decoded);
+}
+
+/// The values of a given row that decide rights.
+value_map owners_among(const table& table, map_view row) {
+  value_map owners;
+  for (const auto number : std::span(table.key).first(table.owner_fields))
+    if (auto owner = decode<value>(row.find(table.fields[number].name)))
+      put(owners, table.fields[number].name, std::move(*owner));
+  return owners;
+}
+
+/// The first of `fields` that `actor` may not see in a row of these owners, or null.
+const field* first_hidden(const table& table, given_row fields, const actor& actor,
+                          const value_map& owners) {
   for (const auto& [number, readers] : table.hidden)
-    if (find(fields, table.fields[number].name) != nullptr && !covered(readers, actor, row))
+    if (find_given(fields, table.fields[number].name) != nullptr
+        && !covered(readers, actor, owners))
       return &table.fields[number];
   return nullptr;
 }
@@ -120,9 +140,10 @@ result<value_map, refusal> convert_expected(const table& table, const value_map&
 /// `key`: a row or the values of a key. Reads the row only if the caller may read all that
 /// `expected` names; otherwise the outcome would confirm guesses.
 template <class Key>
-result<void, refusal> check_expected(transaction& tx, const table& table, const value& expected,
+result<void, refusal> check_expected(transaction& tx, const table& table, bytes_view expect,
                                      const Key& key, const value_map& owners) {
   static const value_map no_fields;
+  TALLYMESH_TRY(const auto expected, decode_argument(expect, "expect"));
   const auto* word = expected.as<std::string>();
   const auto* fields = word != nullptr ? &no_fields : expected.as<value_map>();
   if (fields == nullptr || (word != nullptr && *word != "absent" && *word != "present"))
@@ -131,7 +152,7 @@ result<void, refusal> check_expected(transaction& tx, const table& table, const 
   TALLYMESH_CHECK(tx.charge_rights(table.readers));
   TALLYMESH_CHECK(tx.charge_hiding(table, 1));
   if (!may_read(table, actor, owners)) return refuse(outcome::forbidden, table.name);
-  if (const auto* hidden = first_hidden(table, *fields, actor, owners))
+  if (const auto* hidden = first_hidden(table, given_fields(*fields), actor, owners))
     return refuse(outcome::forbidden, hidden->name);
   TALLYMESH_CHECK(tx.charge_validation(table.fields));
   TALLYMESH_TRY(const auto values, convert_expected(table, *fields));
@@ -147,24 +168,29 @@ result<void, refusal> check_expected(transaction& tx, const table& table, const 
   return {};
 }
 
-result<value, refusal> store_row(transaction& tx, const contract& contract,
-                                 const value_map& given) {
+result<value, refusal> store_row(transaction& tx, const contract& contract, map_view given) {
   TALLYMESH_TRY(const auto about, subject_of<value_map>(contract, given, "row"));
-  const auto& [table, row, expected] = about;
+  const auto& table = about.where;
+  const map_view encoded_row(entries_of(about.content));
+  const given_fields fields(encoded_row);
+  const given_row row = fields;
+  const auto owners = owners_among(table, encoded_row);
   const auto actor = acting(tx.facts());
   TALLYMESH_CHECK(tx.charge_rights(table.storers));
-  if (!may_store(table, actor, row)) return refuse(outcome::forbidden, table.name);
+  if (!may_store(table, actor, owners)) return refuse(outcome::forbidden, table.name);
   // A calling contract could pass only ciphertexts of other places, which do not open here.
   for (const auto& each :
        tx.facts().caller.empty() ? std::span<const encrypted_field>() : table.encrypted)
-    if (const auto* content = find(row, table.fields[each.number].name);
+    if (const auto* content = find_given(row, table.fields[each.number].name);
         content && !content->is_null())
       return refuse(outcome::wrong_type, table.fields[each.number].name);
-  if (expected != nullptr) TALLYMESH_CHECK(check_expected(tx, table, *expected, row, row));
+  if (!about.expected.empty())
+    TALLYMESH_CHECK(check_expected(tx, table, about.expected, row, owners));
   TALLYMESH_CHECK(tx.charge_rights(table.readers));
   TALLYMESH_CHECK(tx.charge_hiding(table, 1));
   // Others could find hidden values by trying, since `no_change` would mean a correct guess.
-  const bool sees_all = may_read(table, actor, row) && !first_hidden(table, row, actor, row);
+  const bool sees_all =
+      may_read(table, actor, owners) && !first_hidden(table, row, actor, owners);
   using enum transaction::same_values;
   TALLYMESH_TRY(const auto written, tx.put(table, row, sees_all ? keep : write_again));
   // This is an outcome for an operation, but not a refusal for a calling contract.
@@ -172,15 +198,16 @@ result<value, refusal> store_row(transaction& tx, const contract& contract,
   return value();
 }
 
-result<value, refusal> delete_row(transaction& tx, const contract& contract,
-                                  const value_map& given) {
+result<value, refusal> delete_row(transaction& tx, const contract& contract, map_view given) {
   TALLYMESH_TRY(const auto about, subject_of<value_list>(contract, given, "key"));
-  const auto& [table, key, expected] = about;
+  const auto& [table, encoded_key, expected] = about;
+  TALLYMESH_TRY(const auto decoded_key, decode_argument(encoded_key, "key"));
+  const auto& key = *decoded_key.as<value_list>();
   const auto owners = owners_in(table, key);
   TALLYMESH_CHECK(tx.charge_rights(table.deleters));
   if (!may_delete(table, acting(tx.facts()), owners))
     return refuse(outcome::forbidden, table.name);
-  if (expected != nullptr) TALLYMESH_CHECK(check_expected(tx, table, *expected, key, owners));
+  if (!expected.empty()) TALLYMESH_CHECK(check_expected(tx, table, expected, key, owners));
   TALLYMESH_CHECK(tx.remove(table, key));
   return value();
 }
@@ -222,30 +249,28 @@ static refusal refusal_of(run_outcome ended) { return {ended.why, std::move(ende
 
 result<value, refusal> engine::perform(transaction& tx, std::string_view contract_name,
                                        std::string_view action_name,
-                                       const value_map& arguments) {
-  if (tx.facts().caller.empty()) {
-    TALLYMESH_CHECK(tx.charge(decoding_gas(arguments)));
-    if (contract_name.empty() && action_name == transaction_action)
-      return perform_steps(tx, arguments);
-  }
-  return perform_action(tx, {contract_name, action_name, arguments});
+                                       const encoded_map& arguments) {
+  TALLYMESH_CHECK(tx.charge(decoding_gas(arguments)));
+  if (contract_name.empty() && action_name == transaction_action)
+    return perform_steps(tx, arguments);
+  return perform_step(tx, contract_name, action_name, arguments);
 }
 
-result<value, refusal> engine::perform_steps(transaction& tx, const value_map& arguments) {
+result<value, refusal> engine::perform_steps(transaction& tx, const encoded_map& arguments) {
   const auto steps = transaction_steps(arguments);
   if (steps.empty()) return refuse(outcome::malformed_arguments, "steps");
   const auto long_work_gas = tx.gas_of_activation();
-  const auto perform_step = [&](const operation_step& step) -> result<value, refusal> {
+  const auto perform_next = [&](const operation_step& step) -> result<value, refusal> {
     TALLYMESH_CHECK(tx.charge(prices.operation));
     // Its actions change the accounts and contracts under which the steps were admitted.
     if (step.contract == "mesh") return refuse(outcome::forbidden, step.contract);
     // All steps share one budget for long work.
     tx.limit_activation(long_work_gas - std::min(long_work_gas, tx.gas_used()));
-    return perform_action(tx, step);
+    return perform_step(tx, step.contract, step.action, step.arguments);
   };
   std::size_t unchanged = 0;
   for (std::size_t i = 0; i < steps.size(); ++i) {
-    auto done = perform_step(steps[i]);
+    auto done = perform_next(steps[i]);
     if (done) continue;
     if (done.error().why == outcome::no_change) {
       ++unchanged;
@@ -259,8 +284,27 @@ result<value, refusal> engine::perform_steps(transaction& tx, const value_map& a
   return value();
 }
 
-result<value, refusal> engine::perform_action(transaction& tx, const operation_step& step) {
-  const auto& [contract_name, action_name, arguments] = step;
+result<value, refusal> engine::perform_step(transaction& tx, std::string_view contract_name,
+                                            std::string_view action_name,
+                                            const encoded_map& arguments) {
+  TALLYMESH_TRY(const auto* entry, enter(tx, contract_name));
+  if (action_name == "store") return store_row(tx, entry->declared, arguments);
+  if (action_name == "delete") return delete_row(tx, entry->declared, arguments);
+  const auto decoded = decode<value_map>(arguments.encoding()); // a test can pass anything
+  if (!decoded) return refuse(outcome::malformed_arguments, "");
+  return run_action(tx, *entry, action_name, *decoded);
+}
+
+result<value, refusal> engine::call(transaction& tx, std::string_view contract_name,
+                                    std::string_view action_name, const value_map& arguments) {
+  if (action_name == "store" || action_name == "delete")
+    return perform_step(tx, contract_name, action_name, arguments);
+  TALLYMESH_TRY(const auto* entry, enter(tx, contract_name));
+  return run_action(tx, *entry, action_name, arguments);
+}
+
+result<const contract_entry*, refusal> engine::enter(transaction& tx,
+                                                     std::string_view contract_name) {
   const auto* entry = tx.rules().find_entry(contract_name);
   if (entry == nullptr) return refuse(outcome::unknown_contract, contract_name);
   const auto& contract = entry->declared;
@@ -269,15 +313,20 @@ result<value, refusal> engine::perform_action(transaction& tx, const operation_s
     author_signed_ = contract.author_signs;
   else if (contract.author_signs && !author_signed_)
     return refuse(outcome::unsigned_operation, contract.name);
-  if (action_name == "store") return store_row(tx, contract, arguments);
-  if (action_name == "delete") return delete_row(tx, contract, arguments);
+  return entry;
+}
+
+result<value, refusal> engine::run_action(transaction& tx, const contract_entry& entry,
+                                          std::string_view action_name,
+                                          const value_map& arguments) {
+  const auto& contract = entry.declared;
   if (action_name == "erase")
     return by_native(native().erase, tx, contract, action_name, arguments);
   if (action_name == "distribute")
     return by_native(native().distribute, tx, contract, action_name, arguments);
   const auto* declared = contract.find_action(action_name);
   if (declared == nullptr) return refuse(outcome::unknown_action, action_name);
-  return run_declared(tx, *entry, *declared, arguments);
+  return run_declared(tx, entry, *declared, arguments);
 }
 
 result<value, refusal> engine::run_declared(transaction& tx, const contract_entry& contract,

@@ -22,11 +22,14 @@ public:
   bool has_more() const { return has_more_; }
   std::size_t held() const { return programs_.size(); } ///< compiled programs
 
-  /// Performs an action on behalf of `tx.facts()`, and returns what a Lua action returned. If
-  /// it refuses, the caller must rewind the transaction. With an empty contract and
+  /// Performs an operation on behalf of `tx.facts()`, and returns what a Lua action returned.
+  /// If it refuses, the caller must rewind the transaction. With an empty contract and
   /// transaction_action, it performs all steps.
   result<value, refusal> perform(transaction& tx, std::string_view contract_name,
-                                 std::string_view action_name, const value_map& arguments);
+                                 std::string_view action_name, const encoded_map& arguments);
+  /// The same for an action that a contract calls.
+  result<value, refusal> call(transaction& tx, std::string_view contract_name,
+                              std::string_view action_name, const value_map& arguments);
 
   result<void> compile(const contract_entry& x) override;
   result<void, refusal> check_row(transaction& tx, const table& where,
@@ -37,8 +40,13 @@ public:
                                          std::uint64_t& gas_left) override;
 
 private:
-  result<value, refusal> perform_steps(transaction& tx, const value_map& arguments);
-  result<value, refusal> perform_action(transaction& tx, const operation_step& step);
+  result<value, refusal> perform_steps(transaction& tx, const encoded_map& arguments);
+  result<value, refusal> perform_step(transaction& tx, std::string_view contract_name,
+                                      std::string_view action_name,
+                                      const encoded_map& arguments);
+  result<const contract_entry*, refusal> enter(transaction& tx, std::string_view contract_name);
+  result<value, refusal> run_action(transaction& tx, const contract_entry& entry,
+                                    std::string_view action_name, const value_map& arguments);
   result<value, refusal> run_declared(transaction& tx, const contract_entry& contract,
                                       const action& action, const value_map& arguments);
   result<program*> program_of(const contract_entry& x);

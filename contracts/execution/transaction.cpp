@@ -375,11 +375,14 @@ result<void, refusal> transaction::put(std::string_view table, const value_map& 
 
 result<bool, refusal> transaction::put(const table& to, const value_map& row,
                                        same_values then) {
-  const given_fields given(row);
-  if (!in_order(given)) return refuse(outcome::malformed_arguments, to.name);
-  TALLYMESH_TRY(auto key, key_of(to, given_row(given)));
+  return put(to, given_fields(row), then);
+}
+
+result<bool, refusal> transaction::put(const table& to, given_row row, same_values then) {
+  if (!in_order(row)) return refuse(outcome::malformed_arguments, to.name);
+  TALLYMESH_TRY(auto key, key_of(to, row));
   TALLYMESH_TRY(auto at, opened(to, std::move(key)));
-  return put(std::move(at), given, then);
+  return put(std::move(at), row, then);
 }
 
 result<bool, refusal> transaction::put(opened_row at, given_row row, same_values then) {

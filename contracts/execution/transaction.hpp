@@ -149,6 +149,7 @@ public:
   /// As above; false if nothing was written.
   result<bool, refusal> put(const table& to, const value_map& row,
                             same_values then = same_values::keep);
+  result<bool, refusal> put(const table& to, given_row row, same_values then);
   /// As above for an opened row. `row` contains its key, and its fields are sorted by name.
   result<bool, refusal> put(opened_row at, given_row row, same_values then = same_values::keep);
   result<bool, refusal> put(opened_row at, std::initializer_list<given_field> row) {

@@ -175,7 +175,7 @@ result<value, refusal> transaction_host::call(std::string_view contract,
                                               std::string_view action,
                                               const value_map& params) {
   const transaction::on_behalf_of scope(tx_, running_.declared.name);
-  return engine_.perform(tx_, contract, action, params);
+  return engine_.call(tx_, contract, action, params);
 }
 
 } // namespace tallymesh::contracts

@@ -181,7 +181,7 @@ result<void> typed_json(const contracts::field& field, const json::value& given,
     return wrong(field, kind_of(given));
   }
   if (out.is_null() && field.optional) return {}; // removes the field
-  auto fitting = contracts::convert(field, out);
+  const auto fitting = contracts::convert_in_place(field, out);
   if (const auto* number = out.as<std::int64_t>();
       !fitting && number != nullptr && field.kind == contracts::field_kind::int64)
     return beyond_range(field, *number < field.min);
@@ -189,7 +189,6 @@ result<void> typed_json(const contracts::field& field, const json::value& given,
     return make_refusal(fitting.error().why, name_of(field) + " must be " + field.type_text()
                                                  + ", not this "
                                                  + std::string(out.type_name()));
-  out = std::move(*fitting);
   return {};
 }
 
@@ -288,7 +287,8 @@ public:
     return make_error(errc::malformed, "an operation needs \"" + name + "\"");
   }
 
-  /// After read_arguments.
+  // After read_arguments.
+  value_map& arguments() { return typed_; }
   const contracts::contract& contract() const { return *contract_; }
 
   result<void> read_arguments() {
@@ -334,26 +334,26 @@ private:
   result<void> read_call(const contracts::action& action) {
     TALLYMESH_CHECK(check_right(action.may, "call", action.name, nullptr));
     TALLYMESH_CHECK(typed_members(action.params, out_.contract + "." + action.name, *arguments_,
-                                  rules_.blank_is_missing, out_.arguments));
+                                  rules_.blank_is_missing, typed_));
     for (const auto& each : action.encrypted) {
       table_ = contract_->find_table(each.table);
-      if (const auto key = key_of(*table_, out_.arguments); !key) return bad_key(key.error());
+      if (const auto key = key_of(*table_, typed_); !key) return bad_key(key.error());
     }
     if (out_.contract == "reconciliation" && action.name == "attach")
       TALLYMESH_CHECK(check_attached_values());
-    return check_right(action.may, "call", action.name, &out_.arguments);
+    return check_right(action.may, "call", action.name, &typed_);
   }
 
   /// Every node stores them as they are.
   result<void> check_attached_values() const {
-    const std::string_view subject = *find(out_.arguments, "subject")->as<std::string>();
+    const std::string_view subject = *find(typed_, "subject")->as<std::string>();
     const auto dot = std::min(subject.find('.'), subject.size() - 1);
     const auto* owner = rules_.find_contract(subject.substr(0, dot));
     const auto* table = owner ? owner->find_table(subject.substr(dot + 1)) : nullptr;
     if (table == nullptr || table->encrypted.empty()) return {};
     json::error_code failure;
-    const auto values = json::parse(*find(out_.arguments, "values")->as<std::string>(), failure,
-                                    {}, strict_options());
+    const auto values =
+        json::parse(*find(typed_, "values")->as<std::string>(), failure, {}, strict_options());
     if (!values.is_object())
       return make_refusal(outcome::wrong_type, "\"values\" must be a JSON object");
     for (const auto& each : values.get_object())
@@ -407,7 +407,7 @@ private:
     TALLYMESH_CHECK(check_right(table_->readers, "use expect, which needs the right to read",
                                 table_->name, &row));
     if (*expect_ == "absent" || *expect_ == "present") {
-      put(out_.arguments, "expect", std::string(expect_->get_string()));
+      put(typed_, "expect", std::string(expect_->get_string()));
       return {};
     }
     if (!expect_->is_object())
@@ -421,7 +421,7 @@ private:
       if (const auto& name = table_->fields[number].name; find(values, name) != nullptr)
         TALLYMESH_CHECK(check_right(readers, "expect a value of the hidden field",
                                     table_->name + "." + name, &row));
-    put(out_.arguments, "expect", std::move(values));
+    put(typed_, "expect", std::move(values));
     return {};
   }
 
@@ -444,9 +444,9 @@ private:
     if (auto key = contracts::key_of(*table_, row); !key) return bad_key(key.error());
     TALLYMESH_CHECK(check_right(table_->storers, "store into", table_->name, &row));
     TALLYMESH_CHECK(read_expect(row));
-    out_.arguments.reserve(2);
-    put(out_.arguments, "row", std::move(row));
-    put(out_.arguments, "table", table_->name);
+    typed_.reserve(2);
+    put(typed_, "row", std::move(row));
+    put(typed_, "table", table_->name);
     return {};
   }
 
@@ -464,7 +464,7 @@ private:
     if (!text || text->empty())
       return make_refusal(outcome::malformed_arguments,
                           "\"reason\" must be a text of 1 to 1000 characters");
-    put(out_.arguments, "reason", std::string(std::string_view(*text)));
+    put(typed_, "reason", std::string(std::string_view(*text)));
     return {};
   }
 
@@ -483,7 +483,7 @@ private:
       TALLYMESH_CHECK(read_plain(member.key(), member.value(), plain));
       put(named, std::string(member.key()), std::move(plain));
     }
-    put(out_.arguments, "to", std::move(named));
+    put(typed_, "to", std::move(named));
     return {};
   }
 
@@ -531,13 +531,14 @@ private:
     const auto owners = owners_in(*table_, key);
     TALLYMESH_CHECK(check_right(entitled, verb, table_->name, &owners));
     TALLYMESH_CHECK(read_expect(owners));
-    put(out_.arguments, "key", std::move(key));
-    put(out_.arguments, "table", table_->name);
+    put(typed_, "key", std::move(key));
+    put(typed_, "table", table_->name);
     return {};
   }
 
   const reading_rules& rules_;
   operation& out_;
+  value_map typed_;
   const json::object* arguments_ = nullptr;
   const json::value* expect_ = nullptr;
   const contracts::contract* contract_ = nullptr;
@@ -562,6 +563,7 @@ public:
     TALLYMESH_CHECK(check_validity());
     TALLYMESH_CHECK(steps_ ? read_steps() : read_arguments(only_step_));
     if (has_encrypted_fields_) TALLYMESH_CHECK(check_encrypted_values());
+    out_.arguments = only_step_.arguments();
     return check_signature();
   }
 
@@ -648,8 +650,8 @@ private:
       return make_refusal(outcome::forbidden,
                           "actions of the contract mesh cannot be part of a transaction");
     TALLYMESH_CHECK(read_arguments(reader));
-    steps.push_back(
-        make_step(std::move(step.contract), std::move(step.action), std::move(step.arguments)));
+    steps.push_back(make_step(std::move(step.contract), std::move(step.action),
+                              std::move(reader.arguments())));
     return {};
   }
 
@@ -665,7 +667,7 @@ private:
       if (const auto read = read_step(each, steps); !read)
         return within("step " + std::to_string(steps.size() + 1), read.error());
     out_.action = transaction_action;
-    put(out_.arguments, "steps", std::move(steps));
+    put(only_step_.arguments(), "steps", std::move(steps));
     return {};
   }
 
@@ -678,7 +680,8 @@ private:
 
   result<void> check_encrypted_values() {
     const auto& author = rules_.author;
-    for (const auto& each : encryption::find_arguments(rules_.find_contract, out_)) {
+    for (const auto& each : encryption::find_arguments(rules_.find_contract, out_.contract,
+                                                       out_.action, only_step_.arguments())) {
       const auto name = [&] { return each.table->full_name + "." + each.type().name; };
       if (each.member == "expect"
           && !each.column->has_reader(author.node, author.tier,
@@ -748,7 +751,7 @@ checked_operation check_members(const reading_rules& rules, const json::object& 
   auto& content = *checked.content;
   if (auto valid = draft(rules, checked).read(members); !valid)
     checked.content = std::move(valid).error();
-  else if (can_be_too_large && encode(content).size() > limits::max_operation_bytes)
+  else if (can_be_too_large && encoded_size(content) > limits::max_operation_bytes)
     checked.content = oversized();
   else if (!checked.client_id)
     content.id = make_operation_id(rules.now_ms);

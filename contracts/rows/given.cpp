@@ -19,6 +19,27 @@ given_value::given_value(const value& x) {
     data_ = nested();
 }
 
+given_value given_value::from_encoding(bytes_view encoded) {
+  switch (kind_of(encoded)) {
+  case value_kind<std::monostate>:
+    return {};
+  case value_kind<bool>:
+    return flag_of(encoded);
+  case value_kind<std::int64_t>:
+    return integer_of(encoded);
+  case value_kind<decimal>:
+    return decimal_of(encoded);
+  case value_kind<std::string>:
+    return as_text(content_of(encoded));
+  case value_kind<bytes>:
+    return content_of(encoded);
+  default:
+    given_value other;
+    other.data_ = nested();
+    return other;
+  }
+}
+
 bool in_order(given_row row) {
   return std::adjacent_find(
              row.begin(), row.end(),
@@ -26,10 +47,21 @@ bool in_order(given_row row) {
          == row.end();
 }
 
+const given_value* find_given(given_row row, std::string_view name) {
+  const auto at = std::ranges::find(row, name, &given_field::name);
+  return at == row.end() ? nullptr : &at->content;
+}
+
 given_fields::given_fields(const value_map& row) {
   fields_.reserve(row.size());
   for (const auto& [name, field_value] : row)
     fields_.push_back({name, field_value});
+}
+
+given_fields::given_fields(map_view row) {
+  fields_.reserve(row.size());
+  for (map_view::cursor each(row); each.at() != nullptr; each.next())
+    fields_.push_back({each.at()->name, given_value::from_encoding(each.at()->encoded)});
 }
 
 } // namespace tallymesh::contracts

@@ -2,7 +2,7 @@
 // copies. Value types; any thread.
 #pragma once
 
-#include "messages/value.hpp"
+#include "messages/encoded_map.hpp"
 
 #include <boost/container/small_vector.hpp>
 #include <concepts>
@@ -22,6 +22,7 @@ public:
   given_value(bytes_view x) : data_(x) {}
   given_value(const bytes& x) : data_(bytes_view(x)) {}
   given_value(const value& x);
+  static given_value from_encoding(bytes_view encoded);
 
   bool is_null() const { return std::holds_alternative<std::monostate>(data_); }
   template <class T>
@@ -44,11 +45,14 @@ struct given_field {
 /// Must be sorted by name, without duplicates.
 using given_row = std::span<const given_field>;
 bool in_order(given_row row);
+/// Null if the field is not given.
+const given_value* find_given(given_row row, std::string_view name);
 
 /// The fields of a map, in the map's order. The caller checks `in_order`.
 class given_fields {
 public:
   explicit given_fields(const value_map& row);
+  explicit given_fields(map_view row);
   operator given_row() const { return {fields_.data(), fields_.size()}; }
 
 private:

@@ -25,12 +25,12 @@ void memory_source::apply(block_height height, std::span<const change> changes,
   }
   for (const auto& each : indexes) {
     auto& entries = indexes_[{each.table, each.index}];
-    entry_place named{to_bytes(ordered_part(each.index_key)), each.row_key};
+    entry_place named{to_bytes(ordered_part(each.index_key)), to_bytes(each.row_key)};
     const auto size =
         node_bytes + named.ordered.size() + each.row_key.size() + each.index_key.size();
     if (each.add)
       size_bytes_ +=
-          entries.insert_or_assign(std::move(named), each.index_key).second ? size : 0;
+          entries.insert_or_assign(std::move(named), to_bytes(each.index_key)).second ? size : 0;
     else
       size_bytes_ -= entries.erase(named) * size;
   }

@@ -143,7 +143,7 @@ void overlay::entries(std::string_view table, std::uint8_t slot, const key_range
                       const skip_visitor& skipped) {
   if (!wanted.to.empty() && order_of(wanted.to, wanted.from) <= 0) return;
   const auto& entries = index_of(table, slot);
-  const auto in_range = [&](const bytes& index_key) {
+  const auto in_range = [&](bytes_view index_key) {
     return order_of(wanted.from, index_key) <= 0
            && (wanted.to.empty() || order_of(index_key, wanted.to) < 0);
   };
@@ -183,7 +183,7 @@ void overlay::entries(std::string_view table, std::uint8_t slot, const key_range
 // --- writes
 
 static entry_place place_of(const index_change& x) {
-  return {to_bytes(ordered_part(x.index_key)), x.row_key};
+  return {to_bytes(ordered_part(x.index_key)), to_bytes(x.row_key)};
 }
 
 overlay::index_entries& overlay::index_of(std::string_view table, std::uint8_t slot) {

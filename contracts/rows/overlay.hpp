@@ -83,7 +83,7 @@ private:
   struct entry_state {
     block_height height = 0;
     bool is_live = false;
-    bytes index_key;
+    short_bytes index_key;
   };
   /// The states that blocks in this overlay have given each entry, the newest last.
   using index_entries = std::map<entry_place, std::list<entry_state>>;

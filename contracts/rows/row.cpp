@@ -151,13 +151,17 @@ static result<void, refusal> check_fit(const field& field, const given_value& gi
   return refuse(outcome::wrong_type, field.name);
 }
 
+result<void, refusal> convert_in_place(const field& x, value& given) {
+  if (!is_converted(x)) return check_fit(x, given);
+  TALLYMESH_TRY(const auto units, convert_to_units(x, given));
+  given = value_of_units(x, units);
+  return {};
+}
+
 result<value, refusal> convert(const field& x, const value& given) {
-  if (is_converted(x)) {
-    TALLYMESH_TRY(const auto units, convert_to_units(x, given));
-    return value_of_units(x, units);
-  }
-  TALLYMESH_CHECK(check_fit(x, given));
-  return given;
+  auto converted = given;
+  TALLYMESH_CHECK(convert_in_place(x, converted));
+  return converted;
 }
 
 bool is_ciphertext_size(const field& x, std::size_t size_bytes) {
@@ -532,10 +536,8 @@ static result<bytes, refusal> make_key(const table& x, F given) {
 
 result<bytes, refusal> key_of(const table& x, given_row row) {
   return make_key(x, [&](std::size_t i) {
-    const auto& name = x.fields[x.key[i]].name;
-    const auto at = std::find_if(row.begin(), row.end(),
-                                 [&](const given_field& each) { return each.name == name; });
-    return at == row.end() ? given_value() : at->content;
+    const auto* given = find_given(row, x.fields[x.key[i]].name);
+    return given == nullptr ? given_value() : *given;
   });
 }
 
@@ -576,16 +578,17 @@ static void put_encoded(key_in_making& out, const field& field, bytes_view encod
 
 /// `encoded(number)` returns the row's encoded value of a field.
 template <class F>
-static bytes make_index_key(const table& x, std::span<const field_number> index, F encoded) {
+static short_bytes make_index_key(const table& x, std::span<const field_number> index,
+                                  F encoded) {
   key_in_making key;
   for (const auto number : index)
     put_encoded(key, x.fields[number], encoded(number));
-  return finished(key);
+  return bytes_view(key.data(), key.size());
 }
 
 bytes index_key(const table& x, std::span<const field_number> index, const row_view& row) {
-  return make_index_key(x, index,
-                        [&](field_number number) { return row.find(x.fields[number].name); });
+  return to_bytes(make_index_key(
+      x, index, [&](field_number number) { return row.find(x.fields[number].name); }));
 }
 
 /// Entries with longer keys are ordered only by the first bytes. A range query would have to
@@ -658,7 +661,7 @@ static std::optional<std::uint8_t> take_flag(bytes_view& raw) {
   return flag;
 }
 
-static std::optional<value> take_value(const field& field, bytes_view& raw) {
+static std::optional<value> take_key_value(const field& field, bytes_view& raw) {
   if (field.optional) {
     const auto mark = take_flag(raw);
     if (!mark) return std::nullopt;
@@ -695,7 +698,7 @@ result<value_list> decode_key(const table& x, std::span<const field_number> fiel
                               bytes_view raw) {
   value_list values;
   for (const auto number : fields) {
-    auto taken = take_value(x.fields[number], raw);
+    auto taken = take_key_value(x.fields[number], raw);
     if (!taken) return make_error(errc::malformed, "these bytes are no key of " + x.full_name);
     values.push_back(std::move(*taken));
   }

@@ -28,6 +28,8 @@ struct refusal {
 /// Converts a value to the field's type: an int64 or a text can become a decimal, and a
 /// datetime becomes UTC. Refusals: wrong_type, out_of_range.
 result<value, refusal> convert(const field& x, const value& given);
+/// `given` stays as it is if it is refused.
+result<void, refusal> convert_in_place(const field& x, value& given);
 
 /// The same for what an operation on the chain gives: an encrypted field takes a ciphertext.
 result<value, refusal> convert_stored(const field& x, const value& given);

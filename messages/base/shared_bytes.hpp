@@ -10,8 +10,8 @@
 
 namespace tallymesh {
 
-/// Copying it copies no bytes. Used for encoded rows, because the same row is part of a change,
-/// of the tables in memory, and of the row's next change.
+/// Copying it copies no bytes. Used for batches and for encoded rows: the same row is part of a
+/// change, of the tables in memory, and of the row's next change.
 class shared_bytes {
 public:
   shared_bytes() = default;
@@ -31,6 +31,14 @@ public:
     shared_bytes x;
     x.data_ = std::move(room);
     x.size_ = size;
+    return x;
+  }
+
+  /// `part` must lie within these bytes. The result keeps all of them in memory.
+  shared_bytes slice(bytes_view part) const {
+    shared_bytes x;
+    x.data_ = {data_, part.data()};
+    x.size_ = part.size();
     return x;
   }
 

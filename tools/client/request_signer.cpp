@@ -87,6 +87,7 @@ struct request_signer::draft {
   std::vector<std::shared_ptr<const contracts::contract>> contracts{};
   bool has_clear_values = false;
   std::optional<error> refusal{};
+  value_map decoded{}; ///< `arguments` points into it
 
   const contracts::contract* find_contract(std::string_view name) const {
     const auto found =
@@ -94,7 +95,9 @@ struct request_signer::draft {
     return found == contracts.end() ? nullptr : found->get();
   }
   std::vector<encryption::argument> arguments() {
-    return encryption::find_arguments(std::bind_front(&draft::find_contract, this), *typed);
+    decoded = typed->arguments.decoded();
+    return encryption::find_arguments(std::bind_front(&draft::find_contract, this),
+                                      typed->contract, typed->action, decoded);
   }
 };
 
@@ -178,6 +181,7 @@ result<void> request_signer::encrypt(connection& node, std::vector<draft>& draft
     TALLYMESH_TRY(const auto answer, text::parse_json(take_line(rest)));
     TALLYMESH_TRY(auto request, text::parse_json(each.text));
     TALLYMESH_CHECK(take_ciphertexts(each.arguments(), answer, known_->chain, request));
+    each.typed->arguments = each.decoded;
     each.text = json::serialize(request);
   }
   return {};

@@ -120,9 +120,8 @@ void node_api::check_repeated(const principal& author, submission_result& result
     auto& status = result.operations[index];
     const auto* found = executed.find(*status.receipt);
     if (found && found->erased) continue;
-    auto first = found ? *found : operation();
     bool is_unknown = !found;
-    if (found && clear_request_digest(context, first, true, &is_unknown) == request) continue;
+    if (found && clear_request_digest(context, *found, true, &is_unknown) == request) continue;
     status = {status.id, operation_state::refused,
               !is_unknown
                   ? id_taken(*status.id)

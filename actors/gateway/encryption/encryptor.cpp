@@ -18,9 +18,10 @@ constexpr std::size_t max_compared_bytes = std::size_t{64} << 20;
 constexpr std::size_t max_known_values = 4;
 
 std::vector<encryption::argument> arguments_of(const query_context& context,
-                                               operation& request) {
+                                               const operation& request, value_map& decoded) {
   return encryption::find_arguments(
-      [&](std::string_view name) { return context.rules->find_contract(name); }, request);
+      [&](std::string_view name) { return context.rules->find_contract(name); },
+      request.contract, request.action, decoded);
 }
 
 bool may_know(const query_context& context, const encryption::argument& given) {
@@ -34,10 +35,10 @@ bool has_clear_values(const contracts::checked_operation& checked) {
   return checked.content && checked.encrypted_values > 0 && !checked.content->author_signature;
 }
 
-digest clear_request_digest(const query_context& context, operation& request, bool is_encrypted,
+digest clear_request_digest(const query_context& context, operation request, bool is_encrypted,
                             bool* lacks_key) {
-  std::vector<std::pair<value*, value>> replaced;
-  for (const auto& each : arguments_of(context, request)) {
+  auto arguments = request.arguments.decoded();
+  for (const auto& each : arguments_of(context, request, arguments)) {
     const bool is_known = may_know(context, each);
     if (is_known && !is_encrypted) continue;
     auto shown = is_known
@@ -45,16 +46,15 @@ digest clear_request_digest(const query_context& context, operation& request, bo
                      : encryption::unreadable(encryption::not_a_reader);
     if (lacks_key && encryption::unreadable_cause(shown) == encryption::no_key)
       *lacks_key = true;
-    replaced.emplace_back(each.content, std::exchange(*each.content, std::move(shown)));
+    *each.content = std::move(shown);
   }
-  const auto computed = request_digest(request);
-  for (auto& [content, original] : replaced)
-    *content = std::move(original);
-  return computed;
+  request.arguments = arguments;
+  return request_digest(request);
 }
 
 result<void> encryptor::add(contracts::checked_operation& checked) {
-  auto arguments = arguments_of(context_, *checked.content);
+  auto decoded = checked.content->arguments.decoded();
+  auto arguments = arguments_of(context_, *checked.content, decoded);
   // A value that is not found would go out clear.
   if (arguments.size() != checked.encrypted_values)
     return make_error(errc::unavailable,
@@ -68,6 +68,7 @@ result<void> encryptor::add(contracts::checked_operation& checked) {
       replacements_.resize(first);
       return added;
     }
+  requests_.emplace_back(&*checked.content, std::move(decoded));
   return {};
 }
 
@@ -153,6 +154,8 @@ void encryptor::apply(std::map<const operation*, std::vector<prepared_value>>* p
            encryption::value_key_of(key, target.place_on(context_.node.chain), ciphertext)});
     *target.content = std::move(ciphertext);
   }
+  for (const auto& [request, arguments] : requests_)
+    request->arguments = arguments;
 }
 
 std::vector<contracts::checked_operation>

@@ -15,8 +15,8 @@ bool has_clear_values(const contracts::checked_operation& checked);
 
 /// Like request_digest, but the same for each attempt to send an operation with encrypted
 /// values. It covers only those that the account may know, so that it confirms no guess.
-/// `request` is unchanged afterwards. `lacks_key` is set if one could not be decrypted.
-digest clear_request_digest(const query_context& context, operation& request, bool is_encrypted,
+/// `lacks_key` is set if one could not be decrypted.
+digest clear_request_digest(const query_context& context, operation request, bool is_encrypted,
                             bool* lacks_key = nullptr);
 
 /// A ciphertext for a client that signs it, with the key by which it checks the content.
@@ -78,6 +78,8 @@ private:
     std::optional<shared_bytes> content;
   } last_row_;
   std::size_t compared_bytes_ = 0;
+  /// With their decoded arguments, to whose values the replacements point.
+  std::vector<std::pair<operation*, value_map>> requests_;
   std::vector<replacement> replacements_;
   std::vector<operation> sharings_;
   bool awaits_reader_ = false, expects_other_value_ = false;

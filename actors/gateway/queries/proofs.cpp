@@ -70,7 +70,7 @@ public:
     if (request == nullptr || request->erased) return chosen;
     const auto& rights = context_.rights;
     if (rights.may_read_arguments(*request, result, chosen.changes.size() == end - first)) {
-      auto arguments = encode(request->arguments);
+      auto arguments = to_bytes(request->arguments.encoding());
       if (take(arguments.size()))
         chosen.request = {{}, request->contract, request->action, std::move(arguments)};
     }

@@ -16,15 +16,15 @@ constexpr std::uint64_t trial_gas = 20 * contracts::default_operation_gas;
 
 struct store_subject {
   const contracts::table* table = nullptr; ///< null if the operation is no store
-  const value_map* row = nullptr;
+  std::optional<value_map> row;
 };
 
 store_subject subject_of(const query_context& context, const operation& tried) {
   const auto* contract = context.rules->find_contract(tried.contract);
-  const auto* name = find(tried.arguments, "table");
-  const auto* row = find(tried.arguments, "row");
-  if (tried.action != "store" || !contract || !name || !row) return {};
-  return {contract->find_table(*name->as<std::string>()), row->as<value_map>()};
+  if (tried.action != "store" || !contract) return {};
+  const map_view arguments(tried.arguments);
+  return {contract->find_table(arguments.value_of("table").to_text()),
+          std::move(*arguments.value_of("row").as<value_map>())};
 }
 
 class trial {

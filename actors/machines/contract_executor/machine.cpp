@@ -1,9 +1,7 @@
 #include "actors/machines/contract_executor/machine.hpp"
 
-#include "actors/machines/contract_executor/receipt_set.hpp"
 #include "contracts/builtin/membership.hpp"
 #include "contracts/builtin/zero_sum.hpp"
-#include "messages/prefetch.hpp"
 
 #include <algorithm>
 
@@ -20,15 +18,6 @@ result<machine> machine::make(genesis_facts facts) {
                 contracts::contract_set::make(std::move(facts.mesh), std::move(entries)));
   machine.base_ = std::move(base);
   return machine;
-}
-
-/// Loads the next three, each one pointer deeper than the one after it.
-static void prefetch_operations(std::span<const operation> next) {
-  if (next.size() < 3) return;
-  prefetch(next.subspan(2, 1));
-  prefetch(next[1].arguments);
-  for (const auto& [name, argument] : next[0].arguments)
-    if (const auto* row = argument.as<value_map>()) prefetch(*row);
 }
 
 /// The execution of one block.
@@ -64,7 +53,6 @@ public:
     std::uint64_t unpaid = sealed.full_bytes + shares::batch_overhead_bytes;
     for (std::uint32_t i = 0; i < operations.size(); ++i) {
       const auto& operation = operations[i];
-      prefetch_operations(std::span(operations).subspan(i + 1));
       const auto position = position_++;
       auto author = author_of(operation, lane);
       if (is_known(author, operation.id) || !is_authentic(operation, author.home, lane))
@@ -147,7 +135,8 @@ public:
     execution_.changes = std::move(written.changes);
     TALLYMESH_INVARIANT(
         !contracts::unbalanced_currency(execution_.changes)); // before it is stored or sent
-    return {std::move(execution_), std::move(written.indexes), std::move(in_force_)};
+    return {std::move(execution_), std::move(written.indexes), std::move(in_force_),
+            std::move(seen_)};
   }
 
 private:

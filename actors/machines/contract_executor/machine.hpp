@@ -3,6 +3,7 @@
 // not change, so any thread that owns the tables can call `execute`.
 #pragma once
 
+#include "actors/machines/contract_executor/receipt_set.hpp"
 #include "actors/machines/shares/scheduler.hpp"
 #include "contracts/execution/engine.hpp"
 #include "messages/block.hpp"
@@ -39,6 +40,7 @@ struct executed_block {
   execution result;
   std::vector<index_change> indexes; ///< of all changes, in order
   contracts::contract_set_ptr rules; ///< in force after the block
+  receipt_set ids{};                 ///< refers to the receipts of `result`
 };
 
 class machine {

@@ -38,7 +38,7 @@ bool submissions::carry(std::vector<operation> all, std::size_t parcel_operation
   // Room for two parcels: the sender may learn before this node that the first one is final.
   auto used = account_of({{{}, all.front().carried->node}}).pending;
   for (const auto& each : all)
-    used += {1, encode(each).size()};
+    used += {1, encoded_size(each)};
   if (used.operations > 2 * parcel_operations || used.bytes > 4 * limits::max_operation_bytes)
     return false;
   // Most of the room stays free for this node's own clients. The offer of a key always fits.
@@ -60,7 +60,7 @@ submissions::account& submissions::account_of(const sender& id) {
 admission submissions::admit(operation& operation, unanswered* request, const amount& in_lane,
                              quotas& limits, std::int64_t now_ms) {
   if (operation.erased) return admission::erased;
-  const auto size = encode(operation).size();
+  const auto size = encoded_size(operation);
   // Any operation may need a voucher later.
   if (size + (operation.carried ? 0 : sizeof(voucher)) > max_bytes_)
     return admission::too_large;
