@@ -96,6 +96,11 @@ struct sealed_batch {
     return arguments.empty() ? request_digest(operation)
                              : request_digest(operation, arguments[index]);
   }
+  /// voucher_digest of the parcel whose voucher is on the operation with this index.
+  digest voucher_digest_at(const digest& chain, std::size_t index) const {
+    return voucher_digest(chain, parcel_at(content.operations, index),
+                          std::span(arguments).subspan(arguments.empty() ? 0 : index));
+  }
   lane_tip tip() const { return {content.lane, content.seq, id}; }
   signed_item as_item() const {
     return {item_kind::batch, content.lane, content.seq, id, signed_by};

@@ -8,6 +8,8 @@
 #include "messages/encoding.hpp"
 #include "messages/signed_item.hpp"
 
+#include <functional>
+
 namespace tallymesh {
 
 /// Chosen by the client: an operation that is sent twice under one id is executed once. Any 16
@@ -36,16 +38,30 @@ struct erased_arguments {
   auto operator<=>(const erased_arguments&) const = default;
 };
 
-/// A node without a lane vouches for an operation that a voter carries for it (S31).
-struct voucher {
-  node_index node = 0;
-  signature signed_by; ///< of voucher_digest, with the node's link key
+/// A node without a lane signs the operations that a voter carries for it, one parcel at a time
+/// (S31.2).
+struct parcel_voucher {
+  public_key link_key; ///< deferred operations end when it is replaced (S33.6)
+  signature signed_by; ///< of voucher_digest
   template <class Archive>
   void serialize(Archive& a) {
-    a(node, signed_by);
+    a(link_key, signed_by);
   }
-  auto operator<=>(const voucher&) const = default;
+  bool operator==(const parcel_voucher&) const = default;
 };
+
+/// On each operation of a parcel.
+struct parcel_mark {
+  node_index node = 0;                        ///< where the operation was submitted
+  std::optional<parcel_voucher> voucher = {}; ///< on the first operation only
+  template <class Archive>
+  void serialize(Archive& a) {
+    a(node, voucher);
+  }
+  bool operator==(const parcel_mark&) const = default;
+};
+/// What they add to the encoding of an operation.
+constexpr std::size_t parcel_mark_bytes = 2 + 1, parcel_voucher_bytes = 32 + 64;
 
 struct operation {
   operation_id id;
@@ -63,9 +79,10 @@ struct operation {
   /// Set if the arguments were erased: then `arguments` is empty and the operation cannot be
   /// executed again. All digests and signatures that cover it stay valid.
   std::optional<erased_arguments> erased = {};
-  std::optional<voucher> carried = {};
+  std::optional<parcel_mark> carried = {};
 
-  std::size_t signatures() const { return author_signature.has_value() + carried.has_value(); }
+  bool has_voucher() const { return carried && carried->voucher; }
+  std::size_t signatures() const { return author_signature.has_value() + has_voucher(); }
 
   template <class Archive>
   void serialize(Archive& a) {
@@ -102,6 +119,18 @@ inline node_index origin_of(const operation& operation, node_index lane) {
   return operation.carried ? operation.carried->node : lane;
 }
 
+/// True if the operation at `index` has no voucher, and is marked with the same node as the one
+/// before it.
+inline bool continues_parcel(std::span<const operation> all, std::size_t index) {
+  const auto& mark = all[index].carried;
+  return mark && !mark->voucher && index > 0 && all[index - 1].carried
+         && all[index - 1].carried->node == mark->node;
+}
+
+/// The operation at `first` and all that continue its parcel. Empty if it has no voucher.
+/// Parcels cannot overlap, so checking all vouchers of a batch hashes each operation once.
+std::span<const operation> parcel_at(std::span<const operation> all, std::size_t first);
+
 // All digests cover the digest of the arguments, not the arguments, so that they can still be
 // checked after an erasure.
 
@@ -109,8 +138,14 @@ inline node_index origin_of(const operation& operation, node_index lane) {
 /// signature. It is the same at whichever node the operation is submitted.
 digest author_signing_digest(const digest& chain, node_index home, const operation& operation);
 
-/// What `node` signs for a voucher: the chain and the rest of the operation.
-digest voucher_digest(const digest& chain, node_index node, const operation& operation);
+/// What a voucher signs: the chain, the node, and the operations of the parcel in their order.
+/// `arguments`: size and digest for each of them, if known.
+digest voucher_digest(const digest& chain, std::span<const operation> parcel,
+                      std::span<const erased_arguments> arguments = {});
+
+/// Makes these operations, at least one, a parcel of `node`. Returns its voucher_digest.
+digest vouch(const digest& chain, node_index node, std::span<operation> parcel,
+             const public_key& link_key, const std::function<signature(bytes_view)>& sign);
 
 struct operation_summary {
   bytes_view head; ///< the encoding from id to carried

@@ -165,7 +165,7 @@ struct fork_evidence {
   }
 };
 
-/// Asks a voter to put operations with vouchers into its lane (S31). For the mempool.
+/// Asks a voter to put one parcel into its lane (S31). For the mempool.
 struct carry_request {
   std::vector<operation> operations;
   template <class Archive>

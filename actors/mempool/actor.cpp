@@ -112,6 +112,8 @@ settings machine_settings(const node::context& context, const node::epoch_state&
   settings.sign_voucher = [key = context.link_key](bytes_view message) {
     return key.sign(message);
   };
+  settings.link_key = context.link_key.public_part();
+  settings.parcel_bytes = limits.batch_bytes;
   settings.batch_bytes = chosen.batch_bytes != 0 ? chosen.batch_bytes : limits.batch_bytes;
   settings.queue_bytes = chosen.queue_bytes;
   settings.queue_operations = chosen.queue_operations;

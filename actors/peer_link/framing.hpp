@@ -23,7 +23,7 @@ enum class frame_kind : std::uint8_t {
   twin = 5, ///< no body; another process uses the receiver's key, too
 };
 
-constexpr std::uint16_t protocol_version = 11;
+constexpr std::uint16_t protocol_version = 12;
 constexpr std::size_t frame_header_bytes = 5;
 constexpr std::size_t hello_body_bytes = 2 + 32 + 32 + 8;
 constexpr std::size_t pong_body_bytes = 8;

@@ -38,15 +38,28 @@ void model_disk::commit(const std::vector<batch_ptr>& batches) {
     if (by_digest_.emplace(batch->id, batch).second) batches_.push_back(batch);
 }
 
+/// S31.3: the operations of a batch, without those that are carried and lack a valid voucher.
+static std::vector<const operation*> with_valid_vouchers(const sealed_batch& x,
+                                                         const digest& chain) {
+  std::vector<const operation*> out;
+  const auto& all = x.content.operations;
+  bool is_vouched = false;
+  for (std::size_t i = 0; i < all.size(); ++i) {
+    const auto& mark = all[i].carried;
+    if (!continues_parcel(all, i))
+      is_vouched =
+          all[i].has_voucher()
+          && mark->voucher->signed_by
+                 == quick_link_signature(mark->node, x.voucher_digest_at(chain, i).raw);
+    if (!mark || is_vouched) out.push_back(&all[i]);
+  }
+  return out;
+}
+
 /// Whose id an operation uses up. None if it is ignored, because another node than the author's
 /// has forged it.
-static std::optional<account_id> user_of_id(const operation& operation, node_index lane,
-                                            const digest& chain) {
+static std::optional<account_id> user_of_id(const operation& operation, node_index lane) {
   const auto origin = origin_of(operation, lane);
-  if (operation.carried
-      && operation.carried->signed_by
-             != quick_link_signature(origin, voucher_digest(chain, origin, operation).raw))
-    return std::nullopt; // S31.3
   // Clients without a key are one account, for which every node can speak.
   if (!operation.home && !operation.author_signature) return account_id{};
   auto author = author_of(operation, lane);
@@ -122,12 +135,12 @@ result<digest> model_disk::execute(const consensus::deliver& delivery) {
       return make_error(errc::conflict, "lane " + std::to_string(tip.lane)
                                             + " does not link to the cut before");
     for (auto next = lane.rbegin(); next != lane.rend(); ++next)
-      for (const auto& each : (*next)->content.operations)
-        if (auto user = user_of_id(each, tip.lane, chain_);
-            user && executed_.emplace(each.id, std::move(*user)).second) {
-          ran.insert(ran.end(), each.id.raw.begin(), each.id.raw.end());
-          if (each.contract != "mesh") ids.push_back(each.id);
-          members_.execute(each, origin_of(each, tip.lane), voters_.epoch);
+      for (const auto* each : with_valid_vouchers(**next, chain_))
+        if (auto user = user_of_id(*each, tip.lane);
+            user && executed_.emplace(each->id, std::move(*user)).second) {
+          ran.insert(ran.end(), each->id.raw.begin(), each->id.raw.end());
+          if (each->contract != "mesh") ids.push_back(each->id);
+          members_.execute(*each, origin_of(*each, tip.lane), voters_.epoch);
         }
   }
   const auto execution =

@@ -332,10 +332,25 @@ parcel_ptr adversary::tamper(node_index at, const parcel_ptr& parcel) {
     return parcel;
   home_.count(fault::bad_carrier);
   auto changed = *asked;
-  if (malice_.chance(300))
-    changed.operations.pop_back();
-  else
-    ++changed.operations.back().valid_until_ms;
+  auto& all = changed.operations;
+  const auto first_mark = all.front().carried;
+  switch (malice_.below(5)) {
+  case 0:
+    all.pop_back();
+    break;
+  case 1:
+    std::ranges::reverse(all);
+    break;
+  case 2: // adds an operation that nobody has sent
+    all.push_back(all.back());
+    all.back().id.raw.back() ^= 0x55;
+    break;
+  default:
+    ++all.back().valid_until_ms;
+  }
+  // Its own mempool accepts only what has the form of a parcel.
+  for (auto& each : all)
+    each.carried = &each == &all.front() ? *first_mark : parcel_mark{first_mark->node};
   return make_parcel(std::move(changed));
 }
 

@@ -51,11 +51,14 @@ public:
     const auto overhead =
         shares::batch_overhead_bytes / std::max<std::size_t>(operations.size(), 1);
     std::uint64_t unpaid = sealed.full_bytes + shares::batch_overhead_bytes;
+    const public_key* voucher_key = nullptr; // of the current parcel, if its voucher is valid
     for (std::uint32_t i = 0; i < operations.size(); ++i) {
       const auto& operation = operations[i];
       const auto position = position_++;
       auto author = author_of(operation, lane);
-      if (is_known(author, operation.id) || !is_authentic(operation, author.home, lane))
+      if (!continues_parcel(operations, i)) voucher_key = verify_voucher(sealed, i);
+      if (is_known(author, operation.id)
+          || !is_authentic(operation, author.home, lane, voucher_key))
         continue;
       auto answer = empty_receipt(operation, std::move(author), position, sealed.tip(),
                                   sealed.request_of(i));
@@ -66,7 +69,7 @@ public:
         perform(operation, answer);
         unpaid += shares::receipt_bytes;
       } else {
-        const shares::ordered_operation ordered{sealed, i};
+        const shares::ordered_operation ordered{sealed, i, voucher_key};
         const auto size = ordered.size_bytes() + overhead;
         unpaid -= std::min<std::uint64_t>(unpaid, size);
         if (!run_or_defer(ordered, answer, size)) continue;
@@ -310,9 +313,11 @@ private:
   }
 
   /// If not, a receipt would let any node use up the ids of another node's accounts.
-  bool is_authentic(const operation& operation, node_index home, node_index lane) const {
-    if (operation.carried && !is_vouched(operation)) return false; // S31.3
+  bool is_authentic(const operation& operation, node_index home, node_index lane,
+                    const public_key* voucher_key) const {
     const auto origin = origin_of(operation, lane);
+    if (operation.carried && !(voucher_key && is_link_key(origin, *voucher_key)))
+      return false; // S31.3
     return home == origin || may_forward(origin, home, operation);
   }
 
@@ -320,17 +325,27 @@ private:
   bool is_still_authentic(const operation& operation,
                           const shares::deferred_operation& deferred) const {
     const auto lane = deferred.batch.lane;
-    return is_authentic(operation, deferred.author.home, lane)
+    return is_authentic(operation, deferred.author.home, lane, &deferred.voucher_key)
            && (operation.carried
                || deferred.epoch > in_force_->mesh().nodes.at(lane).rekeyed_epoch);
   }
 
-  bool is_vouched(const operation& operation) const {
+  bool is_link_key(node_index node, const public_key& key) const {
     const auto& nodes = in_force_->mesh().nodes;
-    const auto& [node, signature] = *operation.carried;
     return node < nodes.size() && nodes[node].role != contracts::node_role::retired
-           && verify(nodes[node].link_key, voucher_digest(rules_.chain_, node, operation).raw,
-                     signature);
+           && nodes[node].link_key == key;
+  }
+
+  /// The key that has signed the parcel which begins at `index`. Null if there is no valid
+  /// voucher.
+  const public_key* verify_voucher(const sealed_batch& sealed, std::size_t index) const {
+    const auto& first = sealed.content.operations[index];
+    if (!first.has_voucher()) return nullptr;
+    const auto& [key, signature] = *first.carried->voucher;
+    const bool is_valid =
+        is_link_key(first.carried->node, key)
+        && verify(key, sealed.voucher_digest_at(rules_.chain_, index).raw, signature);
+    return is_valid ? &key : nullptr;
   }
 
   /// Another node can forward the signed operations of an admitted account, but not speak for

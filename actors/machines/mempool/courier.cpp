@@ -1,40 +1,37 @@
 #include "actors/machines/mempool/courier.hpp"
 
-#include <algorithm>
+#include <utility>
 
 namespace tallymesh::mempool {
 
-void courier::begin(std::vector<operation> parcel, std::vector<admitted> answers,
-                    std::int64_t now_ms) {
-  for (auto& each : parcel)
-    parcel_.push_back({std::move(each), {}});
+void courier::begin(std::vector<operation> parcel, const digest& vouched,
+                    std::vector<admitted> answers, std::int64_t now_ms) {
+  parcel_ = std::move(parcel);
+  vouched_ = vouched;
+  found_in_.clear();
   answers_ = std::move(answers);
   begun_ms_ = due_ms_ = now_ms;
   attempts_ = 0;
 }
 
-void courier::stored(const sealed_batch& x) {
+void courier::stored(const sealed_batch& x, const digest& chain) {
   if (!is_busy()) return;
-  for (const auto& operation : x.content.operations) {
-    if (!operation.carried || operation.carried->node != parcel_.front().op.carried->node)
-      continue;
-    for (auto& each : parcel_) // S31.4: a faulty voter may have changed it
-      if (each.op.id == operation.id && encode(each.op) == encode(operation))
-        each.found_in.emplace(x.content.lane, x.tip());
-  }
+  const auto& operations = x.content.operations;
+  for (std::size_t i = 0; i < operations.size(); ++i) // S31.4: a voter may have changed it
+    if (operations[i].carried == parcel_.front().carried
+        && x.voucher_digest_at(chain, i) == vouched_)
+      found_in_.emplace(x.content.lane, x.tip());
 }
 
 void courier::finalized(const lane& lane, const lane_tip& to) {
-  if (!is_busy() || !lane.links(to)) return;
-  std::erase_if(parcel_, [&](const item& x) {
-    const auto at = x.found_in.find(to.lane);
-    return at != x.found_in.end() && at->second.seq <= to.seq && lane.links(at->second);
-  });
+  const auto at = found_in_.find(to.lane);
+  if (at != found_in_.end() && at->second.seq <= to.seq && lane.links(to)
+      && lane.links(at->second))
+    parcel_.clear();
 }
 
 void courier::epoch_began() {
-  for (auto& each : parcel_)
-    each.found_in.clear();
+  found_in_.clear();
   due_ms_ = attempts_ = 0;
 }
 
@@ -45,11 +42,7 @@ courier::run(std::int64_t now_ms, const validator_set& nodes, const std::vector<
   due_ms_ = now_ms + first_retry_ms * (attempts_ + 1) / 2;
   for (std::size_t tried = 0; tried < nodes.size; ++tried, ++turn_) {
     const auto voter = nodes.voters[turn_ % nodes.size];
-    if (!up[voter]) continue;
-    carry_request request;
-    for (const auto& each : parcel_)
-      request.operations.push_back(each.op);
-    return std::pair(voter, std::move(request));
+    if (up[voter]) return std::pair(voter, carry_request{parcel_});
   }
   return std::nullopt;
 }

@@ -10,23 +10,24 @@ namespace tallymesh::mempool {
 
 class courier {
 public:
-  /// In a parcel. A faulty node can send one to each voter at once, so they are small; most of
-  /// all those of a voter, which has its own lane unless it has lost its key.
-  static std::size_t max_operations(const validator_set& nodes, node_index sender) {
-    return nodes.votes(sender) ? 32 : 256;
+  /// Of the operations in a parcel. A faulty node can send one to each voter at once. A voter
+  /// has its own lane unless it has lost its key, so it needs only small parcels.
+  static std::size_t max_weight(const validator_set& nodes, node_index sender) {
+    return nodes.votes(sender) ? 256 : 2048;
   }
   static constexpr std::int64_t first_retry_ms = 1000, patience_ms = 30'000;
 
   /// Nodes start at different voters.
   explicit courier(node_index self) : turn_(self) {}
 
-  /// `parcel`: with vouchers. `answers` wait until all of it is final.
-  void begin(std::vector<operation> parcel, std::vector<admitted> answers, std::int64_t now_ms);
+  /// `vouched`: what the voucher of `parcel` signs. `answers` wait until the parcel is final.
+  void begin(std::vector<operation> parcel, const digest& vouched,
+             std::vector<admitted> answers, std::int64_t now_ms);
   bool is_busy() const { return !parcel_.empty(); }
   std::size_t size() const { return parcel_.size(); }
 
   /// Looks for the parcel in a batch.
-  void stored(const sealed_batch& x);
+  void stored(const sealed_batch& x, const digest& chain);
   /// Called before `lane` moves its final tip to `to`.
   void finalized(const lane& lane, const lane_tip& to);
   /// Batches that are not final are void now.
@@ -46,11 +47,9 @@ public:
   std::vector<admitted> take_answers();
 
 private:
-  struct item {
-    operation op;
-    std::map<node_index, lane_tip> found_in; ///< by lane
-  };
-  std::vector<item> parcel_;
+  std::vector<operation> parcel_;
+  digest vouched_;
+  std::map<node_index, lane_tip> found_in_; ///< batches with the parcel, by lane
   std::vector<admitted> answers_;
   std::size_t turn_; ///< selects the voter
   std::int64_t begun_ms_ = 0, due_ms_ = 0;

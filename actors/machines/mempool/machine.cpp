@@ -15,6 +15,8 @@ constexpr std::size_t served_requests = 64;
 constexpr std::uint64_t served_batches = 1024;
 constexpr std::uint64_t batches_per_request = 256;
 constexpr std::size_t tolerated_bad_signatures = 8;
+/// A parcel with so many operations is worth a batch of its own.
+constexpr std::size_t large_parcel_operations = 256;
 /// While nothing changes, announcements are repeated up to this many times more slowly.
 constexpr std::int64_t slowest_announcements = 4;
 
@@ -31,7 +33,16 @@ settings with_possible_batches(settings x) {
                       && x.block_batches > 0 && x.block_payload_bytes > batch_overhead_bytes);
   x.batch_bytes = std::min({x.batch_bytes, limits::max_batch_bytes - batch_overhead_bytes,
                             x.block_payload_bytes - batch_overhead_bytes});
+  x.parcel_bytes =
+      std::min({x.parcel_bytes, observer_frame_bytes(carry_kind) - batch_overhead_bytes,
+                x.block_payload_bytes - batch_overhead_bytes});
   return x;
+}
+
+/// Any operation may have to begin a parcel later.
+std::size_t max_submitted_bytes(const settings& x) {
+  return std::min(x.batch_bytes, std::min(limits::max_operation_bytes, x.parcel_bytes)
+                                     - parcel_mark_bytes - parcel_voucher_bytes);
 }
 
 } // namespace
@@ -70,7 +81,7 @@ machine::machine(settings chosen, recovered from_storage)
                                                .announce_ms = settings_.announce_ms}),
       quotas_(settings_.keys.self),
       submitted_(settings_.keys.self, {settings_.queue_operations, settings_.queue_bytes},
-                 std::min(limits::max_operation_bytes, settings_.batch_bytes)),
+                 max_submitted_bytes(settings_)),
       courier_(settings_.keys.self), own_lane_(from_storage.own_lane),
       told_ms_(settings_.nodes.lanes, never) {
   if (!settings_.nodes.votes(settings_.keys.self)) own_lane_ = lane_trust::lost;
@@ -229,14 +240,19 @@ void machine::on(operations_submitted& x) {
     out_.emplace_back(admitted{x.ticket, std::vector(x.operations.size(), admission::forked)});
 }
 
-/// S31.3. The link has authenticated the sender; the executor verifies the vouchers.
+/// A batch is created while half of the window is free (S32.1), so a parcel needs no more.
+parcel_limits machine::parcel_limits_of(node_index sender) const {
+  return {std::min(courier::max_weight(settings_.nodes, sender), settings_.window_weight / 2),
+          settings_.parcel_bytes};
+}
+
+/// S31.3. The link has authenticated the sender; the executor verifies the voucher.
 void machine::read(node_index sender, const carry_request& x) {
-  const bool are_its_own = std::ranges::all_of(x.operations, [&](const operation& each) {
-    return each.carried && each.carried->node == sender;
-  });
-  const auto parcel_operations = courier::max_operations(settings_.nodes, sender);
-  if (!has_lane() || !are_its_own || x.operations.size() > parcel_operations
-      || !submitted_.carry(x.operations, parcel_operations, in_own_lane(), quotas_, now_ms_))
+  const auto parcel = parcel_at(x.operations, 0);
+  const bool is_one_parcel = !parcel.empty() && parcel.size() == x.operations.size();
+  if (!has_lane() || !is_one_parcel || parcel.front().carried->node != sender
+      || !submitted_.carry(x.operations, parcel_limits_of(sender), in_own_lane(), quotas_,
+                           now_ms_))
     ++dropped_;
 }
 
@@ -245,8 +261,9 @@ void machine::send_parcels() {
   const auto answer = [this](std::vector<admitted> all) {
     std::ranges::move(all, std::back_inserter(out_));
   };
+  const auto& keys = settings_.keys;
   for (const auto& each : to_persist_)
-    courier_.stored(*each);
+    courier_.stored(*each, keys.domain.chain);
   if (courier_.is_overdue(now_ms_)) {
     courier_.give_up();
     submitted_.refuse_queued(admission::overloaded);
@@ -254,14 +271,11 @@ void machine::send_parcels() {
   answer(courier_.take_answers());
   while (!has_lane() && !courier_.is_busy() && submitted_.has_ready()) {
     answer(submitted_.take_answers());
-    auto parcel =
-        submitted_.next_parcel({courier::max_operations(settings_.nodes, settings_.keys.self),
-                                limits::max_operation_bytes / 2});
-    const auto& keys = settings_.keys;
-    for (auto& each : parcel)
-      each.carried = {keys.self, settings_.sign_voucher(
-                                     voucher_digest(keys.domain.chain, keys.self, each).raw)};
-    courier_.begin(std::move(parcel), submitted_.take_answers(), now_ms_);
+    auto parcel = submitted_.next_parcel(parcel_limits_of(keys.self));
+    if (parcel.empty()) continue;
+    const auto vouched =
+        vouch(keys.domain.chain, keys.self, parcel, settings_.link_key, settings_.sign_voucher);
+    courier_.begin(std::move(parcel), vouched, submitted_.take_answers(), now_ms_);
   }
   if (auto next = courier_.run(now_ms_, settings_.nodes, up_))
     out_.emplace_back(send{next->first, std::move(next->second)});
@@ -331,8 +345,8 @@ bool machine::waits_for_quorum() const {
 /// clients send their next operation when they get a receipt, so a busy node waits for them.
 std::int64_t machine::batch_due_ms() const {
   const auto& queued = submitted_.queued();
-  if (queued.bytes >= settings_.batch_bytes
-      || queued.operations >= limits::max_batch_operations)
+  if (queued.bytes >= settings_.batch_bytes || queued.operations >= limits::max_batch_operations
+      || submitted_.next_operations() >= large_parcel_operations)
     return now_ms_;
   const auto since_ms = submitted_.next_since_ms();
   if (!settings_.seals_early || waits_for_quorum()) return since_ms + settings_.batch_delay_ms;

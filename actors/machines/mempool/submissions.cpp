@@ -1,11 +1,15 @@
 #include "actors/machines/mempool/submissions.hpp"
 
-#include "actors/machines/mempool/courier.hpp"
 #include "actors/machines/mempool/lane.hpp"
 
 #include <algorithm>
 
 namespace tallymesh::mempool {
+
+/// Without a voucher.
+static std::size_t own_weight_of(const operation& x) {
+  return weight_of(1, x.author_signature.has_value());
+}
 
 void admitted::refuse(admission why) {
   for (auto& each : verdicts)
@@ -24,7 +28,7 @@ void submissions::submit(operations_submitted x, const amount& in_lane, quotas& 
   for (auto& each : x.operations) {
     const auto verdict = x.is_interrupted && *x.is_interrupted
                              ? admission::overloaded
-                             : admit(each, &request, in_lane, limits, now_ms);
+                             : admit(each, request, in_lane, limits, now_ms);
     if (x.is_interrupted && is_temporary(verdict)) *x.is_interrupted = true;
     request.answer.verdicts.push_back(verdict);
   }
@@ -32,22 +36,36 @@ void submissions::submit(operations_submitted x, const amount& in_lane, quotas& 
   if (request.open == 0) answer(x.ticket);
 }
 
-bool submissions::carry(std::vector<operation> all, std::size_t parcel_operations,
+bool submissions::carry(std::vector<operation> parcel, const parcel_limits& limit,
                         const amount& in_lane, quotas& limits, std::int64_t now_ms) {
-  if (all.empty()) return true;
+  for (auto [at, end] = pending_.equal_range(parcel.front().id); at != end; ++at)
+    if (at->second.op->carried == parcel.front().carried) return true; // sent again
+  auto& origin = account_of({{{}, parcel.front().carried->node}});
   // Room for two parcels: the sender may learn before this node that the first one is final.
-  auto used = account_of({{{}, all.front().carried->node}}).pending;
-  for (const auto& each : all)
-    used += {1, encoded_size(each)};
-  if (used.operations > 2 * parcel_operations || used.bytes > 4 * limits::max_operation_bytes)
-    return false;
+  if (origin.pending.operations >= 2) return false;
+  std::size_t size = 0, weight = 0;
+  for (const auto& each : parcel) {
+    const auto own_size = encoded_size(each);
+    size += own_size;
+    weight += own_weight_of(each);
+    if (each.erased || own_size > limits::max_operation_bytes || size > limit.bytes
+        || weight > limit.weight)
+      return false;
+  }
   // Most of the room stays free for this node's own clients. The offer of a key always fits.
   const bool is_crowded = queued_.operations + in_lane.operations > max_.operations / 4
                           || queued_.bytes + in_lane.bytes > max_.bytes / 4;
-  if (is_crowded && used.bytes > 4096) return false;
-  return std::ranges::none_of(all, [&](operation& each) {
-    return is_temporary(admit(each, nullptr, in_lane, limits, now_ms));
-  });
+  if ((is_crowded && origin.pending.bytes + size > 4096) || !has_room(origin, size, in_lane))
+    return false;
+  // Quotas add the receipt of one operation.
+  const auto charged = size + (parcel.size() - 1) * shares::receipt_bytes;
+  if (limits.admit(origin.id, charged, {origin.pending.bytes, origin.queue.size()})
+      != admission::accepted)
+    return false;
+  auto first = std::move(parcel.front());
+  parcel.erase(parcel.begin());
+  enqueue(origin, {std::move(first), nullptr, now_ms, std::move(parcel)}, size);
+  return true;
 }
 
 submissions::account& submissions::account_of(const sender& id) {
@@ -56,38 +74,38 @@ submissions::account& submissions::account_of(const sender& id) {
   return at->second;
 }
 
-/// `request`: null for an operation that this node carries.
-admission submissions::admit(operation& operation, unanswered* request, const amount& in_lane,
+/// Counting the author's share twice leaves room for others: one account gets at most half.
+bool submissions::has_room(const account& author, std::size_t size_bytes,
+                           const amount& in_lane) const {
+  const auto& used = author.pending;
+  return queued_.operations + in_lane.operations + used.operations < max_.operations
+         && queued_.bytes + in_lane.bytes + used.bytes + size_bytes <= max_.bytes;
+}
+
+admission submissions::admit(operation& operation, unanswered& request, const amount& in_lane,
                              quotas& limits, std::int64_t now_ms) {
   if (operation.erased) return admission::erased;
   const auto size = encoded_size(operation);
-  // Any operation may need a voucher later.
-  if (size + (operation.carried ? 0 : sizeof(voucher)) > max_bytes_)
-    return admission::too_large;
-  auto* author = &account_of({operation.carried ? account_id{{}, operation.carried->node}
-                                                : author_of(operation, self_)});
+  if (size > max_bytes_) return admission::too_large;
+  auto* author = &account_of({author_of(operation, self_)});
   for (auto [at, end] = pending_.equal_range(operation.id); at != end; ++at) {
     auto& before = at->second;
     if (before.author->id.account != author->id.account) continue;
     const auto& first = *before.op;
-    if (first.carried != operation.carried) continue;
+    if (first.carried) continue;
     if (first.contract != operation.contract || first.action != operation.action
         || first.arguments != operation.arguments)
       return admission::conflict;
-    if (!request || before.tickets.empty()) return admission::known;
+    if (before.tickets.empty()) return admission::known;
     // While no batch can be created, repeated operations must not fill the memory.
     if (unanswered_operations_ >= 2 * max_.operations) return admission::overloaded;
-    before.tickets.push_back(request->answer.ticket);
-    ++request->open;
+    before.tickets.push_back(request.answer.ticket);
+    ++request.open;
     return admission::known;
   }
   const auto ask = [&] {
-    // Counting the author's share twice leaves room for others: one account gets at most half.
-    const auto& used = author->pending;
-    if (queued_.operations + in_lane.operations + used.operations >= max_.operations
-        || queued_.bytes + in_lane.bytes + used.bytes + size > max_.bytes)
-      return admission::overloaded;
-    return limits.admit(author->id, size, {used.bytes, author->queue.size()});
+    if (!has_room(*author, size, in_lane)) return admission::overloaded;
+    return limits.admit(author->id, size, {author->pending.bytes, author->queue.size()});
   };
   auto verdict = ask();
   // S34.4: it passes the other operations of its account only if these cannot go on.
@@ -97,17 +115,21 @@ admission submissions::admit(operation& operation, unanswered* request, const am
     verdict = ask();
   }
   if (verdict != admission::accepted) return verdict;
-  author->pending += {1, size};
-  queued_ += {1, size};
-  auto& entry = pending_.emplace(operation.id, pending{author, nullptr, size, {}})->second;
-  if (request) {
-    entry.tickets = {request->answer.ticket};
-    ++request->open;
-  }
-  if (author->queue.empty()) turns_.push_back(author);
-  author->queue.push_back({std::move(operation), &entry, now_ms});
-  entry.op = &author->queue.back().op;
+  auto& entry = enqueue(*author, {std::move(operation), nullptr, now_ms}, size);
+  entry.tickets = {request.answer.ticket};
+  ++request.open;
   return admission::accepted;
+}
+
+submissions::pending& submissions::enqueue(account& author, queued_operation&& added,
+                                           std::size_t size_bytes) {
+  author.pending += {1, size_bytes};
+  queued_ += {added.operations(), size_bytes};
+  if (author.queue.empty()) turns_.push_back(&author);
+  auto& queued = author.queue.emplace_back(std::move(added));
+  queued.entry =
+      &pending_.emplace(queued.op.id, pending{&author, &queued.op, size_bytes, {}})->second;
+  return *queued.entry;
 }
 
 void submissions::review(const quotas& limits) {
@@ -124,35 +146,50 @@ batch_ptr submissions::next_batch(batch empty, std::size_t max_bytes, std::size_
                                   const credentials& signer) {
   auto& out = empty.operations;
   out.reserve(std::min(queued_.operations, max_bytes * queued_.operations / queued_.bytes));
-  std::vector<pending*> entries;
+  std::vector<std::pair<pending*, std::size_t>> entries; // with their places in the batch
   std::size_t size = 0, weight = 0;
-  while (!turns_.empty() && out.size() < limits::max_batch_operations) {
-    auto& next = turns_.front()->queue.front();
+  while (!turns_.empty()) {
+    auto& author = *turns_.front();
+    if (author.turns_to_skip > 0) {
+      --author.turns_to_skip;
+      turns_.pop_front();
+      turns_.push_back(&author);
+      continue;
+    }
+    auto& next = author.queue.front();
     auto& entry = *next.entry;
     // Its sender chooses the values, of which a batch can have only so many.
     if (next.op.carried) max_bytes = std::min(max_bytes, limits::max_decoded_values);
-    weight += weight_of(1, next.op.signatures());
-    if (size + entry.size_bytes > max_bytes || weight > max_weight) break;
     size += entry.size_bytes;
-    entries.push_back(next.entry);
+    weight += weight_of(1, next.op.signatures());
+    for (const auto& each : next.rest)
+      weight += own_weight_of(each);
+    const bool fits = size <= max_bytes && weight <= max_weight
+                      && out.size() + next.operations() <= limits::max_batch_operations;
+    if (!fits && !out.empty()) break;
+    entries.emplace_back(&entry, out.size());
     out.push_back(std::move(next.op));
+    std::ranges::move(next.rest, std::back_inserter(out));
+    author.turns_to_skip = next.rest.size();
     release(entry);
     remove_next();
   }
   auto sealed = seal(signer, std::move(empty));
-  for (std::size_t i = 0; i < entries.size(); ++i)
-    entries[i]->op = &sealed->content.operations[i];
+  for (const auto& [entry, place] : entries)
+    entry->op = &sealed->content.operations[place];
   batches_.emplace(sealed->content.seq, sealed);
   return sealed;
 }
 
-std::vector<operation> submissions::next_parcel(amount limit) {
+std::vector<operation> submissions::next_parcel(const parcel_limits& limit) {
   std::vector<operation> out;
-  for (std::size_t size = 0;
-       !turns_.empty() && out.size() < limit.operations && size < limit.bytes;) {
+  std::size_t size = parcel_voucher_bytes, weight = 0;
+  while (!turns_.empty()) {
     auto& next = turns_.front()->queue.front();
     auto& entry = *next.entry;
-    size += entry.size_bytes;
+    size += entry.size_bytes + parcel_mark_bytes;
+    weight += own_weight_of(next.op);
+    if (!out.empty() && (size > limit.bytes || weight > limit.weight)) break;
     entry.op = &out.emplace_back(std::move(next.op));
     release(entry);
     remove_next();
@@ -170,7 +207,7 @@ void submissions::release(pending& entry) {
 
 void submissions::remove_next() {
   auto& author = *turns_.front();
-  queued_ -= {1, author.queue.front().entry->size_bytes};
+  queued_ -= {author.queue.front().operations(), author.queue.front().entry->size_bytes};
   author.queue.pop_front();
   turns_.pop_front();
   if (author.queue.empty()) return;
@@ -183,7 +220,7 @@ void submissions::remove_next() {
 void submissions::finalize(std::uint64_t seq) {
   while (!batches_.empty() && batches_.begin()->first <= seq) {
     for (const auto& each : batches_.begin()->second->content.operations)
-      forget(each);
+      if (!each.carried || each.has_voucher()) forget(each);
     batches_.erase(batches_.begin());
   }
 }

@@ -38,10 +38,13 @@ scheduler::scheduler(std::vector<node_usage> stored,
     batch_ptr batch;
     for (const auto& each : usage.backlog) {
       if (!batch || batch->tip() != each.tip) batch = read(each.tip);
+      const public_key* voucher_key = nullptr;
       for (std::uint32_t i = 0; i < batch->content.operations.size(); ++i) {
-        if (!each.contains(i)) continue;
         const auto& operation = batch->content.operations[i];
-        enqueue(node, author_of(operation, each.tip.lane), {*batch, i}, each.is_reserved);
+        if (operation.has_voucher()) voucher_key = &operation.carried->voucher->link_key;
+        if (!each.contains(i)) continue;
+        enqueue(node, author_of(operation, each.tip.lane), {*batch, i, voucher_key},
+                each.is_reserved);
         has_erased_ = has_erased_ || operation.erased;
       }
     }
@@ -119,7 +122,8 @@ void scheduler::enqueue(node_state& node, const account_id& author,
                   ordered.batch.content.epoch, ordered.index, ordered.size_bytes(),
                   static_cast<std::uint32_t>(operation.signatures()),
                   ordered.batch.request_of(ordered.index), operation.valid_until_ms,
-                  ++arrivals_, is_reserved});
+                  ++arrivals_, is_reserved,
+                  operation.carried ? *ordered.voucher_key : public_key()});
   ids_.emplace(operation.id, author);
   waiting_.insert(author.home);
 }

@@ -64,6 +64,11 @@ inline operation operation_of(std::uint32_t number, std::size_t text_bytes = 10)
   return x;
 }
 
+inline carry_request parcel_of(node_index node, std::vector<operation> operations) {
+  vouch(chain_id(), node, operations, {}, keys_of(node).sign);
+  return {std::move(operations)};
+}
+
 /// A batch signed by the owner of the lane. Another `number` gives another batch with the same
 /// `seq`.
 inline batch_ptr batch_of(node_index lane, std::uint64_t seq, const digest& parent,

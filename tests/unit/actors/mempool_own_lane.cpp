@@ -492,26 +492,108 @@ BOOST_AUTO_TEST_CASE(s31_a_parcel_is_accepted_only_when_it_is_final_and_unchange
   BOOST_TEST(sent<carry_request>(done).size() == 1u);
 }
 
+static std::vector<operation> operations_from(std::uint32_t first, std::uint32_t count) {
+  std::vector<operation> out;
+  for (auto i = first; i < first + count; ++i)
+    out.push_back(operation_of(i));
+  return out;
+}
+
+/// The numbers of operations in the own batches of node 0.
+static std::vector<std::size_t> batch_sizes(const subject& voter) {
+  std::vector<std::size_t> out;
+  for (const auto& [tip, batch] : voter.disk)
+    out.push_back(batch->content.operations.size());
+  return out;
+}
+
+BOOST_AUTO_TEST_CASE(s31_a_parcel_that_is_cut_or_extended_is_sent_again) {
+  for (const std::size_t count : {1, 3}) {
+    subject observer(4, 9);
+    auto [voter, parcel] = sent<carry_request>(observer.submit(operations_from(1, 2))).at(0);
+    parcel.operations.resize(count, operation(parcel.operations.back()));
+    const auto carried = seal(keys_of(voter), batch{1, voter, 1, {}, parcel.operations});
+    observer.hear_batch(carried);
+    BOOST_TEST(all<admitted>(observer.handle(cut_finalized{{carried->tip()}})).empty());
+    const auto again = sent<carry_request>(observer.wait(courier::first_retry_ms)).at(0);
+    BOOST_TEST(again.second.operations.size() == 2u);
+  }
+}
+
+BOOST_AUTO_TEST_CASE(s31_a_full_parcel_has_one_signature_and_stays_in_one_batch) {
+  subject observer(4, 9), voter(4, 0, [](settings&x) { x.batch_bytes = 1000; });
+  const auto parcel =
+      sent<carry_request>(observer.submit(operations_from(0, 3000))).at(0).second;
+  voter.hear(9, parcel);
+  BOOST_TEST_REQUIRE((batch_sizes(voter) == std::vector<std::size_t>{2048}));
+  BOOST_TEST(voter.disk.begin()->second->header().signatures == 1u);
+}
+
 BOOST_AUTO_TEST_CASE(s31_a_voter_carries_only_what_the_sender_vouches_for) {
   subject voter(4);
-  auto operation = operation_of(1);
-  voter.hear(9, carry_request{{operation}}); // would be executed in the voter's name
-  operation.carried = {8, {}};
-  voter.hear(9, carry_request{{operation}});
+  voter.hear(9, carry_request{{operation_of(1)}}); // would be executed in the voter's name
+  voter.hear(9, parcel_of(8, {operation_of(1)}));
   BOOST_TEST(broadcasts<batch_message>(voter.wait(100)).empty());
-  voter.hear(8, carry_request{{operation}});
+  voter.hear(8, parcel_of(8, {operation_of(1)}));
   BOOST_TEST(broadcasts<batch_message>(voter.wait(100)).size() == 1u);
+}
+
+BOOST_AUTO_TEST_CASE(s31_a_voter_refuses_all_of_a_malformed_or_oversized_parcel) {
+  const auto is_refused = [](const std::function<void(std::vector<operation>&)>& change) {
+    subject voter(4);
+    auto parcel = parcel_of(8, operations_from(0, 500));
+    change(parcel.operations);
+    voter.hear(8, parcel);
+    voter.wait(100);
+    return voter.disk.empty();
+  };
+  BOOST_TEST(!is_refused([](auto&) {}));
+  BOOST_TEST(is_refused([](auto& x) { x.clear(); }));
+  BOOST_TEST(is_refused([](auto& x) { x[0].carried->voucher.reset(); }));
+  BOOST_TEST(is_refused([](auto& x) { x[9].carried.reset(); }));
+  BOOST_TEST(is_refused([](auto& x) { x[9].carried->node = 7; }));
+  BOOST_TEST(is_refused([](auto& x) { x[9].carried = x[0].carried; }));
+  BOOST_TEST(is_refused([](auto& x) { x[9].erased.emplace(); }));
+  BOOST_TEST(is_refused([](auto& x) { x[9].action.resize(limits::max_operation_bytes, 'x'); }));
+  BOOST_TEST(is_refused([](auto& x) { x.resize(2049, operation(x.back())); }));
+  BOOST_TEST(is_refused([](auto& x) {
+    for (auto& each : x)
+      each.author_signature.emplace();
+  }));
+  BOOST_TEST(is_refused([](auto& x) {
+    for (auto& each : x)
+      each.action.resize(1100, 'x');
+  }));
 }
 
 BOOST_AUTO_TEST_CASE(s31_one_observer_cannot_fill_the_queue_of_a_voter) {
   subject voter(4);
-  for (std::uint32_t i = 0; i < 3000; ++i) {
-    auto operation = operation_of(i);
-    operation.carried = {8, {}};
-    voter.hear(8, carry_request{{operation}});
-  }
-  BOOST_TEST(voter.here->look().queued_operations
-             == 2 * courier::max_operations(voter.chosen.nodes, 8));
+  for (std::uint32_t i = 0; i < 30; ++i)
+    voter.hear(8, parcel_of(8, operations_from(10 * i, 10)));
+  BOOST_TEST(voter.here->look().queued_operations == 20u);
+}
+
+BOOST_AUTO_TEST_CASE(s31_a_lane_has_one_parcel_of_a_node_at_a_time) {
+  subject voter(4);
+  const auto first = parcel_of(8, operations_from(0, 3));
+  for (const auto& each : {first, first, parcel_of(8, operations_from(3, 2))})
+    voter.hear(8, each);
+  voter.wait(100);
+  BOOST_TEST_REQUIRE((batch_sizes(voter) == std::vector<std::size_t>{3}));
+  voter.handle(cut_finalized{{voter.disk.begin()->first}});
+  voter.wait(100);
+  BOOST_TEST((batch_sizes(voter) == std::vector<std::size_t>{3, 2}));
+}
+
+BOOST_AUTO_TEST_CASE(s31_a_parcel_uses_one_turn_for_each_operation) {
+  subject voter(4, 0, [](settings& x) { x.lane_window = 1; });
+  voter.hear(8, parcel_of(8, operations_from(0, 300)));
+  voter.hear(8, parcel_of(8, operations_from(300, 300)));
+  voter.submit(operations_from(1000, 200));
+  voter.handle(cut_finalized{{voter.disk.begin()->first}});
+  voter.wait(100);
+  BOOST_TEST_REQUIRE((batch_sizes(voter) == std::vector<std::size_t>{300, 500}));
+  BOOST_TEST(voter.disk.rbegin()->second->content.operations[200].has_voucher());
 }
 
 BOOST_AUTO_TEST_CASE(s28_5_parcels_fit_into_the_frames_of_an_observer) {

@@ -250,8 +250,7 @@ BOOST_AUTO_TEST_CASE(what_a_voter_carries_cannot_close_its_lane) {
     carried.contract = "mesh";
     carried.action = action;
     carried.author = "node";
-    carried.carried = voucher{1, {}};
-    node.hear(1, carry_request{{carried}});
+    node.hear(1, parcel_of(1, {carried}));
     BOOST_TEST((verdict_on(node, operation_of(2)) == admission::accepted));
     BOOST_TEST(batched(node, "node") == 0u);
   }

@@ -319,6 +319,27 @@ BOOST_AUTO_TEST_CASE(s33_deferred_operations_end_with_the_keys_of_their_node) {
     BOOST_TEST(mesh.resume().receipts.empty());
 }
 
+BOOST_AUTO_TEST_CASE(s33_deferred_operations_of_a_parcel_survive_a_restart_but_no_new_key) {
+  chain mesh;
+  const auto set_link_key = [&](const public_key& key) {
+    auto facts = mesh.rules->mesh();
+    facts.nodes[2].link_key = key;
+    mesh.rules = mesh.rules->with_mesh(std::move(facts));
+  };
+  const auto key = signing_key::generate();
+  set_link_key(key.public_part());
+  auto parcel = mesh.spins(8);
+  vouch({}, 2, parcel, key.public_part(), [&](bytes_view x) { return key.sign(x); });
+  mesh.run({{0, parcel}});
+  BOOST_TEST(!mesh.resume().receipts.empty());
+  mesh.restart();
+  BOOST_TEST(!mesh.resume().receipts.empty());
+  BOOST_TEST_REQUIRE(mesh.resume_after_ms.has_value());
+  set_link_key(signing_key::generate().public_part());
+  while (mesh.resume_after_ms)
+    BOOST_TEST(mesh.resume().receipts.empty());
+}
+
 BOOST_AUTO_TEST_CASE(s33_an_operation_of_an_account_that_its_block_adds_can_be_deferred) {
   chain mesh;
   mesh.run({{0,

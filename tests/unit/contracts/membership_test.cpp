@@ -24,6 +24,13 @@ signing_key key_named(const std::string& name) {
 value public_of(const std::string& name) { return raw_value(key_named(name).public_part()); }
 std::string name_of(node_index node) { return std::string(1, static_cast<char>('a' + node)); }
 
+std::vector<operation> parcel_of(node_index node, const std::string& key_name,
+                                 std::vector<operation> operations) {
+  const auto key = key_named(key_name);
+  vouch({}, node, operations, key.public_part(), [&](bytes_view x) { return key.sign(x); });
+  return operations;
+}
+
 /// The link key of a node has the node's name.
 contract_executor::machine four_voters() {
   contract_executor::genesis_facts facts;
@@ -69,19 +76,23 @@ struct changing_mesh {
   }
   /// In a block of its own. Returns the outcome, or the code of the refusal.
   std::string run(node_index lane, const operation& operation) {
+    const auto receipts = run_batch(lane, {operation});
+    if (receipts.empty()) return "no receipt";
+    last = receipts[0];
+    const bool has_code =
+        last.result == outcome::refused_by_contract || last.result == outcome::wrong_state;
+    return has_code ? last.detail : std::string(to_string(last.result));
+  }
+  std::vector<receipt> run_batch(node_index lane, std::vector<operation> operations) {
     ++now.height;
     const auto one = std::make_shared<sealed_batch>();
-    one->content = {now.epoch, lane, 1, {}, {operation}};
+    one->content = {now.epoch, lane, 1, {}, std::move(operations)};
     const auto executed = executor.execute(
         {now}, {one}, {}, {newer, stored, [](auto&, auto&) { return false; }, runs, rules});
     stored.apply(now.height, executed.result.changes, executed.indexes);
     newer.stored(now.height);
     if (std::exchange(rules, executed.rules) != executed.rules) check_restart();
-    if (executed.result.receipts.empty()) return "no receipt";
-    last = executed.result.receipts[0];
-    const bool has_code =
-        last.result == outcome::refused_by_contract || last.result == outcome::wrong_state;
-    return has_code ? last.detail : std::string(to_string(last.result));
+    return executed.result.receipts;
   }
   void check_restart() const {
     const auto read = rules_in_force(executor.base(), stored).value()->mesh();
@@ -387,10 +398,7 @@ BOOST_AUTO_TEST_CASE(s30_6_a_recovery_replaces_a_sealed_roster_and_keeps_its_dec
 
 BOOST_AUTO_TEST_CASE(s31_only_a_valid_voucher_of_a_member_gets_a_receipt) {
   const auto carry = [&](node_index node, const char* key) {
-    auto operation = store_item();
-    operation.carried =
-        voucher{node, key_named(key).sign(voucher_digest({}, node, operation).raw)};
-    return run(a, operation);
+    return run(a, parcel_of(node, key, {store_item()})[0]);
   };
   BOOST_TEST(carry(e, "e") == "no receipt");
   add_observer(e);
@@ -399,10 +407,46 @@ BOOST_AUTO_TEST_CASE(s31_only_a_valid_voucher_of_a_member_gets_a_receipt) {
   BOOST_TEST(last.author.home == node_index{e});
   auto as_carrier = store_item();
   as_carrier.home = a;
-  as_carrier.carried = voucher{e, key_named("e").sign(voucher_digest({}, e, as_carrier).raw)};
-  BOOST_TEST(run(a, as_carrier) == "no receipt");
+  BOOST_TEST(run(a, parcel_of(e, "e", {as_carrier})[0]) == "no receipt");
   remove(e);
   BOOST_TEST(carry(e, "e") == "no receipt");
+}
+
+BOOST_AUTO_TEST_CASE(s31_no_operation_of_a_changed_parcel_gets_a_receipt) {
+  add_observer(e);
+  add_observer(f);
+  const auto receipts = [&](const std::function<void(std::vector<operation>&)>& change) {
+    auto parcel = parcel_of(e, "e", {store_item(), store_item(), store_item()});
+    change(parcel);
+    return run_batch(a, parcel).size();
+  };
+  BOOST_TEST(receipts([](auto&) {}) == 3u);
+  BOOST_TEST(receipts([](auto& x) { x[2].arguments = {}; }) == 0u);
+  BOOST_TEST(receipts([](auto& x) { --x[1].valid_until_ms; }) == 0u);
+  BOOST_TEST(receipts([](auto& x) { x[1].author = "clerk"; }) == 0u);
+  BOOST_TEST(receipts([](auto& x) { x[1].author_signature.emplace(); }) == 0u);
+  BOOST_TEST(receipts([](auto& x) { x[1].home = node_index{e}; }) == 0u);
+  BOOST_TEST(receipts([](auto& x) { x[2].carried->node = f; }) == 0u);
+  BOOST_TEST(receipts([](auto& x) { x.erase(x.begin()); }) == 0u);
+  BOOST_TEST(receipts([](auto& x) { x.erase(x.begin() + 1); }) == 0u);
+  BOOST_TEST(receipts([](auto& x) { x.pop_back(); }) == 0u);
+  BOOST_TEST(receipts([](auto& x) { x.push_back(x.back()); }) == 0u);
+  BOOST_TEST(receipts([](auto& x) { std::swap(x[1], x[2]); }) == 0u);
+  BOOST_TEST(receipts([](auto& x) { x[1].carried = x[0].carried; }) == 0u);
+}
+
+BOOST_AUTO_TEST_CASE(s31_a_voucher_covers_nothing_after_its_parcel) {
+  add_observer(e);
+  auto all = parcel_of(e, "e", {store_item(), store_item()});
+  for (const auto& each : parcel_of(e, "e", {store_item(), store_item()}))
+    all.push_back(each);
+  all.push_back(store_item());
+  all.push_back(store_item());
+  all.back().carried = parcel_mark{e};
+  const auto receipts = run_batch(a, all);
+  BOOST_TEST_REQUIRE(receipts.size() == 5u);
+  BOOST_TEST(receipts[3].author.home == node_index{e});
+  BOOST_TEST(receipts[4].author.home == node_index{a});
 }
 
 BOOST_AUTO_TEST_CASE(s20_approval_rules_count_voters_and_must_remain_possible) {
