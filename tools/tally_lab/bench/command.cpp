@@ -329,7 +329,7 @@ void tallymesh::tally::add_bench(command& program) {
   added.optional_arguments(
       "WORKLOAD", chosen->workloads,
       "bulk, single, one (these three by default), random, reads, lua, "
-      "latest, signed, encrypted, catch-up, leader-kill, sync, large, network");
+      "latest, signed, encrypted, observer, catch-up, leader-kill, sync, large, network");
   added.option("--against", chosen->against,
                "List of postgres, etcd, lmdb, and directories of other builds");
   added.option("--programs", chosen->programs,

@@ -11,7 +11,7 @@
 
 namespace tallymesh::tally::bench {
 
-enum class request_kind { store, read, settle, signed_store, encrypted_store };
+enum class request_kind { store, read, settle, signed_store, encrypted_store, observer_store };
 
 struct traffic {
   request_kind kind = request_kind::store;

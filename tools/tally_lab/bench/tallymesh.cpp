@@ -81,6 +81,7 @@ public:
         return status && number_at(*status, "peers_up") == number_at(*status, "peers_total")
                && each.http.is_ready();
       });
+    if (kind == request_kind::observer_store) add_observer();
     if (kind != request_kind::settle) return;
     call_settlement("define_currency",
                     {{"currency", "CNY"}, {"decimals", 2}, {"limit", 1'000'000'000}});
@@ -96,7 +97,9 @@ public:
     std::vector<int> sockets;
     for (std::size_t i = 0; sockets.size() < shape.clients; ++i) {
       // A signature is valid for one account, and only the first node has it.
-      const auto& to = nodes_[kind_ == request_kind::signed_store ? 0 : i % nodes_.size()];
+      const auto& to = kind_ == request_kind::signed_store     ? nodes_.front()
+                       : kind_ == request_kind::observer_store ? nodes_.back()
+                                                               : nodes_[i % nodes_.size()];
       if (shape.avoids_last_node && &to == &nodes_.back()) continue;
       sockets.push_back(connect_to(to.http.target().port));
       connections_.push_back(
@@ -267,6 +270,23 @@ private:
       insert_after(each.directory / "node.toml", "[gateway]\n", "max_connections = 16384\n");
       nodes_.push_back({each.node, client::connection(each.target)});
     }
+  }
+
+  void add_observer() {
+    const auto name = "n" + std::to_string(nodes_.size());
+    // The workspace must own the process. Until it runs, the command ends with the exit code 1.
+    space_.run({"sh", "-c", R"("$@"; test $? -eq 1)", "sh", programs_ / "tally", "node", "add",
+                name, "--observer", "--tier", "level1", "--no-start", "--mesh", directory()});
+    const auto found =
+        value_of(find_gateway({.mesh = directory(), .node = name, .consistency = "bounded"}));
+    insert_after(found.directory / "node.toml", "[gateway]\n", "max_connections = 16384\n");
+    nodes_.push_back({name, client::connection(found.target)});
+    restart_killed();
+    wait_until("the observer " + name, [&] {
+      auto& http = nodes_.back().http;
+      const auto status = http.status();
+      return status && text_at(*status, "role") == "observer" && http.is_ready();
+    });
   }
 
   void add_lines(const faults::line_quality& quality) {
