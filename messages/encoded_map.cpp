@@ -139,4 +139,6 @@ value map_view::value_of(std::string_view name) const {
   return std::move(*decoded);
 }
 
+TALLYMESH_ENCODING(encoded_map);
+
 } // namespace tallymesh

@@ -46,7 +46,7 @@ void try_operation(std::string_view text) {
   TALLYMESH_INVARIANT(op.author == "a" && steps_of(op).at(0).contract == "c");
   // The answer must be valid JSON.
   std::string body;
-  text::json_out(body).typed(op.arguments);
+  text::json_out(body).typed(op.arguments.decoded());
   TALLYMESH_INVARIANT(is_utf8(body));
 }
 

@@ -1,4 +1,5 @@
 // Decoding arguments, rows and texts. The first byte selects one.
+#include "messages/encoded_map.hpp"
 #include "messages/table_page.hpp"
 #include "tests/fuzz/fuzz_input.hpp"
 
@@ -7,6 +8,15 @@ using namespace tallymesh;
 static void read_decimal(std::string_view text, std::uint8_t scale) {
   if (const auto read = decimal::from_text(text, scale))
     TALLYMESH_INVARIANT(decimal::from_text(read->to_text(), scale) == read);
+}
+
+static void compare_decoders(bytes_view input) {
+  const auto decoded = decode<value_map>(input);
+  const auto kept = decode<encoded_map>(input);
+  TALLYMESH_INVARIANT(decoded.has_value() == kept.has_value());
+  if (!kept) return;
+  for (const auto& [name, each] : *decoded)
+    TALLYMESH_INVARIANT(map_view(*kept).value_of(name) == each);
 }
 
 static void read_hex(std::string_view text) {
@@ -22,6 +32,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     break;
   case 1:
     fuzzing::require_canonical<value_map>(input);
+    compare_decoders(input);
     break;
   case 2:
     fuzzing::require_canonical<operation>(input);

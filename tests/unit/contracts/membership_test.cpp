@@ -260,7 +260,7 @@ BOOST_AUTO_TEST_CASE(s21_a_node_can_offer_only_its_own_key_and_only_when_it_has_
   auto copy = honest;
   const auto signed_by_b = hash(
       digest_kind::record, {as_bytes("offer"), mesh().newest.id().raw,
-                            raw_in<public_key>(copy.arguments, "vote_key").raw, as_bytes("b")});
+                            raw_in<public_key>(copy.arguments.decoded(), "vote_key").raw, as_bytes("b")});
   put(copy.arguments, "link_proof", raw_value(key_named("b").sign(signed_by_b.raw)));
   BOOST_TEST(run(b, copy) == "bad_proof");
   BOOST_TEST(run(a, honest) == "done");

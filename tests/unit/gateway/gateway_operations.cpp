@@ -34,6 +34,10 @@ std::string with_row(const std::string& row) {
 }
 } // namespace
 
+static value_map row_of(const operation& store) {
+  return *map_view(store.arguments).value_of("row").as<value_map>();
+}
+
 BOOST_AUTO_TEST_SUITE(gateway_operations)
 
 BOOST_AUTO_TEST_CASE(an_operation_is_accepted_in_the_name_of_the_token_and_gets_an_id) {
@@ -308,7 +312,7 @@ test_gateway::pending_answer import_names(test_gateway& at, int count,
 std::string execute_names(test_gateway& at) {
   std::string names;
   for (const auto& each : at.node.pending)
-    names += *find(*find(each.arguments, "row")->as<value_map>(), "name")->as<std::string>();
+    names += *find(row_of(each), "name")->as<std::string>();
   at.executed(at.node.make_block());
   return names;
 }
@@ -418,16 +422,15 @@ BOOST_AUTO_TEST_CASE(values_are_typed_by_the_contract) {
       at.post(store_city("4301", "长沙市", "43",
                          R"(,"people":"10","area":"12.5","capital":"true","seal":"00FF")"));
   BOOST_TEST(answer.get().status == 202u, answer.get().body);
-  const auto* row = find(at.node.pending.front().arguments, "row")->as<value_map>();
-  BOOST_TEST_REQUIRE(row != nullptr);
-  BOOST_TEST(*find(*row, "people")->as<std::int64_t>() == 10);
-  BOOST_TEST((*find(*row, "area")->as<decimal>() == decimal{1250, 2}));
-  BOOST_TEST(*find(*row, "capital")->as<bool>());
-  BOOST_TEST((*find(*row, "seal")->as<bytes>() == bytes{0, 255}));
+  const auto row = row_of(at.node.pending.front());
+  BOOST_TEST(*find(row, "people")->as<std::int64_t>() == 10);
+  BOOST_TEST((*find(row, "area")->as<decimal>() == decimal{1250, 2}));
+  BOOST_TEST(*find(row, "capital")->as<bool>());
+  BOOST_TEST((*find(row, "seal")->as<bytes>() == bytes{0, 255}));
   // An integer is a valid decimal.
   BOOST_TEST(at.post(store_city("4302", "株洲市", "43", R"(,"area":7)")).get().status == 202u);
-  const auto* second = find(at.node.pending.back().arguments, "row")->as<value_map>();
-  BOOST_TEST((*find(*second, "area")->as<decimal>() == decimal{700, 2}));
+  const auto second = row_of(at.node.pending.back());
+  BOOST_TEST((*find(second, "area")->as<decimal>() == decimal{700, 2}));
 }
 
 BOOST_AUTO_TEST_CASE(values_that_would_be_rounded_or_do_not_fit_are_refused) {
@@ -452,9 +455,9 @@ BOOST_AUTO_TEST_CASE(dates_are_checked_and_times_become_utc) {
   const auto answer = at.post(store_city(
       "4301", "a", "43", R"(,"founded":"1933-08-15","counted":"2026-11-05T16:30:00+08:00")"));
   BOOST_TEST(answer.get().status == 202u, answer.get().body);
-  const auto* row = find(at.node.pending.front().arguments, "row")->as<value_map>();
-  BOOST_TEST((*find(*row, "founded") == value("1933-08-15")));
-  BOOST_TEST((*find(*row, "counted") == value("2026-11-05T08:30:00.000Z")));
+  const auto row = row_of(at.node.pending.front());
+  BOOST_TEST((*find(row, "founded") == value("1933-08-15")));
+  BOOST_TEST((*find(row, "counted") == value("2026-11-05T08:30:00.000Z")));
   const auto refused = at.post(store_city("4301", "a", "43", R"(,"founded":"2026-02-30")"));
   BOOST_TEST(refused.get().status == 422u);
   BOOST_TEST(text_of(refused.json(), "code") == "wrong_type");
@@ -577,7 +580,7 @@ BOOST_AUTO_TEST_CASE(values_are_never_dropped_or_changed_silently) {
   BOOST_TEST(refused(row + R"(,"capital":""})") != "");
   BOOST_TEST(at.node.pending_count() == 0u);
   BOOST_TEST(refused(row + R"(,"seal":""})") == ""); // an empty byte string is a value
-  BOOST_TEST((find(*find(at.node.pending.back().arguments, "row")->as<value_map>(), "seal")
+  BOOST_TEST((find(row_of(at.node.pending.back()), "seal")
               != nullptr));
   BOOST_TEST(refused(row + R"(,"people":""})", "?blank=missing") == "");
   BOOST_TEST(refused(row + R"(,"people":null})") == "");

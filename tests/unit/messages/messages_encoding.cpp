@@ -261,7 +261,7 @@ BOOST_AUTO_TEST_CASE(the_encoding_of_a_batch_is_fixed) {
                        "00", arguments));
   batch.operations[0].carried->voucher =
       parcel_voucher{{digest_of(0x44).raw}, signature_of(0x77)};
-  batch.operations[0].arguments.clear();
+  batch.operations[0].arguments = {};
   batch.operations[0].erased = {0x0102, digest_of(0x66)};
   BOOST_TEST(to_hex(encode(batch.operations[0]))
              == packed(unsigned_operation, "01", repeated("55", 64), "01 0200", "01 0500 01",
@@ -296,7 +296,7 @@ BOOST_AUTO_TEST_CASE(the_digests_in_the_id_of_a_batch_are_fixed) {
   stored.author_signature = signature_of(0x55);
   const auto sealed = seal(nobody, {7, 3, 1, {}, {stored}});
   const auto encoded = encode(stored);
-  const auto arguments = encode(stored.arguments);
+  const auto arguments = to_bytes(stored.arguments.encoding());
   const auto head = bytes_view(encoded).first(encoded.size() - arguments.size() - 1);
   const auto content = hash(digest_kind::arguments, arguments);
   const auto size = packed("6e000000");

@@ -184,6 +184,33 @@ BOOST_AUTO_TEST_CASE(memory_for_a_batch_full_of_nulls_is_limited_even_inside_a_f
   check_bounded<wire_message>(frame);
 }
 
+BOOST_AUTO_TEST_CASE(a_batch_needs_no_memory_for_the_values_of_its_operations) {
+  batch x{0, 0, 1, {}, {operation{}}};
+  x.operations[0].arguments = {{"list", value_list(200000)}};
+  const shared_bytes body = encode(x);
+  result<batch_ptr> opened;
+  BOOST_TEST(allocated_by([&] { opened = open_batch(body, {}); }) < body.size());
+  BOOST_TEST((opened.value()->content.operations[0].arguments == x.operations[0].arguments));
+}
+
+BOOST_AUTO_TEST_CASE(arguments_are_accepted_exactly_if_they_can_be_decoded_later) {
+  sampler random(9);
+  std::size_t accepted = 0, refused = 0;
+  for (int i = 0; i < 200; ++i) {
+    const auto original = encode(random.some_map(3));
+    for (std::size_t at = 0; at < std::min<std::size_t>(original.size(), 100); ++at)
+      for (const int byte : {0, 1, 2, 7, 8, 19, 0x80}) {
+        auto changed = original;
+        changed[at] = static_cast<std::uint8_t>(byte);
+        const auto kept = decode<encoded_map>(changed);
+        if (kept.has_value() != decode<value_map>(changed).has_value())
+          BOOST_FAIL("the decoders disagree on " << to_hex(changed));
+        ++(kept ? accepted : refused);
+      }
+  }
+  BOOST_TEST(std::min(accepted, refused) > 1000u);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace messages_hostile_tests

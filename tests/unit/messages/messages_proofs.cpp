@@ -65,7 +65,7 @@ execution execution_with(std::uint32_t operations) {
                                  .author = {"li-na", 0},
                                  .request = request_digest(request),
                                  .changes = 2,
-                                 .events = {{"renamed", request.arguments}},
+                                 .events = {{"renamed", request.arguments.decoded()}},
                                  .author_node = "hq"});
     for (const auto* table : {"crm.names", "crm.secrets"})
       executed.changes.push_back({.table = table,
@@ -80,7 +80,7 @@ execution execution_with(std::uint32_t operations) {
 disclosure first_change_of(std::uint32_t receipt) {
   const auto request = request_of(receipt);
   return {receipt,
-          shown_request{{}, request.contract, request.action, encode(request.arguments)},
+          shown_request{{}, request.contract, request.action, to_bytes(request.arguments.encoding())},
           true,
           {2 * receipt}};
 }

@@ -110,7 +110,7 @@ public:
     if (x.carried && flip())
       x.carried->voucher = parcel_voucher{{some_digest().raw}, some_signature()};
     if (below(4) == 0) {
-      x.arguments.clear();
+      x.arguments = {};
       x.erased = {4 + static_cast<std::uint32_t>(below(1000)), some_digest()};
     }
     return x;
