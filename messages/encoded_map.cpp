@@ -89,40 +89,62 @@ void load(encoding_reader& in, encoded_map& x) {
 
 // --- valid bytes
 
-static bytes_view take_bytes(bytes_view& rest, std::size_t size) {
-  TALLYMESH_INVARIANT(size <= rest.size());
-  return std::exchange(rest, rest.subspan(size)).first(size);
-}
+namespace {
 
-static std::uint32_t take_length(bytes_view& rest) {
-  return read_little_endian<std::uint32_t>(take_bytes(rest, 4).data());
-}
+/// Walks over an encoding. This is the inner loop of the executor.
+struct walker {
+  const std::uint8_t *at, *end;
+
+  explicit walker(bytes_view encoded) : at(encoded.data()), end(at + encoded.size()) {}
+  [[gnu::always_inline]] const std::uint8_t* skip(std::size_t size) {
+    TALLYMESH_INVARIANT(size <= static_cast<std::size_t>(end - at));
+    return std::exchange(at, at + size);
+  }
+  [[gnu::always_inline]] std::uint32_t length() {
+    return read_little_endian<std::uint32_t>(skip(4));
+  }
+  [[gnu::always_inline]] bytes_view sized() {
+    const auto size = length();
+    return {skip(size), size};
+  }
+  [[gnu::always_inline]] bytes_view next_value() {
+    const auto* const start = skip(1);
+    if (*start < std::size(scalar_bytes))
+      skip(scalar_bytes[*start]);
+    else if (*start < value_kind<value_list>)
+      sized();
+    else
+      at = end_of_elements(*this, *start == value_kind<value_map>);
+    return {start, at};
+  }
+  static const std::uint8_t* end_of_elements(walker in, bool has_names) {
+    for (auto count = in.length(); count > 0; --count) {
+      if (has_names) in.sized();
+      in.next_value();
+    }
+    return in.at;
+  }
+};
+
+} // namespace
 
 bytes_view take_value(bytes_view& rest) {
-  const auto* const start = rest.data();
-  const auto kind = kind_of(take_bytes(rest, 1));
-  if (kind == value_kind<std::string> || kind == value_kind<bytes>) {
-    take_bytes(rest, take_length(rest));
-  } else if (kind == value_kind<value_list> || kind == value_kind<value_map>) {
-    for (auto count = take_length(rest); count > 0; --count) {
-      if (kind == value_kind<value_map>) take_bytes(rest, take_length(rest));
-      take_value(rest);
-    }
-  } else {
-    TALLYMESH_INVARIANT(kind < std::size(scalar_bytes));
-    take_bytes(rest, scalar_bytes[kind]);
-  }
-  return {start, rest.data()};
+  const auto first = walker(rest).next_value();
+  rest = rest.subspan(first.size());
+  return first;
 }
 
-map_view::map_view(bytes_view encoded) : count_(take_length(encoded)), items_(encoded) {}
+map_view::map_view(bytes_view encoded)
+    : count_(walker(encoded).length()), items_(encoded.subspan(4)) {}
 
 void map_view::cursor::next() {
   ended_ = left_ == 0;
   if (ended_) return;
   --left_;
-  item_.name = as_text(take_bytes(rest_, take_length(rest_)));
-  item_.encoded = take_value(rest_);
+  walker in(rest_);
+  item_.name = as_text(in.sized());
+  item_.encoded = in.next_value();
+  rest_ = {in.at, in.end};
 }
 
 bytes_view map_view::find(std::string_view name) const {

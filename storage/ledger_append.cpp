@@ -169,6 +169,7 @@ void appender::collect(const ledger_commit& commit) {
     operations_.add({height, static_cast<std::uint32_t>(i)},
                     [&](bytes& key) { put_operation_key(key, each.id, each.author); });
   }
+  const table_record* last_changed = nullptr;
   for (std::size_t i = 0; i < commit.result->changes.size(); ++i) {
     prefetch_after(commit.result->changes, i);
     const auto& each = commit.result->changes[i];
@@ -178,7 +179,8 @@ void appender::collect(const ledger_commit& commit) {
     const bool was = each.before || each.before_erased, is = each.after || each.after_erased;
     if (is && !was) ++record.records;
     if (was && !is) --record.records;
-    changed_.insert({record.number, height});
+    if (std::exchange(last_changed, &record) != &record)
+      changed_.insert({record.number, height});
     rows_.add({&each, {height, static_cast<std::uint32_t>(i)}, &record},
               [&](bytes& key) { put_row_key(key, record.number, each.key); });
   }

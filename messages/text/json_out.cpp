@@ -6,14 +6,21 @@
 
 namespace tallymesh::text {
 
-static void append_quoted(std::string& out, std::string_view text) {
+static bool needs_escapes(std::string_view text) {
   static constexpr auto escaped = [] {
     std::array<bool, 256> table{};
     std::fill_n(table.begin(), ' ', true);
     table['"'] = table['\\'] = true;
     return table;
   }();
-  if (std::none_of(text.begin(), text.end(), [](unsigned char c) { return escaped[c]; })) {
+  bool found = false;
+  for (const unsigned char c : text)
+    found |= escaped[c];
+  return found;
+}
+
+static void append_quoted(std::string& out, std::string_view text) {
+  if (!needs_escapes(text)) {
     ((out += '"') += text) += '"';
     return;
   }
@@ -26,18 +33,31 @@ static void append_quoted(std::string& out, std::string_view text) {
   }
 }
 
+/// Short texts are put together first, because each append has a fixed cost.
+static void append_text(std::string& out, bool after_comma, std::string_view text,
+                        bool is_key) {
+  std::array<char, 128> held;
+  if (text.size() + 4 > held.size() || needs_escapes(text)) {
+    if (after_comma) out += ',';
+    append_quoted(out, text);
+    if (is_key) out += ':';
+    return;
+  }
+  held[0] = ',';
+  held[1] = '"';
+  auto* const end = std::copy_n(text.data(), text.size(), &held[2]);
+  end[0] = '"';
+  end[1] = ':';
+  out.append(&held[after_comma ? 0 : 1], text.size() + 2 + after_comma + is_key);
+}
+
 json_out& json_out::key(std::string_view name) {
-  separate();
-  append_quoted(out_, name);
-  out_ += ':';
-  comma_ = false;
+  append_text(out_, std::exchange(comma_, false), name, true);
   return *this;
 }
 
 json_out& json_out::text(std::string_view x) {
-  separate();
-  append_quoted(out_, x);
-  comma_ = true;
+  append_text(out_, std::exchange(comma_, true), x, false);
   return *this;
 }
 
