@@ -43,6 +43,8 @@ bool submissions::carry(std::vector<operation> parcel, const parcel_limits& limi
   auto& origin = account_of({{{}, parcel.front().carried->node}});
   // Room for two parcels: the sender may learn before this node that the first one is final.
   if (origin.pending.operations >= 2) return false;
+  // It would only take the room of others. Its node sends it again.
+  if (limits.max_in_lane(origin.id) == 0) return false;
   std::size_t size = 0, weight = 0;
   for (const auto& each : parcel) {
     const auto own_size = encoded_size(each);
@@ -183,6 +185,7 @@ batch_ptr submissions::next_batch(batch empty, std::size_t max_bytes, std::size_
 
 std::vector<operation> submissions::next_parcel(const parcel_limits& limit) {
   std::vector<operation> out;
+  out.reserve(std::min(queued_.operations, limit.weight + 1)); // entries point into it
   std::size_t size = parcel_voucher_bytes, weight = 0;
   while (!turns_.empty()) {
     auto& next = turns_.front()->queue.front();
@@ -193,9 +196,13 @@ std::vector<operation> submissions::next_parcel(const parcel_limits& limit) {
     entry.op = &out.emplace_back(std::move(next.op));
     release(entry);
     remove_next();
+    if (!out.back().carried) continue;
     forget(out.back());
-    if (out.back().carried) out.pop_back(); // its own node sends it to another voter
+    out.pop_back(); // its own node sends it to another voter
   }
+  // Only now, so that the limit of an account also holds within a parcel.
+  for (const auto& each : out)
+    forget(each);
   return out;
 }
 

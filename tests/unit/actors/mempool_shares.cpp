@@ -239,6 +239,17 @@ BOOST_AUTO_TEST_CASE(an_account_with_a_backlog_does_not_fill_the_lane) {
   BOOST_TEST(node.here->look().queued_operations == 0u);
 }
 
+BOOST_AUTO_TEST_CASE(an_account_with_a_backlog_does_not_fill_a_parcel) {
+  subject observer(4, 9);
+  const auto mesh = facts();
+  mesh->nodes.resize(10, mesh->nodes.front());
+  auto usage = with_backlog(9, 1000);
+  usage.backlog[0].tip.lane = 0;
+  learn(observer, usage, mesh);
+  const auto parcel = sent<carry_request>(observer.submit(many(0, 1000))).at(0).second;
+  BOOST_TEST(parcel.operations.size() == 24u);
+}
+
 BOOST_AUTO_TEST_CASE(what_a_voter_carries_cannot_close_its_lane) {
   for (const char* action : {"store", "ready"}) {
     subject node(4);
@@ -253,6 +264,7 @@ BOOST_AUTO_TEST_CASE(what_a_voter_carries_cannot_close_its_lane) {
     node.hear(1, parcel_of(1, {carried}));
     BOOST_TEST((verdict_on(node, operation_of(2)) == admission::accepted));
     BOOST_TEST(batched(node, "node") == 0u);
+    BOOST_TEST(node.here->look().queued_operations == 0u);
   }
 }
 
