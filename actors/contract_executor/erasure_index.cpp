@@ -86,36 +86,47 @@ private:
   std::size_t next_ = 0;       ///< the next receipt
 };
 
+/// `given`: an encoded row, or the list of a key's values. Decodes nothing else, because no gas
+/// pays for this.
+std::optional<bytes> key_in(const contracts::table& table, bytes_view given) {
+  using contracts::given_value;
+  std::vector<contracts::given_field> fields;
+  if (holds<value_map>(given)) {
+    for (map_view::cursor each{map_view(entries_of(given))}; each.at(); each.next())
+      for (const auto number : table.key)
+        if (each.at()->name == table.fields[number].name)
+          fields.push_back({each.at()->name, given_value::from_encoding(each.at()->encoded)});
+  } else if (length_of(given) == table.key.size()) {
+    auto rest = content_of(given);
+    for (const auto number : table.key)
+      fields.push_back(
+          {table.fields[number].name, given_value::from_encoding(take_value(rest))});
+  }
+  auto key = contracts::key_of(table, contracts::given_row(fields));
+  return key ? std::optional(std::move(*key)) : std::nullopt;
+}
+
 } // namespace
 
 std::optional<named_row> row_named_by(const operation_step& step,
                                       const contracts::contract_set& rules) {
-  if (step.action != "store" && step.action != "delete"
-      && !is_attachment(step.contract, step.action))
-    return std::nullopt;
-  const auto arguments = step.arguments.decoded();
+  const map_view arguments(step.arguments);
   const auto text_named = [&](std::string_view name) {
-    const auto* found = find(arguments, name);
-    return found == nullptr ? std::string() : found->to_text();
+    const auto found = arguments.find(name);
+    return std::string(holds<std::string>(found) ? as_text(content_of(found)) : "");
   };
   if (is_attachment(step.contract, step.action)) {
-    const auto* key = find(arguments, "row_key");
-    if (key == nullptr || key->as<bytes>() == nullptr) return std::nullopt;
-    return named_row{text_named("subject"), *key->as<bytes>()};
+    const auto key = arguments.find("row_key");
+    if (!holds<bytes>(key)) return std::nullopt;
+    return named_row{text_named("subject"), to_bytes(content_of(key))};
   }
-  const bool expects = step.action == "delete" && find(arguments, "expect") != nullptr;
+  const bool expects = step.action == "delete" && arguments.has("expect");
   if (!expects && step.action != "store") return std::nullopt;
-  const auto* given = find(arguments, expects ? "key" : "row");
-  if (given == nullptr) return std::nullopt;
-  const auto* row = given->as<value_map>();
-  const auto* values = given->as<value_list>();
-  if (row == nullptr && values == nullptr) return std::nullopt;
+  const auto given = arguments.find(expects ? "key" : "row");
+  if (!holds<value_map>(given) && !holds<value_list>(given)) return std::nullopt;
   auto name = std::string(step.contract) + "." + text_named("table");
   const auto* table = rules.find_table(name);
-  if (table == nullptr) return named_row{std::move(name), std::nullopt};
-  auto key = row ? contracts::key_of(*table, *row) : contracts::key_of(*table, *values);
-  if (!key) return named_row{std::move(name), std::nullopt};
-  return named_row{std::move(name), std::move(*key)};
+  return named_row{std::move(name), table ? key_in(*table, given) : std::nullopt};
 }
 
 void add_erasure_records(storage::ledger_commit& commit, const std::vector<batch_ptr>& batches,

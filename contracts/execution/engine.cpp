@@ -16,25 +16,28 @@ actor acting(const call_facts& facts) {
 
 // --- the price of arguments
 
-static std::uint64_t decoding_gas(bytes_view argument);
-
-static std::uint64_t decoding_gas(map_view arguments) {
+/// Takes the elements of a list or a map from `rest`, which begins with their number. Each byte
+/// is visited once, because this comes before the charge.
+static std::uint64_t decoding_gas(bytes_view& rest, bool has_names) {
+  const auto take_length = [&] {
+    return read_little_endian<std::uint32_t>(std::exchange(rest, rest.subspan(4)).data());
+  };
   std::uint64_t gas = 0;
-  for (map_view::cursor each(arguments); each.at() != nullptr; each.next())
-    gas += prices.byte * each.at()->name.size() + decoding_gas(each.at()->encoded);
-  return gas;
-}
-
-static std::uint64_t decoding_gas(bytes_view argument) {
-  // The bytes are copied, checked and hashed.
-  constexpr auto byte = 3 * prices.byte;
-  auto gas = prices.value;
-  if (holds<std::string>(argument) || holds<bytes>(argument))
-    return gas + byte * length_of(argument);
-  if (holds<value_map>(argument)) return gas + decoding_gas(map_view(entries_of(argument)));
-  if (holds<value_list>(argument))
-    for (auto rest = content_of(argument); !rest.empty();)
-      gas += decoding_gas(take_value(rest));
+  for (auto count = take_length(); count > 0; --count) {
+    const auto name_bytes = has_names ? take_length() : 0;
+    const auto kind = kind_of(rest.subspan(name_bytes));
+    rest = rest.subspan(name_bytes + 1);
+    gas += prices.byte * name_bytes + prices.value;
+    if (kind < std::size(scalar_bytes)) {
+      rest = rest.subspan(scalar_bytes[kind]);
+    } else if (kind < value_kind<value_list>) {
+      const auto size = take_length();
+      rest = rest.subspan(size);
+      gas += 3 * prices.byte * size; // they are copied, checked and hashed
+    } else {
+      gas += decoding_gas(rest, kind == value_kind<value_map>);
+    }
+  }
   return gas;
 }
 
@@ -250,7 +253,8 @@ static refusal refusal_of(run_outcome ended) { return {ended.why, std::move(ende
 result<value, refusal> engine::perform(transaction& tx, std::string_view contract_name,
                                        std::string_view action_name,
                                        const encoded_map& arguments) {
-  TALLYMESH_CHECK(tx.charge(decoding_gas(arguments)));
+  auto encoding = arguments.encoding();
+  TALLYMESH_CHECK(tx.charge(decoding_gas(encoding, true)));
   if (contract_name.empty() && action_name == transaction_action)
     return perform_steps(tx, arguments);
   return perform_step(tx, contract_name, action_name, arguments);
