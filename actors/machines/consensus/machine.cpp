@@ -207,10 +207,12 @@ void machine::greet(node_index peer) {
   if (last_finalization_) emit(send{peer, *last_finalization_});
   std::size_t sent = 0;
   for (auto at = views_.upper_bound(finalized_view_);
-       at != views_.end() && sent < max_pushed_votes; ++at)
+       at != views_.end() && sent < max_pushed_votes; ++at) {
+    verify_late_vote(at->second, peer); // S4.4
     for (const auto* votes : {&at->second.notarize, &at->second.nullify, &at->second.finalize})
       if (const auto theirs = votes->find(peer); theirs != votes->end())
         emit(send{peer, theirs->second}), ++sent;
+  }
   emit(send{peer, own_status()}); // S14.1
 }
 
@@ -355,6 +357,9 @@ void machine::read(node_index sender, const vote& ballot) {
   if (first != votes_of(at, ballot.kind).end() && first->second.subject == ballot.subject)
     return; // S4.1
   if (first != votes_of(at, ballot.kind).end() && at.reported.contains(ballot.signer)) return;
+  // S4.4. Only from its signer, so that a forged vote cannot take the place.
+  if (sender == ballot.signer && is_late(at, ballot) && at.late.emplace(sender, ballot).second)
+    return;
   if (!note_signature(sender, settings_.keys.check(ballot))) return; // S4.1
   check_own_log(ballot);
   add_vote(ballot);
@@ -482,6 +487,9 @@ bool machine::is_by_its_leader(const sealed_block& block) const {
 
 /// S4.1: keeps the first vote of each kind. S18: reports the signer's first contradiction.
 void machine::note_vote(view_record& at, const vote& x) {
+  if (const auto late = at.late.find(x.signer);
+      late != at.late.end() && contradicts(late->second, x))
+    verify_late_vote(at, x.signer);          // S4.4
   votes_of(at, x.kind).emplace(x.signer, x); // S4.1: does not replace
   for (const auto kind : {item_kind::notarize, item_kind::nullify, item_kind::finalize}) {
     const auto other = votes_of(at, kind).find(x.signer);
@@ -489,6 +497,23 @@ void machine::note_vote(view_record& at, const vote& x) {
     if (at.reported.insert(x.signer).second) observe({other->second, x});
     return;
   }
+}
+
+/// S4.4: the vote adds nothing to the notarization, and contradicts no known vote.
+bool machine::is_late(const view_record& at, const vote& ballot) const {
+  const auto contradicts_one_of = [&](const std::map<node_index, vote>& votes) {
+    const auto other = votes.find(ballot.signer);
+    return other != votes.end() && contradicts(other->second, ballot);
+  };
+  return ballot.kind == item_kind::notarize && at.notarization
+         && at.notarization->block == ballot.subject && !contradicts_one_of(at.notarize)
+         && !contradicts_one_of(at.finalize);
+}
+
+void machine::verify_late_vote(view_record& at, node_index signer) {
+  const auto late = at.late.extract(signer);
+  if (late && note_signature(signer, settings_.keys.check(late.mapped())))
+    note_vote(at, late.mapped());
 }
 
 // --- evidence (S18)
@@ -604,8 +629,8 @@ bool machine::add_certificate(const certificate& certificate, bool verified) {
     // long catch-up.
     for (auto each = views_.begin(); each != views_.end() && each->first < certificate.view;
          ++each)
-      for (auto* votes :
-           {&each->second.notarize, &each->second.nullify, &each->second.finalize})
+      for (auto* votes : {&each->second.notarize, &each->second.nullify, &each->second.finalize,
+                          &each->second.late})
         votes->clear();
   }
   return true;

@@ -181,6 +181,7 @@ private:
     std::optional<bool>
         valid_evidence; ///< S7.6: whether its evidence is genuine; none: not checked yet
     std::map<node_index, vote> notarize, nullify, finalize;
+    std::map<node_index, vote> late; ///< S4.4: `notarize` votes that are not verified
     std::optional<certificate> notarization, nullification, finalization;
     std::set<node_index> reported; ///< S18.3: nodes with evidence in this view
     bool proposed_here = false;    ///< this node made `proposal`
@@ -297,6 +298,8 @@ private:
   void add_vote(const vote& x);
   bool add_certificate(const certificate& certificate, bool verified);
   void note_vote(view_record& at, const vote& x);
+  bool is_late(const view_record& at, const vote& ballot) const;
+  void verify_late_vote(view_record& at, node_index signer);
   void check_consistent(view_number view, const view_record& at);
   void follow_finalization();
   void extend_final_chain(const digest& final_block);

@@ -43,6 +43,8 @@ constexpr named_rule rules[] = {
     {rule::s2_on_the_parents_cut, "s2_on_the_parents_cut"},
     {rule::s2_obsolete_cuts_are_dropped, "s2_obsolete_cuts_are_dropped"},
     {rule::s4_certificates_are_verified, "s4_certificates_are_verified"},
+    {rule::s4_late_votes_are_compared, "s4_late_votes_are_compared"},
+    {rule::s4_late_votes_are_verified, "s4_late_votes_are_verified"},
     {rule::s5_finalization_clears, "s5_finalization_clears"},
     {rule::s5_never_jump, "s5_never_jump"},
     {rule::s6_best_parent, "s6_best_parent"},

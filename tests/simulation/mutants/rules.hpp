@@ -31,6 +31,8 @@ enum class rule : std::uint8_t {
   s2_on_the_parents_cut,
   s2_obsolete_cuts_are_dropped,
   s4_certificates_are_verified,
+  s4_late_votes_are_compared,
+  s4_late_votes_are_verified,
   s5_finalization_clears,
   s5_never_jump,
   s6_best_parent,

@@ -1248,6 +1248,52 @@ BOOST_AUTO_TEST_CASE(s18_two_contradicting_votes_of_one_node_are_evidence_once) 
   BOOST_TEST(node.effects<observed>().empty());
 }
 
+/// Has built the notarization of `block` without the vote of `late()`.
+struct notarizing_node : subject {
+  const block_ptr block = block_after(genesis, 1, {tip_of(0, 1)});
+
+  notarizing_node() : subject(not_first_leader) {
+    propose(block);
+    for (const auto voter : {other(0), other(1)})
+      hear(voter, vote_of(voter, item_kind::notarize, 1, block->id));
+  }
+  node_index late() const { return other(2); }
+  vote late_vote(bool is_genuine = true) const {
+    auto ballot = vote_of(late(), item_kind::notarize, 1, block->id);
+    if (!is_genuine) ballot.signed_by.raw[0] ^= 1;
+    return ballot;
+  }
+};
+
+BOOST_AUTO_TEST_CASE(s4_4_a_vote_after_the_notarization_is_not_verified) {
+  notarizing_node node;
+  const auto before = node.verified;
+  node.hear(node.late(), node.late_vote());
+  BOOST_TEST(node.verified == before);
+}
+
+BOOST_AUTO_TEST_CASE(s4_4_a_late_vote_is_evidence_only_if_it_is_genuine) {
+  for (const auto kind : {item_kind::notarize, item_kind::finalize})
+    for (const bool is_genuine : {true, false})
+      for (const bool comes_first : {true, false}) {
+        notarizing_node node;
+        auto first = node.late_vote(is_genuine);
+        auto second = vote_of(node.late(), kind, 1, domain.chain);
+        if (!comes_first) std::swap(first, second);
+        node.hear(node.late(), first).hear(node.late(), second);
+        BOOST_TEST(node.effects<observed>().size() == (is_genuine ? 1u : 0u));
+      }
+}
+
+BOOST_AUTO_TEST_CASE(s4_4_a_late_vote_is_sent_back_only_if_it_is_genuine) {
+  for (const bool is_genuine : {true, false}) {
+    notarizing_node node;
+    node.hear(node.late(), node.late_vote(is_genuine)).tell(peer_up{node.late()});
+    const auto sent = node.effects<send>();
+    BOOST_TEST(std::holds_alternative<vote>(sent.at(0).message) == is_genuine);
+  }
+}
+
 BOOST_AUTO_TEST_CASE(s18_a_vote_inside_a_certificate_is_evidence_too) {
   subject node(not_first_leader);
   const auto digest_of = [](std::string_view text) {
