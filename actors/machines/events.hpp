@@ -52,6 +52,7 @@ struct set_alarm {
 struct cut_wanted {
   digest parent;                    ///< returned in cut_built
   std::vector<lane_tip> parent_cut; ///< full: one tip for each lane
+  bool early = false; ///< it may also name batches that are not available yet (S6.5)
 };
 /// All batches between the two full cuts must be stored here (S7.7, S9, S10).
 struct batches_wanted {
@@ -73,6 +74,9 @@ struct pace_changed {
 /// S11 W1: for each lane, the highest tip that is stored here and that a quorum has announced.
 struct work_changed {
   std::vector<lane_tip> available;
+  /// S6.5: higher tips that a leader may name. They are no work.
+  std::vector<lane_tip> early = {};
+  bool operator==(const work_changed&) const = default;
 };
 struct cut_built {
   digest parent;

@@ -35,7 +35,7 @@ std::string describe_record(const consensus::record& x) {
 /// Messages between the two machines. Other events are in the trace already.
 std::string describe_event(const agreement_event& x) {
   if (const auto* each = std::get_if<machines::work_changed>(&x))
-    return "  . available " + describe(each->available);
+    return "  . available " + describe(each->available) + " early " + describe(each->early);
   if (const auto* each = std::get_if<machines::cut_built>(&x))
     return "  . cut built on " + each->parent.short_hex() + " " + describe(each->cut);
   if (const auto* each = std::get_if<machines::batches_ready>(&x))

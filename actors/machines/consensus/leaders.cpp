@@ -1,5 +1,5 @@
 // The part of the consensus machine that keeps dead, slow and badly connected nodes from
-// holding up the others (S13).
+// holding up the others (S13), and that decides when a leader proposes early (S6.5, S6.6).
 #include "actors/machines/consensus/machine.hpp"
 
 #include <algorithm>
@@ -46,18 +46,17 @@ bool machine::is_far_behind() const {
 }
 
 /// S13.3. Of q other nodes, f + 1 are honest, so false reports alone cannot make this true.
-bool machine::is_slow() const {
-  const std::int64_t own_ms = lead_times_.latest_ms();
+bool machine::is_slow(std::int64_t lead_ms) const {
   return settings_.nodes.has_quorum([&](node_index i) {
     const std::int64_t their_ms = peers_[i].last.lead_ms;
     return i != self() && heard_lately(i) && their_ms > 0
-           && own_ms > 2 * their_ms + settings_.delta_ms / 10;
+           && lead_ms > 2 * their_ms + settings_.delta_ms / 10;
   });
 }
 
 bool machine::declines() const { // S13.2
   if (observe_only_ || !hears_quorum() || is_far_behind()) return true;
-  return pause_.lasts(now_.monotonic_ms) && is_slow();
+  return pause_.lasts(now_.monotonic_ms) && is_slow(lead_times_.latest_ms());
 }
 
 bool machine::is_skipped(view_number view) const { // S13.4
@@ -91,13 +90,19 @@ bool machine::others_gave_up(const view_record& at) const {
 
 /// S13.3. The views from `first` up to the frontier have just ended.
 void machine::measure_lead_time(view_number first) {
+  std::optional<proposal_time> ended;
+  if (proposed_ && proposed_->view < frontier_) ended.swap(proposed_);
   std::optional<std::int64_t> duration_ms;
-  if (proposed_ && proposed_->view < frontier_)
-    duration_ms = now_.monotonic_ms - std::exchange(proposed_, std::nullopt)->at_ms;
+  if (ended) duration_ms = now_.monotonic_ms - ended->at_ms;
   const bool has_failed = std::any_of(
       views_.lower_bound(first), views_.lower_bound(frontier_), [&](const auto& each) {
         return each.second.nullification && settings_.nodes.leader(each.first) == self();
       });
+  if (ended && ended->available_ms != ended->at_ms) { // S6.6: the lane's owner may be to blame
+    const auto rest_ms = now_.monotonic_ms - ended->available_ms.value_or(now_.monotonic_ms);
+    if (has_failed || (is_slow(*duration_ms) && !is_slow(rest_ms)))
+      return suspend_early_proposals();
+  }
   if (has_failed && duration_ms < settings_.delta_ms) {
     // The others may have skipped the view before they learned that this node leads again.
     if (silent() || reported_declines_ || now_.monotonic_ms < skipped_until_ms_) return;
@@ -105,7 +110,7 @@ void machine::measure_lead_time(view_number first) {
   }
   if (!duration_ms) return;
   lead_times_.add(*duration_ms);
-  if (is_slow()) pause_.begin(now_.monotonic_ms, settings_.delta_ms);
+  if (is_slow(lead_times_.latest_ms())) pause_.begin(now_.monotonic_ms, settings_.delta_ms);
 }
 
 /// S13.5.
@@ -123,6 +128,31 @@ void machine::hasten_status() {
   next_status_ms_ = std::min(next_status_ms_, next_early_status_ms_);
   if (next_status_ms_ <= now_.monotonic_ms)
     next_early_status_ms_ = now_.monotonic_ms + settings_.delta_ms / 10;
+}
+
+// --- early proposals
+
+bool machine::may_propose_early() const { // S6.6
+  return slow_views_ == 0 && now_.monotonic_ms >= early_from_ms_;
+}
+
+bool machine::has_early_batches(const held_block& parent) const { // S6.5
+  const auto is_new = [&](const lane_tip& x) {
+    return x.lane < parent.full_cut.size() && x.seq > parent.full_cut[x.lane].seq;
+  };
+  return may_propose_early() && !ends_epoch(parent.block->content)
+         && std::ranges::any_of(early_, is_new);
+}
+
+void machine::note_available_cut() {
+  const auto is_available = [&](const lane_tip& x) { return x.seq <= available_[x.lane].seq; };
+  if (proposed_ && !proposed_->available_ms
+      && std::ranges::all_of(proposed_->cut, is_available))
+    proposed_->available_ms = now_.monotonic_ms;
+}
+
+void machine::suspend_early_proposals() { // S6.6
+  early_from_ms_ = now_.monotonic_ms + 128 * settings_.delta_ms;
 }
 
 } // namespace tallymesh::consensus

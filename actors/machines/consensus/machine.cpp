@@ -228,6 +228,8 @@ void machine::on(const work_changed& x) {
   std::fill(available_.begin(), available_.end(), lane_tip{});
   for (const auto& tip : x.available)
     if (tip.lane < available_.size()) available_[tip.lane] = tip;
+  early_ = x.early;
+  note_available_cut();
   cut_asked_ = false;
 }
 
@@ -724,6 +726,7 @@ bool machine::advance_frontier() {
     // to f + 1 nodes in each view, nothing becomes final, so the timeouts must grow.
     const bool gave_up = !at->notarization || voted(item_kind::nullify, frontier_);
     if (gave_up && !is_skipped(frontier_)) ++slow_views_;
+    if (gave_up && at->proposal) suspend_early_proposals(); // S6.6
     ++frontier_;
   }
   if (frontier_ == before) return false;
@@ -756,7 +759,8 @@ bool machine::gathers(const held_block& parent) const {
 /// S6: proposes, or asks the mempool for a cut and goes on in on(cut_built).
 bool machine::try_propose() {
   const auto view = frontier_;
-  if (silent() || settings_.nodes.leader(view) != self() || !work_since_ms_) return false;
+  if (silent() || settings_.nodes.leader(view) != self()) return false;
+  if (!work_since_ms_ && early_.empty()) return false;
   const auto* at = find_view(view);
   if ((at && at->proposal) || voted(item_kind::nullify, view)) return false; // S6.4
   if (is_skipped(view)) return false;
@@ -771,10 +775,10 @@ bool machine::try_propose() {
     propose(choice, {});
     return true;
   }
-  if (has_new_batches(choice) && !cut_asked_) { // S11 W1
-    if (gathers(*parent)) return false;
+  if ((has_new_batches(choice) || has_early_batches(*parent)) && !cut_asked_) { // S11 W1, S6.5
+    if (work_since_ms_ && gathers(*parent)) return false;
     cut_asked_ = true;
-    emit(cut_wanted{choice.block, parent->full_cut});
+    emit(cut_wanted{choice.block, parent->full_cut, may_propose_early()});
     return false;
   }
   const bool has_waited = now_.monotonic_ms >= entered_ms_ + settings_.delta_ms;
@@ -812,7 +816,8 @@ void machine::propose(const parent_choice& choice, std::vector<lane_tip> cut) {
   auto& at = view_at(view);
   at.proposal = block;
   at.proposed_here = true;
-  proposed_ = {view, now_.monotonic_ms};
+  proposed_ = {view, now_.monotonic_ms, block->content.cut};
+  note_available_cut();
   emit(persist{{own_proposal{block}}}); // S15, S6.3
   emit(broadcast{with_justification(block)});
 }

@@ -250,6 +250,9 @@ private:
   struct proposal_time {
     view_number view = 0;
     std::int64_t at_ms = 0;
+    std::vector<lane_tip> cut;
+    /// When the whole cut became available: `at_ms`, unless the proposal is early (S6.5).
+    std::optional<std::int64_t> available_ms = {};
   };
 
   // events
@@ -346,7 +349,7 @@ private:
   std::size_t witnesses_of(node_index voter) const;
   bool is_absent(node_index voter) const;
   bool is_far_behind() const;
-  bool is_slow() const;
+  bool is_slow(std::int64_t lead_ms) const;
   bool declines() const;
   bool is_skipped(view_number view) const;
   void skip_views_after(view_number view);
@@ -354,6 +357,12 @@ private:
   void measure_lead_time(view_number first);
   void relay(const block_ptr& block);
   void hasten_status();
+
+  // early proposals (leaders.cpp)
+  bool may_propose_early() const;
+  bool has_early_batches(const held_block& parent) const;
+  void note_available_cut();
+  void suspend_early_proposals();
 
   // blocks
   held_block* find_block(const digest& id);
@@ -436,12 +445,14 @@ private:
   proofs::head_ptr head_;
   std::uint64_t slow_views_ = 0;    ///< k of S12
   std::vector<lane_tip> available_; ///< S1.5: one tip for each lane, seq 0 if there is none
+  std::vector<lane_tip> early_;     ///< S6.5: of some lanes, above `available_`
   std::size_t busy_lanes_ = 0;      ///< in the last executed block, or waiting at that time
   bool cut_asked_ = false;          ///< cut_wanted was sent for this view and `available_`
 
   std::optional<proposal_time> proposed_; ///< by this node, in a view that has not ended
   lead_times lead_times_;
   leading_pause pause_;
+  std::int64_t early_from_ms_ = 0; ///< S6.6: no early proposal before that
   load_meter load_;
   pace_changed pace_; ///< as the mempool knows it
 

@@ -17,6 +17,8 @@ constexpr std::uint64_t batches_per_request = 256;
 constexpr std::size_t tolerated_bad_signatures = 8;
 /// A parcel with so many operations is worth a batch of its own.
 constexpr std::size_t large_parcel_operations = 256;
+/// S6.5: so much fits into every window, and is sent about as fast as a proposal.
+constexpr std::size_t max_early_bytes = 64 * 1024;
 /// While nothing changes, announcements are repeated up to this many times more slowly.
 constexpr std::int64_t slowest_announcements = 4;
 
@@ -585,13 +587,15 @@ void machine::update_work() {
     lane.update_available(settings_.keys.self, settings_.nodes);
   }
   if (!news_ && !report_work_) return;
-  std::vector<lane_tip> work;
-  for (const auto& lane : lanes_)
-    if (lane.available.seq > lane.final_tip.seq) work.push_back(lane.available);
+  work_changed work;
+  for (const auto& lane : lanes_) {
+    if (lane.available.seq > lane.final_tip.seq) work.available.push_back(lane.available);
+    if (const auto tip = early_tip(lane); tip != lane.available) work.early.push_back(tip);
+  }
   if (work == work_ && !report_work_) return;
   report_work_ = false;
   work_ = work;
-  out_.emplace_back(work_changed{std::move(work)});
+  out_.emplace_back(std::move(work));
 }
 
 bool machine::has_work() const {
@@ -631,16 +635,32 @@ void machine::announce() {
 
 // --- cuts
 
+/// S6.5: the stored tip if every voter can be expected to store it, too. Otherwise the
+/// available one.
+lane_tip machine::early_tip(const lane& lane) const {
+  if (lane.tip() == lane.available || pace_.load_percent > 0) return lane.available;
+  std::size_t size = 0;
+  for (const auto& each : lane.chain)
+    size += each.size_bytes;
+  if (size > max_early_bytes || !lane.forks.empty()) return lane.available;
+  const auto room = quotas_.room_in(lane.final_tip.lane);
+  const bool is_unlimited = room.batches == SIZE_MAX && room.bytes >= settings_.window_bytes;
+  return is_unlimited ? lane.tip() : lane.available;
+}
+
 void machine::on(const cut_wanted& event) {
   cut_built answer{event.parent, {}};
   const std::size_t n = settings_.nodes.lanes;
   if (full_cut(event.parent_cut, n)) {
     auto tips = event.parent_cut;
     std::vector<bool> open(n);
+    std::vector<std::uint64_t> last_seq;
+    for (const auto& lane : lanes_)
+      last_seq.push_back((event.early ? early_tip(lane) : lane.available).seq);
     // S2: never below the parent's cut. A lane stays as it is if the parent's tip is on another
     // branch.
     for (std::size_t i = 0; i < n; ++i)
-      open[i] = lanes_[i].links(tips[i]) && lanes_[i].available.seq > tips[i].seq;
+      open[i] = lanes_[i].links(tips[i]) && last_seq[i] > tips[i].seq;
     const auto& voters = settings_.nodes.voters;
     std::size_t batches = 0, size = 0;
     // If a limit is reached, another lane comes first in the next block.
@@ -652,8 +672,7 @@ void machine::on(const cut_wanted& event) {
         const auto i = voters[(first + k) % voters.size()];
         if (!open[i]) continue;
         const auto* next = lanes_[i].at(tips[i].seq + 1);
-        open[i] = next && tips[i].seq < lanes_[i].available.seq
-                  && batches < settings_.block_batches
+        open[i] = next && tips[i].seq < last_seq[i] && batches < settings_.block_batches
                   && size + next->size_bytes <= settings_.block_payload_bytes;
         if (!open[i]) continue;
         ++batches;

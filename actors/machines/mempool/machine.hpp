@@ -216,6 +216,7 @@ private:
   std::int64_t long_pause_ms() const { return 4 * settings_.announce_ms; }
 
   // cuts
+  lane_tip early_tip(const lane& lane) const;
   bool is_possible(const batches_wanted& x) const;
   bool is_obsolete(const pending_cut& x) const;
   verdict check(pending_cut& pending);
@@ -258,9 +259,9 @@ private:
   /// has (S16.5). For this node: when a quorum of them is enough.
   std::vector<std::int64_t> told_ms_;
 
-  std::vector<lane_tip> work_; ///< as consensus knows it
-  bool report_work_ = false;   ///< even if it has not changed
-  bool news_ = false;          ///< something changed since the last announcement
+  work_changed work_;        ///< as consensus knows it
+  bool report_work_ = false; ///< even if it has not changed
+  bool news_ = false;        ///< something changed since the last announcement
   std::optional<std::int64_t> alarm_ms_, announce_ms_;
   std::int64_t announce_step_ms_ = 0;
   std::uint64_t dropped_ = 0, evidence_ = 0;

@@ -749,13 +749,16 @@ struct timed_leader {
     for (const auto& each : after_event.broadcasts<status>())
       declines = each.declines;
   }
-  void lead(std::int64_t duration_ms) {
+  /// With `available_after_ms`, the proposal is early.
+  void lead(std::int64_t duration_ms, std::int64_t available_after_ms = 0) {
     while (nodes.leader(node.it->look().frontier) != node.self)
       node.hear(node.other(), certified(item_kind::nullify, node.it->look().frontier));
     const auto next = tip_of(0, tip->content.height + 1);
-    node.tell(work_changed{{next}}).tell(cut_built{tip->id, {next}});
-    tip = node.broadcasts<proposal>().at(0).block;
-    wait_ms(duration_ms);
+    node.tell(available_after_ms > 0 ? work_changed{{}, {next}} : work_changed{{next}});
+    tip = node.tell(cut_built{tip->id, {next}}).broadcasts<proposal>().at(0).block;
+    wait_ms(available_after_ms);
+    node.tell(work_changed{{next}});
+    wait_ms(duration_ms - available_after_ms);
     note(node.hear(node.other(), certified(item_kind::finalize, tip->content.view, tip->id)));
     node.tell(executed{tip->content.height, tip->id});
   }
@@ -781,6 +784,70 @@ BOOST_AUTO_TEST_CASE(s13_3_a_leader_that_misses_its_view_is_slow) {
   leader.wait_ms(100);
   leader.note(leader.node.hear(leader.node.other(), certified(item_kind::nullify, 1)));
   BOOST_TEST(leader.declines);
+}
+
+BOOST_AUTO_TEST_CASE(s6_5_an_early_tip_is_proposed_and_starts_no_timer) {
+  subject leader(first_leader);
+  leader.tell(work_changed{{}, {tip_of(0, 1)}});
+  BOOST_TEST(leader.effects<cut_wanted>().at(0).early);
+  leader.tell(cut_built{leader.genesis->id, {tip_of(0, 1)}});
+  BOOST_TEST(leader.broadcasts<proposal>().size() == 1u);
+  BOOST_TEST(!leader.after_ms(3 * delta_ms).voted(item_kind::nullify));
+}
+
+namespace {
+/// Whether the node, which leads the current view, would name a batch that is not available.
+bool proposes_early(subject& leader) {
+  return !leader.tell(work_changed{{}, {tip_of(1, 1)}}).effects<cut_wanted>().empty();
+}
+/// Lets the views of the others succeed with empty blocks.
+void finalize_until_it_leads(subject& node, block_ptr tip) {
+  for (auto view = node.it->look().frontier; nodes.leader(view) != node.self; ++view) {
+    tip = block_after(tip, view, {});
+    node.propose(tip).hear(node.other(), certified(item_kind::finalize, view, tip->id));
+  }
+}
+} // namespace
+
+BOOST_AUTO_TEST_CASE(s6_6_a_failed_proposal_of_any_leader_suspends_early_proposals) {
+  for (const bool has_proposal : {true, false}) {
+    subject node(nodes.leader(3));
+    if (has_proposal) node.propose(block_after(node.genesis, 1, {tip_of(0, 1)}));
+    node.hear(node.other(), certified(item_kind::nullify, 1));
+    finalize_until_it_leads(node, node.genesis);
+    BOOST_TEST(proposes_early(node) == !has_proposal);
+    node.now.monotonic_ms += 128 * delta_ms;
+    BOOST_TEST(proposes_early(node));
+  }
+}
+
+BOOST_AUTO_TEST_CASE(s6_6_after_a_failed_view_only_available_batches_are_proposed) {
+  subject node(nodes.leader(2));
+  node.hear(node.other(), certified(item_kind::nullify, 1));
+  BOOST_TEST(!proposes_early(node));
+  node.tell(work_changed{{tip_of(0, 1)}, {tip_of(1, 1)}});
+  BOOST_TEST(!node.effects<cut_wanted>().at(0).early);
+}
+
+BOOST_AUTO_TEST_CASE(s6_6_a_withheld_batch_does_not_make_its_leader_slow) {
+  timed_leader leader;
+  leader.lead(600, 500);
+  BOOST_TEST(!leader.declines);
+  finalize_until_it_leads(leader.node, leader.tip);
+  BOOST_TEST(!proposes_early(leader.node));
+
+  timed_leader distant;
+  distant.lead(600, 100);
+  BOOST_TEST(distant.declines, "it is slow even without the wait for the batch");
+}
+
+BOOST_AUTO_TEST_CASE(s6_6_a_failed_early_proposal_does_not_make_its_leader_slow) {
+  timed_leader leader;
+  auto& node = leader.node;
+  node.tell(work_changed{{}, {tip_of(0, 1)}}).tell(cut_built{node.genesis->id, {tip_of(0, 1)}});
+  leader.wait_ms(100);
+  leader.note(node.hear(node.other(), certified(item_kind::nullify, 1)));
+  BOOST_TEST(!leader.declines);
 }
 
 BOOST_AUTO_TEST_CASE(s13_3_false_reports_do_not_make_a_leader_decline) {

@@ -48,6 +48,22 @@ BOOST_AUTO_TEST_CASE(a_cut_names_the_highest_available_tips_of_the_lanes_that_mo
   BOOST_TEST(built(node, cut_at(4, {one[2]->tip(), three[0]->tip()})).empty());
 }
 
+BOOST_AUTO_TEST_CASE(s6_5_an_early_cut_names_stored_batches_of_small_lanes_without_forks) {
+  subject node(4);
+  const auto early_cut = [&] {
+    return all<cut_built>(node.handle(cut_wanted{block_a, empty_cut(4), true})).at(0).cut;
+  };
+  const std::vector small{batch_of(1, 1, {})->tip()};
+  BOOST_TEST(all<work_changed>(node.hear_batch(batch_of(1, 1, {}))).at(0).early == small);
+  for (const auto& each : lane_of(2, 2, 1, {}, 0, 40'000))
+    node.hear_batch(each);
+  for (const std::uint32_t branch : {1, 2})
+    node.hear_batch(batch_of(3, 1, {}, branch));
+  BOOST_TEST(early_cut() == small);
+  node.handle(pace_changed{.load_percent = 10});
+  BOOST_TEST(early_cut().empty(), "a busy leader waits for more batches anyway");
+}
+
 BOOST_AUTO_TEST_CASE(a_cut_follows_the_parents_and_never_falls_below_it) {
   subject node(4);
   const auto one = lane_of(1, 3);

@@ -82,7 +82,7 @@ BOOST_AUTO_TEST_CASE(a_certified_batch_is_accepted_with_erased_arguments) {
 BOOST_AUTO_TEST_CASE(a_tip_is_available_when_a_quorum_announced_it) {
   subject node(4);
   const auto first = batch_of(1, 1, {});
-  BOOST_TEST(all<work_changed>(node.hear_batch(first)).empty());
+  BOOST_TEST(all<work_changed>(node.hear_batch(first)).at(0).available.empty());
   BOOST_TEST(all<work_changed>(node.hear(1, have_message{{first->tip()}})).empty());
   BOOST_TEST(all<work_changed>(node.hear(1, have_message{{first->tip()}})).empty(),
              "one node counts once");

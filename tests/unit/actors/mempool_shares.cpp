@@ -278,6 +278,20 @@ BOOST_AUTO_TEST_CASE(one_account_does_not_use_up_what_voters_carry_for_its_node)
   BOOST_TEST(limits.max_in_lane({{"colleague", 0}}) > 0u);
 }
 
+BOOST_AUTO_TEST_CASE(s6_5_a_lane_that_voters_may_throttle_is_not_named_early) {
+  const auto is_early = [](const node_usage& usage) {
+    subject node(4);
+    learn(node, usage);
+    const auto batch = batch_of(1, 1, {});
+    const auto effects = node.hear_batch(batch);
+    BOOST_TEST_REQUIRE(node.has(batch));
+    return !all<work_changed>(effects).empty();
+  };
+  BOOST_TEST(is_early(usage_of(1, 0)));
+  BOOST_TEST(!is_early(with_backlog(1, 1)));
+  BOOST_TEST(!is_early(usage_of(1, budget, 15 * mebibyte)));
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace mempool_shares_tests
