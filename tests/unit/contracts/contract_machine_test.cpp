@@ -447,9 +447,9 @@ BOOST_AUTO_TEST_CASE(index_entries_follow_the_rows_through_a_block) {
     for (const auto& each : last_indexes) {
       BOOST_TEST(each.table == "stock.items");
       if (each.add)
-        BOOST_TEST(entries.insert({each.index_key, each.row_key}).second);
+        BOOST_TEST(entries.insert({to_bytes(each.index_key), to_bytes(each.row_key)}).second);
       else
-        BOOST_TEST(entries.erase({each.index_key, each.row_key}) == 1u);
+        BOOST_TEST(entries.erase({to_bytes(each.index_key), to_bytes(each.row_key)}) == 1u);
     }
   }
   std::set<std::pair<bytes, bytes>> expected;

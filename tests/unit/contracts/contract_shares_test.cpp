@@ -222,7 +222,7 @@ BOOST_AUTO_TEST_CASE(s34_without_bytes_operations_wait_and_only_reserved_ones_pa
   const auto fill = mesh.call(0, "fill", {{"letter", "a"}, {"rows", std::int64_t{20}}});
   const auto later = mesh.spin(1, 1), other = mesh.spin(0, 1);
   const auto vote = mesh.call(1, "approve", {{"proposal", std::string(32, '0')}}, "mesh");
-  const auto pretended = mesh.call(2, "approve", vote.arguments, "mesh");
+  const auto pretended = mesh.call(2, "approve", vote.arguments.decoded(), "mesh");
   const auto block = mesh.run({{0, {fill, later, vote, pretended}}, {1, {other}}});
   BOOST_TEST(std::ranges::count(block.receipts, pretended.id, &receipt::id) == 0);
   BOOST_TEST(has_done(block, fill));
