@@ -29,8 +29,9 @@ void memory_source::apply(block_height height, std::span<const change> changes,
     const auto size =
         node_bytes + named.ordered.size() + each.row_key.size() + each.index_key.size();
     if (each.add)
-      size_bytes_ +=
-          entries.insert_or_assign(std::move(named), to_bytes(each.index_key)).second ? size : 0;
+      size_bytes_ += entries.insert_or_assign(std::move(named), to_bytes(each.index_key)).second
+                         ? size
+                         : 0;
     else
       size_bytes_ -= entries.erase(named) * size;
   }

@@ -258,9 +258,10 @@ BOOST_AUTO_TEST_CASE(s21_after_the_sealing_offers_are_ignored_and_decisions_wait
 BOOST_AUTO_TEST_CASE(s21_a_node_can_offer_only_its_own_key_and_only_when_it_has_caught_up) {
   const auto honest = offer(a);
   auto copy = honest;
-  const auto signed_by_b = hash(
-      digest_kind::record, {as_bytes("offer"), mesh().newest.id().raw,
-                            raw_in<public_key>(copy.arguments.decoded(), "vote_key").raw, as_bytes("b")});
+  const auto signed_by_b =
+      hash(digest_kind::record,
+           {as_bytes("offer"), mesh().newest.id().raw,
+            raw_in<public_key>(copy.arguments.decoded(), "vote_key").raw, as_bytes("b")});
   put(copy.arguments, "link_proof", raw_value(key_named("b").sign(signed_by_b.raw)));
   BOOST_TEST(run(b, copy) == "bad_proof");
   BOOST_TEST(run(a, honest) == "done");

@@ -580,8 +580,7 @@ BOOST_AUTO_TEST_CASE(values_are_never_dropped_or_changed_silently) {
   BOOST_TEST(refused(row + R"(,"capital":""})") != "");
   BOOST_TEST(at.node.pending_count() == 0u);
   BOOST_TEST(refused(row + R"(,"seal":""})") == ""); // an empty byte string is a value
-  BOOST_TEST((find(row_of(at.node.pending.back()), "seal")
-              != nullptr));
+  BOOST_TEST((find(row_of(at.node.pending.back()), "seal") != nullptr));
   BOOST_TEST(refused(row + R"(,"people":""})", "?blank=missing") == "");
   BOOST_TEST(refused(row + R"(,"people":null})") == "");
 }

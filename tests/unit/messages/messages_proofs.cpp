@@ -80,7 +80,8 @@ execution execution_with(std::uint32_t operations) {
 disclosure first_change_of(std::uint32_t receipt) {
   const auto request = request_of(receipt);
   return {receipt,
-          shown_request{{}, request.contract, request.action, to_bytes(request.arguments.encoding())},
+          shown_request{
+              {}, request.contract, request.action, to_bytes(request.arguments.encoding())},
           true,
           {2 * receipt}};
 }
