@@ -1,4 +1,4 @@
-// One search for keys, operations, heights, accounts and tables.
+// One search for keys, indexed values, operations, heights, accounts and tables.
 #include "actors/gateway/queries/row_scan.hpp"
 #include "actors/gateway/queries/selection.hpp"
 #include "contracts/rows/row.hpp"
@@ -6,12 +6,14 @@
 #include "storage/ledger.hpp"
 
 #include <charconv>
+#include <set>
 
 namespace tallymesh::gateway {
 
 namespace {
 
 constexpr std::size_t max_search_bytes = 600, max_hits = 50, max_hits_per_table = 5;
+constexpr std::size_t max_index_reads = 1024, max_owners = 128;
 
 class row_search {
 public:
@@ -21,14 +23,13 @@ public:
 
   /// Whole keys come first, so that the limit does not cut them off.
   result<void> run() {
-    for (const auto step : {&row_search::by_key, &row_search::by_prefix})
+    for (const auto step : {&row_search::by_key, &row_search::by_index, &row_search::by_prefix})
       for (const auto& [name, contract] : context_.rules->contracts())
         for (const auto& table : contract.declared.tables) {
           if (is_full()) return {};
           if (!context_.rights.may_read_some(table)) continue;
           contracts::visible_rows visible(context_.rights, table);
-          for (const auto& parts : readings_for(table))
-            TALLYMESH_CHECK((this->*step)(visible, parts));
+          TALLYMESH_CHECK((this->*step)(visible));
         }
     return {};
   }
@@ -36,6 +37,8 @@ public:
 private:
   bool is_full() const { return hits_.size() >= max_hits || hit_bytes_ > context_.page_bytes; }
 
+  using relation = condition::relation;
+  using conditions = std::vector<condition>;
   using key_texts = std::vector<std::string>;
 
   /// The text as the first values of a key. An account need not type the first one if node_in
@@ -54,7 +57,85 @@ private:
     return readings;
   }
 
-  result<void> by_key(contracts::visible_rows& visible, const key_texts& parts) {
+  result<void> by_key(contracts::visible_rows& visible) {
+    for (const auto& parts : readings_for(visible.table()))
+      TALLYMESH_CHECK(find_key(visible, parts));
+    return {};
+  }
+
+  result<void> by_prefix(contracts::visible_rows& visible) {
+    for (const auto& parts : readings_for(visible.table()))
+      TALLYMESH_CHECK(find_prefix(visible, parts));
+    return {};
+  }
+
+  /// Makes only queries that the reader could make itself, so it reveals nothing more.
+  result<void> by_index(contracts::visible_rows& visible) {
+    const auto& table = visible.table();
+    // Rows of other authors would have to be read and skipped.
+    if (context_.rules->owner_of(table).native || context_.rights.depends_on_author(table))
+      return {};
+    const auto enough = hits_.size() + max_hits_per_table;
+    std::optional<conditions> owners;
+    for (const auto number : searched_fields(table)) {
+      if (!contracts::value_from_text(table.fields[number], text_)) continue;
+      const condition wanted{table.fields[number].name, relation::eq, text_};
+      if (select_rows(context_.rights, table, {table.full_name, {wanted}})) {
+        TALLYMESH_CHECK(add_selected(table, {wanted}, enough));
+        continue;
+      }
+      if (!owners) { // the index may need one
+        TALLYMESH_TRY(owners, visible_owners(table));
+      }
+      for (const auto& owner : *owners)
+        TALLYMESH_CHECK(add_selected(table, {owner, wanted}, enough));
+    }
+    return {};
+  }
+
+  result<void> add_selected(const contracts::table& table, const conditions& wanted,
+                            std::size_t enough) {
+    if (is_full() || hits_.size() >= enough) return {};
+    TALLYMESH_TRY(auto rows, read(table, wanted, enough - hits_.size()));
+    for (auto& each : rows)
+      add(table, std::move(each), false);
+    return {};
+  }
+
+  /// The first field of each index, apart from the one that names the owner of a row.
+  static std::set<contracts::field_number> searched_fields(const contracts::table& table) {
+    std::set<contracts::field_number> fields;
+    for (const auto& index : table.indexes) {
+      const std::size_t first = table.owner_fields > 0 && index[0] == table.key[0] ? 1 : 0;
+      if (first < index.size()) fields.insert(index[first]);
+    }
+    return fields;
+  }
+
+  /// A condition for each value of the field of node_in in the rows that the reader sees.
+  result<conditions> visible_owners(const contracts::table& table) {
+    const auto& name = table.fields[table.key[0]].name;
+    conditions owners, later;
+    while (table.owner_fields > 0 && owners.size() < max_owners) {
+      TALLYMESH_TRY(const auto next, read(table, later, 1));
+      if (next.empty()) break;
+      owners.push_back({name, relation::eq, next.front().key.front().to_text()});
+      later = {{name, relation::gt, owners.back().text}};
+    }
+    return owners;
+  }
+
+  /// No rows if the reader may not select them so, or if the search has read too much.
+  result<std::vector<visible_row>> read(const contracts::table& table, const conditions& wanted,
+                                        std::size_t limit) {
+    const row_query query{table.full_name, wanted, {}, {limit, {}}};
+    if (++index_reads_ > max_index_reads || !select_rows(context_.rights, table, query))
+      return std::vector<visible_row>();
+    TALLYMESH_TRY(auto page, list_rows(context_, query));
+    return std::move(page.rows);
+  }
+
+  result<void> find_key(contracts::visible_rows& visible, const key_texts& parts) {
     const auto key = encoded_key(visible.table(), parts);
     if (!key || !visible.may_have(*key)) return {};
     const auto stored = context_.row_at(visible.table(), *key);
@@ -63,8 +144,7 @@ private:
     return add(visible, {*key, *stored->row, stored->last, stored->created}, true);
   }
 
-  result<void> by_prefix(contracts::visible_rows& visible, const key_texts& parts) {
-    using relation = condition::relation;
+  result<void> find_prefix(contracts::visible_rows& visible, const key_texts& parts) {
     const auto& table = visible.table();
     const row_scan scan(context_, table, UINT64_MAX);
     if (!scan.is_exact() || parts.size() > table.key.size()) return {};
@@ -93,20 +173,23 @@ private:
     auto fields = visible.fields({stored.key, stored.created}, stored.row);
     if (!fields || is_full()) return {};
     TALLYMESH_TRY(auto key, decoded_key(visible.table(), stored.key));
-    const auto is_same = [&](const search_hits::row& each) {
-      return each.key == key && each.table == visible.table().full_name;
-    };
-    if (std::ranges::any_of(hits_, is_same)) return {};
-    hit_bytes_ += text::json_size(*fields);
-    hits_.push_back(
-        {{std::move(key), std::move(*fields)}, visible.table().full_name, is_exact});
+    add(visible.table(), {std::move(key), std::move(*fields)}, is_exact);
     return {};
+  }
+
+  void add(const contracts::table& table, visible_row row, bool is_exact) {
+    const auto is_same = [&](const search_hits::row& each) {
+      return each.key == row.key && each.table == table.full_name;
+    };
+    if (is_full() || std::ranges::any_of(hits_, is_same)) return;
+    hit_bytes_ += text::json_size(row.fields);
+    hits_.push_back({std::move(row), table.full_name, is_exact});
   }
 
   const query_context& context_;
   const std::string& text_;
   std::vector<search_hits::row>& hits_;
-  std::size_t hit_bytes_ = 0;
+  std::size_t hit_bytes_ = 0, index_reads_ = 0;
 };
 
 void search_names(const query_context& context, const std::string& text, search_hits& hits) {

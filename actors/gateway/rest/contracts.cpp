@@ -16,6 +16,10 @@ static void write_contract(json_out& out, const contracts::contract_set& rules,
   out.end_array().key("actions").begin_array();
   for (const auto& each : declared.actions) {
     out.begin_object().field("action", each.name).field("doc", each.doc);
+    out.key("params").begin_object();
+    for (const auto* param : in_declared_order(each.params))
+      out.field(param->name, param->type_text());
+    out.end_object();
     write_labels(out, each.labels).end_object();
   }
   out.end_array().field("tests", declared.tests.size());

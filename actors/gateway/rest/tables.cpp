@@ -1,6 +1,7 @@
 // Tables, rows, their changes and the rights on them.
 #include "actors/gateway/http/content.hpp"
 #include "actors/gateway/rest/forms.hpp"
+#include "contracts/access/key_ranges.hpp"
 #include "messages/encoding.hpp"
 #include "storage/ledger.hpp"
 
@@ -103,6 +104,27 @@ response change_list(const change_page& page, bool with_keys) {
   return out.finish();
 }
 
+/// The fields that are hidden in all or in some of the rows that the reader sees. Rows do not
+/// say whether a field is hidden or has no value.
+void write_hidden(json_out& out, const contracts::read_rights& rights,
+                  const contracts::table& table) {
+  const auto reader = rights.reader.actor();
+  const auto own_rows = own_rows_of(table, table.readers, reader);
+  out.key("hidden").begin_object();
+  for (const auto& hidden : table.hidden) {
+    const auto sees = [&](const value_map& row) {
+      return rights.may_select_by(table, hidden.first, row);
+    };
+    const bool sees_own =
+        std::ranges::all_of(own_rows, sees)
+        && (!rights.depends_on_author(table) || covers_author(hidden.second, reader));
+    if (sees({}) || (sees_own && !rights.may_read_all(table))) continue;
+    out.field(table.fields[hidden.first].name,
+              rights.may_follow(table, hidden.first) ? "some" : "all");
+  }
+  out.end_object();
+}
+
 response binary(const bytes& encoded) {
   return {200, "application/octet-stream", {encoded.begin(), encoded.end()}};
 }
@@ -131,7 +153,8 @@ result<response> get_tables(const call& handled) {
     out.end_object().key("indexes").begin_array();
     for (const auto& index : table.indexes)
       write_names(index);
-    write_labels(out.end_array(), table.labels).end_object();
+    write_hidden(out.end_array(), context.rights, table);
+    write_labels(out, table.labels).end_object();
   }
   out.end_array();
   return out.finish();

@@ -22,6 +22,9 @@ return { contract = "crm", version = 1, tables = {
   customers = { key = {"province", "id"}, fields = { province = text{max=2}, id = text{max=20}, name = text{max=20} },
                 index = { {"name"}, {"province", "name"} }, unique = { {"name"} }, read = { boss, own },
                 store = { boss, own }, delete = { boss }, erase = { boss }, distribute = { boss } },
+  phones = { key = {"province", "id"}, read = { boss, own }, store = { boss }, hide = { pin = { boss } },
+             fields = { province = text{max=2}, id = int64, phone = text{max=20}, pin = text{max=20} },
+             index = { {"province", "phone"}, {"pin"}, {"province", "pin"} } },
   first = { key = {"n"}, fields = { n = int64 }, read = { node_in("n", numbers) }, store = { boss } },
   both = { key = {"n", "t", "i"}, fields = { n = int64, t = text{max=2}, i = int64 },
            read = { node_in("n", numbers), node_in("t", texts) }, store = { boss } },
@@ -113,6 +116,7 @@ BOOST_AUTO_TEST_CASE(no_route_shows_the_rows_of_another_province) {
       {"q", "q=32"},
       {"q", "q=32,k"},
       {"q", "q=k-"},
+      {"q", "q=SECRET%20name"},
       {"after", "after=0-0"},
       {"at", "at=1"},
       {"*", "province=32"},
@@ -194,6 +198,29 @@ BOOST_AUTO_TEST_CASE(an_account_need_not_name_its_only_province) {
   BOOST_TEST(count("/v1/search?q=k") == 2u);
   BOOST_TEST(get("/v1/tables/crm.customers/rows?province=32&name=c", reader_token).get().status
              == 403u);
+}
+
+BOOST_AUTO_TEST_CASE(a_search_finds_indexed_values_that_the_reader_may_see) {
+  const auto store = [&](const std::string& province, int id, const std::string& phone) {
+    fill(operation_on("store", R"("table":"phones","row":{"pin":"p1","province":")" + province
+                                   + R"(","id":)" + std::to_string(id) + R"(,"phone":")" + phone
+                                   + R"("})"));
+  };
+  const auto count = [&](const std::string& text, const std::string& token) {
+    return get("/v1/search?q=" + text, token).json().at("rows").as_array().size();
+  };
+  store("32", 1, "139");
+  store("32", 2, "138");
+  store("37", 1, "138");
+  BOOST_TEST(count("138", operator_token) == 2u);
+  BOOST_TEST(count("138", reader_token) == 1u);
+  BOOST_TEST(count("139", reader_token) == 0u); // of another province
+  BOOST_TEST(count("p1", operator_token) == 3u);
+  BOOST_TEST(count("p1", reader_token) == 0u); // hidden
+  for (int id = 3; id < 9; ++id)
+    store("32", id, "138");
+  BOOST_TEST(count("138", operator_token) == 5u);
+  BOOST_TEST(count("138", reader_token) == 1u);
 }
 
 BOOST_AUTO_TEST_CASE(a_scan_reads_exactly_the_own_rows_with_any_page_size) {
