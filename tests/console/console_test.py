@@ -41,6 +41,7 @@ SCREENS = {
     "deliveries": "A-1", "statements": "625.00", "statement/2026-11/CNY/hq/platform": "7.50",
     "discrepancies": "shop.items", f"discrepancy/{ASKED}": "A-1", f"operation/{RECOUNTED}": "shop.recount",
     "block/1": "1", "proposals": "admin@hq",
+    "table/shop.orders?by=1": "1,234.50", "record/shop.orders/20261105": "1,234.50",
 }
 
 
@@ -62,6 +63,8 @@ def fill_mesh():
     mesh.store("items", {"id": "A-1", "count": 1})
     mesh.call("shop.recount", {"id": "A-1", "count": 2}, id=RECOUNTED)
     mesh.tally("distribute", "shop.items", "A-1", "--to", "hq", "--to", "coop", "--within", "1")
+    mesh.store("orders", {"number": 20261105, "state": "new", "amount": "1234.50", "placed": "2026-11-05T16:30:00Z",
+                          "due": "2026-11-30", "paid": False, "phone": "13800138000", "cost": "9", "card": "6222"})
     mesh.store("notes", {"id": "N-1"})
     mesh.tally("distribute", "shop.notes", "N-1", "--to", "platform", "--within", "1")
     mesh.call("settlement.define_currency", {"currency": "CNY", "decimals": 2, "limit": "1000000"})
@@ -130,6 +133,10 @@ class Requests(unittest.TestCase):
         self.assertEqual(send(store, {"Tallymesh-Proof": self.log_in()["Tallymesh-Proof"]}), 401)
         self.assertEqual(send(store, {"Content-Type": "application/x-ndjson"}), 403)
         self.assertEqual(send(promote), 403)
+        self.assertEqual(send({"contract": "shop", "action": "recount", "arguments": {"id": "S", "count": 1}}), 200)
+        self.assertEqual(send({"steps": [store]}), 403)
+        for action, more in (("delete", {}), ("erase", {"reason": "?"}), ("distribute", {"to": {"node": "coop"}})):
+            self.assertEqual(send({"contract": "shop", "action": action, "arguments": {"table": "items", "key": ["S"], **more}}), 403)
 
     def test_a_refused_session_does_not_come_back_with_its_account(self):
         cookie = self.log_in("clerk")
@@ -214,7 +221,7 @@ class Screens(unittest.TestCase):
             self.assertTrue(found, file)
             return found
 
-        texts = browser.run("""return Promise.all(['causes', 'codes', 'health', 'screens'].map((x) => import(`/console/texts/${x}.js`)))
+        texts = browser.run("""return Promise.all(['causes', 'codes', 'health', 'screens', 'tables'].map((x) => import(`/console/texts/${x}.js`)))
                                  .then((all) => Object.assign({}, ...all.map((x) => x.default)))""")
         findings = listed("actors/machines/health/finding.cpp", "wordings(.*)Only the shell", r'\{"(\w+)"')
         choices = lambda name, after: listed(f"contracts/builtin/{name}.lua", after + r" = one_of\{(.*?)\}", r'"(\w+)"')
@@ -487,6 +494,121 @@ class Screens(unittest.TestCase):
             self.assertRegex(" ".join(page.split()), rf"{chain} · Height \d+ · Revision {revision} .* Reference Amount")
 
 
+class Tables(unittest.TestCase):
+    """The reader is in Beijing."""
+    SCRIPT = "<img src=x onerror=alert(1)>"
+    tearDown, submit = Screens.tearDown, Screens.submit
+
+    @classmethod
+    def setUpClass(cls):
+        browser.command("Emulation.setTimezoneOverride", {"timezoneId": "Asia/Shanghai"})
+        cls.addClassCleanup(browser.command, "Emulation.setTimezoneOverride", {"timezoneId": ""})
+        browser.command("Network.clearBrowserCookies", {})
+        browser.open(mesh.link())
+        browser.problems()  # of earlier tests
+
+    def enter(self, name, value):
+        """The keys that a date needs depend on the browser's language."""
+        browser.run("arguments[0].value = arguments[1]; arguments[0].dispatchEvent(new Event('input'))",
+                    browser.find(f"[name='{name}']"), value)
+
+    def order(self, number, **fields):
+        mesh.store("orders", {"number": number, "state": "done", "amount": "1", "placed": "2020-01-01T00:00:00Z", **fields})
+
+    def test_rows_have_labels_local_times_and_exact_amounts(self):
+        browser.prefer("zh", "light")
+        browser.go("table/shop.orders?number.eq=20261105")
+        self.assertEqual(browser.texts("h1, th"), ["订单", "订单号", "状态", "金额", "下单时间", "交付日期", "已付款", "电话", "成本", "备注", "card"])
+        self.assertEqual(browser.texts("td"), ["20261105", "新建", "1,234.50", "2026年11月6日 00:30:00", "2026年11月30日", "否",
+                                               "13800138000", "无权查看", "无权查看或未填写", "已加密"])
+        self.order(1)
+        mesh.call("shop.store", {"table": "orders", "row": {"number": 1, "state": "new", "amount": "92233720368547758.07"}}, id="1" * 32)
+        for screen in ("changes/shop.orders", "operation/" + "1" * 32, "record/shop.orders/1"):
+            browser.go(screen)
+            self.assertEqual(browser.texts("article:first-of-type li"), ["状态\n已完成 → 新建", "金额\n1.00 → 92,233,720,368,547,758.07"])
+        self.assertEqual(browser.texts("dd")[6:9], ["未填写", "无权查看", "未填写"])  # the reader is the author
+        browser.find(".card", "无法下载")
+
+    def test_script_in_labels_and_values_stays_text(self):
+        self.order(2, state="odd", memo=self.SCRIPT, phone=self.SCRIPT)
+        for screen in ("table/shop.orders?number.eq=2", "find?q=" + self.SCRIPT, "record/shop.orders/2"):
+            browser.go(screen)
+            self.assertGreaterEqual(browser.texts("main bdi").count(self.SCRIPT), 4, screen)
+        browser.find("button", "Correct").click()
+        browser.find("dialog option", self.SCRIPT)
+        self.assertEqual(browser.texts("main img, dialog img"), [])
+        self.assertNotIn("\u202e", browser.texts("body")[0])
+
+    def test_filters_take_local_times_dates_and_choices(self):
+        self.order(3, placed="2026-11-06T15:59:30Z")
+        self.order(4, placed="2026-11-06T16:00:00Z")
+        for by, inputs, found in ((1, {"placed.gte": "2026-11-06T00:00", "placed.lte": "2026-11-06T23:59"}, ["20261105", "3"]),
+                                  (2, {"due.eq": "2026-11-30"}, ["20261105"]),
+                                  (3, {"state.eq": "new", "paid.eq": "false"}, ["20261105"])):
+            browser.go(f"table/shop.orders?by={by}")
+            for name, value in inputs.items():
+                self.enter(name, value)
+            browser.find("button", "Filter").click()
+            browser.find("a", "Clear")
+            self.assertEqual(wait_for(lambda: browser.texts("td a")), found)
+        self.assertEqual(browser.texts("[name='state.eq'] option:checked"), ["New"])
+        browser.go("table/shop.orders")
+        browser.fill(".filter input", "x\n")
+        browser.find(".filter .fault", "whole number")
+
+    def test_an_indexed_phone_number_is_found(self):
+        browser.go("find?q=13800138000")
+        self.assertEqual(browser.texts(".line b"), ["20261105"])
+        browser.find(".line", "Phone 13800138000 · State New")
+
+    def test_a_row_is_added_and_errors_appear_at_their_fields(self):
+        browser.prefer("zh", "light")
+        browser.go("table/shop.orders")
+        browser.find("button", "新增记录").click()
+        browser.fill("[name=field-number]", "20261105")
+        browser.fill("[name=field-due]", "1")
+        browser.fill("[name=field-amount]", "1.234\n")
+        browser.find("label:has([name=field-amount]) .fault", "最多保留 2 位小数")
+        browser.find("label:has([name=field-state]) .fault", "必填")
+        browser.find("label:has([name=field-due]) .fault", "完整")
+        self.assertEqual(browser.violations(), [])
+        for name, value in {"state": "done", "amount": "5", "placed": "2021-01-01T08:00", "due": "2021-02-01", "phone": "13800138000"}.items():
+            self.enter(f"field-{name}", value)
+        browser.find("dialog .primary").click()
+        browser.find("label:has([name=field-number]) .fault", "已存在")
+        browser.fill("[name=field-number]", "5\n")
+        browser.find("label:has([name=field-phone]) .fault", "已有其他记录")
+        browser.fill("[name=field-phone]", "55\n")
+        browser.find(".toast", "已写入")
+        self.assertEqual(mesh.get("/v1/tables/shop.orders/rows/5")["row"], {
+            "number": "5", "state": "done", "amount": "5.00", "placed": "2021-01-01T00:00:00.000Z", "due": "2021-02-01", "phone": "55"})
+
+    def test_an_action_is_called_for_a_record(self):
+        self.order(6)
+        browser.go("record/shop.orders/6")
+        browser.find("summary", "Actions").click()
+        self.assertEqual(browser.texts(".dropdown button"), ["Change the price"])
+        browser.find("button", "Change the price").click()
+        browser.find("label", "New amount").click()
+        browser.fill("[name=field-amount]", "2000")
+        browser.fill("[name=field-parts]", "[true]")
+        browser.find("dialog .primary").click()
+        browser.find("label:has([name=field-parts]) .fault", "does not fit")
+        self.assertEqual(len(browser.problems()), 1)  # the refused request
+        browser.fill("[name=field-parts]", "[9223372036854775807]")
+        self.submit()
+        browser.find("dd", "2,000.00")
+        browser.find("dd", "9223372036854775807")
+
+    def test_a_downloaded_proof_verifies(self):
+        wait_for(lambda: "proof" in mesh.get("/v1/tables/shop.items/rows/A-1/proof"))
+        browser.go("record/shop.items/A-1")
+        browser.find("button", "Download proof").click()
+        wait_for((scratch / "shop.items-A-1.proof").exists)
+        self.assertEqual(browser.find("code", "tally verify").text, "tally verify shop.items-A-1.proof --genesis genesis.toml")
+        self.assertIn("A-1", mesh.tally("verify", scratch / "shop.items-A-1.proof", "--genesis", mesh.directory / "genesis.toml"))
+
+
 class SessionsAndFailures(unittest.TestCase):
     def setUp(self):
         browser.command("Network.clearBrowserCookies", {})
@@ -555,6 +677,10 @@ class SessionsAndFailures(unittest.TestCase):
         self.assertEqual(len(browser.texts(".tile")), 31)
         self.assertEqual(browser.violations(), [])
         self.assertLessEqual(browser.run("return document.documentElement.scrollHeight"), 768)
+        wait_for(lambda: large.request("GET", "/v1/tables", large.bearer()).headers["Tallymesh-Stale"])
+        browser.go("table/deeds.deeds")
+        browser.find(".top", "Data may be old")
+        browser.go("mesh")
         node.kill()
         browser.find(".verdict", "This node does not answer")
         browser.find(".stale", "Out of date since")

@@ -4,6 +4,7 @@
 #include "actors/gateway/console/headers.hpp"
 #include "actors/gateway/http/content.hpp"
 #include "actors/gateway/routing/json_response.hpp"
+#include "contracts/execution/builtins.hpp"
 
 #include <algorithm>
 
@@ -123,6 +124,11 @@ result<void> check_session_operation(const operation& sent) {
       "reconciliation.link",    "reconciliation.take",   "reconciliation.withdraw",
       "settlement.cancel",      "settlement.confirm",    "settlement.dispute",
       "settlement.withdraw"};
+  static constexpr std::string_view native[] = {"delete", "distribute", "erase"};
+  // A transaction has no contract. Unknown contracts and actions were refused before.
+  if (!sent.contract.empty() && contracts::find_builtin(sent.contract) == nullptr
+      && std::ranges::count(native, std::string_view(sent.action)) == 0)
+    return {};
   const auto name = sent.contract + "." + sent.action;
   if (sent.action == "store" || std::ranges::count(allowed, std::string_view(name)) > 0)
     return {};

@@ -8,11 +8,16 @@ export class Failure extends Error {
   }
 }
 
+/** From the header Tallymesh-Stale of the last rows that were read: for how long no quorum has confirmed them. */
+export let staleMs = 0;
+addEventListener('hashchange', () => (staleMs = 0));
+
 /** Returns a successful Response, or throws a Failure. Status 401 also raises the event "sessionend". */
 export async function send(path, { timeoutMs = 20000, ...options } = {}) {
   const response = await fetch(path, { signal: AbortSignal.timeout(timeoutMs), ...options }).catch(() => {
     throw new Failure({ code: 'offline' });
   });
+  if (path.startsWith('/v1/tables')) staleMs = 1000 * response.headers.get('Tallymesh-Stale');
   if (response.ok) return response;
   if (response.status === 401) dispatchEvent(new Event('sessionend'));
   throw new Failure({ code: 'offline', ...(await response.json().catch(() => ({}))), status: response.status });

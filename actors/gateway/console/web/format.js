@@ -3,8 +3,9 @@ import causes from './texts/causes.js';
 import codes from './texts/codes.js';
 import health from './texts/health.js';
 import screens from './texts/screens.js';
+import tables from './texts/tables.js';
 
-const texts = new Map(Object.entries({ ...causes, ...codes, ...health, ...screens }));
+const texts = new Map(Object.entries({ ...causes, ...codes, ...health, ...screens, ...tables }));
 const formats = new Map();
 export let locale;
 
@@ -40,6 +41,8 @@ export const isUnreadable = (value) => typeof value?.encrypted === 'string';
 export const unreadableText = ({ encrypted }) => t(hasText(`value.encrypted.${encrypted}`) ? `value.encrypted.${encrypted}` : 'value.encrypted');
 
 export const number = (x) => format('NumberFormat').format(x);
+/** Intl formats a decimal string exactly. */
+export const decimal = (text) => format('NumberFormat', { minimumFractionDigits: text.split('.')[1]?.length ?? 0 }).format(text);
 export function size(bytes) {
   const power = Math.min(Math.floor(Math.log2(bytes || 1) / 10), 5);
   return `${number(Math.round(10 * bytes / 1024 ** power) / 10)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'][power]}`;

@@ -10,7 +10,8 @@ import { Icon } from './icons.js';
 /**
  * A button that opens the dialog. The dialog keeps what the user saw at that moment.
  * - `call`: "contract.action"; `about`: what it will do; `signed`: the contract needs a signature
- * - `Form`: optional inputs, a component with {values, set(name, value)}
+ * - `Form`: optional inputs, a component with {values, set(name, value), error, field}
+ * - `fieldAt(error)`: optional; the `field` at which the form shows this error
  * - `args(values)`: the arguments of the operation, or null while there is nothing to send
  */
 export const Action = ({ primary, ...action }) => html`
@@ -27,7 +28,7 @@ function Command({ contract, action, given }) {
   return html`<p>${withCode(t('action.signed'))}</p>${given && html`<pre tabindex="0">${line}</pre>`}`;
 }
 
-function Dialog({ label, about, call, signed, Form, args, close }) {
+function Dialog({ label, about, call, signed, Form, args, fieldAt, close }) {
   const dialog = useRef();
   // The mesh executes an id once, however often it is sent.
   const attempt = useRef({ id: newOperationId() }).current;
@@ -35,6 +36,7 @@ function Dialog({ label, about, call, signed, Form, args, close }) {
   const [{ busy, error, undecided }, setState] = useState({});
   const [contract, action] = call.split('.');
   const given = args(values);
+  const field = error && fieldAt?.(error);
   useLayoutEffect(() => dialog.current.showModal(), []);
 
   async function submit(event) {
@@ -64,10 +66,10 @@ function Dialog({ label, about, call, signed, Form, args, close }) {
         <p>${about}</p>
         ${Form && html`
           <fieldset disabled=${busy || undecided}>
-            <${Form} values=${values} set=${(name, value) => setValues((old) => ({ ...old, [name]: value }))} />
+            <${Form} values=${values} error=${error} field=${field} set=${(name, value) => setValues((old) => ({ ...old, [name]: value }))} />
           </fieldset>`}
         ${signed && html`<${Command} contract=${contract} action=${action} given=${given} />`}
-        ${error && html`<${Problem} error=${error} />`}
+        ${error && !field && html`<${Problem} error=${error} />`}
         ${undecided && html`<p>${t('action.undecided')}</p>`}
         <div class="actions">
           <button type="button" onClick=${() => dialog.current.close()}>${t(signed || busy || undecided ? 'close' : 'cancel')}</button>

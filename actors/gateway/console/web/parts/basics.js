@@ -39,10 +39,13 @@ export const withCode = (text) => text.split('`').map((part, i) => (i % 2 ? html
 export const Empty = ({ icon = 'plain', hint, children }) => html`
   <div class="empty"><${Icon} name=${icon} /><p>${children}</p>${hint && html`<p class="muted">${withCode(hint)}</p>`}</div>`;
 
-/** A value of a row, exactly as it is stored. */
+/** In place of a value that the account cannot read. `icon` is "hidden" or "encrypted". */
+export const Withheld = ({ icon, children }) => html`<span class="withheld ${icon}"><${Icon} name=${icon} />${children}</span>`;
+
+/** A value exactly as it is given. FieldValue in values.js formats the field of a row. */
 export function Value({ of }) {
   if (of === undefined || of === null) return html`<i class="muted">${t('value.none')}</i>`;
-  if (isUnreadable(of)) return html`<i class="muted">${unreadableText(of)}</i>`;
+  if (isUnreadable(of)) return html`<${Withheld} icon="encrypted">${unreadableText(of)}<//>`;
   if (of === '') return html`<i class="muted">${t('value.empty')}</i>`;
   return typeof of === 'boolean' ? t(`value.${of}`) : html`<bdi class="value" translate=${false}>${of}</bdi>`;
 }

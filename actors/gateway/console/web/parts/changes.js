@@ -3,17 +3,16 @@ import { isUnreadable, t, time } from '../format.js';
 import { toOperation } from '../routes.js';
 import { html, useState } from '../ui.js';
 import { Badge, Value } from './basics.js';
+import { fieldOf, FieldValue, inOrder, Label } from './values.js';
 
 const firstLines = 8;
 
-/** A field can have the name of a member that all objects inherit. */
-export const fieldOf = (row, name) => (row && Object.hasOwn(row, name) ? row[name] : undefined);
 export const changeId = (x) => JSON.stringify([x.operation, x.author, x.key]);
 
 /** `before` and `after` are rows, or null. */
-export function Diff({ before, after }) {
+export function Diff({ table, before, after }) {
   const [expanded, setExpanded] = useState(false);
-  const names = Object.keys({ ...before, ...after }).filter((name) => fieldOf(before, name) !== fieldOf(after, name));
+  const names = inOrder(table, Object.keys({ ...before, ...after })).filter((name) => fieldOf(before, name) !== fieldOf(after, name));
   if (names.length === 0) return html`<p class="muted">${t('diff.none')}</p>`;
   const shown = expanded ? names : names.slice(0, firstLines);
   const isUnknown = (name) => isUnreadable(fieldOf(before, name)) && fieldOf(before, name).encrypted === fieldOf(after, name)?.encrypted;
@@ -21,11 +20,11 @@ export function Diff({ before, after }) {
     <ul class="diff">
       ${shown.map((name) => html`
         <li>
-          <code>${name}</code>
+          <span class="muted"><${Label} owner=${table} name=${name} /></span>
           ${isUnknown(name) ? html`<span><${Value} of=${after[name]} /> <span class="muted">${t('diff.unknown')}</span></span>` : html`<span>
-            ${before && html`<del><${Value} of=${fieldOf(before, name)} /></del>`}
+            ${before && html`<del><${FieldValue} table=${table} name=${name} row=${before} /></del>`}
             ${before && after && ' → '}
-            ${after && html`<ins><${Value} of=${fieldOf(after, name)} /></ins>`}
+            ${after && html`<ins><${FieldValue} table=${table} name=${name} row=${after} /></ins>`}
           </span>`}
         </li>`)}
     </ul>
@@ -34,8 +33,10 @@ export function Diff({ before, after }) {
 }
 
 /** A change from a history or a trace. `children` say which row it is, and `end` closes the first line. */
-export function Change({ of, end, children }) {
+export function Change({ table, of, end, children }) {
   const kind = of.erased ? 'erased' : !of.after ? 'deleted' : of.before ? 'changed' : 'created';
+  // Both sides are the same row, so a field that one of them shows is not hidden in the other.
+  const unhidden = { ...table, hidden: {} };
   return html`
     <article class="change">
       <div class="about">
@@ -47,6 +48,6 @@ export function Change({ of, end, children }) {
         ${of.operation && html`<a href=${toOperation(of.operation, of.author)}>${time(of.time_ms)}</a>`}
         ${end}
       </div>
-      <${Diff} before=${of.before} after=${of.after} />
+      <${Diff} table=${unhidden} before=${of.before} after=${of.after} />
     </article>`;
 }

@@ -1,8 +1,8 @@
 // Saves all rows of a selection as a CSV file (RFC 4180).
 import { Failure, get, rowPath, send, tablePath, withQuery } from '../api.js';
 import { isUnreadable, unreadableText } from '../format.js';
-import { fieldOf } from './changes.js';
 import { isNumeric } from './fields.js';
+import { fieldOf } from './values.js';
 
 // Control characters except tabs and line ends, and marks that reorder or hide text.
 const unsafe = /(?![\t\n]|\r\n)[\p{Cc}\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ufff9-\ufffb]/gu;
@@ -47,7 +47,11 @@ export async function saveCsv(table, conditions) {
     rest = lines.pop();
     parts.push(new Blob([lines.map(toCsv).join('')]));
   }
-  const href = URL.createObjectURL(new Blob(parts, { type: 'text/csv' }));
-  Object.assign(document.createElement('a'), { href, download: `${table.table}.csv` }).click();
+  download(parts, `${table.table}.csv`, 'text/csv');
+}
+
+export function download(parts, name, type) {
+  const href = URL.createObjectURL(new Blob(parts, { type }));
+  Object.assign(document.createElement('a'), { href, download: name }).click();
   URL.revokeObjectURL(href);
 }

@@ -1,34 +1,132 @@
-// Inputs for the fields of a table. They hold text, so that no number is rounded.
+// Inputs for fields and parameters. They hold text as the node writes it, so that no number is rounded.
 import { t } from '../format.js';
-import { html } from '../ui.js';
+import { html, useLayoutEffect, useRef, useState } from '../ui.js';
+import { choiceOf, Label, typeOf } from './values.js';
 
-const patterns = { int64: '-?[0-9]+', decimal: '-?[0-9]+([.][0-9]+)?', bytes: '([0-9a-fA-F]{2})*' };
+const patterns = { int64: /^-?\d+$/, decimal: /^-?\d+(\.\d+)?$/, bytes: /^([0-9a-f]{2})*$/i };
+const isNested = (kind) => kind === 'list' || kind === 'record';
 
-/** Reads a type such as "optional(encrypted(text{max=32}))". */
-export function typeOf(text) {
-  const [, optional, kind] = text.match(/^(optional\()?(?:encrypted\()?(\w+)/);
-  return { optional: Boolean(optional), kind };
-}
-
+export { typeOf };
 export const isNumeric = (type) => ['int64', 'decimal'].includes(typeOf(type).kind);
+
+/** Numbers become strings, because JSON.parse would round them. Undefined if the text is no JSON. */
+function parseExactly(text) {
+  try {
+    return JSON.parse(text.replace(/"(?:[^"\\]|\\.)*"|-?\d[\d.]*/g, (part) => (part[0] === '"' ? part : `"${part}"`)));
+  } catch {
+    return undefined;
+  }
+}
 
 /** The value of an operation for the text of an input. */
 export function valueFrom(type, text) {
   const { optional, kind } = typeOf(type);
   if (optional && text === '') return null;
+  if (isNested(kind)) return parseExactly(text);
   return kind === 'bool' ? text === 'true' : text;
 }
 
-export function FieldInput({ type, multiline, onText, ...rest }) {
-  const { kind } = typeOf(type);
+function numberFault(text, { scale = 0, min, max }) {
+  const decimals = (number) => (number.split('.')[1] ?? '').replace(/0+$/, '');
+  const units = (number) => BigInt(number.split('.')[0] + decimals(number).padEnd(scale, '0'));
+  if (decimals(text).length > scale) return t('fault.scale', { n: scale });
+  if (min && units(text) < units(min)) return t('fault.min', { min });
+  if (max && units(text) > units(max)) return t('fault.max', { max });
+  if (BigInt.asIntN(64, units(text)) !== units(text)) return t('fault.digits');
+}
+
+/** Why the node would refuse this text, if it would. */
+export function faultOf(type, text) {
+  const { kind, ...limits } = typeOf(type);
+  if (isNested(kind)) return parseExactly(text) === undefined ? t('fault.json') : undefined;
+  if (patterns[kind]?.test(text) === false) return t(`fault.${kind}`);
+  if (isNumeric(type)) return numberFault(text, limits);
+  const length = kind === 'bytes' ? text.length / 2 : [...text].length;
+  const digits = (limit) => ({ n: limit * (kind === 'bytes' ? 2 : 1) });
+  if (length < limits.min) return t('fault.short', digits(limits.min));
+  if (length > limits.max) return t('fault.long', digits(limits.max));
+}
+
+/** A time in UTC as the reader's clock shows it, in the shortest form, which browsers use too. */
+function toLocal(text) {
+  const at = new Date(text);
+  const shifted = new Date(0);
+  shifted.setUTCFullYear(at.getFullYear(), at.getMonth(), at.getDate());
+  shifted.setUTCHours(at.getHours(), at.getMinutes(), at.getSeconds(), at.getMilliseconds());
+  return shifted.toJSON()?.replace(/(:00)?\.000Z$|0*Z$/, '') ?? '';
+}
+
+/** `choiceText` gives the label of a value of one_of. */
+export function FieldInput({ type, multiline, choiceText = (choice) => choice, onText, ...rest }) {
+  const { kind, choices = ['true', 'false'] } = typeOf(type);
   const common = { ...rest, onInput: (event) => onText(event.target.value) };
-  if (multiline) return html`<textarea ...${common} />`;
-  if (kind !== 'bool' && kind !== 'one_of')
-    return html`<input type=${kind === 'date' ? 'date' : 'text'} pattern=${patterns[kind]} autocomplete="off" ...${common} />`;
-  const choices = kind === 'bool' ? ['true', 'false'] : Array.from(type.matchAll(/"([^"]*)"/g), (match) => match[1]);
+  if (multiline || isNested(kind)) return html`<textarea rows="3" ...${common} />`;
+  // Without `max`, browsers take years of six digits.
+  if (kind === 'date') return html`<input type="date" max="9999-12-31" ...${common} />`;
+  if (kind === 'datetime')
+    return html`<input type="datetime-local" step="any" max="9999-12-31T23:59" ...${rest} value=${toLocal(rest.value)}
+      onInput=${(event) => onText(new Date(event.target.value).toJSON() ?? '')} />`;
+  if (kind !== 'bool' && kind !== 'one_of') return html`<input type="text" autocomplete="off" ...${common} />`;
   return html`
     <select ...${common}>
       <option value="" />
-      ${choices.map((each) => html`<option value=${each}>${kind === 'bool' ? t(`value.${each}`) : each}</option>`)}
+      ${choices.map((each) => html`<option value=${each}>${kind === 'bool' ? t(`value.${each}`) : choiceText(each)}</option>`)}
     </select>`;
+}
+
+/**
+ * An input that keeps its form from being sent while it has a `fault`. The message appears below it,
+ * because the browser's own would not be in the chosen language. `refusal` is a message of the node.
+ */
+export function CheckedInput({ owner, field, fault, refusal, onText, ...rest }) {
+  const box = useRef();
+  const [tried, setTried] = useState({});
+  const message = tried.incomplete ? t('fault.incomplete') : (tried.once && fault) || refusal;
+  useLayoutEffect(() => box.current.firstChild.setCustomValidity(fault ?? ''), [fault]);
+  useLayoutEffect(() => void (refusal && box.current.firstChild.focus()), [refusal]);
+
+  function onInvalid(event) {
+    event.preventDefault();
+    event.target.form.querySelector(':invalid:not(fieldset)').focus();
+    setTried({ once: true, incomplete: event.target.validity.badInput || !fault });
+  }
+
+  function change(text) {
+    setTried({ once: tried.once });
+    onText(text);
+  }
+
+  return html`
+    <span class="checked" ref=${box}>
+      <${FieldInput} type=${owner.fields[field]} choiceText=${(choice) => choiceOf(owner, field, choice)}
+        aria-invalid=${message ? 'true' : null} onInvalid=${onInvalid} onText=${change} ...${rest} />
+      ${message && html`<small class="fault" role="alert">${message}</small>`}
+    </span>`;
+}
+
+/** A line of a form. */
+export function Field({ owner, name, value, required, children, ...rest }) {
+  const type = owner.fields[name];
+  const { optional, kind } = typeOf(type);
+  const fault = value ? faultOf(type, value) : required ? t('fault.required') : undefined;
+  return html`
+    <label>
+      <span><${Label} owner=${owner} name=${name} /> <span class="muted">${t(`type.${kind}`)}${optional && t('type.optional')}</span></span>
+      <${CheckedInput} owner=${owner} field=${name} name="field-${name}" value=${value} fault=${fault} aria-required=${required} ...${rest} />
+      ${isNested(kind) && html`<small><code>${type}</code></small>`}
+      ${children}
+    </label>`;
+}
+
+/** Only texts and bytes can be empty. */
+export function needsInput(type) {
+  const { optional, kind, min } = typeOf(type);
+  return !optional && (min > 0 || (kind !== 'text' && kind !== 'bytes'));
+}
+
+/** The field that a Failure is about. A receipt has only its name, and the gateway names it in a sentence. */
+export function refusedField(names, { code, detail = '' }) {
+  if (!['wrong_type', 'out_of_range', 'missing_field', 'unknown_field', 'not_unique', 'missing_reference'].includes(code)) return;
+  const found = detail.match(/^'?(\w+)(?:$|[[']| needs | has no )/) ?? detail.match(/(?:field|parameter) '?(\w+)/);
+  return names.find((name) => name === found?.[1]);
 }

@@ -1,5 +1,6 @@
 // What surrounds every screen: menu, search box, account, and the state of the connection.
-import { t, time } from '../format.js';
+import { staleMs } from '../api.js';
+import { duration, t, time } from '../format.js';
 import { live, useEvent, useLive } from '../live.js';
 import { to } from '../routes.js';
 import { html, useLayoutEffect, useRef } from '../ui.js';
@@ -33,6 +34,7 @@ function Search({ text = '' }) {
 
 function Connection() {
   const { mesh, stale } = useLive();
+  if (!stale && staleMs) return html`<p class="notice warn" role="status"><${Icon} name="warn" />${t('stale.node', { time: duration(staleMs) })}</p>`;
   if (!stale) return mesh && html`<span class="live">${t('live', mesh)}</span>`;
   const text = mesh ? t('stale', { time: time(mesh.now_ms, { timeStyle: 'medium' }) }) : t('verdict.stale');
   return html`<span class="stale" role="alert"><${Badge} tone="warn">${text}<//></span>`;

@@ -4,6 +4,7 @@ import { number, t, time } from '../format.js';
 import { useLive, useLoad } from '../live.js';
 import { Badge, BlockLink, Card, Empty, Facts, Loaded, Page, Problem } from '../parts/basics.js';
 import { Change } from '../parts/changes.js';
+import { keyText, loadTables, Name, titleOf } from '../parts/values.js';
 import { to, toRecord } from '../routes.js';
 import { html, useState } from '../ui.js';
 
@@ -24,13 +25,15 @@ const Receipt = ({ receipt, block, author, call }) => html`
     ]} />
   <//>`;
 
-function Changes({ changes, changes_left_out: leftOut }) {
+function Changes({ changes, changes_left_out: leftOut, tableOf }) {
   const [most, setMost] = useState(changesAtOnce);
   return html`
     <${Card} title=${t('changes')}>
       ${changes.length === 0 && html`<${Empty}>${t('changes.none')}<//>`}
       ${changes.slice(0, most).map((x) => html`
-        <${Change} of=${x}><a href=${toRecord(x.table, x.key ?? [])}>${x.table} · ${x.key?.join(', ')}</a><//>`)}
+        <${Change} table=${tableOf(x.table)} of=${x}>
+          <a href=${toRecord(x.table, x.key ?? [])}><${Name}>${titleOf(tableOf(x.table))}<//> · <${Name}>${keyText(tableOf(x.table), x.key ?? [])}<//></a>
+        <//>`)}
       ${changes.length > most && html`
         <footer><button onClick=${() => setMost(most + changesAtOnce)}>${t('more', { n: changes.length - most })}</button></footer>`}
       ${leftOut > 0 && html`<footer class="muted">${t('only_first', { n: changes.length })}</footer>`}
@@ -38,12 +41,12 @@ function Changes({ changes, changes_left_out: leftOut }) {
 }
 
 export function Operation({ parts: [id], query: { author } }) {
-  const loaded = useLoad(() => get(`/v1/operations/${encodeURIComponent(id)}/trace`, { author, calls: true }));
+  const loaded = useLoad(() => Promise.all([get(`/v1/operations/${encodeURIComponent(id)}/trace`, { author, calls: true }), loadTables()]));
   return html`
     <${Page} title=${t('operation')} about=${html`<code>${id}</code>`}>
-      <${Loaded} from=${loaded}>${(trace) => html`
+      <${Loaded} from=${loaded}>${([trace, tableOf]) => html`
         ${!trace.receipt.ok && html`<${Problem} error=${{ code: trace.receipt.result, message: trace.receipt.detail }} />`}
-        <div class="sides"><${Receipt} ...${trace} /><${Changes} ...${trace} /></div>`}
+        <div class="sides"><${Receipt} ...${trace} /><${Changes} ...${trace} tableOf=${tableOf} /></div>`}
       <//>
     <//>`;
 }

@@ -3,7 +3,8 @@ import { get } from '../api.js';
 import { duration, number, t, time } from '../format.js';
 import { live, now, useLoad } from '../live.js';
 import { Action } from '../parts/action.js';
-import { Badge, Card, Empty, Loaded, Page, Pager, Table, Value } from '../parts/basics.js';
+import { Badge, Card, Empty, Loaded, Page, Pager, Table, Value, Withheld } from '../parts/basics.js';
+import { isolated, keyText, loadTables, Name, titleOf } from '../parts/values.js';
 import { to, toRecord } from '../routes.js';
 import { html } from '../ui.js';
 
@@ -33,25 +34,27 @@ export async function loadInbox(after) {
 
 async function load(node, after) {
   const withInbox = !node || node === live.session.home;
-  const [lateness, tables, inbox] = await Promise.all([
-    get('/v1/lateness', { node }), get('/v1/tables'), withInbox && loadInbox(after),
+  const [lateness, tableOf, inbox] = await Promise.all([
+    get('/v1/lateness', { node }), loadTables(), withInbox && loadInbox(after),
   ]);
   const withKey = (x) => {
-    const length = tables.find((each) => each.table === x.table)?.key.length;
+    const length = tableOf(x.table).key.length;
     const key = length > 1 ? x.row.split(',') : [x.row];
     // If a part of the key contains a comma, only the search can find the row.
     return { ...x, key, href: key.length === length ? undefined : to(['find'], { q: key[0] }) };
   };
+  const declared = (x) => ({ ...x, declared: tableOf(x.table) });
   return {
     partners: lateness.nodes.filter((x) => node || x.open || x.taken_late).sort((a, b) => b.late - a.late),
-    late: lateness.deliveries.map((x) => (x.row === undefined ? x : withKey(x))),
-    inbox,
+    late: lateness.deliveries.map((x) => (x.row === undefined ? x : withKey(x))).map(declared),
+    inbox: inbox && { ...inbox, rows: inbox.rows.map(declared) },
   };
 }
 
 const recordOf = (x) => html`
-  ${x.key ? html`<a href=${x.href ?? toRecord(x.table, x.key)}><${Value} of=${x.key.join(', ')} /></a>` : html`<i class="muted">${t('value.hidden')}</i>`}
-  <small>${x.table}</small>`;
+  ${x.key ? html`<a href=${x.href ?? toRecord(x.table, x.key)}><${Value} of=${keyText(x.declared, x.key)} /></a>`
+    : html`<${Withheld} icon="hidden">${t('value.hidden')}<//>`}
+  <small><${Name}>${titleOf(x.declared)}<//></small>`;
 
 const sharedColumns = () => [
   [t('record'), recordOf],
@@ -61,7 +64,8 @@ const sharedColumns = () => [
 ];
 
 const confirmation = (x) => html`
-  <${Action} label=${t('delivery.confirm')} about=${t('delivery.confirm.about', { key: x.key.join(', '), table: x.table })}
+  <${Action} label=${t('delivery.confirm')}
+    about=${t('delivery.confirm.about', { key: isolated(keyText(x.declared, x.key)), table: isolated(titleOf(x.declared)) })}
     call="distribution.hand_over" args=${() => ({ first: x.number, last: x.number })} />`;
 
 const Inbox = ({ rows, next }) => html`

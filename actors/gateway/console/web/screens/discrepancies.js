@@ -3,8 +3,8 @@ import { get } from '../api.js';
 import { hasText, number, t, time } from '../format.js';
 import { live, now, useLoad } from '../live.js';
 import { Action, TextInput } from '../parts/action.js';
-import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Loaded, Page, Pager, Table, Tabs, Value } from '../parts/basics.js';
-import { fieldOf } from '../parts/changes.js';
+import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Loaded, Page, Pager, Table, Tabs, Withheld } from '../parts/basics.js';
+import { FieldValue, inOrder, Label, loadTables, Name, titleOf } from '../parts/values.js';
 import { to, toOperation } from '../routes.js';
 import { html } from '../ui.js';
 
@@ -42,10 +42,10 @@ export function DiscrepancyState({ of }) {
   return html`<${Badge} tone=${of.state === 'closed' ? 'good' : nextStep(of) ? 'warn' : 'plain'}>${t(`discrepancy.${of.state}`)}<//>`;
 }
 
-const Comparisons = ({ rows }) => html`
+const Comparisons = ({ rows, tableOf }) => html`
   <${Card} title=${t('comparisons')}>
     <${Table} rows=${rows} columns=${[
-      [t('table'), (x) => html`${x.table}<small>${x.name}</small>`],
+      [t('table'), (x) => html`<${Name}>${titleOf(tableOf(x.table))}<//><small>${x.name}</small>`],
       [t('time'), (x) => x.started_ms > 0 && time(x.started_ms)],
       [t('result'), (x) => html`
         <${Badge} tone=${{ equal: 'good', different: 'warn', failed: 'bad' }[x.result]}>${t(`comparison.${x.result}`, x)}<//>
@@ -55,9 +55,10 @@ const Comparisons = ({ rows }) => html`
 
 export function Discrepancies({ parts: [tab] }) {
   const ended = tab === 'ended';
-  const loaded = useLoad(() => loadDiscrepancies(ended), (data) => data.discrepancies.map((x) => x.id));
-  const columns = [
-    [t('discrepancy'), (x) => html`<a href=${to(['discrepancy', x.id])}>${causeOf(x)}</a><small>${x.subject}</small>`, 'wrapped'],
+  const loaded = useLoad(() => Promise.all([loadDiscrepancies(ended), loadTables()]), ([data]) => data.discrepancies.map((x) => x.id));
+  const columns = (tableOf) => [
+    [t('discrepancy'), (x) => html`
+      <a href=${to(['discrepancy', x.id])}>${causeOf(x)}</a><small><${Name}>${titleOf(tableOf(x.subject))}<//></small>`, 'wrapped'],
     [t('rows'), (x) => number(x.rows), 'number wide'],
     [t('discrepancy.from'), (x) => x.from, 'wide'],
     [t('discrepancy.to'), (x) => x.to, 'wide'],
@@ -67,13 +68,13 @@ export function Discrepancies({ parts: [tab] }) {
   return html`
     <${Page} title=${t('discrepancies')} about=${t('discrepancies.about')}>
       <${Tabs} of=${[['#/discrepancies', t('discrepancies.current'), !ended], ['#/discrepancies/ended', t('discrepancies.ended'), ended]]} />
-      <${Loaded} from=${loaded}>${({ discrepancies, comparisons, complete }) => html`
+      <${Loaded} from=${loaded}>${([{ discrepancies, comparisons, complete }, tableOf]) => html`
         <${Card}>
-          ${discrepancies.length ? html`<${Table} rows=${discrepancies} columns=${columns} />` : html`
+          ${discrepancies.length ? html`<${Table} rows=${discrepancies} columns=${columns(tableOf)} />` : html`
             <${Empty} icon="good" hint=${t('discrepancies.hint')}>${t(ended ? 'discrepancies.none_ended' : 'discrepancies.none')}<//>`}
           ${!complete && html`<${Line} href=${to(['table', table])}>${t('discrepancies.all')}<//>`}
         <//>
-        ${comparisons.length > 0 && html`<${Comparisons} rows=${comparisons} />`}`}
+        ${comparisons.length > 0 && html`<${Comparisons} rows=${comparisons} tableOf=${tableOf} />`}`}
       <//>
     <//>`;
 }
@@ -103,9 +104,9 @@ function Steps({ of }) {
   ];
 }
 
-const factsOf = (x) => [
+const factsOf = (x, subject) => [
   [t('state'), html`<${DiscrepancyState} of=${x} />`],
-  [t('table'), html`<a href=${to(['table', x.subject])}>${x.subject}</a>`],
+  [t('table'), html`<a href=${to(['table', x.subject])}><${Name}>${titleOf(subject)}<//></a>`],
   x.height !== '0' && [t('height'), html`<${BlockLink} height=${x.height} />`],
   [t('discrepancy.from'), `${x.opened_by} · ${time(x.opened_ms)}`],
   [t('discrepancy.to'), x.owner ?? x.to],
@@ -117,20 +118,20 @@ const factsOf = (x) => [
 ];
 
 /** One line for each field that differs. */
-function Differences({ discrepancy, rows }) {
-  const fieldsIn = (row) => [...new Set([...row.hidden, ...Object.keys({ ...row.attached, ...row.compared, ...row.current })])].sort();
+function Differences({ discrepancy, subject, rows }) {
+  const fieldsIn = (row) => inOrder(subject, [...row.hidden, ...Object.keys({ ...row.attached, ...row.compared, ...row.current })]);
   const lines = rows.flatMap((row) => (fieldsIn(row).length ? fieldsIn(row) : ['']).map((field) => ({ ...row, field })));
   const remark = (key) => html`<i class="muted">${t(`discrepancy.${key}`)}</i>`;
   const valueIn = (side) => (x) => {
     if (!x[side]) return remark('no_row');
-    if (x.hidden.includes(x.field)) return remark('hidden');
+    if (x.hidden.includes(x.field)) return html`<${Withheld} icon="hidden">${t('discrepancy.hidden')}<//>`;
     if (side === 'attached' && !Object.hasOwn(x.attached, x.field)) return remark('not_attached');
-    return html`<${Value} of=${fieldOf(x[side], x.field)} />`;
+    return html`<${FieldValue} table=${{ ...subject, hidden: {} }} name=${x.field} row=${x[side]} />`;
   };
   return html`
     <${Table} rows=${lines} columns=${[
       [t('discrepancy.key'), (x) => html`<a href=${to(['find'], { q: x.key })}>${x.key}</a>`],
-      [t('discrepancy.field'), (x) => html`<span translate=${false}>${x.field}</span>`],
+      [t('discrepancy.field'), (x) => html`<${Label} owner=${subject} name=${x.field} />`],
       [t('discrepancy.attached', discrepancy), valueIn('attached'), 'wrapped'],
       [t('discrepancy.compared'), valueIn('compared'), 'wrapped'],
       [t('discrepancy.current'), valueIn('current'), 'wrapped'],
@@ -138,15 +139,16 @@ function Differences({ discrepancy, rows }) {
 }
 
 export function Discrepancy({ parts: [id], query: { after } }) {
-  const loaded = useLoad(() => get(`/v1/discrepancies/${encodeURIComponent(id)}`, { after }));
-  const shown = loaded.data?.discrepancy;
+  const loaded = useLoad(() => Promise.all([get(`/v1/discrepancies/${encodeURIComponent(id)}`, { after }), loadTables()]));
+  const shown = loaded.data?.[0].discrepancy;
   return html`
     <${Page} title=${t('discrepancy')} about=${shown && causeOf(shown)} back=${['#/discrepancies', t('discrepancies')]}
       actions=${shown && html`<${Steps} of=${shown} />`}>
-      <${Loaded} from=${loaded}>${({ discrepancy, rows, next }) => html`
-        <${Card} title=${t('details')}><${Facts} of=${factsOf(discrepancy)} /><//>
+      <${Loaded} from=${loaded}>${([{ discrepancy, rows, next }, tableOf]) => html`
+        <${Card} title=${t('details')}><${Facts} of=${factsOf(discrepancy, tableOf(discrepancy.subject))} /><//>
         <${Card} title=${t('discrepancy.rows', { n: number(discrepancy.rows) })}>
-          ${rows.length ? html`<${Differences} discrepancy=${discrepancy} rows=${rows} />` : html`<${Empty}>${t('discrepancy.no_keys')}<//>`}
+          ${rows.length ? html`<${Differences} discrepancy=${discrepancy} subject=${tableOf(discrepancy.subject)} rows=${rows} />`
+            : html`<${Empty}>${t('discrepancy.no_keys')}<//>`}
           <${Pager} name="after" next=${next} />
         <//>`}
       <//>

@@ -1,8 +1,9 @@
 // All tables, or the results of the search box.
 import { get } from '../api.js';
-import { isUnreadable, t, unreadableText } from '../format.js';
+import { t } from '../format.js';
 import { useLoad } from '../live.js';
 import { Badge, Card, Empty, Line, Loaded, Page } from '../parts/basics.js';
+import { inOrder, keyText, Label, loadTables, Name, textOf, titleOf } from '../parts/values.js';
 import { to, toOperation, toRecord } from '../routes.js';
 import { html } from '../ui.js';
 
@@ -14,7 +15,7 @@ function Tables() {
       <${Card} title=${contract.contract} actions=${html`<small>${t('version', contract)}</small>`}>
         ${own.map((x) => html`
           <${Line} href=${to(['table', x.table])} end=${html`<small>${t('rows.count', { n: x.records })}</small>`}>
-            <span translate=${false}>${x.table.split('.')[1]}</span>
+            <${Name}>${titleOf(x, x.table.split('.')[1])}<//>
           <//>`)}
       <//>`;
   });
@@ -27,30 +28,35 @@ function Tables() {
     <//>`;
 }
 
-const preview = ({ row, key }) => Object.values(row).filter((x) => !key.includes(x)).slice(0, 6)
-  .map((x) => (isUnreadable(x) ? unreadableText(x) : x)).join(' · ').slice(0, 200);
+/** Begins with the field that has the searched value. */
+function preview(table, row, q) {
+  const names = inOrder(table, Object.keys(row)).filter((name) => !table.key.includes(name));
+  return names.sort((a, b) => (row[b] === q) - (row[a] === q)).slice(0, 6).map((name, i) => html`
+    ${i > 0 && ' · '}<${Label} owner=${table} name=${name} /> <span class="shown"><${Name}>${textOf(table, name, row[name]).slice(0, 80)}<//></span>`);
+}
 
 // A line for each kind of result of /v1/search.
 const lineOf = {
   operations: (x) => html`<${Line} href=${toOperation(x.id, x.author)} note=${x.author}><code>${x.id}</code><//>`,
   blocks: (height) => html`<${Line} href=${to(['block', height])}>${t('block.number', { height })}<//>`,
-  rows: (x) => html`
-    <${Line} href=${toRecord(x.table, x.key)} note=${preview(x)} end=${html`<small>${x.table}</small>`}>
-      <b>${x.key.join(', ')}</b> ${x.exact && html`<${Badge} tone="good">${t('find.exact')}<//>`}
+  rows: (x, tableOf, q) => html`
+    <${Line} href=${toRecord(x.table, x.key)} note=${preview(tableOf(x.table), x.row, q)}
+      end=${html`<small><${Name}>${titleOf(tableOf(x.table))}<//></small>`}>
+      <b><${Name}>${keyText(tableOf(x.table), x.key)}<//></b> ${x.exact && html`<${Badge} tone="good">${t('find.exact')}<//>`}
     <//>`,
   accounts: (x) => html`<${Line} href=${toRecord('mesh.accounts', x.split('@').reverse())}>${x}<//>`,
-  tables: (x) => html`<${Line} href=${to(['table', x])}>${x}<//>`,
+  tables: (x, tableOf) => html`<${Line} href=${to(['table', x])}><${Name}>${titleOf(tableOf(x))}<//><//>`,
 };
 
 function Results({ q }) {
-  const loaded = useLoad(() => get('/v1/search', { q }), (found) => found.rows.map((x) => toRecord(x.table, x.key)));
+  const loaded = useLoad(() => Promise.all([get('/v1/search', { q }), loadTables()]), ([found]) => found.rows.map((x) => toRecord(x.table, x.key)));
   return html`
     <${Page} title=${t('find.results', { q })} back=${['#/find', t('tables')]}>
-      <${Loaded} from=${loaded}>${(found) => {
+      <${Loaded} from=${loaded}>${([found, tableOf]) => {
         const kinds = Object.keys(lineOf).filter((kind) => found[kind].length > 0);
         if (kinds.length === 0) return html`<${Card}><${Empty} icon="find" hint=${t('find.hint')}>${t('find.none')}<//><//>`;
         return html`
-          ${kinds.map((kind) => html`<${Card} title=${t(kind)}>${found[kind].map(lineOf[kind])}<//>`)}
+          ${kinds.map((kind) => html`<${Card} title=${t(kind)}>${found[kind].map((x) => lineOf[kind](x, tableOf, q))}<//>`)}
           ${found.rows.some((x) => !x.exact) && html`<p class="muted">${t('find.first')}</p>`}`;
       }}<//>
     <//>`;

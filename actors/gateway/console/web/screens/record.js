@@ -3,9 +3,12 @@ import { describeTable, get, rowPath, rowsOf } from '../api.js';
 import { isUnreadable, t, time, unreadableText } from '../format.js';
 import { live, useLoad } from '../live.js';
 import { Action } from '../parts/action.js';
-import { Badge, Card, Empty, Facts, Loaded, Page, Pager, Value, withCode } from '../parts/basics.js';
-import { Change, changeId, Diff, fieldOf } from '../parts/changes.js';
-import { FieldInput, typeOf, valueFrom } from '../parts/fields.js';
+import { Badge, Card, Empty, Facts, Loaded, Page, Pager, withCode } from '../parts/basics.js';
+import { Change, changeId, Diff } from '../parts/changes.js';
+import { Field, needsInput, refusedField, valueFrom } from '../parts/fields.js';
+import { Forms } from '../parts/forms.js';
+import { Proof } from '../parts/proof.js';
+import { fieldOf, FieldValue, isolated, keyText, Label, labelOf, titleOf } from '../parts/values.js';
 import { to } from '../routes.js';
 import { html, useState } from '../ui.js';
 import { DeliveryState, recipientOf } from './deliveries.js';
@@ -27,6 +30,8 @@ async function load(name, key, before) {
 }
 
 const isHidden = (rights, name) => rights.some((x) => x.right === `see ${name}` && !x.given);
+// The rights on one row say exactly which of its fields are hidden.
+const forRow = (table, rights) => ({ ...table, hidden: Object.fromEntries(table.columns.map((name) => [name, isHidden(rights, name) && 'all'])) });
 const mayStore = (rights) => rights?.some((x) => x.right === 'store' && x.given);
 
 // Contracts do not know who has created a row, so the right of its author does not allow `expect`.
@@ -38,17 +43,14 @@ function Correction({ table, row, rights, contract }) {
   const isKnown = (name) => !isUnreadable(fieldOf(row, name));
   const textOf = (name) => (isKnown(name) ? String(fieldOf(row, name) ?? '') : '');
   const editable = table.columns.filter((name) => !table.key.includes(name) && !isHidden(rights, name));
-  const Form = ({ values, set }) => editable.map((name) => {
-    const { optional, kind } = typeOf(table.fields[name]);
+  const Form = ({ values, set, error, field }) => editable.map((name) => {
     const text = fieldOf(values, name) ?? textOf(name);
     return html`
-      <label>
-        <span><code>${name}</code> <span class="muted">${t(`type.${kind}`)}</span></span>
-        <${FieldInput} name="field-${name}" type=${table.fields[name]} value=${text} multiline=${textOf(name).includes('\n')}
-          placeholder=${isKnown(name) ? null : unreadableText(row[name])}
-          required=${isKnown(name) && !optional && kind !== 'text' && kind !== 'bytes'} onText=${(typed) => set(name, typed)} />
-        ${text !== textOf(name) && html`<small>${t('correct.was')} <${Value} of=${fieldOf(row, name)} /></small>`}
-      </label>`;
+      <${Field} owner=${table} name=${name} value=${text} multiline=${textOf(name).includes('\n')} onText=${(typed) => set(name, typed)}
+        placeholder=${isKnown(name) ? null : unreadableText(row[name])} required=${isKnown(name) && needsInput(table.fields[name])}
+        refusal=${name === field && t(`code.${error.code}`)}>
+        ${text !== textOf(name) && html`<small>${t('correct.was')} <${FieldValue} table=${forRow(table, rights)} name=${name} row=${row} /></small>`}
+      <//>`;
   });
   const args = (values) => {
     const edited = Object.keys(values).filter((name) => values[name] !== textOf(name));
@@ -59,21 +61,20 @@ function Correction({ table, row, rights, contract }) {
   };
   return html`
     <${Action} primary label=${t('correct')} about=${t('correct.about')} call="${contract.contract}.store" signed=${contract.signed}
-      Form=${Form} args=${args} />`;
+      Form=${Form} args=${args} fieldAt=${(error) => refusedField(editable, error)} />`;
 }
 
 function Now({ table, row, rights }) {
   const [expanded, setExpanded] = useState(false);
   const names = expanded ? table.columns : table.columns.slice(0, firstFields);
-  const shown = (name) => (fieldOf(row, name) === undefined && isHidden(rights, name)
-    ? html`<i class="muted">${t('value.hidden')}</i>` : html`<${Value} of=${fieldOf(row, name)} />`);
+  const shown = forRow(table, rights);
   return html`
-    <${Facts} of=${names.map((name) => [html`<code>${name}</code>`, shown(name)])} />
+    <${Facts} of=${names.map((name) => [html`<${Label} owner=${table} name=${name} />`, html`<${FieldValue} table=${shown} name=${name} row=${row} />`])} />
     ${names.length < table.columns.length && html`
       <footer><button class="quiet" onClick=${() => setExpanded(true)}>${t('diff.all', { n: table.columns.length })}</button></footer>`}`;
 }
 
-function History({ path, changes, next }) {
+function History({ table, path, changes, next }) {
   const [versions, setVersions] = useState(chosen.session === live.session && chosen.path === path ? chosen.versions : []);
   // One operation can change a row several times.
   const isSame = (a, b) => changeId(a) === changeId(b) && JSON.stringify(a.after) === JSON.stringify(b.after);
@@ -88,7 +89,7 @@ function History({ path, changes, next }) {
   return html`
     <${Card} title=${t('history')} actions=${changes.length > 1 && html`<small>${t('compare.hint')}</small>`}>
       ${changes.map((x, place) => html`
-        <${Change} of=${x} end=${html`
+        <${Change} table=${table} of=${x} end=${html`
           <input type="checkbox" aria-label=${t('compare.choose', x)} checked=${isChosen(x)} onChange=${() => toggle(x, place)} />`} />`)}
       <${Pager} name="before" next=${next} />
       ${newer && html`
@@ -97,7 +98,7 @@ function History({ path, changes, next }) {
             <b>${t('compare')}</b><span class="grow muted">${time(older.time_ms)} → ${time(newer.time_ms)}</span>
             <button class="quiet" onClick=${() => choose([])}>${t('close')}</button>
           </div>
-          <${Diff} before=${older.after} after=${newer.after} />
+          <${Diff} table=${table} before=${older.after} after=${newer.after} />
         </div>`}
     <//>`;
 }
@@ -112,9 +113,10 @@ function Sent({ deliveries, complete }) {
     <//>`;
 }
 
-function Rights({ rights, contract }) {
+function Rights({ table, rights, contract }) {
   const badges = (given) => rights.filter((x) => x.given === given).map(({ right, line }) => {
-    const [kind, name] = right.split(' ');
+    const [kind, subject] = right.split(' ');
+    const name = subject && isolated(kind === 'see' ? labelOf(table, subject) : titleOf(contract.actions.find((x) => x.action === subject) ?? {}, subject));
     const title = line ? t('right.line', { ...contract, line }) : null;
     return html`<span title=${title}><${Badge} tone=${given ? 'good' : 'plain'}>${withCode(t(`right.${kind}`, { name }))}<//></span>`;
   });
@@ -122,23 +124,24 @@ function Rights({ rights, contract }) {
   return html`
     <${Card} title=${t('rights')}>
       <${Facts} of=${[line(t('rights.given'), badges(true)), line(t('rights.denied'), badges(false))]} />
-      ${!mayStore(rights) && html`<footer class="muted">${withCode(t('correct.denied', contract))}</footer>`}
+      ${!mayStore(rights) && html`<footer class="muted">${t('correct.denied')}</footer>`}
     <//>`;
 }
 
 export function Record({ parts: [name, ...key], query: { before } }) {
   const loaded = useLoad(() => load(name, key, before), ({ history }) => history.changes.map(changeId));
   const { newest } = loaded; // only the history waits
+  const table = newest?.table ?? { table: name, key: [] };
   return html`
-    <${Page} title=${key.join(', ') || t('value.empty')} back=${[to(['table', name]), name]}
-      actions=${mayStore(newest?.rights) && html`<${Correction} ...${newest} />`}>
+    <${Page} title=${keyText(table, key) || t('value.empty')} back=${[to(['table', name]), titleOf(table)]}
+      actions=${newest?.row && html`<${Forms} ...${newest} />${mayStore(newest.rights) && html`<${Correction} ...${newest} />`}`}>
       <${Loaded} from=${loaded}>${(data) => html`
         <div class="sides">
           <div class="stack">
             <${Card} title=${t('record.now')}>${newest.row ? html`<${Now} ...${newest} />` : html`<${Empty}>${t('record.deleted')}<//>`}<//>
-            ${newest.row && html`<${Sent} ...${newest.sent} /><${Rights} ...${newest} />`}
+            ${newest.row && html`<${Sent} ...${newest.sent} /><${Proof} ...${newest} /><${Rights} ...${newest} />`}
           </div>
-          <${History} path=${rowPath(name, key)} ...${data.history} />
+          <${History} table=${table} path=${rowPath(name, key)} ...${data.history} />
         </div>`}
       <//>
     <//>`;

@@ -1,18 +1,20 @@
 // The rows of a table with filters, and its latest changes.
 import { describeTable, get, tablePath } from '../api.js';
-import { t } from '../format.js';
+import { list, t } from '../format.js';
 import { useLoad } from '../live.js';
 import { Card, Empty, Loaded, Page, Pager, Problem, Table, Tabs, Value } from '../parts/basics.js';
-import { Change, changeId, fieldOf } from '../parts/changes.js';
+import { Change, changeId } from '../parts/changes.js';
 import { saveCsv } from '../parts/csv.js';
-import { FieldInput, isNumeric } from '../parts/fields.js';
+import { CheckedInput, faultOf, isNumeric } from '../parts/fields.js';
+import { Forms } from '../parts/forms.js';
+import { fieldOf, FieldValue, isolated, keyText, Label, labelOf, titleOf, typeOf } from '../parts/values.js';
 import { to, toRecord } from '../routes.js';
 import { html, useState } from '../ui.js';
 
 const mostColumns = 16;
 
-const TablePage = ({ name, tab, actions, children }) => html`
-  <${Page} title=${name} back=${['#/find', t('tables')]} actions=${actions}>
+const TablePage = ({ name, table, tab, actions, children }) => html`
+  <${Page} title=${table ? titleOf(table) : name} back=${['#/find', t('tables')]} actions=${actions}>
     <${Tabs} of=${[[to(['table', name]), t('rows'), tab === 'rows'], [to(['changes', name]), t('changes.latest'), tab === 'changes']]} />
     ${children}
   <//>`;
@@ -22,32 +24,48 @@ function Filter({ table, by, conditions }) {
   const orders = [table.key, ...table.indexes];
   const [order, setOrder] = useState(orders[Number(by)] ? Number(by) : 0);
   const [texts, setTexts] = useState(conditions);
-  const [ranged, setRanged] = useState(Object.keys(conditions).find((x) => !x.endsWith('.eq'))?.split('.')[0]);
-  const last = orders[order].findIndex((name) => name === ranged || !texts[`${name}.eq`]);
+  const [ranges, setRanges] = useState(Object.fromEntries(Object.keys(conditions).map((x) => [x.split('.')[0], !x.endsWith('.eq')])));
+  const kindOf = (name) => typeOf(table.fields[name]).kind;
+  const isRange = (name) => fieldOf(ranges, name) ?? kindOf(name) === 'datetime';
+  const last = orders[order].findIndex((name) => isRange(name) || !texts[`${name}.eq`]);
   const fields = last < 0 ? orders[order] : orders[order].slice(0, last + 1);
-  const kindsOf = (name) => (name === ranged ? ['gte', 'lte'] : ['eq']);
+  const relationsOf = (name) => (isRange(name) ? ['gte', 'lte'] : ['eq']);
+  const label = (name) => isolated(labelOf(table, name));
 
   function submit(event) {
     event.preventDefault();
-    const keys = fields.flatMap((name) => kindsOf(name).map((kind) => `${name}.${kind}`)).filter((key) => texts[key]);
-    location.hash = to(['table', table.table], { by: order, ...Object.fromEntries(keys.map((key) => [key, texts[key]])) });
+    // A range that ends at 23:59 includes that minute.
+    const bound = (name, is, text) => (is === 'lte' && kindOf(name) === 'datetime' ? text?.replace(':00.000Z', ':59.999Z') : text);
+    const given = fields.flatMap((name) => relationsOf(name).map((is) => [`${name}.${is}`, bound(name, is, texts[`${name}.${is}`])]));
+    location.hash = to(['table', table.table], { by: order, ...Object.fromEntries(given.filter(([, text]) => text)) });
+  }
+
+  function input(name, is) {
+    const text = texts[`${name}.${is}`] ?? '';
+    const isFree = !text || (is !== 'eq' && kindOf(name) === 'text'); // a bound can be shorter than a valid text
+    return html`
+      ${is === 'lte' && '–'}
+      <${CheckedInput} key=${is} owner=${table} field=${name} name="${name}.${is}" aria-label="${label(name)} ${t(`filter.${is}`)}" value=${text}
+        placeholder=${is === 'eq' ? '' : t(`filter.${is}`)} fault=${isFree ? undefined : faultOf(table.fields[name], text)}
+        onText=${(typed) => setTexts({ ...texts, [`${name}.${is}`]: typed })} />`;
   }
 
   return html`
     <form class="filter" onSubmit=${submit}>
       <select aria-label=${t('filter.by')} value=${order} onChange=${(event) => setOrder(Number(event.target.value))}>
-        ${orders.map((names, i) => html`<option value=${i}>${t(i ? 'filter.index' : 'filter.key', { names: names.join(', ') })}</option>`)}
+        ${orders.map((names, i) => !names.some((name) => fieldOf(table.hidden, name) === 'all') && html`
+          <option value=${i}>${t(i ? 'filter.index' : 'filter.key', { names: list(names.map(label)) })}</option>`)}
       </select>
       ${fields.map((name) => html`
         <span key=${name} class="actions">
-          <code>${name}</code>
-          <select aria-label=${t('filter.how', { name })} value=${name === ranged ? name : ''} onChange=${(event) => setRanged(event.target.value)}>
-            <option value="">${t('filter.eq')}</option>
-            <option value=${name}>${t('filter.range')}</option>
-          </select>
-          ${kindsOf(name).map((kind) => html`
-            <${FieldInput} type=${table.fields[name]} aria-label="${name} ${t(`filter.${kind}`)}" value=${texts[`${name}.${kind}`] ?? ''}
-              placeholder=${kind === 'eq' ? '' : t(`filter.${kind}`)} onText=${(text) => setTexts({ ...texts, [`${name}.${kind}`]: text })} />`)}
+          <${Label} owner=${table} name=${name} />
+          ${kindOf(name) === 'bool' || kindOf(name) === 'one_of' ? t('filter.eq') : html`
+            <select aria-label=${t('filter.how', { name: label(name) })} value=${isRange(name) ? 'range' : ''}
+              onChange=${(event) => setRanges({ ...ranges, [name]: Boolean(event.target.value) })}>
+              <option value="">${t('filter.eq')}</option>
+              <option value="range">${t('filter.range')}</option>
+            </select>`}
+          ${relationsOf(name).map((is) => input(name, is))}
         </span>`)}
       <button>${t('filter')}</button>
       ${Object.keys(conditions).length > 0 && html`<a href=${to(['table', table.table])}>${t('filter.clear')}</a>`}
@@ -56,9 +74,9 @@ function Filter({ table, by, conditions }) {
 
 function Rows({ table, page, filtered }) {
   const columns = table.columns.slice(0, mostColumns).map((name, i) => [
-    html`<span translate=${false}>${name}</span>`,
+    html`<${Label} owner=${table} name=${name} />`,
     ({ key, row }) => {
-      const value = html`<${Value} of=${fieldOf(row, name)} />`;
+      const value = html`<${FieldValue} table=${table} name=${name} row=${row} />`;
       return i === 0 || table.key.includes(name) ? html`<a href=${toRecord(table.table, key)}>${value}</a>` : value;
     },
     i > 0 && isNumeric(table.fields[name]) ? 'number' : 'clipped',
@@ -84,9 +102,10 @@ export function TableRows({ parts: [name], query: { by, after, ...conditions } }
 
   const actions = described.data && html`
     <span class="muted">${t('rows.total', { n: described.data.records })}</span>
-    <button disabled=${saving.busy} onClick=${save}>${t(saving.busy ? 'csv.busy' : 'csv')}</button>`;
+    <button disabled=${saving.busy} onClick=${save}>${t(saving.busy ? 'csv.busy' : 'csv')}</button>
+    <${Forms} table=${described.data} />`;
   return html`
-    <${TablePage} name=${name} tab="rows" actions=${actions}>
+    <${TablePage} name=${name} table=${described.data} tab="rows" actions=${actions}>
       ${saving.error && html`<${Problem} error=${saving.error} retry=${save} />`}
       <${Loaded} from=${described}>${(table) => html`
         <${Filter} table=${table} by=${by} conditions=${conditions} />
@@ -96,13 +115,15 @@ export function TableRows({ parts: [name], query: { by, after, ...conditions } }
 }
 
 export function TableChanges({ parts: [name], query: { before } }) {
-  const loaded = useLoad(() => get(`${tablePath(name)}/changes`, { before, calls: true }), (page) => page.changes.map(changeId));
+  const loaded = useLoad(() => Promise.all([get(`${tablePath(name)}/changes`, { before, calls: true }), describeTable(name)]),
+    ([page]) => page.changes.map(changeId));
   return html`
-    <${TablePage} name=${name} tab="changes">
-      <${Loaded} from=${loaded}>${({ changes, next }) => html`
+    <${TablePage} name=${name} table=${loaded.data?.[1]} tab="changes">
+      <${Loaded} from=${loaded}>${([{ changes, next }, table]) => html`
         <${Card}>
           ${changes.length === 0 && html`<${Empty}>${t(next ? 'page.empty' : 'changes.none')}<//>`}
-          ${changes.map((x) => html`<${Change} of=${x}><a href=${toRecord(name, x.key)}><${Value} of=${x.key.join(', ')} /></a><//>`)}
+          ${changes.map((x) => html`
+            <${Change} table=${table} of=${x}><a href=${toRecord(name, x.key)}><${Value} of=${keyText(table, x.key)} /></a><//>`)}
           <${Pager} name="before" next=${next} />
         <//>`}
       <//>

@@ -1,0 +1,33 @@
+// The texts of values, forms and proofs: [English, Chinese].
+export default {
+  'value.hidden_or_none': ['hidden or no value', '无权查看或未填写'],
+  'stale.node': ['Data may be old: no contact with the other nodes for {time}', '已有 {time}未与其他节点同步，数据可能不是最新的'],
+  'add': ['Add a record', '新增记录'],
+  'add.about': ['A record that already has this key is not overwritten.', '如果主键已存在，不会覆盖原有记录。'],
+  'add.exists': ['A record with this key already exists.', '已存在相同主键的记录。'],
+  'call': ['Actions', '业务操作'],
+  'call.about': ['The contract runs this action in your name.', '合约将以您的名义执行此操作。'],
+  'type.list': ['list in JSON', '列表，JSON 格式'],
+  'type.record': ['object in JSON', '对象，JSON 格式'],
+  'type.optional': [', optional', '，选填'],
+
+  'fault.required': ['Fill in this field.', '此项为必填项。'],
+  'fault.incomplete': ['Enter a complete and valid date or time.', '请填写完整、有效的日期或时间。'],
+  'fault.int64': ['Enter a whole number, such as 1200.', '请输入整数，如 1200。'],
+  'fault.decimal': ['Enter a number, such as 1200.50.', '请输入数字，如 1200.50。'],
+  'fault.bytes': ['Enter pairs of the characters 0-9 and a-f.', '请输入偶数位的十六进制字符。'],
+  'fault.json': ['This is not valid JSON.', '内容不是有效的 JSON。'],
+  'fault.scale': ['Enter at most {n} {n|decimal|decimals}.', '最多保留 {n} 位小数。'],
+  'fault.min': ['The minimum is {min}.', '不能小于 {min}。'],
+  'fault.max': ['The maximum is {max}.', '不能大于 {max}。'],
+  'fault.digits': ['This number has too many digits.', '数字位数过多。'],
+  'fault.short': ['Enter at least {n} {n|character|characters}.', '至少需要 {n} 个字符。'],
+  'fault.long': ['Enter at most {n} {n|character|characters}.', '不能超过 {n} 个字符。'],
+
+  'proof': ['Proof', '存证'],
+  'proof.download': ['Download proof', '下载证明'],
+  'proof.about': ['Proves the last change of this record to an outsider, who checks it without a node: `tally verify {file} --genesis genesis.toml`',
+    '可向第三方证明此记录的最近一次变更。对方无需连接节点即可验证：`tally verify {file} --genesis genesis.toml`'],
+  'proof.hidden': ['A proof contains all fields, and some are hidden from you.', '证明包含全部字段，而您无权查看其中部分字段，因此无法下载。'],
+  'code.not_signed': ['The nodes have not signed this block yet. Try again in a moment.', '各节点尚未完成对该区块的签名，请稍后重试。'],
+};
