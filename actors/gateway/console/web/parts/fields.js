@@ -3,7 +3,7 @@ import { t } from '../format.js';
 import { html, useLayoutEffect, useRef, useState } from '../ui.js';
 import { choiceOf, Label, typeOf } from './values.js';
 
-const patterns = { int64: /^-?\d+$/, decimal: /^-?\d+(\.\d+)?$/, bytes: /^([0-9a-f]{2})*$/i };
+const patterns = { int64: /^-?\d+$/, decimal: /^-?\d+(\.\d+)?$/, bytes: /^([0-9a-fA-F]{2})*$/ };
 const isNested = (kind) => kind === 'list' || kind === 'record';
 
 export { typeOf };
@@ -66,7 +66,7 @@ export function FieldInput({ type, multiline, choiceText = (choice) => choice, o
   if (kind === 'datetime')
     return html`<input type="datetime-local" step="any" max="9999-12-31T23:59" ...${rest} value=${toLocal(rest.value)}
       onInput=${(event) => onText(new Date(event.target.value).toJSON() ?? '')} />`;
-  if (kind !== 'bool' && kind !== 'one_of') return html`<input type="text" autocomplete="off" ...${common} />`;
+  if (kind !== 'bool' && kind !== 'one_of') return html`<input type="text" pattern=${patterns[kind]?.source} autocomplete="off" ...${common} />`;
   return html`
     <select ...${common}>
       <option value="" />
