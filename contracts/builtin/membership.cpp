@@ -222,6 +222,11 @@ constexpr std::pair<std::string_view, decision> decisions[] = {
 
 // --- votes
 
+/// A flag that is false means the same as none.
+void remove_false_flags(value_map& arguments) {
+  std::erase_if(arguments, [](const auto& each) { return each.second == value(false); });
+}
+
 struct vote_count {
   std::size_t votes = 0, needed = 0;
 };
@@ -264,9 +269,8 @@ result<void, refusal> cast_vote(transaction& tx, const std::string& action, deci
   TALLYMESH_CHECK(tx.without_gas([&] { return check_not_rekeyed(tx); }));
   if (find(given, "address") && !is_address(text_in(given, "address")))
     return refused("bad_address");
-  // A flag that is false means the same as none.
-  std::erase_if(given, [](const auto& each) { return each.second == value(false); });
-  const auto motion = hash(digest_kind::record, encode(given));
+  remove_false_flags(given);
+  const auto motion = motion_of(given);
   TALLYMESH_TRY(const auto rows, tx.range(votes_table, {action, subject}, limits::max_members));
   TALLYMESH_TRY(auto counted, count_votes(tx, rows, motion));
   if (alone) counted = {1, 1};
@@ -362,6 +366,11 @@ result<void, refusal> perform(transaction& tx, std::string_view action,
   if (action == "ready") return ready(tx, *self, given);
   if (action == "started") return started(tx, *self);
   return refuse(outcome::unknown_action, action);
+}
+
+digest motion_of(value_map arguments) {
+  remove_false_flags(arguments);
+  return hash(digest_kind::record, encode(arguments));
 }
 
 result<void, refusal> recover(transaction& tx, const recovery_terms& terms) {

@@ -1,8 +1,11 @@
 // Blocks, epochs, and the traces of operations.
+#include "actors/gateway/queries/executed_operations.hpp"
 #include "actors/gateway/rest/forms.hpp"
+#include "contracts/builtin/membership.hpp"
 #include "storage/ledger.hpp"
 
 #include <charconv>
+#include <set>
 
 namespace tallymesh::gateway::rest {
 
@@ -37,6 +40,27 @@ result<void> write_block(json_out& out, const backend& node, block_height height
   out.field("log_root", block.executed.execution.hex()).end_object();
   out.field("execution", stored.execution.hex()).field("operations", operations).end_object();
   return {};
+}
+
+/// mesh.node_votes has only a digest of what a node has voted for. Writes the arguments that
+/// have such a digest, and no others.
+void write_motions(json_out& out, const backend& node, const operation_trace& trace) {
+  std::set<std::string> wanted;
+  for (const auto& each : trace.changes)
+    if (each.table == "mesh.node_votes" && each.after)
+      if (const auto* motion = find(*each.after, "motion")) wanted.insert(motion->to_text());
+  if (wanted.empty()) return;
+  executed_operations operations(node, std::size_t{8} << 20);
+  const auto* found = operations.find(trace.receipt);
+  if (found == nullptr) return;
+  out.key("motions").begin_object();
+  for (const auto& step : steps_of(*found)) {
+    if (step.contract != "mesh") continue;
+    const auto arguments = step.arguments.decoded();
+    const auto motion = contracts::membership::motion_of(arguments).hex();
+    if (wanted.erase(motion) > 0) out.key(motion).typed(arguments);
+  }
+  out.end_object();
 }
 
 } // namespace
@@ -104,6 +128,7 @@ result<response> get_trace(const call& handled) {
   out.key("batch").begin_object().field("lane", lane).field("seq", trace.receipt.seq);
   out.end_object().field("author", account_name(context.mesh(), trace.receipt.author));
   if (!trace.call.empty()) out.field("call", trace.call);
+  if (handled.find("calls") == "true") write_motions(out, context.node, trace);
   out.key("changes").begin_array();
   for (const auto& each : trace.changes) {
     out.begin_object().field("table", each.table).key("key").typed(each.key);
