@@ -85,6 +85,7 @@ add_library(tallymesh_gateway STATIC
   soap/translation.cpp
   soap/wsdl.cpp
   xml/adapter.cpp
+  console/administration.cpp
   console/browsers.cpp
   console/files.cpp
   console/headers.cpp

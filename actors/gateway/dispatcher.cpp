@@ -1,5 +1,6 @@
 #include "actors/gateway/dispatcher.hpp"
 
+#include "actors/gateway/console/administration.hpp"
 #include "actors/gateway/console/browsers.hpp"
 #include "actors/gateway/http/content.hpp"
 #include "messages/base/ascii.hpp"
@@ -118,7 +119,10 @@ screened dispatcher::decide(const request& head) {
   if (!found) return refuse_url(match);
   call accepted{std::move(*match.parameters), api_, std::move(*sender), std::move(token)};
   if (accepted.token.starts_with(sessions_->prefix))
-    accepted.restriction = console::check_session_operation;
+    accepted.restriction = [&api = api_, caller = accepted.caller](const operation& sent) {
+      return sent.contract == "mesh" ? console::check_administration(api.query_as(caller), sent)
+                                     : console::check_session_operation(sent);
+    };
   return accept(*found, std::move(accepted));
 }
 

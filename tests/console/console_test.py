@@ -40,7 +40,7 @@ SCREENS = {
     "table/shop.items": "A-1", "changes/deeds.deeds": "admin@hq", "record/shop.items/A-1": "shop.recount",
     "deliveries": "A-1", "statements": "625.00", "statement/2026-11/CNY/hq/platform": "7.50",
     "discrepancies": "shop.items", f"discrepancy/{ASKED}": "A-1", f"operation/{RECOUNTED}": "shop.recount",
-    "block/1": "1", "proposals": "admin@hq",
+    "block/1": "1", "proposals": "admin@hq", "accounts": "clerk",
     "table/shop.orders?by=1": "1,234.50", "record/shop.orders/20261105": "1,234.50",
 }
 
@@ -138,6 +138,29 @@ class Requests(unittest.TestCase):
         for action, more in (("delete", {}), ("erase", {"reason": "?"}), ("distribute", {"to": {"node": "coop"}})):
             self.assertEqual(send({"contract": "shop", "action": action, "arguments": {"table": "items", "key": ["S"], **more}}), 403)
 
+    def test_a_session_sets_no_keys_leaves_administrators_alone_and_only_joins_votes(self):
+        def send(headers, action, **arguments):
+            body = json.dumps({"contract": "mesh", "action": action, "arguments": arguments})
+            headers = headers | {"Sec-Fetch-Site": "same-origin", "Content-Type": "application/json"}
+            return json.load(mesh.request("POST", "/v1/operations?wait=finalized", headers, body))
+
+        admin, key, budget = self.log_in(), "cd" * 32, {"name": "platform", "bytes_per_day": 20 << 30}
+        move, rekey = {"name": "hq", "address": "evil.example:1"}, {"name": "service", "link_key": key}
+        for action, arguments in (("set_budget", budget), ("move_node", move), ("rekey_node", rekey)):
+            mesh.call(f"mesh.{action}", arguments, node="coop")
+        for action, arguments in (
+                ("add_account", {"name": "thief", "admin": True}), ("add_account", {"name": "thief", "key": key}),
+                ("change_account", {"name": "clerk", "key": key}), ("change_account", {"name": "clerk", "admit": "coop"}),
+                ("change_account", {"name": "clerk", "bytes_per_day": 1}), ("change_account", {"name": "admin", "active": False}),
+                ("change_account", {"name": "admin", "grant": ["audit"]}), ("propose_freeze", {"contract": "shop"}),
+                ("set_budget", budget | {"bytes_per_day": 1 << 20}), ("remove_node", {"name": "coop"}),
+                ("move_node", move), ("rekey_node", rekey), ("upgrade_vm", {"version": "x", "prices": key})):
+            self.assertIn("a session cannot", send(admin, action, **arguments).get("detail", ""), (action, arguments))
+        self.assertEqual([send(admin, "change_account", **x)["status"] for x in ({}, {"name": []})], [422, 422])
+        self.assertEqual(send(self.log_in("clerk"), "set_budget", **budget)["result"], "forbidden")
+        self.assertEqual(send(self.log_in("clerk"), "add_account", name="thief")["result"], "forbidden")
+        self.assertTrue(send(admin, "set_budget", **budget)["ok"])
+
     def test_a_refused_session_does_not_come_back_with_its_account(self):
         cookie = self.log_in("clerk")
         for active, status in ((False, 403), (True, 401)):
@@ -170,7 +193,7 @@ class Requests(unittest.TestCase):
             self.assertRegex(response.headers["Content-Security-Policy"], "^default-src 'none'(?!.*unsafe)")
             size += len(response.read())
         report(f"{size} bytes compressed")
-        self.assertLess(size, 100_000)
+        self.assertLess(size, 200_000)
         for folder in (WEB, HERE):
             subprocess.run(["sha256sum", "--quiet", "--check", "SHA256SUMS"], cwd=folder / "vendor", check=True)
 
@@ -199,7 +222,7 @@ class Screens(unittest.TestCase):
         browser.find(".toast", "Recorded in block")
 
     def test_all_screens_are_filled_accessible_and_translated(self):
-        names = {*NODES, "admin", "shop", "items", "notes", "deeds", "lines"}
+        names = {*NODES, "east", "admin", "clerk", "shop", "items", "notes", "deeds", "lines"}
         for screen, content in SCREENS.items():
             with self.subTest(screen):
                 browser.prefer("en", "light")
@@ -221,7 +244,7 @@ class Screens(unittest.TestCase):
             self.assertTrue(found, file)
             return found
 
-        texts = browser.run("""return Promise.all(['causes', 'codes', 'health', 'screens', 'tables'].map((x) => import(`/console/texts/${x}.js`)))
+        texts = browser.run("""return Promise.all(['admin', 'causes', 'codes', 'health', 'screens', 'tables'].map((x) => import(`/console/texts/${x}.js`)))
                                  .then((all) => Object.assign({}, ...all.map((x) => x.default)))""")
         findings = listed("actors/machines/health/finding.cpp", "wordings(.*)Only the shell", r'\{"(\w+)"')
         choices = lambda name, after: listed(f"contracts/builtin/{name}.lua", after + r" = one_of\{(.*?)\}", r'"(\w+)"')
@@ -234,6 +257,9 @@ class Screens(unittest.TestCase):
             "comparison": listed("actors/runtime/status/comparisons.hpp", r"names\[\](.*?)}", '"(.+?)"'),
             "delivery": choices("distribution", "state"), "discrepancy": choices("reconciliation", "state"),
             "answer": choices("reconciliation", "answer"), "entry": choices("settlement", "state"), "says": choices("settlement", "says"),
+            "sync.state": listed("actors/gateway/rest/syncs.cpp", r"sync_states\[\](.*?)}", '"(.+?)"'),
+            "effect": choices("lifecycle", "kind"),
+            "motion": listed("contracts/builtin/membership.cpp", r"decisions\[\](.*?);", '"(.+?)"'),
             "proposal.kind": choices("lifecycle", "kind"), "phase": choices("lifecycle", "phase"),
             "proposal.state": listed("contracts/builtin/lifecycle.lua", r'one_of\{("verifying".*?)\}', r'"(\w+)"'),
         }
@@ -611,6 +637,134 @@ class Tables(unittest.TestCase):
         wait_for((scratch / "shop.items-A-1.proof").exists)
         self.assertEqual(browser.find("code", "tally verify").text, "tally verify shop.items-A-1.proof --genesis genesis.toml")
         self.assertIn("A-1", mesh.tally("verify", scratch / "shop.items-A-1.proof", "--genesis", mesh.directory / "genesis.toml"))
+
+
+class Administration(unittest.TestCase):
+    """In Chinese."""
+
+    def log_in(self, account="admin"):
+        browser.command("Network.clearBrowserCookies", {})
+        browser.open(mesh.link(account=account))
+        browser.prefer("zh", "light")
+
+    def tearDown(self):
+        browser.prefer("en", "light")
+        browser.driver.get("about:blank")
+        browser.command("Network.clearBrowserCookies", {})
+        self.assertEqual(browser.problems(), [])
+
+    def check_screen(self, *names):
+        self.assertEqual(browser.violations(), [])
+        known = re.findall("[a-z]+", " ".join([*browser.texts("code, [translate=no]"), *NODES, *names]))
+        self.assertEqual(set(re.findall("[a-z]{2,}", browser.texts("main")[0])) - set(known), set())
+        browser.resize(375, 700)
+        self.assertLessEqual(browser.run("return document.documentElement.scrollWidth"), 375)
+        browser.resize(1366, 768)
+
+    def submit(self):
+        browser.find("dialog .primary:enabled").click()
+        wait_for(lambda: not browser.texts("dialog"), lambda: browser.texts("dialog"))
+
+    def propose(self, source):
+        (scratch / "proposed.lua").write_text(source)
+        proposal = json.loads(mesh.tally("contract", "propose", scratch / "proposed.lua", "-o", "json"))["events"][0]["what"]["proposal"]
+        wait_for(lambda: mesh.get(f"/v1/tables/mesh.proposals/rows/{proposal}").get("row", {}).get("state") == "voting")
+        return proposal
+
+    def test_a_version_is_read_rejected_and_approved(self):
+        source = (HERE / "shop.lua").read_text()
+        proposal = self.propose(source.replace("version = 1", "version = 2").replace("-- Tables", "-- <b>Tables"))
+        self.addCleanup(mesh.call, "mesh.withdraw", {"proposal": proposal})
+        vote = lambda: mesh.get(f"/v1/tables/mesh.approvals/rows/{proposal},hq")["row"]
+        self.log_in()
+        browser.find(".line", "待表决：启用 shop 第 2 版").click()
+        browser.find("h2", "新增 2 行，删除 2 行")
+        self.assertEqual(browser.texts(".source .good span"), ["-- <b>Tables for the tests of the console.", '  contract = "shop", version = 2,'])
+        self.check_screen("shop", "admin")
+        browser.find("button", "反对").click()
+        browser.fill("dialog textarea", "请补充测试")
+        self.submit()
+        self.assertEqual((vote()["approve"], vote()["reason"]), (False, "请补充测试"))
+        browser.find("button", "赞成").click()
+        browser.find("dialog", mesh.get(f"/v1/tables/mesh.proposals/rows/{proposal}")["row"]["digest"])
+        self.submit()
+        self.assertTrue(vote()["approve"])
+        browser.go("overview")
+        self.assertNotIn("启用 shop", browser.texts("main")[0])
+
+    def test_a_vote_on_a_node_has_the_arguments_that_were_shown(self):
+        mesh.call("mesh.set_budget", {"name": "service", "bytes_per_day": 20 << 30}, node="coop")
+        mesh.call("mesh.set_budget", {"name": "service", "bytes_per_day": 20 << 30}, node="platform")
+        self.log_in()
+        browser.find(".line", "待表决：调整 service 的每日写入额度").click()
+        browser.find("dd", "20 GiB")
+        self.check_screen()
+        browser.find("button", "赞成").click()
+        browser.find("dialog", "20 GiB")
+        mesh.call("mesh.set_budget", {"name": "service", "bytes_per_day": 1 << 20}, node="service")  # meanwhile
+        self.submit()
+        browser.find(".empty", "表决已结束")
+        self.assertEqual(mesh.get("/v1/tables/mesh.members/rows/service")["row"]["bytes_per_day"], str(20 << 30))
+
+    def test_a_new_node_needs_the_command_with_its_fingerprint(self):
+        mesh.call("mesh.add_node", {"name": "east", "tier": "level2", "address": "east.example:7400", "link_key": "ab" * 32}, node="coop")
+        self.log_in()
+        browser.find(".line", "新增节点 east").click()
+        browser.find("dl", "east.example:7400")
+        browser.find("pre", "tally node add east --invitation east.invitation --fingerprint")
+        self.assertEqual(browser.texts("main button"), [])
+
+    def test_an_account_is_added_changed_and_disabled(self):
+        account = lambda: next(x for x in mesh.get("/v1/accounts") if x["account"] == "li-na@hq")
+        self.log_in()
+        browser.go("accounts")
+        browser.find("button", "新建账号").click()
+        browser.fill("[name=account]", "li-na")
+        browser.fill("[name=roles]", "sales，audit")
+        self.submit()
+        token = subprocess.check_output(browser.find("pre", "token li-na").text, shell=True, text=True, stderr=subprocess.DEVNULL,
+                                        env={"PATH": mesh.programs, "TALLYMESH_TOKEN": mesh.token()})
+        self.assertEqual(mesh.request("GET", "/v1/session", {"Authorization": f"Bearer {token.strip()}"}).status, 200)
+        self.check_screen("li-na")
+        browser.find("button", "修改角色").click()
+        browser.find("dialog label", "sales").click()
+        browser.fill("[name=roles]", "billing")
+        self.submit()
+        browser.find("button", "停用").click()
+        self.submit()
+        self.assertEqual((account()["roles"], account()["active"]), (["audit", "billing"], False))
+        browser.go("account/admin")
+        self.assertEqual(browser.texts("main button"), [])
+
+    def test_other_accounts_get_no_buttons_and_no_votes_as_tasks(self):
+        mesh.call("mesh.set_budget", {"name": "coop", "bytes_per_day": 20 << 30}, node="coop")
+        self.log_in("clerk")
+        self.assertNotRegex(browser.texts("body")[0], "待表决|管理")
+        for title in ("冻结 deeds", "调整 coop"):
+            browser.go("proposals")
+            browser.find(".line", title).click()
+            browser.find("h2", "变更内容")
+            self.assertEqual(browser.texts("main button"), [])
+        for screen in ("accounts", "account/clerk"):
+            browser.go(screen)
+            self.assertEqual(browser.texts("main button, pre"), [])
+        for node in ("platform", "service"):
+            mesh.call("mesh.set_budget", {"name": "coop", "bytes_per_day": 20 << 30}, node=node)
+
+    def test_a_synchronisation_shows_its_entries_and_their_commands(self):
+        entries = [{"number": 17, "status": "conflict", "reason": "conflict", "table": "shop.items", "row": {"id": "<i>S", "count": "7"}},
+                   {"number": 18, "status": "refused", "reason": "out_of_range", "table": "shop.items", "row": {"id": "T"}}]
+        self.log_in()
+        browser.go("syncs")
+        self.addCleanup(mesh.request, "DELETE", "/v1/syncs/erp", mesh.bearer())
+        mesh.request("POST", "/v1/syncs/erp", mesh.bearer(),
+                     json.dumps({"state": "running", "lag_blocks": 3, "refused": 1, "conflicts": 1, "entries": entries}))
+        browser.find("dd", "落后 3 个区块")
+        browser.find("li", "<i>S")
+        browser.find("article", "超出了字段允许的范围")
+        self.assertEqual(browser.texts("article pre"), ["tally sync retry sync.toml 17 --overwrite", "tally sync discard sync.toml 17",
+                                                        "tally sync retry sync.toml 18", "tally sync discard sync.toml 18"])
+        self.check_screen()
 
 
 class SessionsAndFailures(unittest.TestCase):

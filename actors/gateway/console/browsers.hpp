@@ -21,8 +21,8 @@ std::optional<screened> screen_browser(const backend& node, sessions& known,
                                        const request& head, const access_rule* access,
                                        std::string& token);
 
-/// Refuses operations that the console does not send, so that a stolen session cannot change
-/// accounts, contracts or rights.
+/// Refuses operations that the console does not send, which limits what a stolen session can
+/// do. Those of the contract `mesh` go to check_administration instead.
 result<void> check_session_operation(const operation& sent);
 
 // Errors: unavailable, if there are too many sessions.

@@ -1,11 +1,12 @@
 // Texts, numbers, money and times in the chosen language.
+import admin from './texts/admin.js';
 import causes from './texts/causes.js';
 import codes from './texts/codes.js';
 import health from './texts/health.js';
 import screens from './texts/screens.js';
 import tables from './texts/tables.js';
 
-const texts = new Map(Object.entries({ ...causes, ...codes, ...health, ...screens, ...tables }));
+const texts = new Map(Object.entries({ ...admin, ...causes, ...codes, ...health, ...screens, ...tables }));
 const formats = new Map();
 export let locale;
 

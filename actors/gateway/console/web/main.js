@@ -5,17 +5,20 @@ import { follow, live, useEvent } from './live.js';
 import { Empty, Page, Problem } from './parts/basics.js';
 import { Frame } from './parts/frame.js';
 import { currentRoute } from './routes.js';
+import { Account, Accounts } from './screens/accounts.js';
 import { Block, Operation } from './screens/chain.js';
 import { Deliveries } from './screens/deliveries.js';
 import { Discrepancies, Discrepancy } from './screens/discrepancies.js';
 import { Find } from './screens/find.js';
 import { Login, Switch } from './screens/login.js';
 import { Mesh, Partner } from './screens/mesh.js';
+import { Motion } from './screens/motions.js';
 import { Overview } from './screens/overview.js';
 import { Proposal, Proposals } from './screens/proposals.js';
 import { Record } from './screens/record.js';
 import { Statement } from './screens/statement.js';
 import { Statements } from './screens/statements.js';
+import { Syncs } from './screens/syncs.js';
 import { TableChanges, TableRows } from './screens/table.js';
 import { html, render, useErrorBoundary, useLayoutEffect, useState } from './ui.js';
 
@@ -24,8 +27,13 @@ const screens = new Map(Object.entries({
   overview: [Overview, 'overview'],
   mesh: [Mesh, 'mesh'],
   partner: [Partner, 'mesh'],
-  proposals: [Proposals, 'mesh'],
-  proposal: [Proposal, 'mesh'],
+  admin: [Proposals, 'admin'],
+  proposals: [Proposals, 'admin'],
+  proposal: [Proposal, 'admin'],
+  motion: [Motion, 'admin'],
+  accounts: [Accounts, 'admin'],
+  account: [Account, 'admin'],
+  syncs: [Syncs, 'admin'],
   find: [Find, 'find'],
   table: [TableRows, 'find'],
   changes: [TableChanges, 'find'],

@@ -51,7 +51,7 @@ export function Frame({ section, search, logOut, children }) {
       <nav>
         <div class="brand"><img src="/console/icon.svg" alt="" /><span>Tallymesh<small>${t('at_node', live.session)}</small></span></div>
         <div class="menu">
-          ${sections.map((each) => html`
+          ${[...sections, ...(live.session.admin ? ['admin'] : [])].map((each) => html`
             <a href=${to([each])} aria-current=${each === section ? 'page' : null}><${Icon} name=${each} />${t(each)}</a>`)}
         </div>
         <div class="account">

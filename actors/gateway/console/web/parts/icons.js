@@ -12,6 +12,7 @@ const paths = {
   discrepancies: 'M3 7h14M3 13h14M13 3L7 17',
   hidden: 'M2 10q8-10 16 0q-8 10-16 0M4 17L16 3',
   encrypted: 'M4 9h12v8H4zM7 9V6a3 3 0 0 1 6 0v3',
+  admin: 'M10 2.5l6.5 2.5v5c0 3.5-2.5 6.5-6.5 7.5-4-1-6.5-4-6.5-7.5V5zM7.5 10l2 2 3-4',
   good: `${ring}M6.5 10l2.5 2.5 4.5-5`,
   warn: 'M10 2.5l8 14H2zM10 8v3.5M10 14v.1',
   bad: `${ring}M7 7l6 6M13 7l-6 6`,

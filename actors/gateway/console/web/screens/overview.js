@@ -9,6 +9,7 @@ import { to, toStatement } from '../routes.js';
 import { html, useState } from '../ui.js';
 import { atLeast, loadInbox } from './deliveries.js';
 import { causeOf, DiscrepancyState, loadDiscrepancies, nextStep } from './discrepancies.js';
+import { loadVotingTasks } from './proposals.js';
 import { loadPeriods, mustConfirm, netText, partnerIn } from './statements.js';
 
 const mostLines = 4;
@@ -22,13 +23,13 @@ async function ownStatements() {
 }
 
 async function load() {
-  const [lateness, accounts, { discrepancies, complete }, statements, inbox] = await Promise.all([
-    get('/v1/lateness'), rowsOf('settlement.accounts'), loadDiscrepancies(), ownStatements(), loadInbox(),
+  const [lateness, accounts, { discrepancies, complete }, statements, inbox, voting] = await Promise.all([
+    get('/v1/lateness'), rowsOf('settlement.accounts'), loadDiscrepancies(), ownStatements(), loadInbox(), loadVotingTasks(),
   ]);
-  return { partners: lateness.nodes, accounts, discrepancies, statements, inbox, complete };
+  return { partners: lateness.nodes, accounts, discrepancies, statements, inbox, voting, complete };
 }
 
-function tasksIn({ discrepancies, statements, inbox }) {
+function tasksIn({ discrepancies, statements, inbox, voting }) {
   const ofDiscrepancy = (x) => ({
     href: to(['discrepancy', x.id]), icon: 'discrepancies', text: t(`task.${nextStep(x)}`, x), note: causeOf(x),
   });
@@ -39,6 +40,7 @@ function tasksIn({ discrepancies, statements, inbox }) {
   const text = inbox.rows.length ? t('task.deliveries', { n: atLeast(inbox.rows.length, !inbox.next) }) : inbox.next && t('task.inbox');
   return [
     ...discrepancies.filter(nextStep).map(ofDiscrepancy),
+    ...voting.map((task) => task()),
     ...statements.filter((x) => mustConfirm(x) || x.disputed !== '0').map(ofStatement),
     ...(text ? [{ href: '#/deliveries', icon: 'deliveries', text }] : []),
   ];

@@ -1,20 +1,52 @@
-// Proposals to change contracts, and the progress of those that run in steps (contracts/lifecycle.md).
+// Proposals to change contracts, the votes on them, and the progress of those that run in steps (contracts/lifecycle.md).
 import { get, rowPath, rowsOf } from '../api.js';
 import { duration, hasText, number, t, time } from '../format.js';
-import { useLoad } from '../live.js';
+import { live, now, useLoad } from '../live.js';
+import { Action, TextInput } from '../parts/action.js';
+import { AdminPage, isGuest, isVoter, Name, Warning } from '../parts/admin.js';
 import { Badge, Card, Detail, Empty, Facts, Line, Loaded, Page, Table, withCode } from '../parts/basics.js';
 import { Bar } from '../parts/icons.js';
+import { compareSources, Source } from '../parts/source.js';
 import { to } from '../routes.js';
-import { html } from '../ui.js';
+import { html, useRef } from '../ui.js';
+import { awaitsVote, loadMotions, motionLine, motionTask } from './motions.js';
 
 const maxLines = 100;
 const tones = { accepted: 'good', refused: 'bad', withdrawn: 'plain' };
 
 const runsSteps = (progress) => Boolean(progress) && progress.phase !== 'done';
-const hasEnded = (x) => x.state in tones && !runsSteps(x.progress);
+// The chain closes an expired proposal only when an operation reads it.
+const hasExpired = (x) => ['verifying', 'voting'].includes(x.state) && now() > Number(x.until_ms);
+const isOpen = (x) => ['verifying', 'voting'].includes(x.state) && !hasExpired(x);
+const hasEnded = (x) => hasExpired(x) || (x.state in tones && !runsSteps(x.progress));
 const titleOf = (x) => t(`proposal.kind.${x.kind}`, x);
-const State = ({ of }) => html`<${Badge} tone=${tones[of.state] ?? 'warn'}>${t(`proposal.state.${of.state}`)}<//>`;
-const Name = ({ children }) => html`<bdi translate=${false}>${children}</bdi>`;
+const State = ({ of }) => (hasExpired(of) ? html`<${Badge}>${t('proposal.expired')}<//>`
+  : html`<${Badge} tone=${tones[of.state] ?? 'warn'}>${t(`proposal.state.${of.state}`)}<//>`);
+const ownVote = (votes) => votes.find((x) => x.node === live.session.home);
+
+const rulesFor = (rules, contract) => rules.find((x) => x.contract === contract) ?? rules.find((x) => x.contract === '*')
+  ?? { propose: 'admins', approve: 'admins', approvals: '0', verdicts: '0' };
+
+/** As is_named in contracts/execution/builtin_rows.cpp. */
+function mayVote(rule, mesh) {
+  const { account, admin, home, tier } = live.session;
+  const names = ['anyone', account, home, tier, admin && 'admins'];
+  return isVoter(mesh, home) && rule.approve.split(/[, ]/).some((each) => names.includes(each));
+}
+
+/** What waits for the vote of this account. Each task is a function, because the language can change. */
+export async function loadVotingTasks() {
+  const [voting, motions] = await Promise.all([rowsOf('mesh.proposals', { state: 'voting' }), live.session.admin ? loadMotions() : []]);
+  const tasks = motions.filter(awaitsVote).map((x) => () => motionTask(x));
+  const open = voting.filter(isOpen);
+  if (open.length === 0) return tasks;
+  const [rules, mesh] = await Promise.all([rowsOf('mesh.rules'), get('/v1/nodes')]);
+  const allowed = open.filter((x) => mayVote(rulesFor(rules, x.contract), mesh));
+  const votes = await Promise.all(allowed.map((x) => rowsOf('mesh.approvals', { proposal: x.id })));
+  return tasks.concat(allowed.filter((_, i) => !ownVote(votes[i])).map((x) => () => ({
+    href: to(['proposal', x.id]), icon: 'admin', text: t('task.vote', { title: titleOf(x) }), note: x.proposer,
+  })));
+}
 
 /** Of the nodes that report this figure, or 0. A faulty node can report any number. */
 function median(verdicts, field) {
@@ -30,11 +62,12 @@ async function loadProposals() {
 }
 
 export function Proposals() {
-  const loaded = useLoad(loadProposals, (all) => all.slice(0, maxLines).map((x) => x.id));
+  const loaded = useLoad(() => Promise.all([loadMotions(), loadProposals()]), (lists) => lists.flat().slice(0, maxLines).map((x) => x.id));
   return html`
-    <${Page} title=${t('proposals')} back=${['#/mesh', t('mesh')]}>
-      <${Loaded} from=${loaded}>${(all) => html`
-        <${Card}>
+    <${AdminPage} tab="proposals">
+      <${Loaded} from=${loaded}>${([motions, all]) => html`
+        ${motions.length > 0 && html`<${Card} title=${t('proposals.nodes')}>${motions.map(motionLine)}<//>`}
+        <${Card} title=${t('proposals.contracts')}>
           ${all.length === 0 && html`<${Empty} hint=${t('proposals.hint')}>${t('proposals.none')}<//>`}
           ${all.slice(0, maxLines).map((x) => html`
             <${Line} href=${to(['proposal', x.id])} end=${html`<${State} of=${x} />`}
@@ -47,11 +80,16 @@ export function Proposals() {
     <//>`;
 }
 
-async function loadProposal(id) {
+/** `cache` keeps the comparison of the sources, which never change. */
+async function loadProposal(id, cache) {
   const { row } = await get(rowPath('mesh.proposals', [id]));
-  const [verdicts, votes, [progress], [misfit]] = await Promise.all(
-    ['verdicts', 'approvals', 'progress', 'misfits'].map((table) => rowsOf(`mesh.${table}`, { proposal: id })));
-  return { ...row, verdicts, votes, progress, misfit };
+  const [rules, mesh, verdicts, votes, [progress], [misfit]] = await Promise.all([
+    rowsOf('mesh.rules'), get('/v1/nodes'),
+    ...['verdicts', 'approvals', 'progress', 'misfits'].map((table) => rowsOf(`mesh.${table}`, { proposal: id })),
+  ]);
+  if (row.digest) cache.lines ??= await compareSources(row);
+  // The fields `approvals` and `verdicts` of the row are those of proposed rules.
+  return { ...row, proposed: row, rule: rulesFor(rules, row.contract), mesh, lines: cache.lines, verdicts, votes, progress, misfit };
 }
 
 function Progress({ id, progress, verdicts }) {
@@ -74,6 +112,12 @@ function Progress({ id, progress, verdicts }) {
     <//>`;
 }
 
+/** As `threshold` in contracts/builtin/lifecycle.cpp. */
+function approvalsNeeded({ rule, mesh }) {
+  const faulty = mesh.nodes.filter((each) => isVoter(mesh, each.node)).length - mesh.quorum;
+  return rule.approvals === '0' ? mesh.quorum : Math.max(Number(rule.approvals), faulty + 1);
+}
+
 function factsOf(x) {
   const seconds = median(x.verdicts, 'seconds');
   const row = x.misfit?.row ?? x.outcome_row;
@@ -87,8 +131,11 @@ function factsOf(x) {
       ${hasText(`code.${x.outcome_cause}`) && t(`code.${x.outcome_cause}`)}
       <${Detail} text=${[x.outcome_cause, x.outcome_detail].join(' ')} />`],
     seconds > 0 && !hasEnded(x) && [t('proposal.estimate'), t('progress.about', { time: duration(1000 * seconds) })],
+    isOpen(x) && [t('votes'), t('votes.of', { n: x.votes.filter((each) => each.approve).length, needed: approvalsNeeded(x) })],
     [t('author'), x.proposer],
     [t('time'), time(x.time_ms)],
+    isOpen(x) && [t('deadline'), time(x.until_ms)],
+    x.digest && [t('proposal.digest'), html`<code>${x.digest}</code>`],
     x.reason && [t('proposal.reason'), html`<${Name}>${x.reason}<//>`],
   ];
 }
@@ -97,24 +144,67 @@ function Nodes({ verdicts, votes }) {
   const at = (rows, node) => rows.find((x) => x.node === node);
   const nodes = [...new Set([...verdicts, ...votes].map((x) => x.node))].sort();
   const answer = (kind, yes) => html`<${Badge} tone=${yes ? 'good' : 'bad'}>${t(`proposal.${kind}.${yes}`)}<//>`;
-  const verdictOf = (x) => x && html`${answer('verdict', x.good)}<${Detail} text=${x.findings} />`;
+  const verdictOf = (x) => x && html`
+    ${answer('verdict', x.good)}
+    <small>${t('verdict.checked', { tests: Number(x.tests), rows: Number(x.rows) })}</small>
+    ${x.replayed !== '0' && html`<small>${t('verdict.replayed', { n: Number(x.replayed), differing: Number(x.differing) })}</small>`}
+    <${Detail} text=${x.findings} />`;
   const voteOf = (x) => x && html`${answer('vote', x.approve)}${x.reason && html`<small><${Name}>${x.reason}<//></small>`}`;
   return nodes.length > 0 && html`
     <${Card} title=${t('proposal.verdicts')}>
       <${Table} rows=${nodes} columns=${[
         [t('proposal.node'), (node) => node],
-        [t('proposal.verdict'), (node) => verdictOf(at(verdicts, node))],
-        [t('proposal.vote'), (node) => voteOf(at(votes, node))],
+        [t('proposal.verdict'), (node) => verdictOf(at(verdicts, node)), 'wrapped'],
+        [t('proposal.vote'), (node) => voteOf(at(votes, node)), 'wrapped'],
       ]} />
     <//>`;
 }
 
-export function Proposal({ parts: [id] }) {
-  const loaded = useLoad(() => loadProposal(id));
+function Rules({ before, after }) {
+  const shown = (rule, field) => (rule[field] === '0' ? t('rules.quorum') : html`<code>${rule[field]}</code>`);
   return html`
-    <${Page} title=${loaded.data ? titleOf(loaded.data) : t('proposals')} about=${html`<code>${id}</code>`} back=${['#/proposals', t('proposals')]}>
+    <${Table} rows=${['propose', 'approve', 'approvals', 'verdicts']} columns=${[
+      [t('rules'), (field) => t(`rules.${field}`)],
+      ...(before ? [[t('rules.now'), (field) => shown(before, field), 'wrapped']] : []),
+      [t('rules.proposed'), (field) => shown(after, field), 'wrapped'],
+    ]} />`;
+}
+
+const Effect = ({ of: x }) => html`
+  <${Card} title=${t('effect')}>
+    <div class="change commands">
+      <p>${t(x.kind === 'install' && !x.base ? 'effect.new' : x.contract === '*' ? 'effect.all_rules' : `effect.${x.kind}`, x)}</p>
+      ${x.lines && isOpen(x) && html`<p class="muted">${withCode(t(x.base ? 'effect.more' : 'effect.more.new', x))}</p>`}
+    </div>
+    ${x.kind === 'rules' && html`<${Rules} before=${isOpen(x) && x.rule} after=${x.proposed} />`}
+  <//>`;
+
+/** The id of a proposal stands for one source, so a vote cannot count for another. */
+function Votes({ of: x }) {
+  if (!mayVote(x.rule, x.mesh) || !(isOpen(x) || x.state === 'activating')) return null;
+  const failed = x.verdicts.filter((each) => !each.good).length;
+  const Form = (action) => ({ set }) => html`
+    ${action === 'approve' && x.digest && html`<p>${t('proposal.digest')} <code>${x.digest}</code></p>`}
+    ${action === 'approve' && failed > 0 && html`<${Warning}>${t('vote.failed', { n: failed })}<//>`}
+    ${action === 'approve' && x.state === 'verifying' && html`<${Warning}>${t('vote.unverified')}<//>`}
+    <${TextInput} label=${t('vote.reason')} maxlength="300" onText=${(text) => set('reason', text)} />`;
+  const cast = ownVote(x.votes)?.approve;
+  return [cast !== false && 'reject', cast !== true && isOpen(x) && 'approve'].filter(Boolean).map((action) => html`
+    <${Action} primary=${action === 'approve'} label=${t(`vote.${action}`)} call="mesh.${action}" signed=${isGuest()} Form=${Form(action)}
+      about=${t(isOpen(x) ? `vote.${action}.about` : 'vote.cancel.about', { node: live.session.home, title: titleOf(x) })}
+      args=${(values) => ({ ...values, proposal: x.id })} />`);
+}
+
+export function Proposal({ parts: [id] }) {
+  const cache = useRef({}).current;
+  const loaded = useLoad(() => loadProposal(id, cache));
+  return html`
+    <${Page} title=${loaded.data ? titleOf(loaded.data) : t('proposals')} about=${html`<code>${id}</code>`} back=${['#/proposals', t('proposals')]}
+      actions=${loaded.data && html`<${Votes} of=${loaded.data} />`}>
       <${Loaded} from=${loaded}>${(x) => html`
         ${runsSteps(x.progress) && html`<${Progress} ...${x} />`}
+        <${Effect} of=${x} />
+        ${x.lines && html`<${Source} lines=${x.lines} />`}
         <div class="halves"><${Card} title=${t('proposal')}><${Facts} of=${factsOf(x)} /><//><${Nodes} ...${x} /></div>`}
       <//>
     <//>`;

@@ -111,9 +111,10 @@ export default {
   'partner.business': ['Related', '相关业务'],
 
   // Changes of contracts
-  'proposals': ['Contract changes', '合约变更'],
+  'proposals': ['Proposals', '提案'],
   'proposals.none': ['No change has been proposed.', '暂无变更提案。'],
-  'proposals.hint': ['Administrators propose one with `tally contract propose`.', '管理员可通过 `tally contract propose` 发起提案。'],
+  'proposals.hint': ['Administrators propose one with `tally contract propose` or `tally node`.',
+    '管理员可通过 `tally contract propose` 或 `tally node` 发起提案。'],
   'proposal': ['Proposal', '提案'],
   'proposal.node': ['Node', '节点'],
   'proposal.verdicts': ['Verdicts and votes', '验证与表决'],

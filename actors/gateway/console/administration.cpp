@@ -1,0 +1,67 @@
+#include "actors/gateway/console/administration.hpp"
+
+#include "contracts/builtin/membership.hpp"
+#include "contracts/execution/builtin_rows.hpp"
+#include "messages/base/clock.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::gateway::console {
+
+namespace {
+
+error refused(const std::string& what) {
+  return {errc::forbidden, "a session cannot " + what + "; send a bearer token"};
+}
+
+std::string name_in(const value_map& arguments) {
+  const auto* name = find(arguments, "name");
+  return name ? name->to_text() : "";
+}
+
+/// Administrators are left alone, so a session can neither lock one out nor give itself a role.
+result<void> check_account(const query_context& context, const value_map& arguments) {
+  static constexpr std::string_view allowed[] = {"active", "grant", "name", "revoke", "roles"};
+  for (const auto& each : arguments)
+    if (std::ranges::count(allowed, std::string_view(each.first)) == 0)
+      return refused("set `" + each.first + "` of an account");
+  const auto* account = context.mesh().find_account(context.reader.home, name_in(arguments));
+  if (account != nullptr && account->is_admin) return refused("change an administrator");
+  return {};
+}
+
+/// A session can only join an open vote of another node.
+result<void> check_node_vote(const query_context& context, const std::string& action,
+                             const value_map& arguments) {
+  using namespace contracts;
+  const auto subject = name_in(arguments);
+  if (action == "move_node" && subject == context.reader.node) // it would decide alone
+    return refused("move its own node");
+  TALLYMESH_TRY(const auto votes,
+                list_rows(context, {.table = "mesh.node_votes",
+                                    .conditions = {condition::from_text("action", action),
+                                                   condition::from_text("subject", subject)},
+                                    .page = {max_page_rows}}));
+  const auto motion = membership::motion_of(arguments);
+  for (const auto& vote : votes.rows)
+    if (raw_in<digest>(vote.fields, "motion") == motion
+        && text_in(vote.fields, "node") != context.reader.node
+        && number_in(vote.fields, "time_ms") + membership::vote_lifetime_ms > wall_clock_ms())
+      return {};
+  return make_error(errc::conflict, "a session cannot vote for what no other node proposes");
+}
+
+} // namespace
+
+result<void> check_administration(const query_context& context, const operation& sent) {
+  const auto& action = sent.action;
+  if (action == "approve" || action == "reject") return {};
+  if (action == "add_account" || action == "change_account")
+    return check_account(context, sent.arguments.decoded());
+  if (action == "remove_node" || action == "keep_node" || action == "move_node"
+      || action == "set_budget")
+    return check_node_vote(context, action, sent.arguments.decoded());
+  return refused("call mesh." + action);
+}
+
+} // namespace tallymesh::gateway::console

@@ -1,0 +1,24 @@
+// What the screens for administrators share.
+import { t } from '../format.js';
+import { live } from '../live.js';
+import { to } from '../routes.js';
+import { html } from '../ui.js';
+import { Page, Tabs } from './basics.js';
+import { Icon } from './icons.js';
+
+/** At another node than its own, an account must sign its operations. */
+export const isGuest = () => live.session.home !== live.session.node;
+/** `mesh` is the response of /v1/nodes. */
+export const isVoter = (mesh, name) => mesh.nodes.some((x) => x.node === name && ['voter', 'leaving'].includes(x.role));
+
+export const Name = ({ children }) => html`<bdi translate=${false}>${children}</bdi>`;
+export const Warning = ({ children }) => html`<div class="notice warn"><${Icon} name="warn" /><div class="grow">${children}</div></div>`;
+export const Shell = ({ line }) => html`<pre tabindex="0" translate=${false}>${line}</pre>`;
+/** A `tally` command that goes to this node. */
+export const atThisNode = (words) => `tally ${words} --url '${location.origin}'`;
+
+export const AdminPage = ({ tab, actions, children }) => html`
+  <${Page} title=${t(tab)} about=${t(`${tab}.about`, live.session)} actions=${actions}>
+    <${Tabs} of=${['proposals', 'accounts', 'syncs'].map((each) => [to([each]), t(each), each === tab])} />
+    ${children}
+  <//>`;

@@ -1,0 +1,51 @@
+// The source of a proposed contract, compared line by line with the one that it replaces.
+import { get, rowsOf } from '../api.js';
+import { t } from '../format.js';
+import { html, useState } from '../ui.js';
+import { Card } from './basics.js';
+
+const contextLines = 3;
+const maxCells = 16_000_000; // beyond it, all old lines count as removed and all new ones as added
+
+/** A version of genesis is in mesh.sources only after it was replaced. */
+async function linesOf(contract, digest) {
+  if (!digest) return [];
+  const found = (await rowsOf('mesh.sources', { digest }))[0] ?? await get(`/v1/contracts/${encodeURIComponent(contract)}`);
+  if (found.digest !== digest) throw new Error(`no source ${digest}`);
+  return found.source.trimEnd().split(/\r\n|\r|\n/); // each of them ends a comment in Lua
+}
+
+/** Lists {sign, text, number} along a longest common subsequence. Removed lines have no number. */
+function compare(before, after) {
+  const width = after.length + 1;
+  const fits = (before.length + 1) * width <= maxCells;
+  const common = new Uint16Array(fits ? (before.length + 1) * width : 0);
+  const at = (i, j) => (fits ? common[i * width + j] : 0);
+  for (let i = before.length - 1; fits && i >= 0; --i)
+    for (let j = after.length - 1; j >= 0; --j)
+      common[i * width + j] = before[i] === after[j] ? at(i + 1, j + 1) + 1 : Math.max(at(i + 1, j), at(i, j + 1));
+  const lines = [];
+  for (let i = 0, j = 0; i < before.length || j < after.length;) {
+    const sign = before[i] === after[j] ? ' ' : j === after.length || (i < before.length && at(i + 1, j) >= at(i, j + 1)) ? '−' : '+';
+    lines.push(sign === '−' ? { sign, text: before[i] } : { sign, text: after[j], number: ++j });
+    if (sign !== '+') ++i;
+  }
+  return lines;
+}
+
+export const compareSources = async ({ contract, base, digest }) =>
+  compare(...await Promise.all([linesOf(contract, base), linesOf(contract, digest)]));
+
+export function Source({ lines }) {
+  const [whole, setWhole] = useState(false);
+  const count = (sign) => lines.filter((x) => x.sign === sign).length;
+  const isNear = lines.map((_, i) => lines.slice(Math.max(i - contextLines, 0), i + contextLines + 1).some((x) => x.sign !== ' '));
+  const line = (x) => html`<div class=${{ '+': 'good', '−': 'bad' }[x.sign]}><i>${x.number}</i><i>${x.sign} </i><span>${x.text}</span></div>`;
+  return html`
+    <${Card} title=${t('source', { added: count('+'), removed: count('−') })} actions=${isNear.includes(false) && html`
+      <button class="quiet" onClick=${() => setWhole(!whole)}>${t(whole ? 'source.changes' : 'source.whole')}</button>`}>
+      <div class="source" tabindex="0" translate=${false}>
+        ${lines.map((x, i) => (whole || isNear[i] ? line(x) : (i === 0 || isNear[i - 1]) && html`<div class="plain"><i>⋯</i></div>`))}
+      </div>
+    <//>`;
+}

@@ -1,0 +1,117 @@
+// The accounts of the own node and their roles. administration.cpp limits what a session can change.
+import { Failure, get } from '../api.js';
+import { list, number, size, t } from '../format.js';
+import { live, useEvent, useLoad } from '../live.js';
+import { Action } from '../parts/action.js';
+import { AdminPage, atThisNode, isGuest, Name, Shell } from '../parts/admin.js';
+import { Badge, Card, Facts, Loaded, Page, Table, withCode } from '../parts/basics.js';
+import { to } from '../routes.js';
+import { html, useRef } from '../ui.js';
+
+const rolesIn = (text = '') => text.split(/[\s,，、]+/).filter(Boolean);
+const isName = (text) => /^[a-z][a-z0-9-]{0,63}$/.test(text);
+
+async function loadAccounts() {
+  const all = await get('/v1/accounts', { node: live.session.home });
+  return all.map((x) => ({ ...x, name: x.account.split('@')[0] }));
+}
+
+const State = ({ of }) => html`<${Badge} tone=${of.active ? 'good' : 'plain'}>${t(`account.active.${of.active}`)}<//>`;
+const Roles = ({ of }) => html`
+  <span class="badges">
+    ${of.admin && html`<${Badge} tone="warn">${t('account.admin')}<//>`}
+    ${of.roles.map((role) => html`<${Badge}><${Name}>${role}<//><//>`)}
+    ${!of.admin && of.roles.length === 0 && html`<span class="muted">${t('account.none')}</span>`}
+  </span>`;
+
+const limitsOf = (x) => list([
+  x.bytes_per_day && t('account.bytes', { size: size(x.bytes_per_day) }),
+  x.gas_per_second && t('account.gas', { n: number(x.gas_per_second) }),
+].filter(Boolean)) || html`<span class="muted">${t('account.none')}</span>`;
+
+const Input = ({ name, label, hint, set }) => html`
+  <label>
+    ${label}
+    <input name=${name} autocomplete="off" autocapitalize="off" onInput=${(event) => set(name, event.target.value.trim())} />
+    <small>${hint}</small>
+  </label>`;
+
+const NewAccount = ({ set }) => html`
+  <${Input} name="account" label=${t('account.name')} hint=${t('account.name.hint')} set=${set} />
+  <${Input} name="roles" label=${t('account.roles.optional')} hint=${t('account.roles.hint')} set=${set} />`;
+
+export function Accounts() {
+  const loaded = useLoad(loadAccounts, (all) => all.map((x) => x.name));
+  const added = useRef();
+  useEvent('performed', () => added.current && (location.hash = to(['account', added.current])));
+  function args({ account = '', roles }) {
+    added.current = account;
+    return [account, ...rolesIn(roles)].every(isName) ? { name: account, roles: rolesIn(roles) } : null;
+  }
+  return html`
+    <${AdminPage} tab="accounts" actions=${live.session.admin && html`
+      <${Action} primary label=${t('account.add')} about=${t('account.add.about', live.session)} call="mesh.add_account"
+        signed=${isGuest()} Form=${NewAccount} args=${args} />`}>
+      <${Loaded} from=${loaded}>${(all) => html`
+        <${Card}>
+          <${Table} rows=${all} columns=${[
+            [t('account'), (x) => html`<a href=${to(['account', x.name])} translate=${false}>${x.name}</a>`],
+            [t('account.roles'), (x) => html`<${Roles} of=${x} />`, 'wrapped'],
+            [t('state'), (x) => html`<${State} of=${x} />`],
+            [t('account.limits'), limitsOf, 'wide'],
+          ]} />
+        <//>`}
+      <//>
+    <//>`;
+}
+
+/** Only differences are sent, so that the change of a colleague is not undone. */
+function Changes({ of: x }) {
+  const Form = ({ values, set }) => html`
+    ${x.roles.map((role) => html`
+      <label class="choice">
+        <input type="checkbox" checked=${!values[`-${role}`]} onChange=${(event) => set(`-${role}`, !event.target.checked)} />
+        <${Name}>${role}<//>
+      </label>`)}
+    <${Input} name="roles" label=${t('account.roles.more')} hint=${t('account.roles.hint')} set=${set} />`;
+  function roles(values) {
+    const [grant, revoke] = [rolesIn(values.roles), x.roles.filter((role) => values[`-${role}`])];
+    return grant.length + revoke.length > 0 && grant.every(isName) ? { name: x.name, grant, revoke } : null;
+  }
+  const toggle = x.active ? 'account.disable' : 'account.enable';
+  return html`
+    <${Action} label=${t(toggle)} about=${t(`${toggle}.about`, x)} call="mesh.change_account" signed=${isGuest()}
+      args=${() => ({ name: x.name, active: !x.active })} />
+    <${Action} label=${t('account.change')} about=${t('account.change.about', x)} call="mesh.change_account" signed=${isGuest()}
+      Form=${Form} args=${roles} />`;
+}
+
+const Commands = ({ of: x }) => html`
+  <${Card} title=${t('account.commands')}>
+    <div class="change commands">
+      <p>${withCode(t('account.token', x))}</p>
+      <${Shell} line=${isGuest() ? `tally account token ${x.name} --url URL` : atThisNode(`account token ${x.name}`)} />
+      <p class="muted">${withCode(t(x.admin ? 'account.protected' : 'account.others'))}</p>
+    </div>
+  <//>`;
+
+export function Account({ parts: [name] }) {
+  const { admin, home } = live.session;
+  const loaded = useLoad(async () => (await loadAccounts()).find((x) => x.name === name) ?? Promise.reject(new Failure({ code: 'not_found' })));
+  return html`
+    <${Page} title=${`${name}@${home}`} back=${['#/accounts', t('accounts')]}
+      actions=${admin && loaded.data?.admin === false && html`<${Changes} of=${loaded.data} />`}>
+      <${Loaded} from=${loaded}>${(x) => html`
+        <${Card}>
+          <${Facts} of=${[
+            [t('state'), html`<${State} of=${x} />`],
+            [t('account.roles'), html`<${Roles} of=${x} />`],
+            [t('account.limits'), limitsOf(x)],
+            [t('account.key'), x.key ? html`<code>${x.key}</code>` : html`<span class="muted">${t('account.none')}</span>`],
+            x.admitted.length > 0 && [t('account.admitted'), list(x.admitted)],
+          ]} />
+        <//>
+        ${admin && html`<${Commands} of=${x} />`}`}
+      <//>
+    <//>`;
+}

@@ -1,0 +1,124 @@
+// Open votes on nodes, budgets and the VM (contracts/membership.md).
+import { get, rowPath, rowsOf } from '../api.js';
+import { list, number, size, t, time } from '../format.js';
+import { live, useLoad } from '../live.js';
+import { Action } from '../parts/action.js';
+import { atThisNode, isGuest, isVoter, Name, Shell, Warning } from '../parts/admin.js';
+import { Badge, Card, Empty, Facts, Line, Loaded, Page, withCode } from '../parts/basics.js';
+import { to } from '../routes.js';
+import { html } from '../ui.js';
+
+const lifetimeMs = 7 * 86400000;
+const fewestVoters = 4;
+
+const hrefOf = (x) => to(['motion', x.action, x.subject, x.motion]);
+const titleOf = (x) => t(x.subject === '*' ? 'motion.all_budgets' : `motion.${x.action}`, x);
+const supportersOf = (x) => list(x.votes.map((vote) => vote.node));
+const countOf = (x) => t('votes.of', { n: x.votes.length, needed: x.mesh.quorum });
+
+export const awaitsVote = ({ mesh, votes }) =>
+  live.session.admin && isVoter(mesh, live.session.home) && !votes.some((x) => x.node === live.session.home);
+export const motionTask = (x) => ({ href: hrefOf(x), icon: 'admin', text: t('task.vote', { title: titleOf(x) }), note: supportersOf(x) });
+export const motionLine = (x) => html`
+  <${Line} href=${hrefOf(x)} note=${supportersOf(x)} end=${html`<${Badge} tone="warn">${countOf(x)}<//>`}>${titleOf(x)}<//>`;
+
+/** Lists {id, action, subject, motion, votes, mesh}: one for each set of equal votes that still count. */
+export async function loadMotions() {
+  const all = await rowsOf('mesh.node_votes');
+  if (all.length === 0) return [];
+  const mesh = await get('/v1/nodes');
+  const counting = all.filter((x) => Number(x.time_ms) + lifetimeMs > mesh.now_ms && isVoter(mesh, x.node));
+  return Array.from(Map.groupBy(counting, hrefOf), ([id, votes]) => ({ ...votes[0], id, votes, mesh }));
+}
+
+/** The table has only their digest. The node compares it with the operation of a vote. */
+async function argumentsOf({ action, subject, motion, votes }) {
+  for (const { node } of votes) {
+    const [vote] = (await get(`${rowPath('mesh.node_votes', [action, subject, node])}/history`, { limit: 1 })).changes;
+    const { motions } = await get(`/v1/operations/${vote.operation}/trace`, { author: vote.author, calls: true });
+    if (motions?.[motion]) return motions[motion];
+  }
+}
+
+async function loadMotion(id) {
+  const found = (await loadMotions()).find((x) => x.id === id);
+  if (!found) return {};
+  const [given, keys] = await Promise.all([argumentsOf(found), found.action === 'remove_node' && get('/v1/encryption').catch(() => null)]);
+  return { ...found, given, keys };
+}
+
+/** The key of a text that says why `tally node` would not vote now. */
+function obstacleTo({ action, subject, mesh }) {
+  const others = mesh.nodes.filter((x) => x.node !== subject);
+  if (mesh.nodes.filter((x) => x.votes).length < mesh.quorum) return 'motion.no_quorum';
+  if (action === 'move_node' && others.filter((x) => x.votes).length < mesh.quorum) return 'motion.too_few_alive';
+  if (action !== 'remove_node' || mesh.nodes.find((x) => x.node === subject)?.role !== 'voter') return null;
+  const left = others.filter((x) => x.role === 'voter');
+  if (left.length < fewestVoters) return 'code.refused_by_contract.too_few_voters';
+  return left.filter((x) => x.votes).length < left.length - Math.floor((left.length - 1) / 3) ? 'motion.too_few_alive' : null;
+}
+
+/** For the votes that a session cannot cast. The contract has checked names and addresses. */
+function commandFor({ action, subject, given }) {
+  const invitation = `${subject} --invitation ${subject}.invitation --fingerprint FINGERPRINT`;
+  if (action === 'add_node') return `node add ${invitation}`;
+  if (action === 'rekey_node') return `node rekey ${invitation}`;
+  if (action === 'upgrade_vm') return `upgrade --vm ${given?.version.match(/gas table (\d+)/)?.[1] ?? 'NUMBER'}`;
+  return action === 'move_node' && subject === live.session.home ? `node move ${subject} '${given?.address ?? 'ADDRESS'}'` : null;
+}
+
+function factsOf({ action, subject, mesh, given = {} }) {
+  const code = (text) => html`<code>${text}</code>`;
+  const changed = (before, after) => (before && before !== after ? html`${code(before)} → ${code(after)}` : code(after));
+  const node = mesh.nodes.find((x) => x.node === subject);
+  return [
+    action === 'add_node' && given.name && [t('motion.role'), t(given.observer ? 'motion.observer' : 'motion.voter')],
+    given.tier && [t('motion.tier'), code(given.tier)],
+    given.address && [t('motion.address'), changed(node?.address, given.address)],
+    given.link_key && [t('motion.key'), code(given.link_key)],
+    given.bytes_per_day && [t('motion.budget'), `${size(Number(given.bytes_per_day))} (${number(given.bytes_per_day)} B)`],
+    given.version && [t('motion.vm'), changed(mesh.vm, given.version)],
+    given.prices && [t('motion.prices'), code(given.prices)],
+  ].filter(Boolean);
+}
+
+/** What the screen and the dialog both show. */
+function Change({ of: x }) {
+  const facts = factsOf(x);
+  const soleFields = (x.keys?.fields ?? []).filter(({ nodes }) => nodes.some((each) => each.node === x.subject && each.alone > 0));
+  return html`
+    <div class="commands">
+      <p>${t(`motion.${x.action}.about`, x)}</p>
+      ${!x.given && html`<${Warning}>${t('motion.unknown')}<//>`}
+      ${x.given?.force && html`<${Warning}>${t('motion.force', x)}<//>`}
+      ${x.keys === null && html`<${Warning}>${t('motion.keys_unknown', x)}<//>`}
+      ${soleFields.map(({ field }) => html`<${Warning}>${withCode(t('motion.sole_keys', { ...x, field }))}<//>`)}
+      ${facts.length > 0 && html`<${Facts} of=${facts} />`}
+    </div>`;
+}
+
+function OwnVote({ of: x }) {
+  const [command, obstacle] = [commandFor(x), obstacleTo(x)];
+  if (command) return html`<p>${withCode(t(`motion.${x.action}.command`, x))}</p><${Shell} line=${atThisNode(command)} />`;
+  if (obstacle) return html`<${Warning}>${t(obstacle)}<//>`;
+  // A vote counts only with votes that have the same arguments.
+  return x.given && html`
+    <div class="actions">
+      <${Action} primary label=${t('vote.approve')} call="mesh.${x.action}" signed=${isGuest()} args=${() => x.given}
+        about=${t('motion.approve.about', { node: live.session.home, title: titleOf(x) })} Form=${() => html`<${Change} of=${x} />`} />
+    </div>`;
+}
+
+export function Motion({ parts: [action, subject, motion] }) {
+  const loaded = useLoad(() => loadMotion(hrefOf({ action, subject, motion })));
+  return html`
+    <${Page} title=${loaded.data?.id ? titleOf(loaded.data) : t('proposal')} back=${['#/proposals', t('proposals')]}>
+      <${Loaded} from=${loaded}>${(x) => (!x.id ? html`<${Card}><${Empty} hint=${t('motion.ended.hint')}>${t('motion.ended')}<//><//>` : html`
+        <${Card} title=${t('effect')}><div class="change"><${Change} of=${x} /></div><//>
+        <${Card} title=${t('votes')} actions=${html`<${Badge} tone="warn">${countOf(x)}<//>`}>
+          <${Facts} of=${x.votes.map((vote) => [html`<${Name}>${vote.node}<//>`, t('motion.until', { time: time(Number(vote.time_ms) + lifetimeMs) })])} />
+          ${awaitsVote(x) && html`<div class="change commands"><${OwnVote} of=${x} /><p class="muted">${t('motion.against')}</p></div>`}
+        <//>`)}
+      <//>
+    <//>`;
+}

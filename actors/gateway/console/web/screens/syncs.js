@@ -1,0 +1,76 @@
+// What the processes of `tally sync` have reported. The node cannot reach their databases, so decisions are commands.
+import { get } from '../api.js';
+import { duration, hasText, number, t } from '../format.js';
+import { useEvent, useLoad } from '../live.js';
+import { AdminPage, Name, Shell } from '../parts/admin.js';
+import { Badge, Card, Detail, Empty, Facts, Loaded, Value, withCode } from '../parts/basics.js';
+import { html } from '../ui.js';
+
+const tones = { running: 'good', loading: 'plain', paused: 'warn', failing: 'bad', stopped: 'bad', silent: 'bad' };
+
+const Step = ({ text, command }) => html`<div><small>${t(text)}</small><${Shell} line="tally sync ${command}" /></div>`;
+const count = (n) => (n > 0 ? html`<${Badge} tone="warn">${number(n)}<//>` : number(0));
+
+function Entry({ of: x }) {
+  const isConflict = x.status === 'conflict';
+  const reason = isConflict ? 'sync.conflict.about' : [`code.${x.reason}`, 'sync.refused.about'].find(hasText);
+  return html`
+    <article class="change commands">
+      <div class="about">
+        <${Badge} tone="warn">${t(isConflict ? 'sync.conflict' : 'refused')}<//>
+        <b>${t('sync.entry', { number: String(x.number) })}</b><code>${x.table}</code>
+        <span>${t(reason)} ${reason === 'sync.refused.about' && html`<code>${x.reason}</code>`}</span>
+      </div>
+      <ul class="diff">
+        ${Object.entries(x.row ?? {}).map(([name, value]) => html`<li><code>${name}</code><span><${Value} of=${value} /></span></li>`)}
+      </ul>
+      <div class="halves">
+        <${Step} text=${isConflict ? 'sync.overwrite' : 'sync.retry'} command="retry sync.toml ${x.number}${isConflict ? ' --overwrite' : ''}" />
+        <${Step} text="sync.discard" command="discard sync.toml ${x.number}" />
+      </div>
+    </article>`;
+}
+
+function Sync({ of: x }) {
+  const needsPerson = x.refused + x.conflicts + x.rejected > 0 || !['running', 'loading'].includes(x.state);
+  return html`
+    <${Card} title=${html`<${Name}>${x.name} · ${x.account}<//>`} actions=${html`<${Badge} tone=${tones[x.state]}>${t(`sync.state.${x.state}`)}<//>`}>
+      <div class="halves">
+        <${Facts} of=${[
+          [t('lag'), x.lag_blocks ? t('lag.blocks', { n: x.lag_blocks }) : t('lag.none')],
+          [t('sync.pending'), x.pending ? t('sync.pending.for', { n: x.pending, time: duration(x.oldest_pending_ms) }) : number(0)],
+          [t('sync.report'), t('sync.ago', { time: duration(x.age_ms) })],
+        ]} />
+        <${Facts} of=${['refused', 'conflicts', 'rejected'].map((each) => [t(`sync.${each}`), count(x[each])])} />
+      </div>
+      ${needsPerson && html`
+        <div class="change commands">
+          <p>${withCode(t('sync.commands'))}</p>
+          <${Detail} text=${x.problem} />
+          <div class="halves">
+            <${Step} text="sync.status" command="status sync.toml" />
+            ${['stopped', 'silent'].includes(x.state) && html`<${Step} text="sync.start" command="run sync.toml" />`}
+            ${x.rejected > 0 && html`<${Step} text="sync.retry_all" command="retry sync.toml --all" />`}
+          </div>
+          ${x.state === 'paused' && html`
+            <div class="halves">
+              <${Step} text="sync.deletes.retry" command="retry sync.toml --deletes" />
+              <${Step} text="sync.deletes.discard" command="discard sync.toml --deletes" />
+            </div>`}
+        </div>`}
+      ${x.entries.map((each) => html`<${Entry} of=${each} />`)}
+      ${x.entries.length < x.refused + x.conflicts && html`<footer class="muted">${t('sync.incomplete')}</footer>`}
+    <//>`;
+}
+
+export function Syncs() {
+  const loaded = useLoad(() => get('/v1/syncs'));
+  useEvent('mesh', loaded.retry); // reports cause no block
+  return html`
+    <${AdminPage} tab="syncs">
+      <${Loaded} from=${loaded}>${(all) => html`
+        ${all.length === 0 && html`<${Card}><${Empty} hint=${t('syncs.hint')}>${t('syncs.none')}<//><//>`}
+        ${all.map((x) => html`<${Sync} of=${x} />`)}`}
+      <//>
+    <//>`;
+}
