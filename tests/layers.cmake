@@ -11,7 +11,7 @@ set(layers
   actors/runtime
   actors/peer_link
   actors/gateway/scheduling actors/gateway/queries actors/gateway/encryption actors/gateway/events
-  actors/gateway/api actors/gateway/webhooks actors/gateway/http actors/gateway/routing
+  actors/gateway/api actors/gateway/webhooks actors/gateway/jobs actors/gateway/http actors/gateway/routing
   actors/gateway/rest actors/gateway/soap actors/gateway/xml actors/gateway/console
   actors/gateway actors/gateway/actors
   actors/consensus actors/mempool actors/contract_executor actors/ledger_writer actors/steward
@@ -23,6 +23,7 @@ set(layers
   tools/tally tools/tally/reconcile tools/tally/storing tools/tally/shell tools/tally/commands
   tools/tally/sync/dialects tools/tally/sync tools/tally/sync/outbox tools/tally/sync/inbound tools/tally/sync/commands
   tools/tally/sql/values tools/tally/sql/language tools/tally/sql/tables tools/tally/sql
+  tools/tally/job
   tools/simulator tools/faults
   tools/tally_lab
 )

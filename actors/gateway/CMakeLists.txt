@@ -90,6 +90,7 @@ add_library(tallymesh_gateway STATIC
   console/files.cpp
   console/headers.cpp
   console/health.cpp
+  console/jobs.cpp
   console/sessions.cpp
   dispatcher.cpp
   routes.cpp
@@ -103,13 +104,15 @@ target_link_libraries(tallymesh_gateway
 add_library(tallymesh_gateway_actors STATIC
   actors/assembly.cpp
   actors/child_specs.cpp
+  actors/jobs.cpp
   actors/live_tokens.cpp
   actors/server.cpp
   actors/waiting.cpp
   actors/webhooks.cpp
   actors/worker.cpp
+  jobs/job_runner.cpp
 )
 tallymesh_target(tallymesh_gateway_actors)
 target_precompile_headers(tallymesh_gateway_actors REUSE_FROM tallymesh_runtime)
 target_link_libraries(tallymesh_gateway_actors
-  PUBLIC tallymesh_gateway tallymesh_runtime PRIVATE spdlog::spdlog)
+  PUBLIC tallymesh_gateway tallymesh_runtime PRIVATE PkgConfig::sodium spdlog::spdlog)

@@ -2,6 +2,7 @@
 
 #include "actors/gateway/console/administration.hpp"
 #include "actors/gateway/console/browsers.hpp"
+#include "actors/gateway/console/jobs.hpp"
 #include "actors/gateway/http/content.hpp"
 #include "messages/base/ascii.hpp"
 
@@ -10,12 +11,6 @@ namespace tallymesh::gateway {
 namespace {
 
 using audience = access_rule::audience;
-
-std::string bearer_token(std::string_view authorization) {
-  constexpr std::string_view scheme = "bearer ";
-  if (!equals_ignoring_case(authorization.substr(0, scheme.size()), scheme)) return {};
-  return std::string(trim(authorization.substr(scheme.size()), " "));
-}
 
 response refusal_at(const route* found, const error& failure, const url_parameters& parameters,
                     const request& refused, const principal* sender) {
@@ -78,6 +73,12 @@ responder responder_for(const route& found, const call_ptr& handled, workload ki
 
 } // namespace
 
+std::string bearer_token(std::string_view authorization) {
+  constexpr std::string_view scheme = "bearer ";
+  if (!equals_ignoring_case(authorization.substr(0, scheme.size()), scheme)) return {};
+  return std::string(trim(authorization.substr(scheme.size()), " "));
+}
+
 dispatcher::dispatcher(node_api& api, std::shared_ptr<console::sessions> sessions,
                        std::vector<std::string> hosts,
                        const std::vector<configs::xml_config>& messages)
@@ -124,6 +125,25 @@ screened dispatcher::decide(const request& head) {
                                      : console::check_session_operation(sent);
     };
   return accept(*found, std::move(accepted));
+}
+
+screened dispatcher::screen_job(const request& head, const job_ticket* job) try {
+  const bool is_bootstrapping = api_.node.is_bootstrapping();
+  // Its rights end with the session that has started it.
+  auto sender = job ? api_.node.authenticate(job->token) : std::nullopt;
+  if (!sender)
+    return {problem(make_error(errc::unauthenticated, "the job's session has ended"))};
+  auto match = match_route(routes_, head.method, head.target);
+  if (!match.found) return refuse_url(match);
+  if (!console::is_open_to_job(*match.found, job->kind.writes))
+    return {problem(make_error(errc::forbidden, "a job cannot do this"))};
+  if (const auto allowed = check_sender(*sender, match.found, is_bootstrapping); !allowed)
+    return {problem(allowed.error())};
+  call accepted{std::move(*match.parameters), api_, std::move(*sender), job->token};
+  accepted.restriction = std::bind_front(console::check_job_operation, job->kind.writes);
+  return accept(*match.found, std::move(accepted));
+} catch (...) {
+  return {problem(report_exception())};
 }
 
 std::optional<principal> dispatcher::certified(const request& head, const route* found) const {

@@ -9,6 +9,9 @@
 
 namespace tallymesh::gateway {
 
+/// The token in the header Authorization; empty if there is none.
+std::string bearer_token(std::string_view authorization);
+
 class dispatcher {
 public:
   /// `api` must outlive this object, and its backend must come from console::with_sessions.
@@ -18,6 +21,9 @@ public:
 
   /// `head` is the request without its body.
   screened screen(const request& head);
+  /// The same for a request of a job, on the thread of the actor `jobs`. `job`: null if the
+  /// token is unknown.
+  screened screen_job(const request& head, const job_ticket* job);
 
 private:
   screened decide(const request& head);

@@ -2,6 +2,7 @@
 
 #include "actors/gateway/console/browsers.hpp"
 #include "actors/gateway/console/health.hpp"
+#include "actors/gateway/console/jobs.hpp"
 #include "actors/gateway/rest/openapi.hpp"
 #include "actors/gateway/routing/router.hpp"
 #include "actors/gateway/soap/adapter.hpp"
@@ -205,6 +206,12 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
        "reportSync", "Report the state of a synchronisation"},
       {"DELETE", "/v1/syncs/{name}", {}, diagnostic(programs), quick, delete_sync,
        "removeSync", "Forget a synchronisation of this account"},
+
+      {"GET", "/v1/jobs", {}, diagnostic(readers), quick, console::get_jobs,
+       "getJobs", "Whether this node runs jobs for the console"},
+      {"POST", "/v1/jobs/{kind}", {"timeout_ms"}, writers, bulk, console::run_job,
+       "runJob", "Compare a file or run SQL in a sandbox; the response streams the progress",
+       {.takes_parts = true}},
 
       {"POST", "/v1/session", {}, diagnostic({accounts, session_use::starts}), quick,
        bind_front(console::log_in, sessions),

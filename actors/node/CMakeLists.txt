@@ -16,7 +16,6 @@ add_library(tallymesh_node STATIC
   ../ledger_writer/actor.cpp
   ../ledger_writer/block_feed.cpp
   ../mempool/actor.cpp
-  ../reconciler/child_process.cpp
   ../reconciler/reconciler.cpp
   ../steward/actor.cpp
   ../steward/certifying.cpp

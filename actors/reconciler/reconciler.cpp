@@ -1,6 +1,6 @@
 #include "actors/reconciler/reconciler.hpp"
 
-#include "actors/reconciler/child_process.hpp"
+#include "actors/runtime/child_process.hpp"
 #include "actors/runtime/wiring.hpp"
 #include "messages/base/clock.hpp"
 
@@ -17,7 +17,7 @@ namespace tallymesh::reconciler {
 namespace {
 
 namespace json = boost::json;
-using node::comparison;
+using node::child_end, node::child_limits, node::child_process, node::comparison;
 using verdict = comparison::verdict;
 
 constexpr child_limits allowed{std::chrono::hours(1), std::size_t{4} << 20};

@@ -2,6 +2,7 @@
 # precompiled header.
 add_library(tallymesh_runtime STATIC
   bootstrap.cpp
+  child_process.cpp
   children.cpp
   context.cpp
   epochs.cpp

@@ -131,7 +131,7 @@ class Requests(unittest.TestCase):
         promote = {"contract": "mesh", "action": "change_account", "arguments": {"name": "clerk", "admin": True}}
         self.assertEqual(send(store), 200)
         self.assertEqual(send(store, {"Tallymesh-Proof": self.log_in()["Tallymesh-Proof"]}), 401)
-        self.assertEqual(send(store, {"Content-Type": "application/x-ndjson"}), 403)
+        self.assertEqual(send(promote, {"Content-Type": "application/x-ndjson"}), 403)
         self.assertEqual(send(promote), 403)
         self.assertEqual(send({"contract": "shop", "action": "recount", "arguments": {"id": "S", "count": 1}}), 200)
         self.assertEqual(send({"steps": [store]}), 403)

@@ -4,6 +4,7 @@
 #include "contracts/rows/dates.hpp"
 #include "messages/base/clock.hpp"
 #include "messages/base/unicode.hpp"
+#include "tools/cli/progress_listener.hpp"
 
 #include <algorithm>
 #include <charconv>
@@ -289,6 +290,10 @@ std::string time_text(std::int64_t ms) {
          + (text.ends_with('Z') ? "UTC" : text.substr(23));
 }
 
+static progress_listener listener_of_progress = nullptr;
+
+void set_progress_listener(progress_listener listener) { listener_of_progress = listener; }
+
 progress::progress(std::string label, std::uint64_t total)
     : label_(std::move(label)), total_(total), terminal_(::isatty(STDERR_FILENO) == 1),
       started_(clock::now()), next_(started_ + std::chrono::seconds(terminal_ ? 1 : 5)) {}
@@ -297,7 +302,11 @@ progress::~progress() { finish(); }
 
 void progress::update(std::uint64_t done, std::string_view note) {
   const auto now = clock::now();
-  if (now < next_) return;
+  if (listener_of_progress && (!std::exchange(drawn_, true) || now >= next_)) {
+    next_ = now + std::chrono::milliseconds(100);
+    listener_of_progress(label_, done, total_);
+  }
+  if (listener_of_progress || now < next_) return;
   next_ = now + std::chrono::milliseconds(terminal_ ? 100 : 5000);
   const auto seconds = std::chrono::duration<double>(now - started_).count();
   std::string text = label_ + " " + grouped(done);

@@ -112,6 +112,14 @@ add_library(tallymesh_sql STATIC
 tallymesh_target(tallymesh_sql)
 target_link_libraries(tallymesh_sql PRIVATE tallymesh_tally tallymesh_shell PkgConfig::sqlite3)
 
+# `tally job`, which nodes run for the console.
+add_library(tallymesh_job STATIC
+  job/job.cpp
+  job/sandbox.cpp
+)
+tallymesh_target(tallymesh_job)
+target_link_libraries(tallymesh_job PUBLIC tallymesh_tally PRIVATE tallymesh_sql PkgConfig::seccomp)
+
 add_subdirectory(sync)
 
 # One file a group of commands.
@@ -157,4 +165,4 @@ add_executable(tally
 tallymesh_target(tally)
 target_compile_definitions(tally PRIVATE TALLYMESH_VERSION="${PROJECT_VERSION}")
 target_link_libraries(tally PRIVATE tallymesh_tally tallymesh_shell tallymesh_contracts tallymesh_xml
-  tallymesh_runtime tallymesh_sql tallymesh_sync PkgConfig::sodium)
+  tallymesh_runtime tallymesh_job tallymesh_sql tallymesh_sync PkgConfig::sodium)

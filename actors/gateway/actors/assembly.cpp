@@ -20,10 +20,12 @@ api_ports ports_of(assembly& parts) {
     if (!defers_waking) queue.wake();
     return is_taken;
   };
-  return {run, std::bind_front(send_to<waiting_client_ptr>, std::cref(parts.submissions)),
+  return {run,
+          std::bind_front(send_to<waiting_client_ptr>, std::cref(parts.submissions)),
           std::bind_front(send_to<waiting_subscriber>, std::cref(parts.subscriptions)),
           std::bind_front(send_to<waiting_read>, std::cref(parts.subscriptions)),
-          std::bind_front(send_to<webhook_request>, std::cref(parts.webhooks))};
+          std::bind_front(send_to<webhook_request>, std::cref(parts.webhooks)),
+          std::bind_front(send_to<job_request>, std::cref(parts.jobs))};
 }
 
 api_limits limits_of(const gateway_settings& settings) {
@@ -77,6 +79,7 @@ std::vector<node::child_spec> child_specs(const assembly_ptr& parts) {
   add("submissions", true, spawn_submissions);
   add("subscriptions", true, spawn_subscriptions);
   add("webhooks", true, spawn_webhooks);
+  add("jobs", false, spawn_jobs);
   for (const auto& each : workloads)
     for (unsigned i = 0; i < parts->settings.workers_per_workload; ++i) {
       add(std::string(each.name) + "_" + std::to_string(i + 1), false,

@@ -5,6 +5,7 @@
 
 #include "actors/gateway/dispatcher.hpp"
 #include "actors/gateway/http/http_front.hpp"
+#include "actors/gateway/jobs/job_runner.hpp"
 #include "actors/gateway/scheduling/work_queue.hpp"
 #include "actors/gateway/webhooks/webhooks.hpp"
 #include "actors/runtime/child_spec.hpp"
@@ -19,6 +20,7 @@ struct gateway_settings {
   std::chrono::milliseconds drain_timeout{2'000};
   api_limits limits{};
   webhook_settings webhooks{};
+  job_settings jobs{};
   std::vector<std::string> hosts{};
   std::vector<configs::xml_config> messages{};
 
@@ -50,7 +52,7 @@ struct assembly {
   };
 
   const gateway_settings settings;
-  actor_slot submissions, subscriptions, webhooks;
+  actor_slot submissions, subscriptions, webhooks, jobs;
   std::deque<worker_pool> pools; ///< by workload
   const std::shared_ptr<console::sessions> sessions = std::make_shared<console::sessions>();
   node_api api;

@@ -9,6 +9,7 @@ CAF_ALLOW_UNSAFE_MESSAGE_TYPE(std::vector<tallymesh::gateway::waiting_client_ptr
 CAF_ALLOW_UNSAFE_MESSAGE_TYPE(tallymesh::gateway::waiting_subscriber)
 CAF_ALLOW_UNSAFE_MESSAGE_TYPE(tallymesh::gateway::waiting_read)
 CAF_ALLOW_UNSAFE_MESSAGE_TYPE(tallymesh::gateway::webhook_request)
+CAF_ALLOW_UNSAFE_MESSAGE_TYPE(tallymesh::gateway::job_request)
 CAF_ALLOW_UNSAFE_MESSAGE_TYPE(std::vector<tallymesh::mempool::admission>)
 
 namespace tallymesh::gateway {
@@ -25,8 +26,11 @@ caf::actor spawn_server(caf::actor_system& system, assembly_ptr parts);
 caf::actor spawn_submissions(caf::actor_system& system, assembly_ptr parts);
 caf::actor spawn_subscriptions(caf::actor_system& system, assembly_ptr parts);
 caf::actor spawn_webhooks(caf::actor_system& system, assembly_ptr parts);
+caf::actor spawn_jobs(caf::actor_system& system, assembly_ptr parts);
 caf::actor spawn_worker(caf::actor_system& system, assembly_ptr parts, workload kind,
                         unsigned number);
+
+front_hooks front_hooks_of(assembly& parts);
 
 /// The reason with which an actor ends after this error.
 inline caf::error exit_reason_of(const error& failure) {

@@ -40,18 +40,6 @@ value_map describe(const server_state& state) {
 }
 using server_actor = io_actor<server_state>;
 
-front_hooks hooks_of(assembly& parts) {
-  return {[&parts](const request& head) { return parts.dispatcher.screen(head); },
-          [&counts = parts.api.counters.responses](unsigned status) {
-            if (status < counts.size()) counts[status].fetch_add(1, std::memory_order_relaxed);
-          },
-          [&parts](const std::string& account, const callback<std::size_t>& done,
-                   std::function<std::size_t()> parse) {
-            parts.api.run(workload::bulk, account, done,
-                          [done, parse = std::move(parse)] { done(parse()); });
-          }};
-}
-
 /// Requests that wait for operations get some time to finish.
 void begin_drain(server_actor* self) {
   auto& parts = *self->state.parts;
@@ -78,7 +66,7 @@ caf::behavior server_behavior(server_actor* self, assembly_ptr parts) {
   node::prepare(self);
   defers_waking = true;
   parts->api.is_stopping = false;
-  state.front.emplace(self->io(), parts->settings.front, hooks_of(*parts));
+  state.front.emplace(self->io(), parts->settings.front, front_hooks_of(*parts));
   self->send(self, probe_atom::value);
   self->set_exit_handler([self](const caf::exit_msg&) { begin_drain(self); });
   return {
@@ -107,6 +95,18 @@ caf::behavior server_behavior(server_actor* self, assembly_ptr parts) {
 }
 
 } // namespace
+
+front_hooks front_hooks_of(assembly& parts) {
+  return {[&parts](const request& head) { return parts.dispatcher.screen(head); },
+          [&counts = parts.api.counters.responses](unsigned status) {
+            if (status < counts.size()) counts[status].fetch_add(1, std::memory_order_relaxed);
+          },
+          [&parts](const std::string& account, const callback<std::size_t>& done,
+                   std::function<std::size_t()> parse) {
+            parts.api.run(workload::bulk, account, done,
+                          [done, parse = std::move(parse)] { done(parse()); });
+          }};
+}
 
 caf::actor spawn_server(caf::actor_system& system, assembly_ptr parts) {
   return system.spawn<caf::detached>(server_behavior, std::move(parts));

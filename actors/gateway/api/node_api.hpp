@@ -4,6 +4,7 @@
 #pragma once
 
 #include "actors/gateway/api/freshness.hpp"
+#include "actors/gateway/api/job_requests.hpp"
 #include "actors/gateway/api/submissions.hpp"
 #include "actors/gateway/api/subscriptions.hpp"
 #include "actors/gateway/api/webhook_requests.hpp"
@@ -36,6 +37,7 @@ struct api_ports {
   std::function<void(waiting_subscriber)> subscriptions;
   std::function<void(waiting_read)> reads;
   std::function<void(webhook_request)> webhooks;
+  std::function<void(job_request)> jobs{};
 };
 
 /// What the gateway's actors publish for the metrics, which must not wait for them.
@@ -141,6 +143,8 @@ public:
                   std::chrono::steady_clock::time_point deadline, callback<inbox_page> done);
   /// For administrators only. Any thread.
   void manage_webhooks(webhook_request request) { ports_.webhooks(std::move(request)); }
+  /// Any thread.
+  void manage_job(job_request request) { ports_.jobs(std::move(request)); }
 
   // --- workers; any thread
 

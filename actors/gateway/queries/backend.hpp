@@ -85,6 +85,8 @@ struct backend {
     return std::vector<node::usage_report>();
   };
   std::shared_ptr<node::sync_board> syncs = std::make_shared<node::sync_board>();
+  /// The error says why the console cannot run jobs.
+  std::function<result<void>()> check_jobs = [] { return result<void>(); };
 
   /// Of the last block whose rows and contracts queries see. Must be fast.
   std::function<block_height()> height;

@@ -33,6 +33,10 @@ result<operation_lines> read_operations(const call& handled, bool is_ndjson,
   const auto limit = handled.api.limits.request_operations;
   std::size_t line = 0;
   lines = take_lines(reader, text, line, limit);
+  for (const auto& each : lines.operations)
+    if (handled.restriction && each.content) {
+      TALLYMESH_CHECK(handled.restriction(*each.content));
+    }
   if (text.empty()) return lines;
   return make_error(errc::too_large, "more than " + std::to_string(limit)
                                          + " lines; split them into several requests");
@@ -200,8 +204,6 @@ workload submission_workload(const call& handled) {
 
 static result<void> submit_or_try(const call_ptr& handled, const responder& respond) {
   const std::string_view header = handled->request.content_type;
-  if (handled->restriction && header != "application/json")
-    return make_error(errc::forbidden, "a session can send one operation, as application/json");
   TALLYMESH_TRY(const auto wait, handled->wait(wait_for::accepted));
   TALLYMESH_TRY(const bool is_trial, handled->flag("trial"));
   const auto type = trim(header.substr(0, header.find(';')));

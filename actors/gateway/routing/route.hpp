@@ -37,7 +37,7 @@ struct call : url_parameters {
   principal caller;  ///< empty if the route needs no account
   std::string token; ///< for node_api::reauthenticate
   gateway::request request{};
-  /// If set, the caller may send only one operation at a time, and only those that pass.
+  /// If set, the caller may send only operations that pass.
   std::function<result<void>(const operation&)> restriction{};
   /// For a route that takes its body in parts: shared by their calls.
   std::shared_ptr<std::any> progress{};

@@ -1,6 +1,6 @@
 // Scheduled comparisons: when they run, and programs that hang, print without end or die.
-#include "actors/reconciler/child_process.hpp"
 #include "actors/reconciler/reconciler.hpp"
+#include "actors/runtime/child_process.hpp"
 
 #include <boost/test/unit_test.hpp>
 #include <csignal>
@@ -11,6 +11,7 @@ namespace reconciler_tests {
 
 using namespace tallymesh;
 using namespace tallymesh::reconciler;
+using node::child_end, node::child_process;
 using way = child_end::way;
 using std::chrono::minutes;
 

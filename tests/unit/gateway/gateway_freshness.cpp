@@ -127,7 +127,7 @@ BOOST_AUTO_TEST_CASE(a_stale_node_answers_only_about_itself) {
   }
   BOOST_TEST(answered
              == "/livez /readyz /metrics /v1/status /v1/session /v1/webhooks /v1/syncs "
-                "/v1/mesh /v1/nodes /v1/why /soap/contract ");
+                "/v1/jobs /v1/mesh /v1/nodes /v1/why /soap/contract ");
 }
 
 BOOST_AUTO_TEST_CASE(soap_reads_take_the_same_options) {

@@ -1,4 +1,4 @@
-#include "actors/reconciler/child_process.hpp"
+#include "actors/runtime/child_process.hpp"
 
 #include <algorithm>
 #include <array>
@@ -16,7 +16,7 @@ extern "C" {
 #include <sys/pidfd.h> // of glibc 2.36, lacks this for C++
 }
 
-namespace tallymesh::reconciler {
+namespace tallymesh::node {
 
 namespace {
 
@@ -129,4 +129,4 @@ child_end child_process::finish(child_end::way ending) {
   return std::move(end_);
 }
 
-} // namespace tallymesh::reconciler
+} // namespace tallymesh::node

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-namespace tallymesh::reconciler {
+namespace tallymesh::node {
 
 struct child_limits {
   std::chrono::milliseconds time;
@@ -36,6 +36,8 @@ public:
   /// Blocks until the program prints or ends, at most for `timeout`. None while it runs; after
   /// a result, do not call it again. A program that exceeds a limit is killed.
   std::optional<child_end> wait(std::chrono::milliseconds timeout);
+  /// Removes the standard output that `wait` has read. It then no longer counts for the limit.
+  std::string take_output() { return std::exchange(end_.output, {}); }
 
 private:
   child_end finish(child_end::way ending);
@@ -47,4 +49,4 @@ private:
   child_end end_;
 };
 
-} // namespace tallymesh::reconciler
+} // namespace tallymesh::node
