@@ -673,13 +673,15 @@ class Administration(unittest.TestCase):
 
     def test_a_version_is_read_rejected_and_approved(self):
         source = (HERE / "shop.lua").read_text()
-        proposal = self.propose(source.replace("version = 1", "version = 2").replace("-- Tables", "-- <b>Tables"))
+        proposal = self.propose(source.replace("version = 1", "version = 2").replace("-- Tables", "-- <b>Tables")
+                                .replace('read = { "author" }, store = all, distribute', 'read = all, store = all, distribute'))
         self.addCleanup(mesh.call, "mesh.withdraw", {"proposal": proposal})
         vote = lambda: mesh.get(f"/v1/tables/mesh.approvals/rows/{proposal},hq")["row"]
         self.log_in()
         browser.find(".line", "待表决：启用 shop 第 2 版").click()
-        browser.find("h2", "新增 2 行，删除 2 行")
-        self.assertEqual(browser.texts(".source .good span"), ["-- <b>Tables for the tests of the console.", '  contract = "shop", version = 2,'])
+        browser.find("h2", "新增 3 行，删除 3 行")
+        self.assertEqual(wait_for(lambda: browser.texts("h3, .differences li")), ["修改 版本 1 → 2", "数据表 shop.notes", "修改 可查看者： author → anyone"])
+        self.assertEqual(browser.texts(".source .good span")[:2], ["-- <b>Tables for the tests of the console.", '  contract = "shop", version = 2,'])
         self.check_screen("shop", "admin")
         browser.find("button", "反对").click()
         browser.fill("dialog textarea", "请补充测试")

@@ -87,7 +87,7 @@ class Jobs(unittest.TestCase):
         self.assertEqual(outcome(response), "job_crashed")
 
     def test_jobs_end_with_their_actor_and_their_node(self):
-        for restart in (lambda: mesh.tally("shell", "--node", "hq", "-c", "restart jobs"),
+        for restart in (lambda: mesh.tally("shell", "hq", "-c", "restart jobs"),
                         lambda: (mesh.tally("down", "--force"), mesh.tally("up", "--within", "120"))):
             _, process = self.start_endless()
             restart()
@@ -167,7 +167,7 @@ def without_landlock():
 
 class WithoutLandlock(unittest.TestCase):
     def test_jobs_are_off_and_the_console_says_why(self):
-        old = new_mesh("old", "--nodes", "hq")
+        old = new_mesh("old", "--nodes", "hq:level1")
         subprocess.run([old.programs / "tally", "up", "--mesh", old.directory], preexec_fn=without_landlock, check=True, capture_output=True)
         self.assertEqual(outcome(old.request("POST", "/v1/jobs/sql", old.bearer(), "{}")), "no_sandbox")
         browser = Browser(scratch)

@@ -22,6 +22,7 @@ add_library(tallymesh_tally STATIC
   comparison.cpp
   contract/contract_draft.cpp
   contract/contract_files.cpp
+  contract/differences.cpp
   contract/encrypted_fields.cpp
   contract/proposals.cpp
   contract/steps.cpp
@@ -114,6 +115,7 @@ target_link_libraries(tallymesh_sql PRIVATE tallymesh_tally tallymesh_shell PkgC
 
 # `tally job`, which nodes run for the console.
 add_library(tallymesh_job STATIC
+  job/diff.cpp
   job/job.cpp
   job/sandbox.cpp
 )

@@ -1,6 +1,6 @@
 // tally, the command-line client.
 #include "messages/base/keys.hpp"
-#include "tools/tally/job/job.hpp"
+#include "tools/tally/job.hpp"
 #include "tools/tally/mesh.hpp"
 #include "tools/tally/sql.hpp"
 #include "tools/tally/sync.hpp"
@@ -92,7 +92,7 @@ int main(int argc, char** argv) {
     tally::add_encryption(program);
     tally::add_lab(program, argv);
     tally::add_shell(program);
-    tally::job::add_command(program);
+    tally::add_job(program);
     tally::add_version(program);
     return program.run(argc, argv);
   } catch (const std::exception& failure) {

@@ -19,12 +19,13 @@ struct job_kind {
   job_writes writes;
   std::chrono::seconds max_time;
 };
-inline constexpr std::array<job_kind, 5> job_kinds{
+inline constexpr std::array<job_kind, 6> job_kinds{
     {{"preview", job_writes::nothing, std::chrono::minutes(1)},
      {"compare", job_writes::nothing, std::chrono::minutes(10)},
      {"ask", job_writes::questions, std::chrono::minutes(10)},
      {"store", job_writes::rows, std::chrono::minutes(10)},
-     {"sql", job_writes::nothing, std::chrono::minutes(2)}}};
+     {"sql", job_writes::nothing, std::chrono::minutes(2)},
+     {"diff", job_writes::nothing, std::chrono::minutes(1)}}};
 
 /// The client's connection owns it. The job is cancelled when it is destroyed.
 struct job_ticket {

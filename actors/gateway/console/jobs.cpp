@@ -17,7 +17,7 @@ result<ticket_ptr> ticket_of(const call& handled) {
   const auto kind = std::ranges::find(job_kinds, handled.path[0], &job_kind::name);
   if (kind == job_kinds.end())
     return make_error(errc::not_found,
-                      "the kinds of jobs are preview, compare, ask, store and sql");
+                      "the kinds of jobs are preview, compare, ask, store, sql and diff");
   const auto max_ms = static_cast<std::uint64_t>(kind->max_time.count()) * 1000;
   TALLYMESH_TRY(const auto timeout_ms, handled.number("timeout_ms", max_ms, 1, max_ms));
   return std::make_shared<const job_ticket>(job_ticket{

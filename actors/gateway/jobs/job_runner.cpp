@@ -218,13 +218,11 @@ result<void> job_runner::start(job& next) {
   next.at = phase::running;
   next.deadline = clock::now() + ticket->time_limit;
   const auto directory = next.directory.string();
-  next.process.emplace(std::vector<std::string>{settings_.program.string(), "job",
-                                                std::string(ticket->kind.name), directory,
-                                                "--url", url},
-                       // Each further arena would reserve 64 MiB of the job's address space.
-                       std::vector<std::string>{"TALLYMESH_TOKEN=" + next.token,
-                                                "TMPDIR=" + directory, "MALLOC_ARENA_MAX=1"},
-                       node::child_limits{ticket->time_limit + 1min, max_error_bytes});
+  next.process.emplace(
+      std::vector<std::string>{settings_.program.string(), "job",
+                               std::string(ticket->kind.name), directory, "--url", url},
+      std::vector<std::string>{"TALLYMESH_TOKEN=" + next.token, "TMPDIR=" + directory},
+      node::child_limits{ticket->time_limit + 1min, max_error_bytes});
   return {};
 }
 

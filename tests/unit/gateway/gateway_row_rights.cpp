@@ -105,6 +105,7 @@ BOOST_AUTO_TEST_CASE(no_route_shows_the_rows_of_another_province) {
       {"{id}", text_of(opened.json().at("events").at(0).at("what"), "discrepancy")},
       {"{height}", "1"},
       {"{contract}", "crm"},
+      {"{kind}", "sql"},
       {"{name}", "erp"},
       {"{node}", "hq"},
       {"{account}", "reader"}};

@@ -1,6 +1,7 @@
 // The messages of `tally contract` about contract files.
 #include "contracts/execution/test_runner.hpp"
 #include "tools/tally/contract/contract_files.hpp"
+#include "tools/tally/contract/differences.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -131,12 +132,13 @@ BOOST_AUTO_TEST_CASE(a_failed_test_shows_its_line_and_the_actual_value) {
 BOOST_AUTO_TEST_CASE(differences_are_described_in_words) {
   const auto before = good(orders("a = text{max=4}, b = bool", "read = { \"level1\" }"));
   const auto after = good(orders("a = text{max=9}, c = optional(int64)",
-                                 "read = { \"anyone\" }, index = { {\"a\"} }"));
+                                 "read = { \"anyone\" }, unique = { {\"a\"} }"));
   const lines expected = {"table orders.orders: field b removed",
                           "table orders.orders: field a: text{max=4} -> text{max=9}",
                           "table orders.orders: field c added: optional(int64{})",
                           "table orders.orders: index {a} added",
-                          "table orders.orders: read: level1 -> anyone"};
+                          "table orders.orders: read: level1 -> anyone",
+                          "table orders.orders: unique {a} added"};
   BOOST_TEST(differences_between(before, after) == expected, boost::test_tools::per_element());
   BOOST_TEST(differences_between(after, after) == lines(), boost::test_tools::per_element());
 }

@@ -122,6 +122,10 @@ BOOST_AUTO_TEST_CASE(a_job_has_limited_memory_and_files) {
     return ::mmap(nullptr, 300 << 20, PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)
            != MAP_FAILED;
   });
+  check_refused("share 300 MiB", [] {
+    return ::mmap(nullptr, 300 << 20, PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0)
+           != MAP_FAILED;
+  });
   check_refused("make a file of 300 MiB", [] {
     std::signal(SIGXFSZ, SIG_IGN);
     return ::ftruncate(::open("file", O_CREAT | O_RDWR, 0600), 300 << 20) == 0;

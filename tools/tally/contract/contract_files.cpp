@@ -1,11 +1,9 @@
 #include "tools/tally/contract/contract_files.hpp"
 
 #include "configs/document.hpp"
-#include "contracts/lua/loading/explain_access.hpp"
 #include "contracts/lua/loading/source_map.hpp"
 #include "contracts/lua/program.hpp"
 #include "tools/tally/commands.hpp"
-#include "tools/tally/contract/encrypted_fields.hpp"
 
 #include <algorithm>
 #include <cctype>
@@ -164,138 +162,6 @@ result<contracts::contract> check_contract(std::string_view source, const std::s
 }
 
 // --- differences
-
-namespace {
-
-std::string grantees_text(const std::vector<contracts::grantee>& list) {
-  std::string text;
-  for (const auto& each : list) {
-    text += (text.empty() ? "" : ", ") + text_of(each);
-    if (!each.nodes) continue;
-    std::vector<std::string> owners;
-    for (const auto& [owned, node] : *each.nodes)
-      owners.push_back(owned + ": " + node);
-    text += " {" + joined(owners) + "}";
-  }
-  return text.empty() ? "no one" : text;
-}
-
-std::string fields_text(const contracts::table& table,
-                        const contracts::field_numbers& numbers) {
-  std::string text;
-  for (const auto number : numbers)
-    text += (text.empty() ? "" : ", ") + table.fields[number].name;
-  return "{" + text + "}";
-}
-
-using text_lines = std::vector<std::string>;
-
-void compare_right(text_lines& out, const std::string& subject, const char* right,
-                   const std::vector<contracts::grantee>& before,
-                   const std::vector<contracts::grantee>& after) {
-  const auto was = grantees_text(before), is = grantees_text(after);
-  if (was != is) out.push_back(subject + ": " + right + ": " + was + " -> " + is);
-}
-
-/// Compares fields or parameters by name.
-void compare_fields(text_lines& out, const std::string& subject, const char* word,
-                    const std::vector<contracts::field>& before,
-                    const std::vector<contracts::field>& after) {
-  const auto named = [](const auto& list, const std::string& name) {
-    return std::find_if(list.begin(), list.end(),
-                        [&](const auto& x) { return x.name == name; });
-  };
-  const auto field = subject + ": " + word + " ";
-  for (const auto& each : before)
-    if (named(after, each.name) == after.end()) out.push_back(field + each.name + " removed");
-  for (const auto& each : after) {
-    const auto was = named(before, each.name);
-    if (was == before.end())
-      out.push_back(field + each.name + " added: " + each.type_text());
-    else if (was->type_text() != each.type_text())
-      out.push_back(field + each.name + ": " + was->type_text() + " -> " + each.type_text());
-  }
-}
-
-void compare_tables(text_lines& out, const contracts::table& before,
-                    const contracts::table& after) {
-  const auto subject = "table " + after.full_name;
-  compare_fields(out, subject, "field", before.fields, after.fields);
-  if (fields_text(before, before.key) != fields_text(after, after.key))
-    out.push_back(subject + ": key: " + fields_text(before, before.key) + " -> "
-                  + fields_text(after, after.key));
-  const auto indexes_of = [](const contracts::table& x) {
-    text_lines all;
-    for (const auto& each : x.indexes)
-      all.push_back(fields_text(x, each));
-    return all;
-  };
-  const auto was = indexes_of(before), is = indexes_of(after);
-  for (const auto& each : was)
-    if (std::find(is.begin(), is.end(), each) == is.end())
-      out.push_back(subject + ": index " + each + " removed");
-  for (const auto& each : is)
-    if (std::find(was.begin(), was.end(), each) == was.end())
-      out.push_back(subject + ": index " + each + " added");
-  if (before.has_check != after.has_check)
-    out.push_back(subject + (after.has_check ? ": check added" : ": check removed"));
-  if (after.migrates_from != 0 && after.migrates_from != before.migrates_from)
-    out.push_back(subject + ": migrate: converts every row if version "
-                  + std::to_string(after.migrates_from) + " is in force");
-  compare_right(out, subject, "read", before.readers, after.readers);
-  compare_right(out, subject, "store", before.storers, after.storers);
-  compare_right(out, subject, "delete", before.deleters, after.deleters);
-  compare_right(out, subject, "erase", before.erasers, after.erasers);
-  compare_right(out, subject, "distribute", before.distributors, after.distributors);
-  for (const auto& field : after.fields) {
-    const auto readers_in = [&](const contracts::table& version) -> std::string {
-      for (const auto& [number, readers] : version.hidden)
-        if (version.fields[number].name == field.name) return grantees_text(readers);
-      return "all readers";
-    };
-    if (readers_in(before) != readers_in(after))
-      out.push_back(subject + ": see " + field.name + ": " + readers_in(before) + " -> "
-                    + readers_in(after));
-  }
-  if (before.labels != after.labels) out.push_back(subject + ": labels changed");
-}
-
-} // namespace
-
-std::vector<std::string> differences_between(const contracts::contract& before,
-                                             const contracts::contract& after) {
-  text_lines out;
-  if (before.version != after.version)
-    out.push_back("version: " + std::to_string(before.version) + " -> "
-                  + std::to_string(after.version));
-  if (before.author_signs != after.author_signs)
-    out.push_back(after.author_signs ? "operations now need a signature of their author"
-                                     : "operations no longer need a signature of their author");
-  for (const auto& each : before.tables)
-    if (!after.find_table(each.name)) out.push_back("table " + each.full_name + " removed");
-  for (const auto& each : after.tables) {
-    if (const auto* was = before.find_table(each.name))
-      compare_tables(out, *was, each);
-    else
-      out.push_back("table " + each.full_name + " added, with "
-                    + std::to_string(each.fields.size()) + " fields");
-  }
-  for (const auto& each : before.actions)
-    if (!after.find_action(each.name)) out.push_back("action " + each.name + " removed");
-  for (const auto& each : after.actions) {
-    const auto subject = "action " + each.name;
-    const auto* was = before.find_action(each.name);
-    if (was == nullptr) {
-      out.push_back(subject + " added, for " + grantees_text(each.may));
-      continue;
-    }
-    compare_fields(out, subject, "parameter", was->params, each.params);
-    compare_right(out, subject, "call it", was->may, each.may);
-  }
-  for (auto& line : encryption_differences(before, after))
-    out.push_back(std::move(line));
-  return out;
-}
 
 namespace {
 

@@ -5,7 +5,6 @@
 
 #include <string>
 #include <string_view>
-#include <vector>
 
 namespace tallymesh::tally {
 
@@ -23,10 +22,6 @@ result<contracts::contract> check_contract(std::string_view source, const std::s
 std::string with_text_of_line(std::string context, std::string_view source,
                               const std::string& file);
 
-/// The differences that matter to users, one line each, such as "table orders.orders: new field
-/// remark: optional(text{max=200})".
-std::vector<std::string> differences_between(const contracts::contract& before,
-                                             const contracts::contract& after);
 /// A unified diff, made by the program `diff`; empty if the texts are equal.
 std::string text_difference(std::string_view before, const std::string& before_name,
                             std::string_view after, const std::string& after_name);

@@ -3,6 +3,7 @@
 #include "configs/document.hpp"
 #include "configs/mapping/times.hpp"
 #include "tools/cli/progress_listener.hpp"
+#include "tools/tally/job.hpp"
 #include "tools/tally/job/sandbox.hpp"
 
 #include <iostream>
@@ -15,7 +16,7 @@ namespace {
 constexpr std::size_t max_request_bytes = 1 << 20, max_download_bytes = 64 << 20;
 constexpr std::size_t max_memory_bytes = std::size_t{1} << 30;
 
-const std::map<std::string, handler*> kinds{};
+const std::map<std::string, handler*> kinds{{"diff", diff}};
 
 struct job_options {
   std::string kind, directory;
@@ -85,18 +86,18 @@ result<json::value> download_of(const std::filesystem::path& file, std::string_v
   return json::value{{"name", name}, {"base64", to_base64(as_bytes(content))}};
 }
 
-void add_command(command& program) {
-  const auto options = std::make_shared<job_options>();
+} // namespace tallymesh::tally::job
+
+void tallymesh::tally::add_job(command& program) {
+  const auto options = std::make_shared<job::job_options>();
   auto& subcommand = program.add(
       "job",
       "Run a job of the console in a sandbox; nodes use this.\nDIRECTORY has the files "
       "`request` and `file`. The job can read and write nothing outside of it.",
       {"tally job sql ./job --url http://127.0.0.1:8700 --token TOKEN"});
-  subcommand.argument("KIND", options->kind, "preview, compare, ask, store or sql");
+  subcommand.argument("KIND", options->kind, "preview, compare, ask, store, sql or diff");
   subcommand.argument("DIRECTORY", options->directory, "Directory of the job");
   subcommand.required_option("--url", options->where.url, "URL of a gateway without TLS");
   subcommand.option("--token", options->where.token, "Access token", "TALLYMESH_TOKEN");
-  subcommand.on_run([options](const invocation&) -> exit_code { run_and_exit(*options); });
+  subcommand.on_run([options](const invocation&) -> exit_code { job::run_and_exit(*options); });
 }
-
-} // namespace tallymesh::tally::job

@@ -16,6 +16,7 @@
 #include <sched.h>
 #include <seccomp.h>
 #include <sys/ioctl.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
@@ -27,6 +28,8 @@ namespace {
 
 constexpr int low_priority = 15;
 constexpr rlim_t max_file_bytes = 256 << 20, max_open_files = 64;
+/// To read a contract, each Lua state reserves 1 GiB of addresses, and 4 GiB more for a moment.
+constexpr rlim_t reserved_address_bytes = rlim_t{6} << 30;
 
 result<void> check(bool succeeded, const char* what) {
   if (succeeded) return {};
@@ -36,10 +39,14 @@ result<void> check(bool succeeded, const char* what) {
 }
 
 result<void> limit_resources(std::size_t memory_bytes) {
-  std::size_t pages = 0;
-  TALLYMESH_CHECK(check(!!(std::ifstream("/proc/self/statm") >> pages), "/proc/self/statm"));
+  std::size_t pages = 0, data_pages = 0, other = 0;
+  std::ifstream usage("/proc/self/statm");
+  usage >> pages >> other >> other >> other >> other >> data_pages;
+  TALLYMESH_CHECK(check(!!usage, "/proc/self/statm"));
+  const auto page_bytes = static_cast<std::size_t>(::getpagesize());
   const std::pair<int, rlim_t> limits[] = {
-      {RLIMIT_AS, pages * static_cast<std::size_t>(::getpagesize()) + memory_bytes},
+      {RLIMIT_DATA, data_pages * page_bytes + memory_bytes},
+      {RLIMIT_AS, pages * page_bytes + memory_bytes + reserved_address_bytes},
       {RLIMIT_FSIZE, max_file_bytes},
       {RLIMIT_NOFILE, max_open_files},
       {RLIMIT_CORE, 0}};
@@ -113,7 +120,7 @@ std::vector<allowed_call> allowed_calls() {
       {"read"}, {"readv"}, {"pread64"}, {"write"}, {"writev"}, {"pwrite64"}, {"lseek"}, {"close"},
       {"stat"}, {"lstat"}, {"fstat"}, {"newfstatat"}, {"statx"}, {"access"}, {"faccessat"},
       {"getcwd"}, {"ftruncate"}, {"unlink"}, {"unlinkat"}, {"rename"}, {"renameat"},
-      {"brk"}, {"mmap"}, {"mprotect"}, {"mremap"}, {"munmap"}, {"madvise"},
+      {"brk"}, {"mprotect"}, {"mremap"}, {"munmap"}, {"madvise"},
       {"futex"}, {"set_robust_list"}, {"rseq"}, {"sched_yield"}, {"sched_getaffinity"},
       {"rt_sigaction"}, {"rt_sigprocmask"}, {"rt_sigreturn"}, {"sigaltstack"}, {"restart_syscall"},
       {"clock_gettime"}, {"gettimeofday"}, {"clock_nanosleep"}, {"nanosleep"}, {"getrandom"},
@@ -137,6 +144,9 @@ std::vector<allowed_call> allowed_calls() {
     all.push_back({"fcntl", {is(1, command)}});
   for (const int protocol : {IPPROTO_IP, IPPROTO_TCP})
     all.push_back({"socket", {is(0, AF_INET), bits(1, 0xf, SOCK_STREAM), is(2, protocol)}});
+  // RLIMIT_DATA counts neither shared memory nor stacks.
+  all.push_back({"mmap", {bits(3, MAP_TYPE | MAP_GROWSDOWN, MAP_PRIVATE)}});
+  all.push_back({"mmap", {bits(3, MAP_ANONYMOUS, 0)}});
   // TCP Fast Open would connect without Landlock's check.
   all.insert(all.end(), {{"sendto", {bits(3, MSG_FASTOPEN, 0)}},
                          {"sendmsg", {bits(2, MSG_FASTOPEN, 0)}},

@@ -11,7 +11,7 @@ namespace tallymesh::tally::job {
 
 struct sandbox_limits {
   std::uint16_t port;       ///< the only one that it can connect to; needs Linux 6.7
-  std::size_t memory_bytes; ///< in addition to the present address space
+  std::size_t memory_bytes; ///< in addition to what it has now
 };
 
 /// Afterwards the process can use the working directory, read time zones and encodings, and

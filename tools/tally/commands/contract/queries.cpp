@@ -3,6 +3,7 @@
 #include "tools/tally/commands.hpp"
 #include "tools/tally/commands/contract/contract.hpp"
 #include "tools/tally/contract/contract_files.hpp"
+#include "tools/tally/contract/differences.hpp"
 #include "tools/tally/contract/encrypted_fields.hpp"
 #include "tools/tally/contract/proposals.hpp"
 #include "tools/tally/contract/steps.hpp"

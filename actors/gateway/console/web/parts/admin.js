@@ -11,7 +11,7 @@ export const isGuest = () => live.session.home !== live.session.node;
 /** `mesh` is the response of /v1/nodes. */
 export const isVoter = (mesh, name) => mesh.nodes.some((x) => x.node === name && ['voter', 'leaving'].includes(x.role));
 
-export const Name = ({ children }) => html`<bdi translate=${false}>${children}</bdi>`;
+export { Name } from './values.js';
 export const Warning = ({ children }) => html`<div class="notice warn"><${Icon} name="warn" /><div class="grow">${children}</div></div>`;
 export const Shell = ({ line }) => html`<pre tabindex="0" translate=${false}>${line}</pre>`;
 /** A `tally` command that goes to this node. */

@@ -1,19 +1,22 @@
-// The source of a proposed contract, compared line by line with the one that it replaces.
+// The source of a proposed contract, compared with the one that it replaces: in words, and line by line.
 import { get, rowsOf } from '../api.js';
 import { t } from '../format.js';
-import { html, useState } from '../ui.js';
-import { Card } from './basics.js';
+import { runJob } from '../jobs.js';
+import { html, useLayoutEffect, useState } from '../ui.js';
+import { Badge, Card, Problem, withCode } from './basics.js';
 
 const contextLines = 3;
 const maxCells = 16_000_000; // beyond it, all old lines count as removed and all new ones as added
 
 /** A version of genesis is in mesh.sources only after it was replaced. */
-async function linesOf(contract, digest) {
-  if (!digest) return [];
+async function sourceOf(contract, digest) {
+  if (!digest) return '';
   const found = (await rowsOf('mesh.sources', { digest }))[0] ?? await get(`/v1/contracts/${encodeURIComponent(contract)}`);
   if (found.digest !== digest) throw new Error(`no source ${digest}`);
-  return found.source.trimEnd().split(/\r\n|\r|\n/); // each of them ends a comment in Lua
+  return found.source;
 }
+
+const linesOf = (source) => (source ? source.trimEnd().split(/\r\n|\r|\n/) : []); // each of them ends a comment in Lua
 
 /** Lists {sign, text, number} along a longest common subsequence. Removed lines have no number. */
 function compare(before, after) {
@@ -33,8 +36,34 @@ function compare(before, after) {
   return lines;
 }
 
-export const compareSources = async ({ contract, base, digest }) =>
-  compare(...await Promise.all([linesOf(contract, base), linesOf(contract, digest)]));
+export async function compareSources({ contract, base, digest }) {
+  const [before, after] = await Promise.all([sourceOf(contract, base), sourceOf(contract, digest)]);
+  return { before, after, lines: compare(linesOf(before), linesOf(after)) };
+}
+
+/** One difference of tools/tally/contract/differences.hpp. */
+function Difference({ aspect, name, before, after }) {
+  const change = after === undefined ? 'removed' : before === undefined ? 'added' : 'changed';
+  const value = (text) => (text === 'no one' ? t('diff.no_one') : html`<code>${text}</code>`);
+  return html`
+    <li>
+      <${Badge} tone=${{ added: 'good', removed: 'bad', changed: 'warn' }[change]}>${t(`diff.${change}`)}<//>
+      ${' '}${withCode(t(`diff.of.${aspect}`, { name }))} ${before && value(before)}${before && after && ' → '}${after && value(after)}
+    </li>`;
+}
+
+export function Differences({ before, after }) {
+  const [{ all, error }, setState] = useState({});
+  const run = () => runJob('diff', { before, after }).then((found) => setState({ all: found }), (failure) => setState({ error: failure }));
+  useLayoutEffect(() => void run(), []);
+  if (error) return html`<${Problem} error=${error} retry=${run} />`;
+  if (!all) return html`<p class="loading" aria-busy="true">${t('loading')}</p>`;
+  return html`
+    ${Array.from(Map.groupBy(all, (x) => x.subject), ([subject, own]) => html`
+      ${subject && html`<h3>${withCode(t(`diff.${subject.split(' ')[0]}`, { name: subject.split(' ')[1] }))}</h3>`}
+      <ul class="differences">${own.map(Difference)}</ul>`)}
+    <p class="muted">${t('diff.functions')}</p>`;
+}
 
 export function Source({ lines }) {
   const [whole, setWhole] = useState(false);

@@ -6,7 +6,7 @@ import { Action, TextInput } from '../parts/action.js';
 import { AdminPage, isGuest, isVoter, Name, Warning } from '../parts/admin.js';
 import { Badge, Card, Detail, Empty, Facts, Line, Loaded, Page, Table, withCode } from '../parts/basics.js';
 import { Bar } from '../parts/icons.js';
-import { compareSources, Source } from '../parts/source.js';
+import { compareSources, Differences, Source } from '../parts/source.js';
 import { to } from '../routes.js';
 import { html, useRef } from '../ui.js';
 import { awaitsVote, loadMotions, motionLine, motionTask } from './motions.js';
@@ -87,9 +87,9 @@ async function loadProposal(id, cache) {
     rowsOf('mesh.rules'), get('/v1/nodes'),
     ...['verdicts', 'approvals', 'progress', 'misfits'].map((table) => rowsOf(`mesh.${table}`, { proposal: id })),
   ]);
-  if (row.digest) cache.lines ??= await compareSources(row);
+  if (row.digest) cache.sources ??= await compareSources(row);
   // The fields `approvals` and `verdicts` of the row are those of proposed rules.
-  return { ...row, proposed: row, rule: rulesFor(rules, row.contract), mesh, lines: cache.lines, verdicts, votes, progress, misfit };
+  return { ...row, proposed: row, rule: rulesFor(rules, row.contract), mesh, sources: cache.sources, verdicts, votes, progress, misfit };
 }
 
 function Progress({ id, progress, verdicts }) {
@@ -174,7 +174,7 @@ const Effect = ({ of: x }) => html`
   <${Card} title=${t('effect')}>
     <div class="change commands">
       <p>${t(x.kind === 'install' && !x.base ? 'effect.new' : x.contract === '*' ? 'effect.all_rules' : `effect.${x.kind}`, x)}</p>
-      ${x.lines && isOpen(x) && html`<p class="muted">${withCode(t(x.base ? 'effect.more' : 'effect.more.new', x))}</p>`}
+      ${x.sources && html`<${Differences} ...${x.sources} />`}
     </div>
     ${x.kind === 'rules' && html`<${Rules} before=${isOpen(x) && x.rule} after=${x.proposed} />`}
   <//>`;
@@ -204,7 +204,7 @@ export function Proposal({ parts: [id] }) {
       <${Loaded} from=${loaded}>${(x) => html`
         ${runsSteps(x.progress) && html`<${Progress} ...${x} />`}
         <${Effect} of=${x} />
-        ${x.lines && html`<${Source} lines=${x.lines} />`}
+        ${x.sources && html`<${Source} ...${x.sources} />`}
         <div class="halves"><${Card} title=${t('proposal')}><${Facts} of=${factsOf(x)} /><//><${Nodes} ...${x} /></div>`}
       <//>
     <//>`;
