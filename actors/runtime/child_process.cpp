@@ -6,6 +6,7 @@
 #include <csignal>
 #include <cstring>
 #include <fcntl.h>
+#include <fstream>
 #include <poll.h>
 #include <spawn.h>
 #include <sys/wait.h>
@@ -82,13 +83,21 @@ child_process::child_process(const std::vector<std::string>& command,
       max_output_bytes_(limits.output_bytes) {
   auto output = make_pipe(), errors = make_pipe();
   pid_t started = -1;
-  if (const int failed =
-          spawn(started, command, environment, output.writing.get(), errors.writing.get())) {
-    end_.errors = command[0] + ": " + std::strerror(failed);
+  // Without its pipes, it would write into the log of this process.
+  int failed =
+      !output.writing || !errors.writing
+          ? EMFILE
+          : spawn(started, command, environment, output.writing.get(), errors.writing.get());
+  if (failed == 0) {
+    pid_ = started;
+    process_ = file_descriptor(::pidfd_open(pid_, 0));
+    failed = process_ ? 0 : errno;
+  }
+  if (failed != 0) {
+    if (pid_ > 0) finish(child_end::way::not_started);
+    end_ = {.output = {}, .errors = command[0] + ": " + std::strerror(failed)};
     return;
   }
-  pid_ = started;
-  process_ = file_descriptor(::pidfd_open(pid_, 0));
   output_ = std::move(output.reading);
   errors_ = std::move(errors.reading);
 }
@@ -113,6 +122,22 @@ std::optional<child_end> child_process::wait(std::chrono::milliseconds timeout) 
   if (process.revents != 0 && output.revents == 0 && errors.revents == 0)
     return finish(child_end::way::exited);
   return std::nullopt;
+}
+
+child_usage child_process::usage() const {
+  child_usage used;
+  for (const auto* name : {"/status", "/io"}) {
+    std::ifstream file("/proc/" + std::to_string(pid_) + name);
+    for (std::string key, rest; file >> key && std::getline(file, rest);) {
+      const std::size_t number = std::strtoull(rest.c_str(), nullptr, 10);
+      if (key == "Threads:") used.threads = number;
+      if (key == "VmRSS:") used.resident_bytes = number * 1024;
+      // The first counts system calls, the second also mapped files.
+      if (key == "wchar:" || key == "write_bytes:")
+        used.written_bytes = std::max(used.written_bytes, number);
+    }
+  }
+  return used;
 }
 
 child_end child_process::finish(child_end::way ending) {

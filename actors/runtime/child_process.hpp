@@ -23,6 +23,11 @@ struct child_end {
   std::string output, errors;
 };
 
+struct child_usage {
+  std::size_t threads = 0, written_bytes = 0; ///< to files and pipes
+  std::optional<std::size_t> resident_bytes;  ///< none if its first thread has ended
+};
+
 class child_process {
 public:
   /// `command`: absolute path, then arguments. `environment`: NAME=VALUE.
@@ -38,6 +43,7 @@ public:
   std::optional<child_end> wait(std::chrono::milliseconds timeout);
   /// Removes the standard output that `wait` has read. It then no longer counts for the limit.
   std::string take_output() { return std::exchange(end_.output, {}); }
+  child_usage usage() const;
 
 private:
   child_end finish(child_end::way ending);

@@ -18,7 +18,8 @@ namespace fs = std::filesystem;
 using namespace std::chrono_literals;
 using way = node::child_end::way;
 
-constexpr std::size_t max_request_bytes = 1 << 20, max_files = 100;
+constexpr std::size_t max_request_bytes = 1 << 20, max_files = 100, max_threads = 16;
+constexpr std::size_t max_resident_bytes = 1200 << 20, max_written_bytes = 1 << 30;
 constexpr std::size_t max_error_bytes = 1 << 20, max_logged_bytes = 400;
 /// A client that has gone is noticed only when something is written to it.
 constexpr auto heartbeat = 250ms;
@@ -80,6 +81,8 @@ void job_runner::handle(const job_request& request) {
   const auto found =
       std::ranges::find(jobs_, ticket, [](const job& each) { return each.ticket.lock(); });
   const bool writes = request.next == job_request::step::write;
+  if (ticket && found != jobs_.end() && writes && found->failure)
+    return answer(*found->failure);
   if (!ticket || found == jobs_.end() || (writes && found->at > phase::file))
     return answer(error{errc::unavailable, "the job has been stopped", "job_stopped"});
   if (writes) {
@@ -176,8 +179,13 @@ result<void> job_runner::check_limits(const job& checked) const {
   if (is_late)
     return error{errc::expired, "the job has reached its time limit", "job_too_slow"};
   if (checked.at != phase::running) return {};
+  // A job that was taken over could evade the limits that the kernel has for these.
+  const auto used = checked.process->usage();
+  if (used.threads > (used.resident_bytes ? max_threads : 1)
+      || used.resident_bytes > max_resident_bytes)
+    return error{errc::too_large, "the job needs too much memory", "job_out_of_memory"};
   if (checked.output_bytes > settings_.max_output_bytes
-      || has_too_many_files(checked.directory))
+      || used.written_bytes > max_written_bytes || has_too_many_files(checked.directory))
     return error{errc::too_large, "the job writes too much", "job_result_too_large"};
   return check_disk();
 }
@@ -260,6 +268,7 @@ void job_runner::pass_output(job& source) {
 
 void job_runner::fail(job& failed, const error& why) {
   release(failed);
+  failed.failure = why;
   failed.output += (failed.is_in_line ? "\n" : "") + line_of(why);
 }
 

@@ -59,6 +59,7 @@ private:
     std::string token{};
     std::optional<node::child_process> process{};
     std::string output{}; ///< not passed on yet
+    std::optional<error> failure{};
     bool is_in_line = false;
     clock::time_point next_heartbeat{};
     std::optional<callback<std::optional<std::string>>> reader{};

@@ -4,6 +4,7 @@
 
 #include <boost/test/unit_test.hpp>
 #include <csignal>
+#include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -59,6 +60,27 @@ BOOST_AUTO_TEST_CASE(a_program_that_hangs_is_killed_with_all_it_has_started) {
 BOOST_AUTO_TEST_CASE(a_program_that_closes_its_output_is_still_limited) {
   const auto done = run_script("exec >&- 2>&-; sleep 1000", std::chrono::milliseconds(300));
   BOOST_TEST((done.ending == way::too_slow));
+}
+
+BOOST_AUTO_TEST_CASE(the_usage_of_a_program_is_known) {
+  child_process running({"/bin/sh", "-c", "printf %9999s > /dev/null; echo; exec sleep 1000"},
+                        {}, {minutes(2), 1000});
+  while (running.take_output().empty())
+    BOOST_TEST_REQUIRE(!running.wait(minutes(1)));
+  const auto used = running.usage();
+  BOOST_TEST(used.threads == 1u);
+  BOOST_TEST(used.written_bytes >= 10'000u);
+  BOOST_TEST(used.resident_bytes.has_value());
+}
+
+BOOST_AUTO_TEST_CASE(a_program_is_not_started_without_pipes) {
+  rlimit before{};
+  ::getrlimit(RLIMIT_NOFILE, &before);
+  const rlimit few{3, before.rlim_max};
+  ::setrlimit(RLIMIT_NOFILE, &few);
+  child_process refused({"/bin/true"}, {}, {minutes(2), 1000});
+  ::setrlimit(RLIMIT_NOFILE, &before);
+  BOOST_TEST(refused.wait(minutes(1)).value().errors == "/bin/true: Too many open files");
 }
 
 BOOST_AUTO_TEST_CASE(a_program_can_be_cancelled_crash_or_be_missing) {

@@ -57,7 +57,7 @@ result<void> limit_resources(std::size_t memory_bytes) {
     TALLYMESH_CHECK(check(::setrlimit(resource, &limit) == 0, "setrlimit"));
   }
   ::setpriority(PRIO_PROCESS, 0, low_priority);
-  std::ofstream("/proc/self/oom_score_adj") << 1000; // without memory, the node survives
+  std::ofstream("/proc/self/oom_score_adj") << 1000; // the kernel kills it first
   return check(::prctl(PR_SET_PDEATHSIG, SIGKILL) == 0, "prctl");
 }
 
@@ -147,13 +147,14 @@ std::vector<allowed_call> allowed_calls() {
   // RLIMIT_DATA counts neither shared memory nor stacks.
   all.push_back({"mmap", {bits(3, MAP_TYPE | MAP_GROWSDOWN, MAP_PRIVATE)}});
   all.push_back({"mmap", {bits(3, MAP_ANONYMOUS, 0)}});
+  constexpr auto thread = CLONE_THREAD | CLONE_FILES;
   // TCP Fast Open would connect without Landlock's check.
   all.insert(all.end(), {{"sendto", {bits(3, MSG_FASTOPEN, 0)}},
                          {"sendmsg", {bits(2, MSG_FASTOPEN, 0)}},
                          {"setsockopt", {is(1, IPPROTO_TCP), is(2, TCP_NODELAY)}},
                          {"setsockopt", {is(1, SOL_SOCKET), is(2, SO_KEEPALIVE)}},
                          {"ioctl", {is(1, FIONBIO)}},
-                         {"clone", {bits(0, CLONE_THREAD, CLONE_THREAD)}},
+                         {"clone", {bits(0, thread, thread)}},
                          {"tgkill", {is(0, ::getpid())}}});
   return all;
 }
