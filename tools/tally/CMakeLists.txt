@@ -118,9 +118,11 @@ add_library(tallymesh_job STATIC
   job/diff.cpp
   job/job.cpp
   job/sandbox.cpp
+  job/sql.cpp
+  job/sql_workbook.cpp
 )
 tallymesh_target(tallymesh_job)
-target_link_libraries(tallymesh_job PUBLIC tallymesh_tally PRIVATE tallymesh_sql PkgConfig::seccomp)
+target_link_libraries(tallymesh_job PUBLIC tallymesh_tally PRIVATE tallymesh_sql PkgConfig::seccomp PkgConfig::xlsxwriter)
 
 add_subdirectory(sync)
 

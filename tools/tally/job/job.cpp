@@ -16,7 +16,7 @@ namespace {
 constexpr std::size_t max_request_bytes = 1 << 20, max_download_bytes = 64 << 20;
 constexpr std::size_t max_memory_bytes = std::size_t{1} << 30;
 
-const std::map<std::string, handler*> kinds{{"diff", diff}};
+const std::map<std::string, handler*> kinds{{"diff", diff}, {"sql", run_sql}};
 
 struct job_options {
   std::string kind, directory;

@@ -18,7 +18,7 @@ struct input {
 /// The browser gets an error as {"code": error::name(), "detail": error::context}.
 using handler = result<json::value>(const input&);
 
-handler diff;
+handler diff, run_sql;
 
 /// A file for the browser to save: {"name", "base64"}. Errors: storage, too_large.
 result<json::value> download_of(const std::filesystem::path& file, std::string_view name);

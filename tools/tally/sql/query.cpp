@@ -89,6 +89,8 @@ result<void> add_tables(query_state& state, read_context& context, const transla
 error failure_of(const query_state& state) {
   if (state.failure) return *state.failure;
   if (sqlite3_errcode(state.database) == SQLITE_INTERRUPT) return interrupted_error();
+  if (sqlite3_errcode(state.database) == SQLITE_NOMEM)
+    return {errc::too_large, "the query needs more memory than there is", out_of_memory};
   std::string message = sqlite3_errmsg(state.database);
   if (message.starts_with("no such column"))
     message += "; .schema TABLE lists the columns, and texts need single quotes";

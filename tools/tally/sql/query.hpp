@@ -17,6 +17,9 @@ struct query_result {
   std::vector<std::string> notes; ///< what the result leaves out
 };
 
+/// The name of the error if SQLite gets no more memory.
+inline constexpr char out_of_memory[] = "out_of_memory";
+
 /// Returns rows only if the whole query has succeeded. `height`: by default the newest. Use a
 /// new connection for each query: after one, it no longer asks a quorum for the newest height.
 /// Errors: those of client::connection; malformed, not_found, forbidden, too_large; refused if
