@@ -4,7 +4,7 @@ import { hasText, number, t, time } from '../format.js';
 import { live, now, useLoad } from '../live.js';
 import { Action, TextInput } from '../parts/action.js';
 import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Loaded, Page, Pager, Table, Tabs, Withheld } from '../parts/basics.js';
-import { FieldValue, inOrder, Label, loadTables, Name, titleOf } from '../parts/values.js';
+import { FieldValue, inOrder, isolated, keyText, Label, labelOf, loadTables, Name, titleOf } from '../parts/values.js';
 import { to, toOperation } from '../routes.js';
 import { html } from '../ui.js';
 
@@ -16,8 +16,16 @@ const hasEnded = (x) => x.state === 'closed' || x.state === 'withdrawn';
 const ownSide = (x) => (x.to === live.session.home ? 'to' : 'from');
 const linesOf = (text = '') => text.split('\n').filter(Boolean);
 
-/** Translates the parts that `tally reconcile` has written, such as "name: another value". */
-export const causeOf = (x) => x.cause.replace(/[^:; ][^:;]*(?=;|$)/g, (part) => (hasText(`cause.${part}`) ? t(`cause.${part}`, x) : part));
+/** Translates the parts that `tally reconcile` has written, such as "name: another value". With `subject`, fields have their labels. */
+export const causeOf = (x, subject) => x.cause.replace(/(?<=^|; )(?:(\w+): )?([^:;]+)(?=;|$)/g, (part, field, cause) =>
+  (hasText(`cause.${cause}`) ? (field ? `${isolated(labelOf(subject, field))}: ` : '') + t(`cause.${cause}`, x) : part));
+
+/** Commas separate the parts of a key, and a backslash escapes a comma or itself. */
+function keyOf(subject, text) {
+  const parts = Array.from(`${text},`.matchAll(/((?:\\.|[^\\,])*),/gs), ([, part]) => part.replace(/\\(.)/gs, '$1'));
+  const fits = parts.length === subject.key.length && parts.map((part) => part.replace(/[\\,]/g, '\\$&')).join() === text;
+  return fits ? keyText(subject, parts) : text;
+}
 
 /** What the account's node must do next: "answer", "close" or null. */
 export function nextStep(x) {
@@ -58,7 +66,7 @@ export function Discrepancies({ parts: [tab] }) {
   const loaded = useLoad(() => Promise.all([loadDiscrepancies(ended), loadTables()]), ([data]) => data.discrepancies.map((x) => x.id));
   const columns = (tableOf) => [
     [t('discrepancy'), (x) => html`
-      <a href=${to(['discrepancy', x.id])}>${causeOf(x)}</a><small><${Name}>${titleOf(tableOf(x.subject))}<//></small>`, 'wrapped'],
+      <a href=${to(['discrepancy', x.id])}>${causeOf(x, tableOf(x.subject))}</a><small><${Name}>${titleOf(tableOf(x.subject))}<//></small>`, 'wrapped'],
     [t('rows'), (x) => number(x.rows), 'number wide'],
     [t('discrepancy.from'), (x) => x.from, 'wide'],
     [t('discrepancy.to'), (x) => x.to, 'wide'],
@@ -130,7 +138,7 @@ function Differences({ discrepancy, subject, rows }) {
   };
   return html`
     <${Table} rows=${lines} columns=${[
-      [t('discrepancy.key'), (x) => html`<a href=${to(['find'], { q: x.key })}>${x.key}</a>`],
+      [t('discrepancy.key'), (x) => html`<a href=${to(['find'], { q: x.key })}><${Name}>${keyOf(subject, x.key)}<//></a>`],
       [t('discrepancy.field'), (x) => html`<${Label} owner=${subject} name=${x.field} />`],
       [t('discrepancy.attached', discrepancy), valueIn('attached'), 'wrapped'],
       [t('discrepancy.compared'), valueIn('compared'), 'wrapped'],
@@ -142,7 +150,7 @@ export function Discrepancy({ parts: [id], query: { after } }) {
   const loaded = useLoad(() => Promise.all([get(`/v1/discrepancies/${encodeURIComponent(id)}`, { after }), loadTables()]));
   const shown = loaded.data?.[0].discrepancy;
   return html`
-    <${Page} title=${t('discrepancy')} about=${shown && causeOf(shown)} back=${['#/discrepancies', t('discrepancies')]}
+    <${Page} title=${t('discrepancy')} about=${shown && causeOf(shown, loaded.data[1](shown.subject))} back=${['#/discrepancies', t('discrepancies')]}
       actions=${shown && html`<${Steps} of=${shown} />`}>
       <${Loaded} from=${loaded}>${([{ discrepancy, rows, next }, tableOf]) => html`
         <${Card} title=${t('details')}><${Facts} of=${factsOf(discrepancy, tableOf(discrepancy.subject))} /><//>

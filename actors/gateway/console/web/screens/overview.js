@@ -5,6 +5,7 @@ import { live, useLive, useLoad } from '../live.js';
 import { Badge, Card, Empty, Line, Loaded, Page, PrintButton } from '../parts/basics.js';
 import { Verdict } from '../parts/health.js';
 import { Bar, Icon } from '../parts/icons.js';
+import { isolated, loadTables, Name, titleOf } from '../parts/values.js';
 import { to, toStatement } from '../routes.js';
 import { html, useState } from '../ui.js';
 import { atLeast, loadInbox } from './deliveries.js';
@@ -23,15 +24,16 @@ async function ownStatements() {
 }
 
 async function load() {
-  const [lateness, accounts, { discrepancies, complete }, statements, inbox, voting] = await Promise.all([
-    get('/v1/lateness'), rowsOf('settlement.accounts'), loadDiscrepancies(), ownStatements(), loadInbox(), loadVotingTasks(),
+  const [lateness, accounts, { discrepancies, complete }, statements, inbox, voting, tableOf] = await Promise.all([
+    get('/v1/lateness'), rowsOf('settlement.accounts'), loadDiscrepancies(), ownStatements(), loadInbox(), loadVotingTasks(), loadTables(),
   ]);
-  return { partners: lateness.nodes, accounts, discrepancies, statements, inbox, voting, complete };
+  return { partners: lateness.nodes, accounts, discrepancies, statements, inbox, voting, complete, tableOf };
 }
 
-function tasksIn({ discrepancies, statements, inbox, voting }) {
+function tasksIn({ discrepancies, statements, inbox, voting, tableOf }) {
   const ofDiscrepancy = (x) => ({
-    href: to(['discrepancy', x.id]), icon: 'discrepancies', text: t(`task.${nextStep(x)}`, x), note: causeOf(x),
+    href: to(['discrepancy', x.id]), icon: 'discrepancies', note: causeOf(x, tableOf(x.subject)),
+    text: t(`task.${nextStep(x)}`, { ...x, subject: isolated(titleOf(tableOf(x.subject))) }),
   });
   const ofStatement = (x) => ({
     href: toStatement(x), icon: 'statements', note: netText(x),
@@ -93,9 +95,9 @@ function AsOf() {
   return mesh && html`<p class="printed">${t('as_of', { ...mesh, time: time(mesh.now_ms) })}</p>`;
 }
 
-const discrepancyLine = (x) => html`
-  <${Line} href=${to(['discrepancy', x.id])} note=${causeOf(x)} end=${html`<${DiscrepancyState} of=${x} />`}>
-    ${x.from} → ${x.to} · ${x.subject}
+const discrepancyLine = (x, subject) => html`
+  <${Line} href=${to(['discrepancy', x.id])} note=${causeOf(x, subject)} end=${html`<${DiscrepancyState} of=${x} />`}>
+    ${x.from} → ${x.to} · <${Name}>${titleOf(subject)}<//>
   <//>`;
 
 export function Overview() {
@@ -113,7 +115,7 @@ export function Overview() {
           <${Owed} accounts=${loaded.newest.accounts} />
           <${Late} partners=${loaded.newest.partners} />
           <${Summary} title=${t('discrepancies.open')} all="#/discrepancies" empty=${t('discrepancies.none')}
-            lines=${data.discrepancies.map(discrepancyLine)} complete=${data.complete} />
+            lines=${data.discrepancies.map((x) => discrepancyLine(x, data.tableOf(x.subject)))} complete=${data.complete} />
         </div>`}
       <//>
     <//>`;
