@@ -4,9 +4,10 @@ import causes from './texts/causes.js';
 import codes from './texts/codes.js';
 import health from './texts/health.js';
 import screens from './texts/screens.js';
+import sums from './texts/sums.js';
 import tables from './texts/tables.js';
 
-const texts = new Map(Object.entries({ ...admin, ...causes, ...codes, ...health, ...screens, ...tables }));
+const texts = new Map(Object.entries({ ...admin, ...causes, ...codes, ...health, ...screens, ...sums, ...tables }));
 const formats = new Map();
 export let locale;
 

@@ -18,6 +18,7 @@ import { Proposal, Proposals } from './screens/proposals.js';
 import { Record } from './screens/record.js';
 import { Statement } from './screens/statement.js';
 import { Statements } from './screens/statements.js';
+import { Sums } from './screens/sums.js';
 import { Syncs } from './screens/syncs.js';
 import { TableChanges, TableRows } from './screens/table.js';
 import { html, render, useErrorBoundary, useLayoutEffect, useState } from './ui.js';
@@ -37,6 +38,7 @@ const screens = new Map(Object.entries({
   find: [Find, 'find'],
   table: [TableRows, 'find'],
   changes: [TableChanges, 'find'],
+  sums: [Sums, 'find'],
   record: [Record, 'find'],
   operation: [Operation, 'find'],
   block: [Block, 'find'],

@@ -54,13 +54,13 @@ export function Value({ of }) {
 export const Facts = ({ of }) => html`
   <dl>${of.filter(Array.isArray).map(([label, content]) => html`<div><dt>${label}</dt><dd>${content}</dd></div>`)}</dl>`;
 
-/** `columns` lists [heading, function of a row, class]. `printed` is repeated at the top of each printed page. */
+/** `columns` lists [heading, function of a row, class, aria-sort]. `printed` is repeated at the top of each printed page. */
 export const Table = ({ columns, rows, printed }) => html`
   <div class="scroll" tabindex="0">
     <table>
       <thead>
         ${printed && html`<tr class="printed"><td colspan=${columns.length}>${printed}</td></tr>`}
-        <tr>${columns.map(([heading, , kind]) => html`<th scope="col" class=${kind}>${heading}</th>`)}</tr>
+        <tr>${columns.map(([heading, , kind, sort]) => html`<th scope="col" class=${kind} aria-sort=${sort}>${heading}</th>`)}</tr>
       </thead>
       <tbody>${rows.map((row) => html`<tr>${columns.map(([, cell, kind]) => html`<td class=${kind}>${cell(row)}</td>`)}</tr>`)}</tbody>
     </table>
