@@ -190,7 +190,7 @@ function Votes({ of: x }) {
     <${TextInput} label=${t('vote.reason')} maxlength="300" onText=${(text) => set('reason', text)} />`;
   const cast = ownVote(x.votes)?.approve;
   return [cast !== false && 'reject', cast !== true && isOpen(x) && 'approve'].filter(Boolean).map((action) => html`
-    <${Action} primary=${action === 'approve'} label=${t(`vote.${action}`)} call="mesh.${action}" signed=${isGuest()} Form=${Form(action)}
+    <${Action} key=${action} primary=${action === 'approve'} label=${t(`vote.${action}`)} call="mesh.${action}" signed=${isGuest()} Form=${Form(action)}
       about=${t(isOpen(x) ? `vote.${action}.about` : 'vote.cancel.about', { node: live.session.home, title: titleOf(x) })}
       args=${(values) => ({ ...values, proposal: x.id })} />`);
 }
