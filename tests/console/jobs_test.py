@@ -26,9 +26,9 @@ ENDLESS = {"query": "select count(*) from " + ", ".join(f"shop.many {x}" for x i
 CLERKS = [f"clerk-{i}" for i in range(10)]
 
 
-def new_mesh(name, *more):
+def new_mesh(name):
     made = Mesh(options.programs, scratch / name)
-    made.tally("init", made.directory, "--contract", HERE / "shop.lua", *more)
+    made.tally("init", made.directory, "--contract", HERE / "shop.lua")
     unittest.addModuleCleanup(made.tally, "down", "--force")
     return made
 
@@ -37,6 +37,8 @@ def setUpModule():
     global scratch, mesh
     scratch = Path(unittest.enterModuleContext(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)))
     mesh = new_mesh("mesh")
+    config = mesh.directory / "hq/node.toml"
+    config.write_text(config.read_text().replace('role = "read"', 'role = "control"'))
     mesh.tally("up", "--within", "120")
     for name in CLERKS:
         mesh.tally("account", "add", name, "--save")
@@ -66,7 +68,10 @@ def processes():
 
 
 class Jobs(unittest.TestCase):
-    def tearDown(self):
+    def setUp(self):
+        self.addCleanup(self.check_nothing_is_left)
+
+    def check_nothing_is_left(self):
         wait_for(lambda: not processes() and not list(mesh.directory.glob("hq/data/jobs/*")), lambda: "a job or its files are left")
 
     def start_endless(self, **more):
@@ -89,9 +94,9 @@ class Jobs(unittest.TestCase):
     def test_jobs_end_with_their_actor_and_their_node(self):
         for restart in (lambda: mesh.tally("shell", "hq", "-c", "restart jobs"),
                         lambda: (mesh.tally("down", "--force"), mesh.tally("up", "--within", "120"))):
-            _, process = self.start_endless()
+            self.start_endless()
             restart()
-            self.tearDown()
+            self.check_nothing_is_left()
             wait_for(lambda: outcome(start("sql", {"query": "select 1"})) == "result")
 
     def test_the_token_of_a_job_has_few_rights_and_a_short_life(self):
@@ -167,8 +172,8 @@ def without_landlock():
 
 class WithoutLandlock(unittest.TestCase):
     def test_jobs_are_off_and_the_console_says_why(self):
-        old = new_mesh("old", "--nodes", "hq:level1")
-        subprocess.run([old.programs / "tally", "up", "--mesh", old.directory], preexec_fn=without_landlock, check=True, capture_output=True)
+        old = new_mesh("old")
+        subprocess.run([old.programs / "tally", "up", old.directory], preexec_fn=without_landlock, check=True, stdout=subprocess.DEVNULL)
         self.assertEqual(outcome(old.request("POST", "/v1/jobs/sql", old.bearer(), "{}")), "no_sandbox")
         browser = Browser(scratch)
         self.addCleanup(browser.driver.quit)
