@@ -1,6 +1,7 @@
 add_library(tallymesh_peer_link STATIC
   framing.cpp
   hub.cpp
+  link_reports.cpp
   listener.cpp
   local_link.cpp
   operators.cpp

@@ -50,6 +50,33 @@ std::int64_t clock_in(bytes_view pong_body) {
       std::min(read_little_endian<std::uint64_t>(pong_body.data()), latest_ms));
 }
 
+bytes links_frame(const link_row& row) {
+  const auto header = frame_header(frame_kind::links, row.size() * link_entry_bytes);
+  bytes out(header.begin(), header.end());
+  out.resize(header.size() + row.size() * link_entry_bytes);
+  auto* entry = out.data() + header.size();
+  for (const auto& each : row) {
+    write_little_endian(entry, each.to);
+    write_little_endian(entry + 2, static_cast<std::uint32_t>(each.round_trip_us));
+    entry += link_entry_bytes;
+  }
+  return out;
+}
+
+result<link_row> links_in(bytes_view links_body) {
+  link_row row;
+  for (; links_body.size() >= link_entry_bytes;
+       links_body = links_body.subspan(link_entry_bytes)) {
+    const measured_link link{
+        read_little_endian<node_index>(links_body.data()),
+        static_cast<std::int32_t>(read_little_endian<std::uint32_t>(links_body.data() + 2))};
+    if (link.round_trip_us < measured_link::down || (!row.empty() && link.to <= row.back().to))
+      return make_error(errc::malformed, "an invalid report of links");
+    row.push_back(link);
+  }
+  return row;
+}
+
 bytes refusal_frame(std::string_view why) {
   why = why.substr(0, max_refusal_bytes);
   const auto header = frame_header(frame_kind::refusal, why.size());
@@ -108,9 +135,12 @@ result<void> frame_reader::read_header() {
                                            + " bytes, more than " + std::to_string(limit));
   if (header_bytes_ < frame_header_bytes) return {};
   frame_.kind = static_cast<frame_kind>(header_[4]);
-  const bool control = (frame_.kind == frame_kind::ping && body_bytes_ == 0)
-                       || (frame_.kind == frame_kind::twin && body_bytes_ == 0)
-                       || (frame_.kind == frame_kind::pong && body_bytes_ == pong_body_bytes);
+  const bool control =
+      (frame_.kind == frame_kind::ping && body_bytes_ == 0)
+      || (frame_.kind == frame_kind::twin && body_bytes_ == 0)
+      || (frame_.kind == frame_kind::pong && body_bytes_ == pong_body_bytes)
+      || (frame_.kind == frame_kind::links && body_bytes_ % link_entry_bytes == 0
+          && body_bytes_ <= max_row_links * link_entry_bytes);
   const bool refuses =
       frame_.kind == frame_kind::refusal && body_bytes_ > 0 && body_bytes_ <= max_refusal_bytes;
   const bool is_allowed =

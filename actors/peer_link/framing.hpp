@@ -3,6 +3,7 @@
 // Value types; one thread at a time.
 #pragma once
 
+#include "actors/runtime/status/link_board.hpp"
 #include "messages/base/digest.hpp"
 #include "messages/base/limits.hpp"
 #include "messages/base/result.hpp"
@@ -21,12 +22,14 @@ enum class frame_kind : std::uint8_t {
   refusal =
       4,    ///< body: text, why the connection ends; allowed at any time, always the last frame
   twin = 5, ///< no body; another process uses the receiver's key, too
+  links = 6, ///< body: for each link of the sender, u16 node | i32 round trip in microseconds
 };
 
-constexpr std::uint16_t protocol_version = 12;
+constexpr std::uint16_t protocol_version = 13;
 constexpr std::size_t frame_header_bytes = 5;
 constexpr std::size_t hello_body_bytes = 2 + 32 + 32 + 8;
 constexpr std::size_t pong_body_bytes = 8;
+constexpr std::size_t link_entry_bytes = 2 + 4;
 constexpr std::size_t max_refusal_bytes = 200;
 
 std::array<std::uint8_t, frame_header_bytes> frame_header(frame_kind kind,
@@ -40,6 +43,10 @@ std::uint64_t process_in(bytes_view hello_body);
 bytes pong_frame(std::int64_t clock_ms);
 /// Limits the value, so that calculations with it cannot overflow.
 std::int64_t clock_in(bytes_view pong_body);
+
+bytes links_frame(const link_row& row);
+/// Errors: malformed, unless the nodes ascend and each time is valid.
+result<link_row> links_in(bytes_view links_body);
 
 bytes refusal_frame(std::string_view why);
 /// The text of a refusal as one line of printable ASCII, for the log.

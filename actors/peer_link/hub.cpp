@@ -415,6 +415,8 @@ bool hub::take(connection& connection, link_frame frame) {
   switch (frame.kind) {
   case frame_kind::hello:
     return take_hello(connection, frame.body);
+  case frame_kind::links:
+    return take_links(connection, frame.body);
   case frame_kind::twin:
     if (auto* peer = dynamic_cast<peer_session*>(&with)) {
       peer->own_twin_until = twin_expiry();
@@ -684,6 +686,7 @@ void hub::take_down(connection& connection, const std::string& why) {
   auto& with = *connection.with;
   with.link = nullptr;
   with.totals.up = false;
+  forget_links(with);
   with.totals.since_ms = wall_clock_ms();
   connection.queue->close();
   connection.credit->close();
@@ -725,6 +728,7 @@ void hub::tick() {
         "peer links: cannot accept connections, because no file descriptors or memory are "
         "left; raise LimitNOFILE");
   send_probes();
+  report_links();
   log_.flush(now_);
   delayed_anon_send(this, settings_.timing.tick, tick_atom::value);
 }

@@ -31,7 +31,7 @@ struct connection {
   std::shared_ptr<session> with;  ///< null until an accepted connection has shown its key
   std::unique_ptr<tls_session> tls;
   frame_reader reader;
-  steady_clock::time_point opened, went_up, received, sent, pinged;
+  steady_clock::time_point opened, went_up, received, sent, pinged, links_reported;
   bool has_received = false; ///< at least one byte
   bool sent_hello = false;
   bool is_probe = false;     ///< dialed by the higher index; never comes up, see twins.cpp
@@ -109,6 +109,11 @@ private:
   steady_clock::time_point twin_expiry() const;
   void send_probes();
   void look_for_twin(connection& x, peer_session& peer);
+
+  // The links of all nodes, see link_reports.cpp
+  void report_links();
+  bool take_links(connection& x, bytes_view body);
+  void forget_links(const session& with);
 
   // Writing
   bool send_hello(connection& x);

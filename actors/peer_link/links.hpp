@@ -4,6 +4,7 @@
 #pragma once
 
 #include "actors/peer_link/queues.hpp"
+#include "actors/runtime/status/link_board.hpp"
 #include "messages/base/digest.hpp"
 #include "messages/base/keys.hpp"
 
@@ -77,6 +78,8 @@ struct link_settings {
   std::vector<digest> plans = {};
   /// See resolver.hpp. If null, peer links start their own when they need one.
   caf::actor resolver = {};
+  /// Gets the links of this node and of its peers. If null, no reports are sent or kept.
+  std::shared_ptr<link_board> board = {};
 
   digest last_plan() const { return plans.empty() ? digest() : plans.back(); }
 };

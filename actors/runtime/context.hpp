@@ -13,6 +13,7 @@
 #include "actors/runtime/status/evidence_log.hpp"
 #include "actors/runtime/status/expiries.hpp"
 #include "actors/runtime/status/key_board.hpp"
+#include "actors/runtime/status/link_board.hpp"
 #include "actors/runtime/status/mesh_clock.hpp"
 #include "actors/runtime/status/status.hpp"
 #include "actors/runtime/status/syncs.hpp"
@@ -139,6 +140,9 @@ struct context {
   erasure_board erasures{};                   ///< steward
   usage_board usage{};                        ///< ledger writer
   std::atomic<bool> is_bootstrapping = false; ///< consensus; see bootstrap.hpp
+  /// peer links
+  const std::shared_ptr<peer_link::link_board> links =
+      std::make_shared<peer_link::link_board>();
   /// steward; see node_status
   mutable std::atomic<std::uint64_t> certified_bytes = 0;
 

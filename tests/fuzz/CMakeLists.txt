@@ -55,6 +55,9 @@ function(tallymesh_fuzz name library max_bytes)
 endfunction()
 
 tallymesh_fuzz(fuzz_wire tallymesh_messages 16384)
+tallymesh_fuzz(fuzz_link tallymesh_messages 2048)
+# The library of peer links has no coverage counters.
+target_sources(fuzz_link PRIVATE ${PROJECT_SOURCE_DIR}/actors/peer_link/framing.cpp)
 tallymesh_fuzz(fuzz_introspection tallymesh_messages 16384)
 tallymesh_fuzz(fuzz_batch tallymesh_messages 8192)
 tallymesh_fuzz(fuzz_block tallymesh_messages 8192)

@@ -265,6 +265,24 @@ BOOST_AUTO_TEST_CASE(an_invalid_length_is_refused_before_the_body_arrives) {
   BOOST_TEST((refused({35, 0, 0, 0, 3}) == errc::malformed)); // a second hello
 }
 
+BOOST_AUTO_TEST_CASE(a_report_of_links_is_bounded_and_names_each_node_once) {
+  const auto read = [](const bytes& frame) -> result<link_row> {
+    auto reader = greeted_reader();
+    bytes_view in = frame;
+    TALLYMESH_TRY(const auto got, reader.next(in));
+    return links_in(got.value().body);
+  };
+  link_row row;
+  for (node_index i = 0; i < max_row_links; ++i)
+    row.push_back({i, i - 1});
+  BOOST_TEST((read(links_frame(row)).value() == row));
+  row.push_back({1000, 1});
+  BOOST_TEST(!read(links_frame(row)).has_value());
+  BOOST_TEST(!read(links_frame({{1, 5}, {1, 6}})).has_value());
+  BOOST_TEST(!read(links_frame({{1, -2}})).has_value());
+  BOOST_TEST(!read(framed(frame_kind::links, bytes(7))).has_value());
+}
+
 BOOST_AUTO_TEST_CASE(other_frames_before_the_hello_are_refused) {
   for (const auto& x : {framed(frame_kind::data, raw("x")), framed(frame_kind::ping, {}),
                         framed(frame_kind::data, bytes(100, 1))}) {

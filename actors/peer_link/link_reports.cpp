@@ -1,0 +1,49 @@
+// The part of the hub that tells peers the state of this node's links, and keeps what they tell
+// about theirs. README.md, "The links of other nodes".
+#include "actors/peer_link/hub.hpp"
+
+namespace tallymesh::peer_link {
+
+static std::int32_t reported_round_trip(const link_info& link) {
+  if (!link.up) return measured_link::down;
+  if (link.round_trip_us < 0) return measured_link::not_measured;
+  return static_cast<std::int32_t>(std::clamp<std::int64_t>(link.round_trip_us, 1, INT32_MAX));
+}
+
+void hub::report_links() {
+  if (!settings_.board) return;
+  link_row row;
+  for (const auto& [index, peer] : peers_)
+    if (!peer->identity.is_retired && row.size() < max_row_links)
+      row.push_back({index, reported_round_trip(peer->totals)});
+  const auto frame = links_frame(row);
+  settings_.board->set(settings_.own_index, std::move(row), now_);
+  for (const auto& [index, peer] : peers_) {
+    auto* link = peer->link;
+    if (link == nullptr || link->sending
+        || link->unsent_bytes >= settings_.limits.write_buffer_bytes
+        || now_ - link->links_reported < link_board::report_interval)
+      continue;
+    link->links_reported = now_;
+    write_control(*link, frame);
+    flush_output(*link);
+  }
+}
+
+/// The key of the connection selects the row, so a peer cannot speak for another node. False if
+/// the connection has ended; then `x` is destroyed.
+bool hub::take_links(connection& x, bytes_view body) {
+  auto row = links_in(body);
+  if (!row) return fail(x, row.error()), false;
+  const auto* peer = dynamic_cast<const peer_session*>(x.with.get());
+  if (settings_.board && peer != nullptr && peer->link == &x)
+    settings_.board->set(peer->identity.index, std::move(*row), now_);
+  return true;
+}
+
+void hub::forget_links(const session& with) {
+  if (const auto* peer = dynamic_cast<const peer_session*>(&with); peer && settings_.board)
+    settings_.board->remove(peer->identity.index);
+}
+
+} // namespace tallymesh::peer_link
