@@ -7,6 +7,10 @@ static json::value json_or_null(const std::string& text) {
   return parsed ? std::move(*parsed) : json::value();
 }
 
+std::string entry_version(const std::string& attempts, const std::string& operation_id) {
+  return "v" + attempts + "-" + operation_id;
+}
+
 result<status> read_status(own_database& own, bool with_finished) {
   const std::string first = " limit 20",
                     open = "('pending', 'loading', 'paused', 'waiting', 'refused', 'conflict')";
@@ -28,14 +32,15 @@ result<status> read_status(own_database& own, bool with_finished) {
                            + oldest_with(now.count("loading") > 0 ? "loading" : "pending", 1)));
   TALLYMESH_TRY(
       const auto stuck,
-      own.rows(
-          "select number, status, reason, detail, target, request, chain_row from tally_outbox"
-          " where status in ('refused', 'conflict') and reason <> 'transaction' order by "
-          "status, number"
-          + first));
+      own.rows("select number, status, reason, detail, target, request, chain_row, attempts,"
+               " operation_id from tally_outbox"
+               " where status in ('refused', 'conflict') and reason <> 'transaction' order by "
+               "status, number"
+               + first));
   for (const auto& each : stuck)
     now.stuck.push_back({number_in(each[0]), each[1], each[2], each[3], each[4],
-                         json_or_null(each[5]), json_or_null(each[6])});
+                         json_or_null(each[5]), json_or_null(each[6]),
+                         entry_version(each[7], each[8])});
   TALLYMESH_TRY(now.held, own.number("select count(*) from tally_held where problem is null"));
   TALLYMESH_TRY(now.rejected, own.number("select count(problem) from tally_held"));
   TALLYMESH_TRY(
@@ -66,6 +71,7 @@ json::object report_of(const status& now, std::string_view state, std::string_vi
   json::array entries;
   for (const auto& each : now.stuck)
     entries.push_back(json::object{{"number", each.number},
+                                   {"version", each.version},
                                    {"status", each.state},
                                    {"reason", each.reason},
                                    {"table", each.target},

@@ -12,6 +12,7 @@ struct status {
     std::uint64_t number = 0;
     std::string state, reason, detail, target;
     json::value request, chain_row; ///< null if there is none
+    std::string version;            ///< see entry_version
   };
 
   std::optional<std::uint64_t> height;          ///< none if no table receives
@@ -30,6 +31,10 @@ struct status {
     return count("refused") + count("conflict") + count("paused") + rejected > 0;
   }
 };
+
+/// Names an entry as it is between two decisions. Also differs after a new set-up, when numbers
+/// are used again.
+std::string entry_version(const std::string& attempts, const std::string& operation_id);
 
 /// `with_finished`: also counts finished entries, which can be many.
 result<status> read_status(own_database& own, bool with_finished);

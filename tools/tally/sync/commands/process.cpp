@@ -162,9 +162,11 @@ public:
       remove_encrypted_values(each.target, each.request);
     if (state == "running" && last_status_.count("paused") > 0) state = "paused";
     const auto head = head_height(chain_.node, false);
-    std::ignore = chain_.node.report_sync(
-        chosen_.name,
-        json::serialize(report_of(last_status_, state, problem, head ? *head : 0)));
+    auto report = report_of(last_status_, state, problem, head ? *head : 0);
+    report["decisions"] = outcomes_;
+    const auto answer = chain_.node.report_sync(chosen_.name, json::serialize(report));
+    if (answer) outcomes_.clear();
+    requests_ = answer ? list_at(*answer, "decisions") : json::array();
     // Counting a long outbox must not take much of the time.
     next_upkeep_ =
         steady::now()
@@ -256,6 +258,33 @@ private:
     return remove_old_entries(own_, plan_, chosen_.keep_days);
   }
 
+  /// Carries out what administrators of the node have decided. The node repeats a request until
+  /// a report has its outcome.
+  result<void> take_decisions() {
+    constexpr std::size_t max_outcomes = 20;
+    for (const auto& each : std::exchange(requests_, {})) {
+      if (outcomes_.size() >= max_outcomes) break;
+      const auto number = number_at(each, "number");
+      const auto version = text_at(each, "version"), action = text_at(each, "action");
+      // The action becomes part of a statement.
+      if (number <= 0 || (action != "retry" && action != "overwrite" && action != "discard"))
+        continue;
+      const auto taken =
+          decide_version(own_, static_cast<std::uint64_t>(number), version, action);
+      if (!taken && taken.error().code == errc::overloaded) return taken.error();
+      const auto* state = !taken ? "failed" : *taken ? "done" : "changed";
+      log_line(text_at(each, "author") + " asks to " + action + " entry "
+               + std::to_string(number) + ": "
+               + (!taken   ? taken.error().context
+                  : *taken ? "done"
+                           : "it has changed meanwhile"));
+      outcomes_.push_back(json::object{
+          {"number", number}, {"version", version}, {"action", action}, {"state", state}});
+      next_upkeep_ = steady::now() + resend_pause; // the administrator waits for the outcome
+    }
+    return {};
+  }
+
   result<bool> upkeep() {
     next_upkeep_ = steady::now() + upkeep_interval;
     TALLYMESH_CHECK(tidy_up());
@@ -263,6 +292,7 @@ private:
                              ? sender_.delay()
                              : (plan_.can_send ? "" : "nothing is sent: ") + obstacle().context;
     report_state(plan_.obstacles.empty() ? "running" : "failing", problem);
+    TALLYMESH_CHECK(take_decisions());
     const auto news =
         !problem.empty() ? problem
         : last_status_.needs_person()
@@ -280,6 +310,8 @@ private:
   std::optional<applier> applier_;
   bool has_lock_ = false;
   status last_status_;
+  json::array requests_,
+      outcomes_; ///< decisions from the last response, and for the next report
   std::string last_news_;
   steady::time_point next_upkeep_ = steady::now() + upkeep_interval;
 };

@@ -1,5 +1,7 @@
 #include "tools/tally/sync/outbox/upkeep.hpp"
 
+#include "tools/tally/sync/status.hpp"
+
 #include <algorithm>
 
 namespace tallymesh::tally::sync {
@@ -209,6 +211,18 @@ result<std::uint64_t> decide(own_database& own, const selection& chosen,
   });
   if (!finished) return finished.error();
   return count;
+}
+
+/// Only the sender lets an entry fail again, so no other version can appear after the check.
+result<bool> decide_version(own_database& own, std::uint64_t number, const std::string& version,
+                            const std::string& decision) {
+  TALLYMESH_TRY(const auto found,
+                own.rows("select attempts, operation_id from tally_outbox where number = "
+                         + std::to_string(number)));
+  if (found.empty() || entry_version(found[0][0], found[0][1]) != version) return false;
+  const auto count = decide(own, {.numbers = {number}}, decision);
+  if (!count && count.error().code != errc::not_found) return count.error();
+  return count && *count > 0;
 }
 
 } // namespace tallymesh::tally::sync

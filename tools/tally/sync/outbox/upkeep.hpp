@@ -21,6 +21,10 @@ result<bool> notice_recovery(own_database& own, chain_view& chain, const plan& p
 /// Asks for a comparison if the chain has a newer operation of this outbox than the outbox.
 result<void> notice_restore(own_database& own, chain_view& chain, const plan& planned,
                             std::uint64_t keep_days);
+/// Like `decide`, but only if the entry still has this version, so it can be repeated. Returns
+/// whether it had.
+result<bool> decide_version(own_database& own, std::uint64_t number, const std::string& version,
+                            const std::string& decision);
 /// Removes some finished entries that are older than this.
 result<void> remove_old_entries(own_database& own, const plan& planned, std::uint64_t days);
 
