@@ -29,6 +29,7 @@ add_library(tallymesh_api STATIC
   events/event_source.cpp
   api/encrypting.cpp
   api/json_forms.cpp
+  api/load_history.cpp
   api/node_api.cpp
   api/submissions.cpp
   api/subscriptions.cpp
@@ -70,6 +71,7 @@ add_library(tallymesh_gateway STATIC
   rest/events.cpp
   rest/forms.cpp
   rest/import.cpp
+  rest/mesh.cpp
   rest/metrics.cpp
   rest/monitoring.cpp
   rest/openapi.cpp

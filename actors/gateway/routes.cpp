@@ -26,8 +26,9 @@ sync_handler get_session, get_accounts, renew_token;          // accounts.cpp
 sync_handler get_discrepancies, get_one_discrepancy;          // discrepancies.cpp
 async_handler poll_deliveries, acknowledge_deliveries;        // deliveries.cpp
 sync_handler get_lateness, get_row_deliveries;
-sync_handler get_syncs, post_sync, delete_sync; // syncs.cpp
-sync_handler stream_events;                     // events.cpp
+sync_handler get_links, get_load;                                   // mesh.cpp
+sync_handler get_syncs, post_sync, delete_sync, post_sync_decision; // syncs.cpp
+sync_handler stream_events;                                         // events.cpp
 async_handler poll_events, get_webhooks, post_webhook, delete_webhook, replay, rotate_key,
     send_test;
 sync_handler get_encryption, get_share_plan, get_disclosure, check_disclosure; // encryption.cpp
@@ -206,6 +207,14 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
        "reportSync", "Report the state of a synchronisation"},
       {"DELETE", "/v1/syncs/{name}", {}, diagnostic(programs), quick, delete_sync,
        "removeSync", "Forget a synchronisation of this account"},
+      {"POST", "/v1/syncs/{name}/decisions", {},
+       diagnostic({administrators, session_use::needs_proof}), by_body_length, post_sync_decision,
+       "decideSyncEntry", "Ask a synchronisation to retry, overwrite or discard an entry"},
+
+      {"GET", "/v1/mesh/links", {}, diagnostic(readers), page, get_links,
+       "getLinks", "Round trip times between all nodes, as each has reported them"},
+      {"GET", "/v1/mesh/load", {}, diagnostic(readers), page, get_load,
+       "getLoad", "Throughput and latency of the last hour"},
 
       {"GET", "/v1/jobs", {}, diagnostic(readers), quick, console::get_jobs,
        "getJobs", "Whether this node runs jobs for the console"},

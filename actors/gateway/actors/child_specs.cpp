@@ -76,6 +76,7 @@ backend backend_of(const node::context_ptr& context, const tokens_ptr& tokens) {
   node.expiries = [context] { return context->expiries.all(); };
   node.usage = [context] { return context->usage.report(*context->mesh(), wall_clock_ms()); };
   node.syncs = {context, &context->syncs};
+  node.links = context->links;
   node.height = [context] { return context->board.height(); };
   node.stale_for = [context] { return context->stale_for(); };
   node.signed_head = [context] { return context->board.signed_head(); };

@@ -2,11 +2,14 @@
 #include "actors/gateway/actors/messages.hpp"
 #include "storage/ledger.hpp"
 
+#include <numeric>
+
 namespace tallymesh::gateway {
 
 namespace {
 
 using std::chrono::steady_clock;
+using sample_atom = caf::atom_constant<caf::atom("sample")>;
 
 std::int64_t in_ms(steady_clock::time_point time) {
   return std::chrono::ceil<std::chrono::milliseconds>(time.time_since_epoch()).count();
@@ -91,6 +94,23 @@ void forward_to_mempool(submissions_actor* self, const waiting_client_ptr& clien
   group.clients.push_back(client);
 }
 
+/// Blocks that a node executes to catch up are not the present load of the mesh.
+void sample_load(submissions_actor* self) {
+  auto& api = self->state.parts->api;
+  const auto status = api.node.status();
+  const auto& counts = status.operations_by_outcome;
+  const auto executed = std::accumulate(counts.begin(), counts.end(), std::uint64_t{0});
+  const auto now = steady_clock::now();
+  api.load.record(now, status.ready ? std::optional(executed) : std::nullopt,
+                  self->state.waiting->take_latencies());
+}
+
+void schedule_sample(submissions_actor* self) {
+  const auto now = steady_clock::now();
+  self->delayed_send(self, load_history::start_of_step(now) + load_history::step - now,
+                     sample_atom::value);
+}
+
 caf::behavior submissions_behavior(submissions_actor* self, assembly_ptr parts) {
   auto& state = self->state;
   state.parts = parts;
@@ -98,7 +118,12 @@ caf::behavior submissions_behavior(submissions_actor* self, assembly_ptr parts) 
   state.waiting.emplace(parts->api.node.ledger, parts->api.limits.submissions,
                         std::bind_front(forward_to_mempool, self));
   state.publish();
+  schedule_sample(self);
   return {
+      [self](sample_atom) {
+        sample_load(self);
+        schedule_sample(self);
+      },
       [&state](node::wired_atom, const node::wiring_ptr& wired) {
         // A restarted mempool has lost the operations that it had not stored. Their clients get
         // "pending", and can send them again.

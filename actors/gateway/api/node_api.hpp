@@ -90,6 +90,7 @@ public:
   event_source events{node};
   hashed_tables hashed;
   api_counters counters;
+  load_history load;
   /// Operations that imports submit ahead of their receipts. Most of the room stays free for
   /// other requests.
   fair_quota import_places{limits.submissions.waiting_operations / 3};

@@ -198,6 +198,8 @@ void submissions::settle(waiting_client& client, std::size_t index, const receip
   if (client.is_open(index)) {
     --client.open;
     --waiting_operations_;
+    if (!client.is_lookup && client.until == wait_for::finalized)
+      latencies_.add(std::chrono::steady_clock::now() - client.created);
   }
   client.keep(index, executed, limits_.event_bytes);
 }

@@ -3,6 +3,7 @@
 // actor `submissions`; one thread.
 #pragma once
 
+#include "actors/gateway/api/load_history.hpp"
 #include "actors/gateway/api/operations.hpp"
 #include "actors/gateway/scheduling/callback.hpp"
 #include "actors/gateway/scheduling/fair_quota.hpp"
@@ -25,6 +26,7 @@ struct waiting_client {
   std::string account;
   account_id author; ///< of the operations
   wait_for until = wait_for::accepted;
+  std::chrono::steady_clock::time_point created = std::chrono::steady_clock::now();
   std::chrono::steady_clock::time_point deadline;
   std::chrono::milliseconds timeout{0};
   std::shared_ptr<submission_sequence> sequence; ///< can be null
@@ -93,6 +95,8 @@ public:
 
   std::optional<time_point> next_deadline() const;
   std::size_t waiting_operations() const { return waiting_operations_; }
+  /// From submission to receipt, for the operations since the last call whose clients waited.
+  latency_histogram take_latencies() { return std::exchange(latencies_, {}); }
 
 private:
   /// Recently accepted operations, up to a limit. With them a client gets "pending" instead of
@@ -123,6 +127,7 @@ private:
   const forward_function forward_;
   fair_quota places_;
   recent_operations recent_;
+  latency_histogram latencies_;
   block_height height_; ///< of the last block that was handled
   std::size_t waiting_operations_ = 0;
   std::unordered_multimap<operation_id, std::pair<waiting_client_ptr, std::size_t>, id_hash>

@@ -6,6 +6,7 @@
 #include "actors/gateway/scheduling/callback.hpp"
 #include "actors/runtime/status/comparisons.hpp"
 #include "actors/runtime/status/expiries.hpp"
+#include "actors/runtime/status/link_board.hpp"
 #include "actors/runtime/status/status.hpp"
 #include "actors/runtime/status/syncs.hpp"
 #include "actors/runtime/status/usage_board.hpp"
@@ -87,6 +88,7 @@ struct backend {
   std::shared_ptr<node::sync_board> syncs = std::make_shared<node::sync_board>();
   /// The error says why the console cannot run jobs.
   std::function<result<void>()> check_jobs = [] { return result<void>(); };
+  std::shared_ptr<peer_link::link_board> links = std::make_shared<peer_link::link_board>();
 
   /// Of the last block whose rows and contracts queries see. Must be fast.
   std::function<block_height()> height;

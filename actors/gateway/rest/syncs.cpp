@@ -1,4 +1,4 @@
-// The reports of `tally sync`, which stay at this node.
+// The reports of `tally sync` and the decisions on their entries, which stay at this node.
 #include "actors/gateway/rest/forms.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/text/json_fields.hpp"
@@ -11,6 +11,24 @@ constexpr std::size_t max_report_bytes = 64 * 1024;
 constexpr std::string_view sync_states[] = {"loading", "running", "paused", "failing",
                                             "stopped"};
 
+constexpr std::string_view sync_actions[] = {"retry", "overwrite", "discard"};
+constexpr std::string_view decision_outcomes[] = {"done", "changed", "failed"};
+
+result<node::sync_decision> sync_decision_in(const boost::json::value& given) {
+  node::sync_decision decision{text::number_at(given, "number"),
+                               text::text_at(given, "version"), text::text_at(given, "action")};
+  if (!is_name(decision.version, true)
+      || std::ranges::count(sync_actions, decision.action) == 0)
+    return make_error(errc::malformed, "a decision needs number and version of an entry, and "
+                                       "the action retry, overwrite or discard");
+  return decision;
+}
+
+json_out& begin_decision(json_out& out, const node::sync_decision& decision) {
+  out.begin_object().field("number", decision.number).field("version", decision.version);
+  return out.field("action", decision.action);
+}
+
 /// Keeps the values that fit their fields.
 node::sync_state::stuck_entry stuck_entry_in(const contracts::contract_set& rules,
                                              const boost::json::value& given) {
@@ -20,6 +38,7 @@ node::sync_state::stuck_entry stuck_entry_in(const contracts::contract_set& rule
   };
   node::sync_state::stuck_entry entry{text::number_at(given, "number"), word("status"),
                                       word("reason")};
+  entry.version = word("version");
   const auto* table = rules.find_table(text::text_at(given, "table"));
   const auto* row = text::member(given, "row");
   if (table == nullptr || row == nullptr) return entry;
@@ -57,6 +76,15 @@ result<node::sync_state> sync_state_in(const call& handled) {
   for (const auto& each : text::list_at(given, "entries"))
     if (report.entries.size() < node::sync_state::max_entries)
       report.entries.push_back(stuck_entry_in(*rules, each));
+  for (const auto& each : text::list_at(given, "decisions")) {
+    TALLYMESH_TRY(auto outcome, sync_decision_in(each));
+    outcome.state = text::text_at(each, "state");
+    if (std::ranges::count(decision_outcomes, outcome.state) == 0)
+      return make_error(errc::malformed,
+                        "the state of a decision must be done, changed or failed");
+    if (report.decisions.size() < node::sync_state::max_entries)
+      report.decisions.push_back(std::move(outcome));
+  }
   return report;
 }
 
@@ -83,8 +111,15 @@ void write_sync(json_out& out, const query_context& context, const node::sync_st
   out.field("rejected", report.rejected).key("entries").begin_array();
   for (const auto& each : report.entries) {
     out.begin_object().field("number", each.number).field("status", each.status);
-    out.field("reason", each.reason).field("table", each.table);
+    out.field("reason", each.reason).field("table", each.table).field("version", each.version);
     out.row("row", visible_values(context, each)).end_object();
+  }
+  out.end_array().key("decisions").begin_array();
+  for (const auto& each : report.decisions) {
+    const auto age = std::chrono::steady_clock::now() - each.requested;
+    begin_decision(out, each).field("state", each.state).field("author", each.author);
+    out.field("age_ms", std::chrono::floor<std::chrono::milliseconds>(age).count())
+        .end_object();
   }
   out.end_array().end_object();
 }
@@ -105,9 +140,33 @@ result<response> get_syncs(const call& handled) {
 
 result<response> post_sync(const call& handled) {
   TALLYMESH_TRY(auto report, sync_state_in(handled));
-  if (handled.api.node.syncs->set(std::move(report))) return response{.body = "{}"};
-  return make_error(errc::too_large,
-                    "an account can report 8 synchronisations, and a node keeps 256");
+  const auto pending = handled.api.node.syncs->set(std::move(report));
+  if (!pending)
+    return make_error(errc::too_large,
+                      "an account can report 8 synchronisations, and a node keeps 256");
+  json_response out;
+  out.begin_object().key("decisions").begin_array();
+  for (const auto& each : *pending)
+    begin_decision(out, each).field("author", each.author).end_object();
+  out.end_array().end_object();
+  return out.finish();
+}
+
+result<response> post_sync_decision(const call& handled) {
+  constexpr std::size_t max_decision_bytes = 1024;
+  const auto& own = handled.api.node;
+  if (handled.request.body.size() > max_decision_bytes)
+    return make_error(errc::too_large, "a decision has at most 1 KiB");
+  TALLYMESH_TRY(const auto given, text::parse_json(handled.request.body));
+  TALLYMESH_TRY(auto decision, sync_decision_in(given));
+  const auto account = text::text_at(given, "account");
+  if (!account.ends_with("@" + own.name))
+    return make_error(errc::forbidden,
+                      "account must be one of this node, such as erp@" + own.name
+                          + "; for others, use `tally sync retry` or `discard`");
+  decision.author = handled.caller.full_name();
+  TALLYMESH_CHECK(own.syncs->decide(account, handled.path[0], std::move(decision)));
+  return response{.status = 202, .body = "{}"};
 }
 
 result<response> delete_sync(const call& handled) {

@@ -1,7 +1,9 @@
-// What the processes of `tally sync` have last reported to this node. The gateway writes it,
-// and reads it like the introspector. It is only in memory. Any thread.
+// What the processes of `tally sync` have last reported to this node, and what its
+// administrators ask them to do. The gateway writes it, and reads it like the introspector. It
+// is only in memory. Any thread.
 #pragma once
 
+#include "messages/base/result.hpp"
 #include "messages/value.hpp"
 
 #include <algorithm>
@@ -11,12 +13,30 @@
 
 namespace tallymesh::node {
 
+/// What an administrator has decided about one version of an entry of the outbox.
+struct sync_decision {
+  static constexpr std::chrono::minutes timeout{2}, shown_for{15};
+
+  std::int64_t number = 0;
+  std::string version;
+  std::string action;            ///< retry, overwrite or discard
+  std::string state = "pending"; ///< then done, changed, failed or expired
+  std::string author{};
+  std::chrono::steady_clock::time_point requested = std::chrono::steady_clock::now();
+
+  bool is_pending() const { return state == "pending"; }
+  bool has_same_entry(const sync_decision& other) const {
+    return number == other.number && version == other.version;
+  }
+};
+
 struct sync_state {
   /// An entry of the outbox that waits for a person.
   struct stuck_entry {
     std::int64_t number = 0;
     std::string status, reason, table;
     value_map row;
+    std::string version; ///< changes with each decision; empty if the process takes none
   };
   static constexpr std::size_t max_entries = 20;
 
@@ -26,6 +46,7 @@ struct sync_state {
   std::int64_t lag_blocks = 0, pending = 0, oldest_pending_ms = 0;
   std::int64_t refused = 0, conflicts = 0, rejected = 0;
   std::vector<stuck_entry> entries;
+  std::vector<sync_decision> decisions; ///< at most max_entries, the oldest first
   std::chrono::steady_clock::time_point reported = std::chrono::steady_clock::now();
 
   std::chrono::milliseconds age() const {
@@ -41,33 +62,88 @@ public:
   static constexpr std::ptrdiff_t max_per_account = 8;
   static constexpr std::size_t max_syncs = 256;
 
-  /// False if there are too many.
-  bool set(sync_state report) {
+  /// `report.decisions` has the outcomes of earlier ones. Returns those that are still pending;
+  /// nothing if there are too many synchronisations.
+  std::optional<std::vector<sync_decision>> set(sync_state report) {
     const std::lock_guard guard(lock_);
     const std::pair key{report.account, report.name};
     const auto is_own = [&](const auto& each) { return each.first.first == key.first; };
     if (!all_.contains(key)
         && (all_.size() >= max_syncs || std::ranges::count_if(all_, is_own) >= max_per_account))
-      return false;
-    all_.insert_or_assign(key, std::move(report));
-    return true;
+      return std::nullopt;
+    auto& known = all_[key];
+    const auto outcomes = std::exchange(report.decisions, std::move(known.decisions));
+    known = std::move(report);
+    expire(known);
+    std::vector<sync_decision> pending;
+    for (auto& each : known.decisions) {
+      for (const auto& outcome : outcomes)
+        if (each.has_same_entry(outcome) && each.action == outcome.action
+            && each.state != "done")
+          each.state = outcome.state;
+      if (each.is_pending()) pending.push_back(each);
+    }
+    return pending;
+  }
+  /// Can be repeated. Errors: not_found, conflict, overloaded.
+  result<void> decide(const std::string& account, const std::string& name,
+                      sync_decision decision) {
+    const std::lock_guard guard(lock_);
+    const auto found = all_.find({account, name});
+    if (found == all_.end())
+      return make_error(errc::not_found, "no such synchronisation; see GET /v1/syncs");
+    auto& sync = found->second;
+    expire(sync);
+    auto& list = sync.decisions;
+    const auto is_same = [&](const auto& each) { return each.has_same_entry(decision); };
+    for (const auto& each : list) {
+      if (!is_same(each) || !(each.is_pending() || each.state == "done")) continue;
+      if (each.action == decision.action) return {};
+      return make_error(errc::conflict, each.author + " has already decided on this entry");
+    }
+    const auto entry =
+        std::ranges::find(sync.entries, decision.number, &sync_state::stuck_entry::number);
+    if (entry == sync.entries.end() || entry->version != decision.version)
+      return make_error(errc::conflict, "the entry has changed; look at it again");
+    if (decision.action == "overwrite" && entry->status != "conflict")
+      return make_error(errc::conflict, "only a conflict can be overwritten; use retry");
+    std::erase_if(list, is_same);
+    if (list.size() >= sync_state::max_entries) {
+      const auto oldest = std::ranges::find(list, false, &sync_decision::is_pending);
+      if (oldest == list.end())
+        return make_error(errc::overloaded, "too many decisions are pending; try again later");
+      list.erase(oldest);
+    }
+    list.push_back(std::move(decision));
+    return {};
   }
   void remove(const std::string& account, const std::string& name) {
     const std::lock_guard guard(lock_);
     all_.erase({account, name});
   }
-  /// The entries of a silent process are dropped, because their rows may have been erased.
   std::vector<sync_state> all() const {
     const std::lock_guard guard(lock_);
     std::vector<sync_state> reports;
     for (auto& [key, each] : all_) {
-      if (each.is_silent()) each.entries.clear();
+      expire(each);
       reports.push_back(each);
     }
     return reports;
   }
 
 private:
+  /// The entries of a silent process are dropped, because their rows may have been erased.
+  static void expire(sync_state& sync) {
+    if (sync.is_silent()) sync.entries.clear();
+    const auto now = std::chrono::steady_clock::now();
+    std::erase_if(sync.decisions, [&](const auto& each) {
+      return now - each.requested > sync_decision::shown_for;
+    });
+    for (auto& each : sync.decisions)
+      if (each.is_pending() && now - each.requested > sync_decision::timeout)
+        each.state = "expired";
+  }
+
   mutable std::mutex lock_;
   mutable std::map<std::pair<std::string, std::string>, sync_state> all_;
 };

@@ -141,6 +141,88 @@ BOOST_AUTO_TEST_CASE(a_voter_that_is_behind_does_not_count_as_voting) {
   BOOST_TEST(!coop_in_mesh(peer, 10'000, "/v1/nodes").at("votes").as_bool());
 }
 
+BOOST_AUTO_TEST_CASE(an_old_report_of_links_is_unknown) {
+  test_gateway at;
+  const auto now = std::chrono::steady_clock::now();
+  const auto row_of = [&](std::size_t number) {
+    const auto row = at.get("/v1/mesh/links", reader_token)
+                         .json()
+                         .at("nodes")
+                         .at(number)
+                         .at("round_trip_us");
+    return json::serialize(json::array{row.at(0), row.at(1)});
+  };
+  at.api.node.links->set(1, {{0, 250}, {1, 7}, {999, 7}}, now);
+  BOOST_TEST(row_of(0) == "[null,null]");
+  BOOST_TEST(row_of(1) == "[250,null]");
+  at.api.node.links->set(1, {{0, 250}}, now - peer_link::link_board::lifetime - 1s);
+  BOOST_TEST(row_of(1) == "[null,null]");
+}
+
+BOOST_AUTO_TEST_CASE(percentiles_of_latency_are_within_five_percent) {
+  latency_histogram latencies;
+  BOOST_TEST(!latencies.percentile_us(50));
+  for (int i = 1; i <= 99; ++i)
+    latencies.add(i * 1ms);
+  latencies.add(1000h);
+  BOOST_TEST(std::abs(*latencies.percentile_us(50) - 50'000) < 2500);
+  BOOST_TEST(std::abs(*latencies.percentile_us(99) - 99'000) < 4950);
+}
+
+BOOST_AUTO_TEST_CASE(steps_that_were_not_measured_are_gaps) {
+  load_history history;
+  const load_history::time_point start(5h);
+  const auto newest = [&](std::chrono::seconds after, std::size_t count) {
+    const auto hour = history.last_hour(start + after);
+    std::string text;
+    for (const auto& each : std::span(hour.samples).last(count))
+      text += each.operations ? std::to_string(*each.operations) : "-";
+    return text;
+  };
+  history.record(start, 100, {});
+  history.record(start + 10s, 107, {});
+  history.record(start + 20s, 107, {});
+  history.record(start + 30s, std::nullopt, {}); // catching up
+  history.record(start + 40s, 900, {});
+  history.record(start + 50s, 902, {});
+  history.record(start + 70s, 903, {}); // the process stood still
+  history.record(start + 85s, 904, {});
+  history.record(start + 90s, 905, {});
+  history.record(start + 100s, 908, {});
+  BOOST_TEST(newest(101s, 11) == "-70--2----3");
+  BOOST_TEST(newest(130s, 4) == "3---");
+  BOOST_TEST(newest(3700s, load_history::length) == std::string(load_history::length, '-'));
+}
+
+BOOST_AUTO_TEST_CASE(decisions_on_a_synchronisation_are_bounded_and_expire) {
+  node::sync_board board;
+  node::sync_state report{.name = "erp", .account = "erp@hq"};
+  for (int i = 0; i < 22; ++i)
+    report.entries.push_back({.number = i, .status = "refused", .version = "v0"});
+  board.set(report);
+  const auto decide = [&](int number, std::chrono::seconds age = 0s) {
+    return board
+        .decide("erp@hq", "erp",
+                {.number = number,
+                 .version = "v0",
+                 .action = "retry",
+                 .requested = std::chrono::steady_clock::now() - age})
+        .has_value();
+  };
+  BOOST_TEST(decide(0, node::sync_decision::timeout + 1s));
+  BOOST_TEST(board.set(report)->empty());
+  BOOST_TEST(board.all().at(0).decisions.at(0).state == "expired");
+  for (int i = 1; i <= 20; ++i)
+    BOOST_TEST(decide(i));
+  BOOST_TEST(!decide(21));
+  report.decisions = {
+      {1, "v0", "retry", "done"}, {1, "v0", "retry", "changed"}, {2, "v1", "retry", "done"}};
+  BOOST_TEST(board.set(report)->size() == 19u);
+  BOOST_TEST(board.all().at(0).decisions.at(0).state == "done");
+  BOOST_TEST(decide(21));
+  BOOST_TEST(board.all().at(0).decisions.size() == 20u);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace gateway_console_tests

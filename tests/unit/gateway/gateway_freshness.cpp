@@ -125,9 +125,10 @@ BOOST_AUTO_TEST_CASE(a_stale_node_answers_only_about_itself) {
     if (answer.get().body.find(R"("code":"stale")") == std::string::npos)
       answered += path + " ";
   }
-  BOOST_TEST(answered
-             == "/livez /readyz /metrics /v1/status /v1/session /v1/webhooks /v1/syncs "
-                "/v1/jobs /v1/mesh /v1/nodes /v1/why /soap/contract ");
+  BOOST_TEST(
+      answered
+      == "/livez /readyz /metrics /v1/status /v1/session /v1/webhooks /v1/syncs "
+         "/v1/mesh/links /v1/mesh/load /v1/jobs /v1/mesh /v1/nodes /v1/why /soap/contract ");
 }
 
 BOOST_AUTO_TEST_CASE(soap_reads_take_the_same_options) {
