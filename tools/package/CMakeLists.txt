@@ -25,6 +25,7 @@ install(FILES copyright ${CMAKE_CURRENT_BINARY_DIR}/changelog.gz ${CMAKE_SOURCE_
   DESTINATION share/doc/tallymesh)
 # Libraries that are compiled into tallyd.
 install(FILES ${CMAKE_SOURCE_DIR}/actors/gateway/console/web/vendor/LICENSE.preact
+  ${CMAKE_SOURCE_DIR}/actors/gateway/console/web/vendor/LICENSE.uplot
   ${CMAKE_SOURCE_DIR}/actors/gateway/console/web/vendor/LICENSE.htm DESTINATION share/doc/tallymesh)
 
 set(CPACK_PACKAGING_INSTALL_PREFIX /usr)
