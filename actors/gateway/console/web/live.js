@@ -68,7 +68,7 @@ export function follow() {
 
 /**
  * Calls `load` now, after blocks (at most once in `pauseMs`), and twice a minute, because deadlines pass.
- * Returns {data, newest, error, waiting, show, retry}. `idsOf(data)` lists the rows on the screen: if they
+ * Returns {data, newest, error, waiting, show, retry, refresh}. `idsOf(data)` lists the rows on the screen: if they
  * change, the new data waits until `show` is called, and `waiting.added` counts the new rows.
  */
 export function useLoad(load, idsOf = () => [], pauseMs = 1000) {
@@ -114,11 +114,12 @@ export function useLoad(load, idsOf = () => [], pauseMs = 1000) {
       clearTimeout(job.timer);
     };
   }, []);
-  useEvent('block', () => job.again || refresh());
+  const refreshSoon = () => job.again || refresh();
+  useEvent('block', refreshSoon);
   useEvent('visibilitychange', () => refresh());
   useEvent('erase', () => refresh(true)); // an erased row must not stay on the screen
   useEvent('performed', () => refresh(true));
   const show = () => state.waiting && setState({ data: state.waiting.data });
   useEvent('beforeprint', show);
-  return { ...state, newest: state.waiting?.data ?? state.data, show, retry: () => refresh(true) };
+  return { ...state, newest: state.waiting?.data ?? state.data, show, retry: () => refresh(true), refresh: refreshSoon };
 }

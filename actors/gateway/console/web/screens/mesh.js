@@ -3,6 +3,7 @@ import { duration, number, t, time } from '../format.js';
 import { live, now, useLive } from '../live.js';
 import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Page, Unknown } from '../parts/basics.js';
 import { findingsOf, keyFindings, sickFirst, toneOf, Verdict } from '../parts/health.js';
+import { Links, Load } from '../parts/network.js';
 import { Usage } from '../parts/usage.js';
 import { to } from '../routes.js';
 import { html } from '../ui.js';
@@ -49,6 +50,8 @@ export function Mesh() {
         </div>`}
       ${keys.length > 0 && html`
         <${Card} title=${t('keys')}>${keys.map((x) => html`<div class="change"><b>${x.what}</b><p>${x.advice}</p></div>`)}<//>`}
+      <${Links} />
+      <${Load} />
       <${Usage} />
       ${mesh?.height > 0 && html`
         <p class="muted">${t('block.last')} <${BlockLink} height=${mesh.height} />${mesh.last_block_ms > 0 && ` · ${time(mesh.last_block_ms)}`}</p>`}
