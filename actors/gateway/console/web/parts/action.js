@@ -13,6 +13,7 @@ import { Icon } from './icons.js';
  * - `Form`: optional inputs, a component with {values, set(name, value), error, field}
  * - `fieldAt(error)`: optional; the `field` at which the form shows this error
  * - `args(values)`: the arguments of the operation, or null while there is nothing to send
+ * - `request()`: in place of `call` and `args`, for a request that is no operation. It must be safe to repeat
  */
 export const Action = ({ primary, ...action }) => html`
   <button class=${primary ? 'primary' : null} onClick=${() => announce('action', action)}>${action.label}</button>`;
@@ -28,14 +29,14 @@ function Command({ contract, action, given }) {
   return html`<p>${withCode(t('action.signed'))}</p>${given && html`<pre tabindex="0">${line}</pre>`}`;
 }
 
-function Dialog({ label, about, call, signed, Form, args, fieldAt, close }) {
+function Dialog({ label, about, call, signed, Form, args, fieldAt, request, close }) {
   const dialog = useRef();
   // The mesh executes an id once, however often it is sent.
   const attempt = useRef({ id: newOperationId() }).current;
   const [values, setValues] = useState({});
   const [{ busy, error, undecided }, setState] = useState({});
-  const [contract, action] = call.split('.');
-  const given = args(values);
+  const [contract, action] = call?.split('.') ?? [];
+  const given = request ? {} : args(values);
   const field = error && fieldAt?.(error);
   useLayoutEffect(() => dialog.current.showModal(), []);
 
@@ -45,7 +46,8 @@ function Dialog({ label, about, call, signed, Form, args, fieldAt, close }) {
     attempt.running = true;
     setState({ busy: true });
     try {
-      announce('performed', await perform({ id: attempt.id, contract, action, arguments: given }));
+      if (request) await request();
+      else announce('performed', await perform({ id: attempt.id, contract, action, arguments: given }));
       dialog.current?.close();
     } catch (failure) {
       if (!dialog.current) return announce('failed', failure); // it was closed meanwhile
