@@ -7,6 +7,7 @@ import json
 import os
 import re
 import signal
+import sqlite3
 import subprocess
 import sys
 import tempfile
@@ -84,6 +85,8 @@ def setUpModule():
     mesh.tally("init", mesh.directory, "--contract", HERE / "shop.lua", "--contract", HERE / "deeds.lua")
     config = mesh.directory / "hq/node.toml"
     config.write_text(config.read_text().replace("[gateway]", '[gateway]\nhosts = ["hq.example"]'))
+    for each in (config, mesh.directory / "coop/node.toml"):  # to cut links
+        each.write_text(each.read_text().replace('role = "read"', 'role = "control"'))
     unittest.addModuleCleanup(mesh.tally, "down", "--force")
     mesh.tally("up", "--within", "120")
     fill_mesh()
@@ -258,6 +261,7 @@ class Screens(unittest.TestCase):
             "delivery": choices("distribution", "state"), "discrepancy": choices("reconciliation", "state"),
             "answer": choices("reconciliation", "answer"), "entry": choices("settlement", "state"), "says": choices("settlement", "says"),
             "sync.state": listed("actors/gateway/rest/syncs.cpp", r"sync_states\[\](.*?)}", '"(.+?)"'),
+            "sync.decision": listed("actors/gateway/rest/syncs.cpp", r"decision_outcomes\[\](.*?)}", '"(.+?)"'),
             "effect": choices("lifecycle", "kind"),
             "motion": listed("contracts/builtin/membership.cpp", r"decisions\[\](.*?);", '"(.+?)"'),
             "proposal.kind": choices("lifecycle", "kind"), "phase": choices("lifecycle", "phase"),
@@ -768,6 +772,117 @@ class Administration(unittest.TestCase):
                                                         "tally sync retry sync.toml 18", "tally sync discard sync.toml 18"])
         self.check_screen()
 
+    def test_entries_of_a_real_synchronisation_are_retried_overwritten_and_discarded(self):
+        def insert(key):
+            database.execute("insert into tally_outbox (target, action, arguments, expect) values ('shop.items', 'store', ?, 'absent')",
+                             [json.dumps({"id": key, "count": 2})])
+
+        def click(key, label):
+            browser.find("article", key).find_element("xpath", f".//button[.='{label}']").click()
+
+        def decide(entry, action, headers=mesh.bearer(), **other):
+            body = {"account": "clerk@hq", "number": entry["number"], "version": entry["version"], "action": action, **other}
+            return mesh.request("POST", "/v1/syncs/shop/decisions", headers, json.dumps(body)).status
+
+        outbox = lambda: database.execute("select status, attempts from tally_outbox order by number").fetchall()
+        count = lambda key: mesh.get(f"/v1/tables/shop.items/rows/{key}")["row"]["count"]
+        keys, file = ["S-1", "S-2", "S-3", "S-4"], scratch / "sync.toml"
+        mesh.store("items", *({"id": key, "count": 1} for key in keys))
+        database = sqlite3.connect(scratch / "shop.db", isolation_level=None, timeout=60)
+        self.addCleanup(database.close)
+        mesh.tally("sync", "init", file, "--db", f"sqlite3://{scratch}/shop.db", "--as", "clerk", "--mirror", "shop.notes")
+        file.write_text(re.sub(r"(?m)^name = .*", 'name = "shop"', file.read_text()))
+        mesh.tally("sync", "run", file, "--once")
+        for key in keys:
+            insert(key)
+        self.addCleanup(mesh.request, "DELETE", "/v1/syncs/shop", mesh.bearer(account="clerk"))
+        process = self.enterContext(subprocess.Popen([mesh.programs / "tally", "sync", "run", file], stderr=subprocess.DEVNULL))
+        self.addCleanup(process.kill)
+        self.log_in()
+        browser.go("syncs")
+        browser.find("article", "S-4")
+        entries = mesh.get("/v1/syncs")[0]["entries"]
+
+        cookie = "; ".join(f"{x['name']}={x['value']}" for x in browser.driver.get_cookies())
+        self.assertEqual(decide(entries[0], "discard", {"Cookie": cookie, "Sec-Fetch-Site": "same-origin"}), 401)
+        self.assertEqual(decide(entries[0], "discard", mesh.bearer(account="clerk")), 403)
+        self.assertEqual(decide(entries[0], "discard", account="clerk@coop"), 403)
+        self.assertEqual(decide(entries[0], "confirm"), 400)
+
+        for key, label in (("S-1", "覆盖"), ("S-2", "放弃"), ("S-3", "重试")):
+            click(key, label)
+            self.assertEqual(browser.violations(), [])
+            self.submit()
+            browser.find(".decisions .about:has(.good)", label)
+        wait_for(lambda: outbox() == [("done", 1), ("discarded", 1), ("conflict", 1), ("conflict", 0)], outbox)
+        self.assertEqual([count(key) for key in keys], ["2", "1", "1", "1"])
+        self.assertEqual([decide(entries[2], "retry"), decide(entries[2], "discard")], [202, 409])
+
+        # The entry fails anew after the administrator has seen it, and before the decision arrives.
+        with database:
+            database.execute("begin immediate")  # so the process is not stopped while it writes
+            process.send_signal(signal.SIGSTOP)
+            os.waitpid(process.pid, os.WUNTRACED)
+            database.execute("update tally_outbox set attempts = 1 where number = ?", [entries[3]["number"]])
+        click("S-4", "覆盖")
+        self.submit()
+        browser.find("article", "等待执行")
+        process.send_signal(signal.SIGCONT)
+        browser.find(".decisions", "已跳过")
+        self.assertEqual((outbox()[2:], count("S-4")), ([("conflict", 1), ("conflict", 1)], "1"))
+        self.assertEqual(decide(entries[3], "overwrite"), 409)
+        self.check_screen()
+
+
+class LinksAndLoad(unittest.TestCase):
+    def setUp(self):
+        browser.command("Network.clearBrowserCookies", {})
+
+    def tearDown(self):
+        browser.driver.get("about:blank")
+        browser.command("Network.clearBrowserCookies", {})
+        self.assertEqual(browser.problems(), [])
+
+    def test_a_cut_link_between_two_other_nodes_is_shown(self):
+        def wait_for_matrix(expected):
+            cells = lambda: "".join("1" if x[0].isdigit() else x for x in browser.texts(".matrix tbody td"))
+            wait_for(lambda: cells() == expected.replace(" ", ""), cells)
+
+        browser.open(mesh.link(account="clerk"))
+        browser.go("mesh")
+        wait_for_matrix("–111 1–11 11–1 111–")
+        mesh.tally("shell", "coop", "-c", "fault cut platform --for 5min")
+        try:
+            wait_for_matrix("–111 1–✕1 1✕–1 111–")
+            browser.find(".card p", "coop ↔ platform")
+            self.assertEqual(browser.violations(), [])
+            mesh.tally("shell", "hq", "-c", "fault cut service --for 5min")
+            wait_for_matrix("–11✕ 1–✕1 1✕–1 ???–")
+        finally:
+            mesh.tally("shell", "coop", "-c", "fault cut platform --for 1ms")
+            mesh.tally("shell", "hq", "-c", "fault cut service --for 1ms")
+        wait_for_matrix("–111 1–11 11–1 111–")
+
+    def test_load_is_measured_without_a_browser_and_drawn(self):
+        def busy_step():
+            """A step of a busy machine can be a gap, so this may have to be repeated."""
+            began_ms = load()["end_ms"]
+            mesh.store("notes", *({"id": f"L-{i}"} for i in range(200)))
+            wait_for(lambda: load()["end_ms"] > began_ms + 5000)
+            hour = load()
+            return (hour["operations"][-1] or 0) >= 200 and hour
+
+        load = lambda: mesh.get("/v1/mesh/load")
+        hour = wait_for(busy_step)
+        self.assertTrue(0 < hour["p50_us"][-1] <= hour["p99_us"][-1])
+        self.assertIsNone(hour["operations"][0])
+        browser.open(mesh.link(account="clerk"))
+        browser.go("mesh")
+        peak = max(x or 0 for x in hour["operations"]) / 10
+        self.assertRegex(browser.find(".chart [role=img]").accessible_name, rf"from [\d.]+ to {peak:g}$")
+        browser.find(".chart", "99th percentile")
+        self.assertEqual(len(browser.texts(".chart canvas")), 2)
+
 
 class SessionsAndFailures(unittest.TestCase):
     def setUp(self):
@@ -836,10 +951,16 @@ class SessionsAndFailures(unittest.TestCase):
         browser.find(".verdict.bad", "too few nodes")
         self.assertEqual(len(browser.texts(".tile")), 31)
         self.assertEqual(browser.violations(), [])
-        self.assertLessEqual(browser.run("return document.documentElement.scrollHeight"), 768)
+        self.assertLessEqual(browser.run("return document.querySelector('.tiles').getBoundingClientRect().bottom"), 768)
+        self.assertEqual(browser.texts(".matrix tbody tr:first-child td"), ["–"] + 30 * ["✕"])
+        self.assertEqual(browser.texts(".matrix td").count("?"), 30 * 30)
+        browser.resize(375, 700)
+        self.assertLessEqual(browser.run("return document.documentElement.scrollWidth"), 375)
+        browser.resize(1366, 768)
         node.kill()
         browser.find(".verdict", "This node does not answer")
         browser.find(".stale", "Out of date since")
+        wait_for(lambda: browser.texts(".matrix td").count("?") == 31 * 30)
 
 
 if __name__ == "__main__":
