@@ -778,7 +778,12 @@ class Administration(unittest.TestCase):
                              [json.dumps({"id": key, "count": 2})])
 
         def click(key, label):
-            browser.find("article", key).find_element("xpath", f".//button[.='{label}']").click()
+            """In one script, because entries move and leave while earlier decisions take effect."""
+            wait_for(lambda: browser.run("""
+              const button = Array.from(document.querySelectorAll('article button'))
+                .find((x) => x.innerText === arguments[1] && x.closest('article').innerText.includes(arguments[0]));
+              button?.click();
+              return Boolean(button);""", key, label))
 
         def decide(entry, action, headers=mesh.bearer(), **other):
             body = {"account": "clerk@hq", "number": entry["number"], "version": entry["version"], "action": action, **other}
