@@ -57,6 +57,7 @@ add_library(tallymesh_tally STATIC
   source/column_form.cpp
   source/json_rows.cpp
   source/lines.cpp
+  source/mapping_guess.cpp
   source/notation.cpp
   source/query.cpp
   source/rows.cpp
