@@ -415,7 +415,7 @@ void loader::account(lane& mine, chunk& rows, std::string_view answer) {
     if (status == "refused" && !comes_later(text_at(*parsed, "code"))) {
       auto why = text_at(*parsed, "detail", text_at(*parsed, "code"));
       const auto step = take_step(why);
-      refuse(rows[at], step, std::move(why));
+      refuse(rows[at], step, std::move(why), text_at(*parsed, "code"));
     } else if (status == "tried") {
       const auto effect = text_at(*parsed, "effect");
       ++(effect == "new"         ? summary_.created

@@ -48,6 +48,11 @@ result<void> check_same_row(const reconcile_result& x, const contracts::table& t
                                           "query, or compare an export");
 }
 
+/// A single sign, which many exports have for "none", stays a text.
+bool is_formula(const std::string& text) {
+  return text.size() > 1 && spreadsheet_cell(text) != csv_cell(printable_lines(text));
+}
+
 /// For sources with columns.
 class csv_corrections {
 public:
@@ -219,6 +224,7 @@ private:
   void add(const own_cells& cells) {
     for (const auto& each : cells) {
       if (&each != cells.data()) out_.text += form_.separator;
+      if (each && out_.formula.empty() && is_formula(*each)) out_.formula = *each;
       if (each)
         out_.text +=
             each->empty() && reader_.is_query() ? R"("")" : csv_cell(*each, form_.separator);

@@ -9,6 +9,7 @@ namespace tallymesh::tally {
 struct corrections {
   std::string text; ///< CSV, or NDJSON if the own data is JSON
   std::size_t changed = 0, added = 0;
+  std::string formula; ///< the first cell that a spreadsheet would run; empty if none
 };
 
 /// The rows that differ or that are only on the chain, with the values of the chain. Columns

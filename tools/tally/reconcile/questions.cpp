@@ -44,20 +44,27 @@ std::string public_cause_text(row_difference row) {
   return cause_text(row);
 }
 
+std::string_view to_string(not_asked why) {
+  constexpr std::string_view texts[] = {
+      "they cannot be read or occur twice; correct your data first",
+      "no other node has changed them; --open NODE names whom to ask",
+      "too many rows differ to find out who changed them; use --open NODE",
+      "a node is asked about its ten most frequent causes only"};
+  return texts[static_cast<std::size_t>(why)];
+}
+
 /// The largest first. Says why rows are in none of them.
 std::vector<question> questions_of(const reconcile_result& compared, const std::string& asked,
-                                   const std::string& home) {
+                                   const std::string& home,
+                                   std::map<not_asked, std::size_t>& left_out) {
   std::map<std::pair<std::string, std::string>, question> groups;
-  std::map<std::string, std::size_t> left_out;
   for (const auto& row : compared.differences) {
     const auto node = asked.empty() ? node_that_changed(row, home) : asked;
     if (row.type == row_difference::kind::unreadable
         || row.type == row_difference::kind::repeated) {
-      ++left_out["they cannot be read or occur twice; correct your data first"];
+      ++left_out[not_asked::invalid];
     } else if (node.empty()) {
-      ++left_out[row.is_explained
-                     ? "no other node has changed them; --open NODE names whom to ask"
-                     : "too many rows differ to find out who changed them; use --open NODE"];
+      ++left_out[row.is_explained ? not_asked::no_other_node : not_asked::not_explained];
     } else {
       const auto cause = public_cause_text(row);
       groups.try_emplace({node, cause}, question{node, cause, {}})
@@ -74,9 +81,9 @@ std::vector<question> questions_of(const reconcile_result& compared, const std::
     if (++causes[each.node] <= max_causes_for_node)
       chosen.push_back(std::move(each));
     else
-      left_out["a node is asked about its ten most frequent causes only"] += each.rows.size();
+      left_out[not_asked::rare_cause] += each.rows.size();
   for (const auto& [why, count] : left_out)
-    std::cerr << "not asked about " << rows_text(count) << ": " << why << '\n';
+    std::cerr << "not asked about " << rows_text(count) << ": " << to_string(why) << '\n';
   return chosen;
 }
 
@@ -110,14 +117,27 @@ json::object open_arguments(const reconcile_result& compared, const question& as
   return out;
 }
 
-/// Each row has an operation of its own, so that it can be erased alone.
-result<void> attach_values(const gateway& own_node, const std::string& table,
-                           const question& asked, const std::string& id) {
+/// The id of the operation follows from the question without its deadline.
+result<client::receipt> perform_once(client::connection& client, client::operation open) {
+  auto subject = open.arguments;
+  subject.erase("due_ms");
+  open.id = plain_sha256(as_bytes(json::serialize(subject))).hex().substr(0, open.id.size());
+  if (auto earlier = client.operation_status(open.id))
+    if (auto receipt = client::receipt::from_json(std::move(*earlier)))
+      return std::move(*receipt);
+  return perform(client, open);
+}
+
+/// Each row has an operation of its own, so that it can be erased alone. Returns the number of
+/// rows of which a value is left out.
+result<std::size_t> attach_values(const gateway& own_node, const std::string& table,
+                                  const question& asked, const std::string& id) {
   client::loader sending({own_node.target}, {"reconciliation", "attach"}, {.calls = true});
   for (const auto& each : asked.rows.front()->fields)
     if (each.is_encrypted)
       std::cerr << "not attached, because they are encrypted: the values of " << each.field
                 << '\n';
+  std::size_t complete = 0;
   for (const auto* row : named_rows(asked)) {
     json::object values;
     for (const auto& each : row->fields)
@@ -130,6 +150,7 @@ result<void> attach_values(const gateway& own_node, const std::string& table,
                 << printable(row->key) << '\n';
       continue;
     }
+    complete += values.size() == row->fields.size();
     const json::object arguments{{"id", id},
                                  {"subject", table},
                                  {"row_key", to_hex(row->encoded_key)},
@@ -137,7 +158,8 @@ result<void> attach_values(const gateway& own_node, const std::string& table,
     if (!sending.add(0, {row->line, json::serialize(arguments), {}}, [] {})) break;
   }
   TALLYMESH_TRY(const auto done, sending.finish([] {}));
-  if (done.refused == 0) return {};
+  if (done.refused == 0)
+    return asked.rows.front()->fields.empty() ? 0 : asked.rows.size() - complete;
   return make_error(errc::conflict, "the values of " + rows_text(done.refused)
                                         + " are not attached, as in line "
                                         + std::to_string(done.first_refused[0].line) + ": "
@@ -146,8 +168,9 @@ result<void> attach_values(const gateway& own_node, const std::string& table,
 
 } // namespace
 
-result<void> open_discrepancies(const gateway& own_node, const reconcile_result& compared,
-                                const question_options& options) {
+result<opened_discrepancies> open_discrepancies(const gateway& own_node,
+                                                const reconcile_result& compared,
+                                                const question_options& options) {
   client::connection client(own_node.target);
   TALLYMESH_TRY(const auto session, client.whoami());
   const auto home = session.home;
@@ -155,20 +178,23 @@ result<void> open_discrepancies(const gateway& own_node, const reconcile_result&
     return make_error(errc::bad_config,
                       "--open names your own node; name another one, or none");
   if (compared.is_equal()) std::cerr << "nothing differs, so nobody is asked\n";
-  for (const auto& each : questions_of(compared, options.node, home)) {
+  opened_discrepancies out;
+  for (const auto& each : questions_of(compared, options.node, home, out.left_out)) {
+    const client::operation open{"reconciliation", "open",
+                                 open_arguments(compared, each, options.days)};
     TALLYMESH_TRY(const auto receipt,
-                  perform(client, {"reconciliation", "open",
-                                   open_arguments(compared, each, options.days)}));
+                  options.is_idempotent ? perform_once(client, open) : perform(client, open));
     if (!receipt.ok)
       return make_error(errc::conflict, each.node + " is not asked: " + receipt.explanation());
     const auto id = receipt.event_text("discrepancy");
     std::cerr << "asked " << printable(each.node) << ", discrepancy " << printable(id) << ": "
               << printable(each.cause) << " (" << rows_text(each.rows.size()) << ")\n";
-    if (options.attaches_values) {
-      TALLYMESH_CHECK(attach_values(own_node, compared.table, each, id));
-    }
+    out.all.push_back({id, each.node, each.cause, each.rows.size()});
+    if (!options.attaches_values) continue;
+    TALLYMESH_TRY(const auto incomplete, attach_values(own_node, compared.table, each, id));
+    out.not_attached += incomplete;
   }
-  return {};
+  return out;
 }
 
 } // namespace tallymesh::tally

@@ -60,6 +60,9 @@ public:
     terms.where = where_;
     TALLYMESH_CHECK(compare_rows(reader, std::move(terms)));
     TALLYMESH_CHECK(explain());
+    if (request_.keeps_rows)
+      for (auto& each : out_.differences)
+        if (auto own = own_rows_.extract(each.line)) each.yours = std::move(own.mapped());
     return std::move(out_);
   }
 
@@ -412,6 +415,7 @@ private:
     x.type = kind::different;
     x.problem.clear();
     x.fields = differing(yours, chain);
+    if (request_.keeps_rows) x.chain = chain;
     out_.equal += x.fields.empty() ? 1 : 0;
     return !x.fields.empty();
   }

@@ -21,6 +21,7 @@ struct reconcile_request {
   std::vector<std::pair<std::string, std::string>> where;
   /// Numbers that differ by no more than this are equal.
   std::vector<std::pair<std::string, std::string>> tolerance;
+  bool keeps_rows = false; ///< each difference gets the whole rows of both sides
 };
 
 /// A change on the chain, as histories show it.
@@ -56,7 +57,8 @@ struct row_difference {
   bytes encoded_key;
   std::size_t line = 0; ///< in the file; 0: there is none
   std::vector<field_difference> fields;
-  value_map chain; ///< the row, if it is only on the chain
+  value_map chain; ///< the row, if it is only on the chain, or with `keeps_rows`
+  value_map yours; ///< only with `keeps_rows`
   std::string problem;
   bool is_explained = false;        ///< its history was read
   bool may_be_hidden = false;       ///< only in yours, but the account does not see all rows

@@ -57,10 +57,11 @@ std::string cause_text(const row_difference& x) {
   return std::string(title_of(x.type)) + (lost_zeros ? ", probably without leading zeros" : "");
 }
 
-std::vector<std::pair<std::string, cause_group>> causes_of(const reconcile_result& x) {
+std::vector<std::pair<std::string, cause_group>> causes_of(const reconcile_result& x,
+                                                           const row_text& name_of) {
   std::map<std::string, cause_group> all;
   for (const auto& each : x.differences) {
-    auto& into = all[cause_text(each)];
+    auto& into = all[name_of(each)];
     ++into.rows;
     into.outdated += each.outdated_since.has_value();
   }

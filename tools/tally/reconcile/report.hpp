@@ -18,12 +18,15 @@ std::vector<std::string> not_compared(const reconcile_result& x);
 /// "equal", "3 differences; not compared: price"
 std::string verdict_of(const reconcile_result& x);
 
+using row_text = std::function<std::string(const row_difference&)>;
+
 struct cause_group {
   std::size_t rows = 0, outdated = 0;
 };
 /// Such as "name: only the letter case differs", with the number of rows; the most frequent
 /// first.
-std::vector<std::pair<std::string, cause_group>> causes_of(const reconcile_result& x);
+std::vector<std::pair<std::string, cause_group>>
+causes_of(const reconcile_result& x, const row_text& name_of = cause_text);
 
 /// Causes first, then the first `max_rows` rows.
 void print_reconciliation(std::ostream& out, const reconcile_result& outcome,

@@ -11,7 +11,7 @@ namespace tallymesh::tally {
 namespace {
 
 struct text_column {
-  const char* title;
+  std::string title;
   double width;
 };
 
@@ -94,9 +94,10 @@ private:
   lxw_error failure_ = LXW_NO_ERROR;
 };
 
-void write_causes(sheet& to, const reconcile_result& outcome) {
-  to.header({{"cause", 80}, {"rows", 10}, {"outdated", 10}});
-  for (const auto& [cause, group] : causes_of(outcome)) {
+void write_causes(sheet& to, const reconcile_result& outcome, const report_wording& wording) {
+  const auto& phrase = wording.phrase;
+  to.header({{phrase("cause"), 80}, {phrase("rows"), 10}, {phrase("outdated"), 10}});
+  for (const auto& [cause, group] : causes_of(outcome, wording.cause)) {
     to.text(0, cause);
     to.number(1, static_cast<double>(group.rows));
     to.number(2, static_cast<double>(group.outdated));
@@ -104,45 +105,39 @@ void write_causes(sheet& to, const reconcile_result& outcome) {
   }
   to.end_table();
   to.next_row();
-  for (const auto& line :
-       {outcome.source_name() + " and " + outcome.table + " at height "
-            + std::to_string(outcome.height) + " (" + time_text(outcome.time_ms)
-            + "): " + verdict_of(outcome),
-        grouped(outcome.equal) + " rows are equal, of " + grouped(outcome.yours)
-            + " in yours and " + grouped(outcome.chain) + " on the chain",
-        outcome.not_in_file.empty()
-            ? std::string()
-            : "not compared, because the file lacks them: " + joined(outcome.not_in_file)}) {
+  for (const auto& line : wording.summary) {
     to.text(0, line);
     to.next_row();
   }
 }
 
-void write_row(sheet& to, const row_difference& x, const field_difference* field) {
+void write_row(sheet& to, const row_difference& x, const field_difference* field,
+               const report_wording& wording) {
   to.text(0, x.key);
   if (x.line > 0) to.number(1, static_cast<double>(x.line), to.left());
   if (field != nullptr) {
-    to.text(2, field->field);
-    to.typed(3, field->local(field->yours));
-    to.typed(4, field->local(field->chain));
+    to.text(2, wording.label(field->field));
+    to.typed(3, wording.shown(*field, field->yours));
+    to.typed(4, wording.shown(*field, field->chain));
   }
-  to.text(5, std::string(field == nullptr ? title_of(x.type) : to_string(field->why)));
-  to.text(6, story_of(x));
+  to.text(5, wording.phrase(field == nullptr ? title_of(x.type) : to_string(field->why)));
+  to.text(6, wording.story(x));
   to.next_row();
 }
 
-void write_rows(sheet& to, const reconcile_result& x) {
-  to.header({{"key", 22},
-             {"line", 8},
-             {"field", 16},
-             {"yours", 28},
-             {"chain", 28},
-             {"cause", 34},
-             {"on the chain", 70}});
+void write_rows(sheet& to, const reconcile_result& x, const report_wording& wording) {
+  const auto& phrase = wording.phrase;
+  to.header({{phrase("key"), 22},
+             {phrase("line"), 8},
+             {phrase("field"), 16},
+             {phrase("yours"), 28},
+             {phrase("chain"), 28},
+             {phrase("cause"), 34},
+             {phrase("on the chain"), 70}});
   for (const auto& each : x.differences) {
     for (const auto& field : each.fields)
-      write_row(to, each, &field);
-    if (each.fields.empty()) write_row(to, each, nullptr);
+      write_row(to, each, &field, wording);
+    if (each.fields.empty()) write_row(to, each, nullptr, wording);
   }
   to.end_table();
 }
@@ -150,6 +145,25 @@ void write_rows(sheet& to, const reconcile_result& x) {
 } // namespace
 
 result<void> write_workbook(const reconcile_result& outcome, const std::string& file) {
+  const report_wording english{
+      .phrase = [](std::string_view text) { return std::string(text); },
+      .label = [](const std::string& field) { return field; },
+      .shown = &field_difference::local,
+      .cause = cause_text,
+      .story = story_of,
+      .summary = {outcome.source_name() + " and " + outcome.table + " at height "
+                      + std::to_string(outcome.height) + " (" + time_text(outcome.time_ms)
+                      + "): " + verdict_of(outcome),
+                  grouped(outcome.equal) + " rows are equal, of " + grouped(outcome.yours)
+                      + " in yours and " + grouped(outcome.chain) + " on the chain",
+                  outcome.not_in_file.empty() ? std::string()
+                                              : "not compared, because the file lacks them: "
+                                                    + joined(outcome.not_in_file)}};
+  return write_workbook(outcome, file, english, nullptr);
+}
+
+result<void> write_workbook(const reconcile_result& outcome, const std::string& file,
+                            const report_wording& wording, const char* temporary_directory) {
   std::size_t lines = 1;
   for (const auto& each : outcome.differences)
     lines += std::max<std::size_t>(1, each.fields.size());
@@ -158,12 +172,14 @@ result<void> write_workbook(const reconcile_result& outcome, const std::string& 
                                            + grouped(lines - 1) + "; write a .csv file");
   // The library prints an error of its own.
   if (!std::ofstream(file)) return make_error(errc::storage, "cannot write " + file);
-  lxw_workbook_options options{LXW_TRUE, nullptr, LXW_FALSE}; // constant memory
+  lxw_workbook_options options{LXW_TRUE, // constant memory
+                               const_cast<char*>(temporary_directory), LXW_FALSE};
   auto* const book = workbook_new_opt(file.c_str(), &options);
   if (book == nullptr) return make_error(errc::storage, "cannot write " + file);
-  sheet causes(book, "Causes"), rows(book, "Rows");
-  write_causes(causes, outcome);
-  write_rows(rows, outcome);
+  sheet causes(book, wording.phrase("Causes").c_str()),
+      rows(book, wording.phrase("Rows").c_str());
+  write_causes(causes, outcome, wording);
+  write_rows(rows, outcome, wording);
   const auto closed = workbook_close(book);
   for (const auto failure : {causes.failure(), rows.failure(), closed})
     if (failure != LXW_NO_ERROR)

@@ -160,8 +160,23 @@ static result<row_reader> open_with_mapping(const row_source& source) {
   return row_reader::open(std::move(rows), std::move(map));
 }
 
+result<void> row_reader::bind(const std::vector<configs::field_rule>& rules) {
+  is_mapped_ = true;
+  rules_.clear();
+  for (const auto& each : rules) {
+    const auto column = std::ranges::find(columns_, each.column);
+    if (column == columns_.end())
+      return make_error(errc::bad_config,
+                        "the data has no column " + configs::in_quotes(each.column));
+    rules_.push_back({each, static_cast<std::size_t>(column - columns_.begin())});
+  }
+  targets_.resize(rules_.size());
+  return {};
+}
+
 result<row_reader> row_reader::open(const row_source& source) {
   TALLYMESH_TRY(auto out, open_with_mapping(source));
+  if (!source.rules.empty()) TALLYMESH_CHECK(out.bind(source.rules));
   for (std::size_t i = 0; i < out.rules_.size(); ++i)
     for (const auto& field : source.fields)
       if (field.name == out.rules_[i].rule.field) out.targets_[i] = field.kind;

@@ -37,6 +37,8 @@ struct row_source {
   /// What the rows are for, if it is known. A 1 of a database is `true` for a bool, for
   /// example.
   std::vector<contracts::field> fields;
+  /// In place of `map`, at most one for each field. Other columns are ignored.
+  std::vector<configs::field_rule> rules;
 
   /// Declares FILE and the options.
   void declare(command& to);
@@ -86,6 +88,7 @@ public:
 
 private:
   explicit row_reader(table_reader rows) : rows_(std::move(rows)) {}
+  result<void> bind(const std::vector<configs::field_rule>& rules);
   table_reader rows_;
   std::vector<std::string> columns_;
   bool is_mapped_ = false;

@@ -134,7 +134,8 @@ result<reconcile_result> run(reconcile_options options) {
   return done;
 }
 
-result<void> ask_nodes(const reconcile_options& options, const reconcile_result& compared) {
+result<opened_discrepancies> ask_nodes(const reconcile_options& options,
+                                       const reconcile_result& compared) {
   TALLYMESH_TRY(const auto own_node, find_gateway(options.where));
   return open_discrepancies(own_node, compared,
                             {*options.asked_node, options.days, options.attaches_values});

@@ -45,6 +45,7 @@ public:
 
   /// The first visible sheet if `name` is empty. Errors: not_found.
   result<sheet_entry> find_sheet(const std::string& name) const;
+  const std::vector<sheet_entry>& sheets() const { return sheets_; }
   /// For messages.
   std::string sheet_names() const;
 
