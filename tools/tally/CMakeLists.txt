@@ -116,6 +116,14 @@ target_link_libraries(tallymesh_sql PRIVATE tallymesh_tally tallymesh_shell PkgC
 
 # `tally job`, which nodes run for the console.
 add_library(tallymesh_job STATIC
+  job/compare/ask.cpp
+  job/compare/compare.cpp
+  job/compare/faults.cpp
+  job/compare/preview.cpp
+  job/compare/request.cpp
+  job/compare/store.cpp
+  job/compare/totals.cpp
+  job/compare/wording.cpp
   job/diff.cpp
   job/job.cpp
   job/sandbox.cpp

@@ -4,6 +4,7 @@
 #include "configs/mapping/times.hpp"
 #include "tools/cli/progress_listener.hpp"
 #include "tools/tally/job.hpp"
+#include "tools/tally/job/compare/handlers.hpp"
 #include "tools/tally/job/sandbox.hpp"
 
 #include <iostream>
@@ -16,7 +17,9 @@ namespace {
 constexpr std::size_t max_request_bytes = 1 << 20, max_download_bytes = 64 << 20;
 constexpr std::size_t max_memory_bytes = std::size_t{1} << 30;
 
-const std::map<std::string, handler*> kinds{{"diff", diff}, {"sql", run_sql}};
+const std::map<std::string, handler*> kinds{{"ask", ask},     {"compare", compare},
+                                            {"diff", diff},   {"preview", preview},
+                                            {"sql", run_sql}, {"store", store}};
 
 struct job_options {
   std::string kind, directory;

@@ -1,0 +1,108 @@
+#include "tools/tally/job/compare/totals.hpp"
+
+#include "tools/tally/reconcile/table_snapshot.hpp"
+#include "tools/tally/reconcile/tolerance.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::tally::job {
+
+namespace {
+
+enum class selected { no, yes, unknown };
+
+/// `row` lacks the fields whose cells cannot be read.
+selected is_selected(const contracts::table& table, const value_map& where,
+                     const json::value& row) {
+  auto out = selected::yes;
+  for (const auto& [name, wanted] : where) {
+    const auto* cell = member(row, name);
+    if (cell != nullptr && cell->is_null()) return selected::no;
+    const auto held = contracts::value_from_text(*table.find_field(name), text_at(row, name));
+    if (cell == nullptr || !held)
+      out = selected::unknown;
+    else if (*held != wanted)
+      return selected::no;
+  }
+  return out;
+}
+
+result<void> add_file(const compared_file& compared, const value_map& where,
+                      std::vector<field_total>& totals) {
+  TALLYMESH_TRY(auto reader, row_reader::open(compared.request.source));
+  progress bar("adding up the file", 0);
+  for (std::uint64_t count = 0;; bar.update(++count)) {
+    TALLYMESH_TRY(const auto row, reader.next());
+    if (!row) return {};
+    TALLYMESH_TRY(const auto cells, parse_json(row->object));
+    const auto selection = is_selected(compared.table.declared, where, cells);
+    if (selection == selected::no) continue;
+    for (auto& total : totals)
+      if (const auto* cell = member(cells, total.field);
+          cell == nullptr || selection == selected::unknown)
+        ++total.yours.left_out;
+      else if (!cell->is_null())
+        total.yours.add(text_at(cells, total.field));
+  }
+}
+
+result<void> add_chain(const compared_file& compared, const value_map& where,
+                       std::vector<field_total>& totals) {
+  progress bar("adding up the table", 0);
+  std::uint64_t count = 0;
+  const auto add_page = [&](const table_page& page) -> result<void> {
+    for (const auto& each : page.rows) {
+      const auto row = contracts::stored_row(each.row);
+      const auto holds = [&](const auto& condition) {
+        const auto* held = find(row, condition.first);
+        return held != nullptr && *held == condition.second;
+      };
+      if (!std::ranges::all_of(where, holds)) continue;
+      // A hidden value is null and an encrypted one a marker; neither has the text of a number.
+      for (auto& total : totals)
+        if (const auto* held = find(row, total.field)) total.chain.add(held->to_text());
+    }
+    bar.update(count += page.rows.size());
+    return {};
+  };
+  client::connection client(compared.table.node.target);
+  TALLYMESH_CHECK(
+      read_snapshot(client, compared.outcome.table, compared.outcome.height, add_page));
+  return {};
+}
+
+} // namespace
+
+void column_sum::add(std::string_view text) {
+  const auto amount = is_decimal_text(text) ? sql::number::from_text(text) : std::nullopt;
+  if (const auto next = amount ? sql::add(sum, *amount) : std::nullopt)
+    sum = *next;
+  else
+    ++left_out;
+}
+
+std::optional<sql::number> field_total::difference() const {
+  if (yours.left_out + chain.left_out > 0) return std::nullopt;
+  return sql::subtract(yours.sum, chain.sum);
+}
+
+result<std::vector<field_total>> totals_of(const compared_file& compared) {
+  const auto& table = compared.table.declared;
+  std::vector<field_total> totals;
+  for (const auto* field : contracts::in_declared_order(table.fields))
+    if (field->kind == contracts::field_kind::decimal
+        && std::ranges::count(table.key, field - table.fields.data()) == 0
+        && std::ranges::count(compared.outcome.compared, field->name) > 0)
+      totals.push_back({field->name, {{0, field->scale}}, {{0, field->scale}}});
+  if (totals.empty()) return totals;
+  value_map where; // the comparison has checked these fields
+  for (const auto& [name, text] : compared.request.where) {
+    TALLYMESH_TRY(auto wanted, contracts::value_from_text(*table.find_field(name), text));
+    put(where, name, std::move(wanted));
+  }
+  TALLYMESH_CHECK(add_file(compared, where, totals));
+  TALLYMESH_CHECK(add_chain(compared, where, totals));
+  return totals;
+}
+
+} // namespace tallymesh::tally::job
