@@ -7,6 +7,7 @@ import { Frame } from './parts/frame.js';
 import { currentRoute } from './routes.js';
 import { Account, Accounts } from './screens/accounts.js';
 import { Block, Operation } from './screens/chain.js';
+import { Compare } from './screens/compare/screen.js';
 import { Deliveries } from './screens/deliveries.js';
 import { Discrepancies, Discrepancy } from './screens/discrepancies.js';
 import { Find } from './screens/find.js';
@@ -26,6 +27,7 @@ import { html, render, useErrorBoundary, useLayoutEffect, useState } from './ui.
 // Each screen, and the entry of the menu that it belongs to.
 const screens = new Map(Object.entries({
   overview: [Overview, 'overview'],
+  compare: [Compare, 'overview'],
   mesh: [Mesh, 'mesh'],
   partner: [Partner, 'mesh'],
   admin: [Proposals, 'admin'],

@@ -8,6 +8,7 @@ import { Bar, Icon } from '../parts/icons.js';
 import { isolated, loadTables, Name, titleOf } from '../parts/values.js';
 import { to, toStatement } from '../routes.js';
 import { html, useState } from '../ui.js';
+import { DropZone } from './compare/drop.js';
 import { atLeast, loadInbox } from './deliveries.js';
 import { causeOf, DiscrepancyState, loadDiscrepancies, nextStep } from './discrepancies.js';
 import { loadVotingTasks } from './proposals.js';
@@ -108,6 +109,7 @@ export function Overview() {
   return html`
     <${Page} title=${t('overview')} actions=${html`<${PrintButton} />`}>
       <${AsOf} />
+      <${DropZone} />
       <${Verdict} withAdvice />
       <${Loaded} from=${loaded}>${(data) => html`
         <div class="halves">
