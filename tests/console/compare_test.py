@@ -1,0 +1,423 @@
+#!/usr/bin/python3 -B
+"""Tests of "Compare a file" with four nodes and a real browser, as ordinary accounts in Chinese."""
+import argparse
+import csv
+import io
+import json
+import re
+import signal
+import sys
+import tempfile
+import unittest
+import zipfile
+from datetime import datetime, timedelta
+from decimal import Decimal
+from pathlib import Path
+from xml.etree import ElementTree
+
+from selenium.webdriver.support.select import Select
+
+from browser import Browser
+from mesh import Mesh, wait_for
+
+HERE = Path(__file__).resolve().parent
+SCRIPT = "<img src=x onerror=alert(1)>"
+STATES = {"new": "新建", "done": "已完成", "void": "已作废"}
+TITLES = ["订单号", "客户", "状态", "金额", "下单时间", "已付款"]
+ORDERS = [{"number": f"D{i:05}", "customer": ["华北物资", "东方贸易", "长江电器"][i % 3], "state": ["new", "done"][i % 2],
+           "amount": f"{1000 + 7 * i}.{i % 100:02}", "paid": i % 4 == 0, "cost": "1.00",
+           "placed": (datetime(2026, 11, 1) + timedelta(minutes=7 * i)).isoformat() + "Z"} for i in range(5000)]
+PLACED = "2026-11-05T00:30:00.000Z"
+
+
+def exported(order):
+    """As a Chinese system writes an order."""
+    local = datetime.fromisoformat(order["placed"][:-1]) + timedelta(hours=8)
+    return [order["number"], order["customer"], STATES[order["state"]], f"{Decimal(order['amount']):,}",
+            f"{local.year}/{local.month}/{local.day} {local.hour}:{local.minute:02}", "是" if order["paid"] else "否"]
+
+
+def write_csv(name, rows, encoding="gb18030"):
+    with open(scratch / name, "w", encoding=encoding, newline="") as file:
+        csv.writer(file).writerows(rows)
+    return scratch / name
+
+
+def own_orders():
+    """With 15 other amounts and 5 other states."""
+    own = [dict(x) for x in ORDERS]
+    for order in own[100:4600:300]:
+        order["amount"] = str(Decimal(order["amount"]) + Decimal("10.01"))
+    for order in own[1:5000:1000]:
+        order["state"] = "void"
+    return write_csv("十一月订单.csv", [TITLES, *map(exported, own)])
+
+
+def write_workbook(name, sheets):
+    """`sheets` has the XML of the rows by name. Style 1 is a date with a time."""
+    space, links = "http://schemas.openxmlformats.org/", "officeDocument/2006/relationships"
+    main = f'xmlns="{space}spreadsheetml/2006/main" xmlns:r="{space}{links}"'
+    related = lambda *parts: f'<Relationships xmlns="{space}package/2006/relationships">' + "".join(
+        f'<Relationship Id="r{i}" Type="{space}{links}/{kind}" Target="{part}"/>' for i, (kind, part) in enumerate(parts)) + "</Relationships>"
+    with zipfile.ZipFile(scratch / name, "w", zipfile.ZIP_DEFLATED) as book:
+        book.writestr("_rels/.rels", related(("officeDocument", "xl/workbook.xml")))
+        book.writestr("xl/_rels/workbook.xml.rels", related(*(("worksheet", f"{i}.xml") for i in range(len(sheets))), ("styles", "styles.xml")))
+        book.writestr("xl/workbook.xml", f"<workbook {main}><sheets>" + "".join(
+            f'<sheet name="{x}" sheetId="{i + 1}" r:id="r{i}"/>' for i, x in enumerate(sheets)) + "</sheets></workbook>")
+        book.writestr("xl/styles.xml", f'<styleSheet {main}><cellXfs><xf numFmtId="0"/><xf numFmtId="22"/></cellXfs></styleSheet>')
+        for i, rows in enumerate(sheets.values()):
+            book.writestr(f"xl/{i}.xml", f"<worksheet {main}><sheetData>{rows}</sheetData></worksheet>")
+    return scratch / name
+
+
+def sheet_row(*cells):
+    return "<row>" + "".join(x if x.startswith("<c") else f'<c t="inlineStr"><is><t>{x}</t></is></c>' for x in cells) + "</row>"
+
+
+def store(table, *rows):
+    mesh.call("trade.store", *({"table": table, "row": row} for row in rows))
+    height = mesh.get("/v1/status")["height"]
+    wait_for(lambda: mesh.get("/v1/status", "coop")["height"] >= height)
+
+
+def store_returns(customer, *numbers, **more):
+    """Each test has a customer of its own, and limits the comparison to it."""
+    store("returns", *({"number": x, "customer": customer, "state": "new", "amount": "10", "placed": PLACED, **more} for x in numbers))
+
+
+def stored_return(number):
+    return mesh.get(f"/v1/tables/trade.returns/rows/{number}").get("row")
+
+
+def setUpModule():
+    global scratch, mesh, browser
+    scratch = Path(unittest.enterModuleContext(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)))
+    mesh = Mesh(options.programs, scratch / "mesh")
+    mesh.tally("init", mesh.directory, "--contract", HERE / "trade.lua")
+    unittest.addModuleCleanup(mesh.tally, "down", "--force")
+    mesh.tally("up", "--within", "120")
+    mesh.tally("account", "add", "li-na", "--node", "coop", "--save")
+    mesh.tally("account", "add", "wang", "--node", "hq", "--save")
+    store("orders", *ORDERS)
+    browser = Browser(scratch)
+    unittest.addModuleCleanup(browser.driver.quit)
+    browser.command("Emulation.setTimezoneOverride", {"timezoneId": "Asia/Shanghai"})
+    browser.command("Emulation.setUserAgentOverride", {"userAgent": "test", "acceptLanguage": "zh-CN"})
+
+
+class Clerk(unittest.TestCase):
+    """li-na at the node coop."""
+    clicks = 0
+
+    def setUp(self):
+        browser.command("Network.clearBrowserCookies", {})
+        browser.open(f"http://{mesh.address('coop')}/")
+        browser.run("localStorage.clear()")
+        browser.problems()
+        self.log_in("coop", "li-na")
+
+    def tearDown(self):
+        self.assertEqual(browser.texts("main img"), [])
+        self.assertEqual(browser.problems(), [])
+
+    def log_in(self, node, account):
+        browser.fill("[name=token]", mesh.token(node, account))
+        self.click("button", "登录")
+        browser.find(".drop input:enabled")
+
+    def click(self, selector, text=""):
+        self.clicks += 1
+        browser.find(selector + ":not(:disabled)", text).click()
+
+    def settle(self):
+        wait_for(lambda: browser.texts("h1") == ["比对文件"] and not browser.texts("[aria-busy=true]"))
+
+    def choose(self, file):
+        self.clicks += 1
+        browser.go("overview")
+        browser.find(".drop input:enabled").send_keys(str(file))
+        self.settle()
+
+    def pick(self, name, value, column=None):
+        Select(browser.find((f"[data-column='{column}'] " if column else "") + f"[name='{name}']")).select_by_value(value)
+        self.settle()
+
+    def picked(self, name):
+        return browser.run("return Array.from(document.getElementsByName(arguments[0]), (x) => x.value)", name)
+
+    def compare(self, customer=None):
+        """Returns the verdict."""
+        if customer:
+            self.pick("where", "customer")
+            browser.fill("[name=where-value]", customer)
+        self.click("button", "开始比对")
+        return browser.find("section.verdict").text
+
+    def download(self, button, name):
+        (scratch / name).unlink(missing_ok=True)
+        self.click("button", button)
+        return wait_for(lambda: (scratch / name).exists() and (scratch / name).read_bytes())
+
+    def lose_next_result(self):
+        """The job runs to its end, but the page does not get its result."""
+        browser.run("""const real = fetch;
+                       window.fetch = async (path, options) => {
+                         if (!path.startsWith('/v1/jobs/')) return real(path, options);
+                         window.fetch = real;
+                         await (await real(path, options)).text();
+                         throw new TypeError('lost');
+                       };""")
+
+    def check_screen(self):
+        """Accessible, all in Chinese, and no wider than a phone."""
+        for theme in ("dark", "light"):
+            browser.prefer("zh", theme)
+            self.assertEqual(browser.violations(), [])
+        words = lambda selector: set(re.findall("[a-z]{2,}", " ".join(browser.texts(selector))))
+        self.assertEqual(words("main") - words("code, bdi, select") - {"hq", "xls", "xlsx", "xcel", "iB", "csv"}, set())
+        browser.resize(375, 700)
+        self.assertLessEqual(browser.run("return document.documentElement.scrollWidth"), 375)
+        browser.resize(1366, 768)
+
+
+class Comparing(Clerk):
+    def test_5000_orders_are_compared_asked_about_and_closed_in_12_clicks(self):
+        self.choose(own_orders())
+        self.assertEqual(self.picked("table"), ["trade.orders"])
+        self.assertEqual(self.picked("field"), ["number", "customer", "state", "amount", "placed", "paid"])
+        self.assertEqual(browser.texts("[name=encoding] :checked"), ["自动识别：GB18030"])
+        self.check_screen()
+        self.assertRegex(self.compare(), "(?s)有 20 条记录不一致.*文件 5,000 条，链上 5,000 条，其中 4,980 条一致")
+        total = sum(Decimal(x["amount"]) for x in ORDERS)
+        self.assertEqual(browser.texts("td"), ["金额", f"{total + Decimal('150.15'):,}", f"{total:,}", "150.15",
+                                               "金额：取值不同", "15", "状态：取值不同", "5"])
+        self.assertRegex(browser.texts(".difference")[0], r"(?s)D00001.*第 3 行.*已作废.*已完成.*admin@hq.*\d+年")
+        self.click("button", "询问合作方")
+        self.check_screen()
+        self.lose_next_result()
+        self.click("button", "提交并附上")
+        browser.find("button", "重试").click()
+        browser.find("h2", "已提交 2 张差异单")
+        self.assertEqual(len(mesh.get("/v1/discrepancies", "coop")["discrepancies"]), 2)
+
+        own_tab, own_clicks = browser.driver.current_window_handle, self.clicks
+        browser.driver.switch_to.new_window()
+        browser.command("Emulation.setUserAgentOverride", {"userAgent": "test", "acceptLanguage": "zh-CN"})
+        browser.open(f"http://{mesh.address('hq')}/")
+        self.log_in("hq", "wang")
+        for cause, attached in (("金额", "1,710.01"), ("状态", "已作废")):
+            browser.go("overview")
+            self.click("a.line", cause)
+            browser.find("td", attached)
+            self.click(".heading button.primary", "答复")
+            self.click("[value=yours_is_wrong]")
+            self.click("dialog .primary")
+            browser.find(".badge", "已答复")
+        browser.driver.close()
+        browser.driver.switch_to.window(own_tab)
+        self.clicks = own_clicks
+
+        for cause in ("金额", "状态"):
+            if cause == "状态":
+                self.click(".menu a", "总览")
+            self.click("a.line", cause)
+            self.click(".heading button", "同意关闭")
+            self.click("dialog .primary")
+            browser.find(".badge", "已关闭")
+        print(f"\n  measured: {self.clicks} clicks", file=sys.stderr)
+        self.assertLessEqual(self.clicks, 12)
+
+    def test_a_dropped_file_is_asked_about_without_values_at_whoever_changed_a_row(self):
+        store_returns("drop", "R1")
+        browser.run("""const dataTransfer = new DataTransfer();
+                       dataTransfer.items.add(new File([arguments[0]], 'drop.csv'));
+                       document.querySelector('.drop').dispatchEvent(new DragEvent('drop', {dataTransfer}));""",
+                    "Return number,Customer,Amount\nR1,drop,77\nR2,drop,1\n")
+        self.settle()
+        self.compare("drop")
+        self.click("button", "询问合作方")
+        self.pick("node", "")
+        self.click("button", "不附值")
+        browser.find("footer", "1 条记录未经合作方修改")
+        self.click("a.line", "答复方 hq")
+        browser.find("td", "10.00")
+        self.assertNotIn("77.00", browser.texts("td"))
+        self.click("button", "撤回")
+        self.click("dialog .primary")
+        browser.find(".badge", "已撤回")
+
+    def test_report_and_corrections_have_labels_local_times_and_the_own_format(self):
+        own = [dict(x) for x in ORDERS[1:]]
+        own[0].update(state="new", placed="2026-11-01T16:00:00Z")
+        self.choose(write_csv("own.csv", [TITLES, *map(exported, own)]))
+        self.assertIn("有 2 条记录不一致", self.compare())
+        with zipfile.ZipFile(io.BytesIO(self.download("下载报告", "own-比对报告.xlsx"))) as book:
+            causes, rows = ("|".join(ElementTree.fromstring(book.read(f"xl/worksheets/sheet{i}.xml")).itertext()) for i in (1, 2))
+        total = sum(Decimal(x["amount"]) for x in ORDERS)
+        self.assertIn(f"金额合计：文件 {total - 1000}，链上 {total}", causes)
+        self.assertIn("下单时间|2026-11-02 00:00:00 +08:00|2026-11-01 08:07:00 +08:00|取值不同|admin@hq 于", rows)
+        self.assertIn("状态|新建|已完成", rows)
+        self.assertEqual(set(re.findall("[a-z]{2,}", causes + rows)), {"own", "csv", "admin", "hq"})
+        titles, *corrected = csv.reader(self.download("下载更正文件", "own-更正.csv").decode("gb18030").splitlines())
+        self.assertEqual((titles, corrected), (TITLES, [exported(ORDERS[1]), exported(ORDERS[0])]))
+
+    def test_menus_correct_the_mapping_and_the_next_file_has_it(self):
+        store_returns("menus", "M1", amount="1234.50", due="2026-02-01")
+        file = write_csv("erp.csv", [["导出"], ["甲", "客户", "乙", "金额", "下单时间", "交付日期", "成本", "丙"],
+                                     ["M1", "menus", "待处理", "1.234,50", "2026-11-05 00:30", "01/02/2026", "3", "x"]], "utf-8")
+        self.choose(file)
+        self.pick("header", "2")
+        browser.find(".notice", "请选择要比对的数据表")
+        self.pick("table", "trade.returns")
+        for column, field in (("甲", "number"), ("乙", "state"), ("丙", "")):
+            self.pick("field", field, column)
+        browser.find(".notice", "日和月无法区分")
+        browser.find("button:disabled", "开始比对")
+        browser.find("[data-column=乙] .fault", "待处理")
+        self.check_screen()
+        self.pick("order", "dmy", "交付日期")
+        self.pick("value-待处理", "new")
+        self.pick("zone", "UTC")
+        self.pick("decimal", ",", "金额")
+        expected = "(?s)一致，共 1 条记录.*未比对：.成本.（无权查看）；.丙.（已忽略）"
+        self.assertRegex(self.compare("menus"), expected)
+        browser.open(f"http://{mesh.address('coop')}/")
+        self.choose(file)
+        self.pick("header", "2")
+        browser.find(".badge", "沿用上次的设置")
+        self.assertRegex(self.compare("menus"), expected)
+
+    def test_a_sheet_of_a_workbook_is_compared_and_its_unreadable_cells_are_named(self):
+        store_returns("book", "B1", "B2", "B3", amount="0.30")
+        time = f'<c s="1"><v>{46331 + 8.5 / 24}</v></c>'
+        rows = sheet_row("十一月退货") + sheet_row("退货单号", "客户", "金额\n（元）", "下单时间") + "".join(
+            sheet_row(number, "book", amount, time) for number, amount in
+            (("B1", f"<c><v>{0.1 + 0.2}</v></c>"), ("B2", '<c t="e"><v>#N/A</v></c>'), ("B3", "三角")))
+        self.choose(write_workbook("book.xlsx", {"封面": "", "明细": rows}))
+        browser.find("[role=alert]", "请选择其他工作表")
+        self.pick("sheet", "明细")
+        self.pick("field", "amount", "金额\\a （元）")
+        self.assertIn("有 2 条记录不一致", self.compare("book"))
+        self.assertEqual(browser.texts("td")[:4], ["金额", "0.30\n不含 2 条无法读取或查看的", "0.90", "–"])
+        browser.find(".difference", "（元）：单元格有错误值")
+        browser.find(".difference", "（元）：不是数字")
+        self.check_screen()
+
+    def test_script_stays_text_and_no_download_has_a_formula(self):
+        store_returns("script", SCRIPT, memo="=1+1")
+        self.choose(write_csv(SCRIPT + ".csv", [["退货单号", "客户", "备注", SCRIPT], [SCRIPT, "script", SCRIPT, SCRIPT]]))
+        self.assertEqual(browser.texts("main img"), [])
+        self.pick("field", "", SCRIPT)
+        self.assertIn(SCRIPT, self.compare("script"))
+        self.assertEqual(browser.texts(".difference bdi")[:4], [SCRIPT, "备注", SCRIPT, "=1+1"])
+        self.click("button", "下载报告")
+        with zipfile.ZipFile(wait_for(lambda: next(scratch.glob("*img*.xlsx"), None))) as book:
+            self.assertIn("<t>=1+1</t>", book.read("xl/worksheets/sheet2.xml").decode())
+        self.click("button", "下载更正文件")
+        browser.find("[role=alert]", "当作公式执行")
+
+
+class Storing(Clerk):
+    def test_only_the_previewed_fields_change_and_a_changed_row_is_a_conflict(self):
+        store_returns("store", "S1", "S2", "S3", "S4", "S5", "S9", memo="kept", cost="7", card="6222")
+        mesh.tally("erase", "trade.returns", "S9", "--reason", "request")
+        store_returns("store", "S5")  # waits for coop
+        line = lambda number, amount: [number, "store", "新建", amount, "2026/11/5 8:30"]
+        self.choose(write_csv("store.csv", [["退货单号", *TITLES[1:5]], line("S1", "11"), line("S2", "12"), line("S3", "13.005"), line("S4", "14"),
+                                            line("S4", "15"), line("S6", "16"), line("S7", "17"), line("S9", "19")]))
+        browser.find(".notice", "请选择数字格式")  # 13.005 is not silently 13005
+        self.pick("decimal", ".")
+        self.compare("store")
+        before = {x: stored_return(x) for x in ("S1", "S3", "S4", "S5")}
+        self.click("button", "写入链上")
+        browser.find("[role=status]", "将修改 2 条、将新增 2 条、4 条无法写入")
+        self.assertRegex(browser.find(".difference", "S1").text, "(?s)金额.*10.00.*11.00")
+        self.assertEqual(stored_return("S1"), before["S1"])
+        self.check_screen()
+        store("returns", {"number": "S2", "memo": "by someone else"})
+        store_returns("store", "S7")
+        self.click("button", "确认写入 4 条")
+        browser.find("[role=status]", "已修改 1 条、已新增 1 条、2 条冲突、4 条无法写入")
+        self.assertEqual({x: stored_return(x) for x in before}, before | {"S1": before["S1"] | {"amount": "11.00"}})
+        self.assertEqual((before["S1"]["cost"], before["S1"]["card"]), ("7.00", "6222"))
+        self.assertEqual([stored_return(x)["amount"] for x in ("S2", "S6", "S7")], ["10.00", "16.00", "10.00"])
+        self.assertIsNone(stored_return("S9"))
+
+    def test_a_store_whose_result_was_lost_is_no_conflict_with_itself(self):
+        store_returns("lost", "L1")
+        self.choose(write_csv("lost.csv", [["退货单号", "客户", "金额"], ["L1", "lost", "11"]]))
+        self.compare("lost")
+        self.click("button", "写入链上")
+        browser.find("button", "确认写入")
+        self.lose_next_result()
+        self.click("button", "确认写入")
+        browser.find(".notice", "部分记录可能已写入")
+        self.click("button", "重试")
+        self.assertEqual(browser.find("[role=status] b", "链上已是该值").text, "1 条链上已是该值")
+
+
+class Refusals(Clerk):
+    def job(self, kind, **request):
+        """The last line that the job prints for a small file."""
+        request = {"table": "trade.returns", "rules": [{"field": "number", "column": "a"}], **request}
+        body = json.dumps(request).encode() + b"\na\nX1\n"
+        return json.loads(mesh.request("POST", f"/v1/jobs/{kind}", mesh.bearer(account="wang"), body).read().splitlines()[-1])
+
+    def test_a_comparison_is_cancelled(self):
+        self.choose(write_csv("large.csv", [["订单号", "金额"], *([f"X{i}", "1"] for i in range(500_000))], "utf-8"))
+        self.click("button", "开始比对")
+        browser.find(".running", "正在读取文件")
+        self.click(".running button", "取消")
+        browser.find("[role=alert]", "已取消")
+        browser.find("button:enabled", "开始比对")
+        self.assertEqual(browser.texts("section.verdict"), [])
+
+    def test_files_that_cannot_be_read_are_explained_in_chinese(self):
+        bomb = write_workbook("bomb.xlsx", {"a": "<row/>" * 30_000_000}).read_bytes()
+        other_zip = io.BytesIO()
+        with zipfile.ZipFile(other_zip, "w") as archive:
+            archive.writestr("a.txt", "a")
+        for content, text in ((bomb, "解压后体积异常庞大"), (bomb[:500], "已损坏或不完整"), (other_zip.getvalue(), "不是 Excel 工作簿"),
+                              (b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", "旧版"), (b"<html>", "不是 Excel 工作簿"), (b"", "文件是空的"),
+                              (b"a,b\n\xff\xff,\x81\n", "无法确定文件编码"), (b"a,a\n1,2\n", "不重复的标题")):
+            with self.subTest(text):
+                (scratch / "bad").write_bytes(content)
+                self.choose(scratch / "bad")
+                self.assertRegex(browser.texts("[role=alert]")[0], f"(?s){text}.*技术细节")
+        self.check_screen()
+        self.choose(write_csv("keyless.csv", [["备注"], ["a"], ["a"]]))
+        self.pick("table", "trade.orders")
+        browser.find(".notice", "对应的列")
+        browser.find("button:disabled", "开始比对")
+
+    def test_a_node_without_jobs_says_why_and_takes_no_file(self):
+        browser.run("""const real = fetch;
+                       window.fetch = async (path, options) =>
+                         path === '/v1/jobs' ? Response.json({off: {code: 'no_sandbox'}}) : real(path, options);""")
+        browser.go("overview")
+        browser.find("[role=alert]", "无法隔离任务")
+        self.assertEqual(browser.texts("[type=file]"), [])
+
+    def test_a_file_of_2_gb_is_refused_before_it_is_sent(self):
+        with open(scratch / "huge.csv", "wb") as file:
+            file.truncate(2 << 30)
+        browser.find(".drop input").send_keys(str(scratch / "huge.csv"))
+        browser.find(".drop [role=alert]", "文件超过 128 MiB")
+
+    def test_a_request_needs_clear_rules_and_stores_only_what_was_previewed(self):
+        height = self.job("compare")["result"]["height"]
+        self.assertEqual(self.job("compare", rules=[{"field": "number", "column": "a"}] * 2)["error"]["code"], "malformed")
+        self.assertEqual(self.job("compare", rules=[{"field": "memo", "column": "a"}])["error"]["code"], "missing_key")
+        self.assertEqual(self.job("store")["error"]["code"], "malformed")
+        self.assertEqual(self.job("store", height=height, confirm="0")["error"]["code"], "plan_changed")
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__, epilog="Other options go to unittest, such as -k NAME.")
+    parser.add_argument("programs", help="directory with tally and tallyd")
+    options, rest = parser.parse_known_args()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        unittest.main(argv=[sys.argv[0], "-v", *rest], warnings="ignore")
+    finally:
+        unittest.doModuleCleanups()  # also after an interruption
