@@ -225,7 +225,7 @@ class Screens(unittest.TestCase):
         browser.find(".toast", "Recorded in block")
 
     def test_all_screens_are_filled_accessible_and_translated(self):
-        names = {*NODES, "east", "admin", "clerk", "shop", "items", "notes", "deeds", "lines"}
+        names = {*NODES, "east", "admin", "clerk", "shop", "items", "notes", "deeds", "lines", "xcel"}  # the last of "Excel"
         for screen, content in SCREENS.items():
             with self.subTest(screen):
                 browser.prefer("en", "light")
