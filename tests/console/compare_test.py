@@ -1,11 +1,9 @@
 #!/usr/bin/python3 -B
 """Tests of "Compare a file" with four nodes and a real browser, as ordinary accounts in Chinese."""
-import argparse
 import csv
 import io
 import json
 import re
-import signal
 import sys
 import tempfile
 import unittest
@@ -18,7 +16,7 @@ from xml.etree import ElementTree
 from selenium.webdriver.support.select import Select
 
 from browser import Browser
-from mesh import Mesh, wait_for
+from mesh import Mesh, run_tests, wait_for
 
 HERE = Path(__file__).resolve().parent
 SCRIPT = "<img src=x onerror=alert(1)>"
@@ -44,12 +42,13 @@ def write_csv(name, rows, encoding="gb18030"):
 
 
 def own_orders():
-    """With 15 other amounts and 5 other states."""
+    """With 11 other amounts, 5 other states, and 2 other numbers, each of which makes 2 differences."""
     own = [dict(x) for x in ORDERS]
-    for order in own[100:4600:300]:
+    for order in own[100:3400:300]:
         order["amount"] = str(Decimal(order["amount"]) + Decimal("10.01"))
     for order in own[1:5000:1000]:
         order["state"] = "void"
+    own[4998]["number"], own[4999]["number"] = "E00001", "E00002"
     return write_csv("十一月订单.csv", [TITLES, *map(exported, own)])
 
 
@@ -187,43 +186,48 @@ class Comparing(Clerk):
         self.assertEqual(self.picked("field"), ["number", "customer", "state", "amount", "placed", "paid"])
         self.assertEqual(browser.texts("[name=encoding] :checked"), ["自动识别：GB18030"])
         self.check_screen()
-        self.assertRegex(self.compare(), "(?s)有 20 条记录不一致.*文件 5,000 条，链上 5,000 条，其中 4,980 条一致")
+        self.assertRegex(self.compare(), "(?s)有 20 条记录不一致.*文件 5,000 条，链上 5,000 条，其中 4,982 条一致")
         total = sum(Decimal(x["amount"]) for x in ORDERS)
-        self.assertEqual(browser.texts("td"), ["金额", f"{total + Decimal('150.15'):,}", f"{total:,}", "150.15",
-                                               "金额：取值不同", "15", "状态：取值不同", "5"])
+        self.assertEqual(browser.texts("td")[:8], ["金额", f"{total + Decimal('110.11'):,}", f"{total:,}", "110.11",
+                                                   "金额：取值不同", "11", "状态：取值不同", "5"])
         self.assertRegex(browser.texts(".difference")[0], r"(?s)D00001.*第 3 行.*已作废.*已完成.*admin@hq.*\d+年")
         self.click("button", "询问合作方")
         self.check_screen()
         self.lose_next_result()
         self.click("button", "提交并附上")
         browser.find("button", "重试").click()
-        browser.find("h2", "已提交 2 张差异单")
-        self.assertEqual(len(mesh.get("/v1/discrepancies", "coop")["discrepancies"]), 2)
+        browser.find("h2", "已提交 4 张差异单")
+        self.assertEqual(len(mesh.get("/v1/discrepancies", "coop")["discrepancies"]), 4)
 
         own_tab, own_clicks = browser.driver.current_window_handle, self.clicks
         browser.driver.switch_to.new_window()
         browser.command("Emulation.setUserAgentOverride", {"userAgent": "test", "acceptLanguage": "zh-CN"})
         browser.open(f"http://{mesh.address('hq')}/")
         self.log_in("hq", "wang")
-        for cause, attached in (("金额", "1,710.01"), ("状态", "已作废")):
+        shown = ""
+        for _ in range(4):
             browser.go("overview")
-            self.click("a.line", cause)
-            browser.find("td", attached)
+            self.click("a.line")
+            browser.find("td")
+            shown += " ".join(browser.texts("td"))
             self.click(".heading button.primary", "答复")
             self.click("[value=yours_is_wrong]")
             self.click("dialog .primary")
             browser.find(".badge", "已答复")
+        for each in ("1,710.01", "已作废", "D04999", "E00001"):
+            self.assertIn(each, shown)
         browser.driver.close()
         browser.driver.switch_to.window(own_tab)
         self.clicks = own_clicks
 
-        for cause in ("金额", "状态"):
-            if cause == "状态":
-                self.click(".menu a", "总览")
-            self.click("a.line", cause)
-            self.click(".heading button", "同意关闭")
-            self.click("dialog .primary")
-            browser.find(".badge", "已关闭")
+        wait_for(lambda: all(x["state"] != "open" for x in mesh.get("/v1/discrepancies", "coop")["discrepancies"]))
+        self.click("a.line", "金额")
+        self.click(".heading button", "同意关闭")
+        self.assertEqual(len(browser.texts("dialog :checked")), 3)
+        self.assertEqual(browser.violations(), [])
+        self.click("dialog .primary")
+        wait_for(lambda: not mesh.get("/v1/discrepancies", "coop")["discrepancies"])
+        browser.find(".badge", "已关闭")
         print(f"\n  measured: {self.clicks} clicks", file=sys.stderr)
         self.assertLessEqual(self.clicks, 12)
 
@@ -413,11 +417,4 @@ class Refusals(Clerk):
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__, epilog="Other options go to unittest, such as -k NAME.")
-    parser.add_argument("programs", help="directory with tally and tallyd")
-    options, rest = parser.parse_known_args()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    try:
-        unittest.main(argv=[sys.argv[0], "-v", *rest], warnings="ignore")
-    finally:
-        unittest.doModuleCleanups()  # also after an interruption
+    run_tests()

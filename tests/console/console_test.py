@@ -1,6 +1,5 @@
 #!/usr/bin/python3 -B
 """Tests of the console with four nodes and a real browser. Times are reported, not checked."""
-import argparse
 import csv
 import hashlib
 import json
@@ -19,7 +18,7 @@ from selenium.webdriver import ActionChains
 from selenium.webdriver.support.select import Select
 
 from browser import Browser
-from mesh import Mesh, wait_for
+from mesh import Mesh, run_tests, wait_for
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
@@ -969,12 +968,4 @@ class SessionsAndFailures(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__, epilog="Other options go to unittest, such as -k NAME.")
-    parser.add_argument("programs", help="directory with tally and tallyd")
-    parser.add_argument("--rows", type=int, default=5000, help="of the table that is searched")
-    options, rest = parser.parse_known_args()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    try:
-        unittest.main(argv=[sys.argv[0], "-v", *rest], warnings="ignore")
-    finally:
-        unittest.doModuleCleanups()  # also after an interruption
+    run_tests(rows=5000)

@@ -1,6 +1,5 @@
 #!/usr/bin/python3 -B
 """The limits and rights of jobs, at real nodes. Times are reported, not checked."""
-import argparse
 import ctypes
 import errno
 import http.client
@@ -19,7 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from browser import Browser
-from mesh import Mesh, wait_for
+from mesh import Mesh, run_tests, wait_for
 
 HERE = Path(__file__).resolve().parent
 ENDLESS = {"query": "select count(*) from " + ", ".join(f"shop.many {x}" for x in "abcde")}
@@ -187,11 +186,4 @@ class WithoutLandlock(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__, epilog="Other options go to unittest, such as -k NAME.")
-    parser.add_argument("programs", help="directory with tally and tallyd")
-    options, rest = parser.parse_known_args()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    try:
-        unittest.main(argv=[sys.argv[0], "-v", *rest], warnings="ignore")
-    finally:
-        unittest.doModuleCleanups()  # also after an interruption
+    run_tests()

@@ -1,9 +1,13 @@
 """A mesh of real nodes in a directory, and requests to them."""
+import argparse
 import http.client
 import json
+import signal
 import subprocess
+import sys
 import time
 import tomllib
+import unittest
 from pathlib import Path
 
 DEADLINE_S = 60  # long, for loaded machines
@@ -16,6 +20,21 @@ def wait_for(condition, describe=lambda: ""):
         assert time.monotonic() < end, f"timeout: {describe()}"
         time.sleep(0.02)
     return result
+
+
+def run_tests(**numbers):
+    """Runs the tests of the main script, which gets the global `options`. `numbers`: further options, with their defaults."""
+    script = sys.modules["__main__"]
+    parser = argparse.ArgumentParser(description=script.__doc__, epilog="Other options go to unittest, such as -k NAME.")
+    parser.add_argument("programs", help="directory with tally and tallyd")
+    for name, default in numbers.items():
+        parser.add_argument(f"--{name}", type=int, default=default)
+    script.options, rest = parser.parse_known_args()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        unittest.main(argv=[sys.argv[0], "-v", *rest], warnings="ignore")
+    finally:
+        unittest.doModuleCleanups()  # also after an interruption
 
 
 class Mesh:

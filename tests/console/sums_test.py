@@ -1,10 +1,7 @@
 #!/usr/bin/python3 -B
 """Tests of sums, SQL, sorting and workbooks in the console. The reader is in Beijing."""
-import argparse
 import json
 import re
-import signal
-import sys
 import tempfile
 import unittest
 import zipfile
@@ -19,7 +16,7 @@ from selenium.webdriver import Keys
 from selenium.webdriver.support.select import Select
 
 from browser import Browser
-from mesh import Mesh, wait_for
+from mesh import Mesh, run_tests, wait_for
 
 HERE = Path(__file__).resolve().parent
 BEIJING = timezone(timedelta(hours=8))
@@ -313,11 +310,4 @@ class Sums(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__, epilog="Other options go to unittest, such as -k NAME.")
-    parser.add_argument("programs", help="directory with tally and tallyd")
-    options, rest = parser.parse_known_args()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    try:
-        unittest.main(argv=[sys.argv[0], "-v", *rest], warnings="ignore")
-    finally:
-        unittest.doModuleCleanups()  # also after an interruption
+    run_tests()

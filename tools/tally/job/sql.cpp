@@ -10,7 +10,7 @@ namespace {
 
 using sql::kind, sql::kind_of, sql::query_result;
 
-constexpr std::size_t max_shown_rows = 1000, max_shown_bytes = 4 << 20;
+constexpr std::size_t max_shown_rows = 1000, max_result_bytes = 4 << 20;
 
 result<std::string> only_select(std::string_view text) {
   auto [statements, rest] = sql::split_statements(text);
@@ -72,7 +72,7 @@ json::object first_rows_of(const query_result& answer) {
   for (const auto& row : answer.rows) {
     for (const auto& each : row)
       bytes += each.size() + 1;
-    if (rows.size() == max_shown_rows || bytes > max_shown_bytes) break;
+    if (rows.size() == max_shown_rows || bytes > max_result_bytes) break;
     rows.push_back(values_of(row));
   }
   json::object shown{{"columns", std::move(columns)},

@@ -12,7 +12,7 @@ import { Icon } from './icons.js';
  * - `call`: "contract.action"; `about`: what it will do; `signed`: the contract needs a signature
  * - `Form`: optional inputs, a component with {values, set(name, value), error, field}
  * - `fieldAt(error)`: optional; the `field` at which the form shows this error
- * - `args(values)`: the arguments of the operation, or null while there is nothing to send
+ * - `args(values)`: the arguments of the operation, a list of them for several operations, or null while there is nothing to send
  * - `request()`: in place of `call` and `args`, for a request that is no operation. It must be safe to repeat
  */
 export const Action = ({ primary, ...action }) => html`
@@ -32,7 +32,7 @@ function Command({ contract, action, given }) {
 function Dialog({ label, about, call, signed, Form, args, fieldAt, request, close }) {
   const dialog = useRef();
   // The mesh executes an id once, however often it is sent.
-  const attempt = useRef({ id: newOperationId() }).current;
+  const attempt = useRef({ ids: new Map() }).current;
   const [values, setValues] = useState({});
   const [{ busy, error, undecided }, setState] = useState({});
   const [contract, action] = call?.split('.') ?? [];
@@ -45,15 +45,20 @@ function Dialog({ label, about, call, signed, Form, args, fieldAt, request, clos
     if (attempt.running || signed) return;
     attempt.running = true;
     setState({ busy: true });
+    let key;
     try {
-      if (request) await request();
-      else announce('performed', await perform({ id: attempt.id, contract, action, arguments: given }));
+      await request?.();
+      for (const each of request ? [] : [given].flat()) {
+        key = JSON.stringify(each);
+        if (!attempt.ids.has(key)) attempt.ids.set(key, newOperationId());
+        announce('performed', await perform({ id: attempt.ids.get(key), contract, action, arguments: each }));
+      }
       dialog.current?.close();
     } catch (failure) {
       if (!dialog.current) return announce('failed', failure); // it was closed meanwhile
       // Only a receipt uses up the id. Without one, an earlier attempt may still be executed.
       const hasReceipt = failure.status === 200;
-      if (hasReceipt) attempt.id = newOperationId();
+      if (hasReceipt) attempt.ids.delete(key);
       attempt.running = false;
       setState({ error: failure, undecided: !hasReceipt && (undecided || !failure.status || failure.status >= 500) });
     }

@@ -92,7 +92,29 @@ const Note = ({ set }) => html`<${TextInput} label=${t('note.optional')} maxleng
 const OperationId = ({ set }) => html`
   <label>${t('operation.id')}<input required pattern="[0-9a-f]{32}" onInput=${(event) => set('operations', event.target.value)} /></label>`;
 
-function Steps({ of }) {
+/** A comparison opens one discrepancy for each cause. Those that wait for the same agreement can be closed together. */
+async function loadSiblings(of) {
+  if (nextStep(of) !== 'close') return [];
+  const isSibling = (x) => x.id !== of.id && ['subject', 'height', 'from', 'to'].every((name) => x[name] === of[name]);
+  return (await loadDiscrepancies()).discrepancies.filter((x) => isSibling(x) && nextStep(x) === 'close');
+}
+
+function Close({ of, siblings, subject }) {
+  const isChosen = (values, x) => values[x.id] ?? (x.answer === of.answer && x.note === of.note);
+  const Form = ({ values, set }) => html`
+    ${siblings.length > 0 && html`<p>${t('step.close.also')}</p>`}
+    ${siblings.map((x) => html`
+      <label class="choice">
+        <input type="checkbox" checked=${isChosen(values, x)} onChange=${(event) => set(x.id, event.target.checked)} />
+        <span><${Name}>${causeOf(x, subject)}<//><small>${x.answer && t(`answer.${x.answer}`, x)} <${Name}>${x.note}<//></small></span>
+      </label>`)}
+    <${Note} set=${set} />`;
+  return html`
+    <${Action} primary label=${t('step.close')} about=${t('step.close.about', of)} call="reconciliation.close" Form=${Form}
+      args=${(values) => [of, ...siblings.filter((x) => isChosen(values, x))].map((x) => ({ id: x.id, note: values.note }))} />`;
+}
+
+function Steps({ of, ...others }) {
   const Answer = ({ set }) => html`
     ${answers.map((each) => html`
       <label class="choice">
@@ -108,7 +130,7 @@ function Steps({ of }) {
     isAsked && of.owner !== live.session.account && step('take'),
     of.state !== 'open' && step('link', OperationId),
     isAsked && step('answer', Answer),
-    nextStep(of) === 'close' && step('close', Note),
+    nextStep(of) === 'close' && html`<${Close} of=${of} ...${others} />`,
   ];
 }
 
@@ -147,11 +169,14 @@ function Differences({ discrepancy, subject, rows }) {
 }
 
 export function Discrepancy({ parts: [id], query: { after } }) {
-  const loaded = useLoad(() => Promise.all([get(`/v1/discrepancies/${encodeURIComponent(id)}`, { after }), loadTables()]));
+  const loaded = useLoad(async () => {
+    const [page, tableOf] = await Promise.all([get(`/v1/discrepancies/${encodeURIComponent(id)}`, { after }), loadTables()]);
+    return [page, tableOf, await loadSiblings(page.discrepancy)];
+  });
   const shown = loaded.data?.[0].discrepancy;
   return html`
     <${Page} title=${t('discrepancy')} about=${shown && causeOf(shown, loaded.data[1](shown.subject))} back=${['#/discrepancies', t('discrepancies')]}
-      actions=${shown && html`<${Steps} of=${shown} />`}>
+      actions=${shown && html`<${Steps} of=${shown} siblings=${loaded.data[2]} subject=${loaded.data[1](shown.subject)} />`}>
       <${Loaded} from=${loaded}>${([{ discrepancy, rows, next }, tableOf]) => html`
         <${Card} title=${t('details')}><${Facts} of=${factsOf(discrepancy, tableOf(discrepancy.subject))} /><//>
         <${Card} title=${t('discrepancy.rows', { n: number(discrepancy.rows) })}>

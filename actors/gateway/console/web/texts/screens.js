@@ -403,6 +403,7 @@ export default {
   'step.link.about': ['Name the operation with which you corrected the records. Its receipt shows the ID.',
     '请填写更正这些记录的操作编号，编号可在回执页面找到。'],
   'step.close': ['Agree to close', '同意关闭'],
+  'step.close.also': ['Also close these from the same comparison:', '同时关闭同一次比对的以下差异单：'],
   'step.close.about': ['The discrepancy is closed when both {from} and {to} agree.',
     '{from} 与 {to} 均同意后，此差异即关闭。'],
   'step.withdraw': ['Withdraw', '撤回'],
