@@ -5,6 +5,7 @@ import hashlib
 import json
 import os
 import re
+import shutil
 import signal
 import sqlite3
 import subprocess
@@ -711,13 +712,24 @@ class Administration(unittest.TestCase):
         browser.find(".empty", "表决已结束")
         self.assertEqual(mesh.get("/v1/tables/mesh.members/rows/service")["row"]["bytes_per_day"], str(20 << 30))
 
-    def test_a_new_node_needs_the_command_with_its_fingerprint(self):
-        mesh.call("mesh.add_node", {"name": "east", "tier": "level2", "address": "east.example:7400", "link_key": "ab" * 32}, node="coop")
+    def test_a_new_node_needs_the_fingerprint_of_its_invitation(self):
+        host = Mesh(mesh.programs, scratch / "east")
+        shutil.copytree(mesh.directory / "contracts", host.directory / "contracts")
+        shutil.copy(mesh.directory / "genesis.toml", host.directory)
+        fingerprint = re.search(r"\w{4}(-\w{4}){7}", host.tally("node", "prepare", "east", "--address", "east.example:7400", "--tier", "level2"))[0]
+        key = json.loads((host.directory / "east/east.invitation").read_text())["link_key"]
+        mesh.call("mesh.add_node", {"name": "east", "tier": "level2", "address": "east.example:7400", "link_key": key}, node="coop")
         self.log_in()
         browser.find(".line", "新增节点 east").click()
         browser.find("dl", "east.example:7400")
-        browser.find("pre", "tally node add east --invitation east.invitation --fingerprint")
-        self.assertEqual(browser.texts("main button"), [])
+        browser.find("button", "赞成").click()
+        browser.fill("[name=fingerprint]", "0000" * 8)
+        browser.find("dialog .fault", "不符")
+        browser.find("dialog .primary:disabled")
+        browser.fill("[name=fingerprint]", fingerprint)
+        self.submit()
+        votes = mesh.get("/v1/tables/mesh.node_votes/rows?action=add_node&subject=east")["rows"]
+        self.assertEqual((len(votes), len({x["row"]["motion"] for x in votes})), (2, 1))
 
     def test_an_account_is_added_changed_and_disabled(self):
         account = lambda: next(x for x in mesh.get("/v1/accounts") if x["account"] == "li-na@hq")

@@ -58,8 +58,8 @@ result<void> check_administration(const query_context& context, const operation&
   if (action == "approve" || action == "reject") return {};
   if (action == "add_account" || action == "change_account")
     return check_account(context, sent.arguments.decoded());
-  if (action == "remove_node" || action == "keep_node" || action == "move_node"
-      || action == "set_budget")
+  if (action == "add_node" || action == "remove_node" || action == "keep_node"
+      || action == "move_node" || action == "set_budget")
     return check_node_vote(context, action, sent.arguments.decoded());
   return refused("call mesh." + action);
 }

@@ -34,8 +34,9 @@ result<void> invitation::check() const {
 
 std::string invitation::fingerprint() const { return fingerprint_of(signed_text(*this)); }
 
+/// SHA-256, because the console computes it, too.
 std::string fingerprint_of(std::string_view text) {
-  return hash(digest_kind::record, as_bytes(text)).fingerprint();
+  return plain_sha256(as_bytes(text)).fingerprint();
 }
 
 result<invitation> read_invitation(const fs::path& file) {

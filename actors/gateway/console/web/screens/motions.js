@@ -40,11 +40,19 @@ async function argumentsOf({ action, subject, motion, votes }) {
   }
 }
 
+/** Of the invitation with these arguments, as in tools/tally/membership/invitation.cpp. It is never shown, so that it must be asked for. */
+async function fingerprintOf({ name: node, tier, address, link_key, observer }) {
+  const fields = { chain: live.session.chain, purpose: observer ? 'observer' : 'voter', node, tier, address, link_key };
+  const text = new TextEncoder().encode(`tallymesh invitation 1\n${JSON.stringify(fields)}`);
+  const digest = await crypto.subtle.digest('SHA-256', text);
+  return Array.from(new Uint8Array(digest, 0, 16), (x) => x.toString(16).padStart(2, '0')).join('');
+}
+
 async function loadMotion(id) {
   const found = (await loadMotions()).find((x) => x.id === id);
   if (!found) return {};
   const [given, keys] = await Promise.all([argumentsOf(found), found.action === 'remove_node' && get('/v1/encryption').catch(() => null)]);
-  return { ...found, given, keys };
+  return { ...found, given, keys, fingerprint: found.action === 'add_node' && given && crypto.subtle && await fingerprintOf(given) };
 }
 
 /** The key of a text that says why `tally node` would not vote now. */
@@ -52,6 +60,7 @@ function obstacleTo({ action, subject, mesh }) {
   const others = mesh.nodes.filter((x) => x.node !== subject);
   if (mesh.nodes.filter((x) => x.votes).length < mesh.quorum) return 'motion.no_quorum';
   if (action === 'move_node' && others.filter((x) => x.votes).length < mesh.quorum) return 'motion.too_few_alive';
+  if (action === 'add_node' && others.some((x) => x.role === 'candidate' && !x.up)) return 'motion.stopped_candidates';
   if (action !== 'remove_node' || mesh.nodes.find((x) => x.node === subject)?.role !== 'voter') return null;
   const left = others.filter((x) => x.role === 'voter');
   if (left.length < fewestVoters) return 'code.refused_by_contract.too_few_voters';
@@ -60,9 +69,7 @@ function obstacleTo({ action, subject, mesh }) {
 
 /** For the votes that a session cannot cast. The contract has checked names and addresses. */
 function commandFor({ action, subject, given }) {
-  const invitation = `${subject} --invitation ${subject}.invitation --fingerprint FINGERPRINT`;
-  if (action === 'add_node') return `node add ${invitation}`;
-  if (action === 'rekey_node') return `node rekey ${invitation}`;
+  if (action === 'rekey_node') return `node rekey ${subject} --invitation ${subject}.invitation --fingerprint FINGERPRINT`;
   if (action === 'upgrade_vm') return `upgrade --vm ${given?.version.match(/gas table (\d+)/)?.[1] ?? 'NUMBER'}`;
   return action === 'move_node' && subject === live.session.home ? `node move ${subject} '${given?.address ?? 'ADDRESS'}'` : null;
 }
@@ -101,12 +108,23 @@ function OwnVote({ of: x }) {
   const [command, obstacle] = [commandFor(x), obstacleTo(x)];
   if (command) return html`<p>${withCode(t(`motion.${x.action}.command`, x))}</p><${Shell} line=${atThisNode(command)} />`;
   if (obstacle) return html`<${Warning}>${t(obstacle)}<//>`;
+  const isNew = x.action === 'add_node';
+  const digits = ({ fingerprint = '' }) => fingerprint.toLowerCase().replace(/[\s-]/g, '');
+  const isConfirmed = (values) => !isNew || digits(values) === x.fingerprint;
+  const Form = ({ values, set }) => html`
+    <${Change} of=${x} />
+    ${isNew && html`
+      <label>${t('motion.fingerprint', x)}
+        <input name="fingerprint" autocomplete="off" onInput=${(event) => set('fingerprint', event.target.value)} />
+        ${digits(values).length >= 32 && !isConfirmed(values) && html`<small class="fault" role="alert">${t('motion.fingerprint.other')}</small>`}
+      </label>`}`;
   // A vote counts only with votes that have the same arguments.
   return x.given && html`
     <div class="actions">
-      <${Action} primary label=${t('vote.approve')} call="mesh.${x.action}" signed=${isGuest()} args=${() => x.given}
-        about=${t('motion.approve.about', { node: live.session.home, title: titleOf(x) })} Form=${() => html`<${Change} of=${x} />`} />
-    </div>`;
+      <${Action} primary label=${t('vote.approve')} call="mesh.${x.action}" signed=${isGuest()} args=${(values) => (isConfirmed(values) ? x.given : null)}
+        about=${t('motion.approve.about', { node: live.session.home, title: titleOf(x) })} Form=${Form} />
+    </div>
+    ${isNew && html`<p class="muted">${withCode(t('motion.welcome', x))}</p>`}`;
 }
 
 export function Motion({ parts: [action, subject, motion] }) {
