@@ -22,7 +22,7 @@ struct shell_session {
   std::set<std::string> actors = {
       "node",        "consensus", "mempool",    "contract_executor", "ledger_writer",
       "switchboard", "gateway",   "peer_links", "steward",           "introspector",
-      "reconciler",  "resolver"}; ///< known actors, for completion
+      "reconciler",  "resolver",  "jobs"}; ///< known actors, for completion
 
   std::set<node_index> without_vote = {};
   bool has_found_problems = false; ///< `why` has; decides the exit code
