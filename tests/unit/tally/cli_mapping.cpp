@@ -1,5 +1,6 @@
 // Mappings: how columns of people's files become fields.
 #include "tools/tally/source/column_form.hpp"
+#include "tools/tally/source/notation.hpp"
 #include "tools/tally/source/rows.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -157,6 +158,15 @@ BOOST_AUTO_TEST_CASE(values_are_written_as_the_column_has_them) {
   BOOST_TEST(written(R"(as = "number")", "1234.50", "1234567.89") == "1234567.89");
   BOOST_TEST(written(R"(as = "number", decimal = ",")", "1.234,5", "123.40") == "123,40");
   BOOST_TEST(written(R"(as = "number", unit = "0.01")", "", "-0.05") == "-5");
+}
+
+BOOST_AUTO_TEST_CASE(a_point_is_not_taken_for_thousands_without_a_remark) {
+  contracts::field count;
+  count.kind = contracts::field_kind::int64;
+  count.max = 100'000;
+  notation_guess guess(count, "count");
+  guess.add({"count", "13.005"});
+  BOOST_TEST(guess.best()->doubt.starts_with("1.200 is read as 1200"));
 }
 
 BOOST_AUTO_TEST_CASE(a_translation_is_reversed_only_without_doubt) {

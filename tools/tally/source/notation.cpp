@@ -126,6 +126,7 @@ notation_guess::notation_guess(contracts::field target, const std::string& colum
 }
 
 void notation_guess::add(const named_cell& cell) {
+  has_comma_ |= cell.text.find(',') != std::string::npos;
   for (auto& each : candidates_) {
     const auto read = read_as_field(each.rule, target_, cell);
     each.fits = read.has_value();
@@ -146,6 +147,8 @@ std::optional<guessed_rule> notation_guess::best() const {
   else if (has_rival)
     out.doubt =
         R"(read with a decimal point; if 1.200 is 1200, use as = "number", decimal = ",")";
+  else if (out.rule.decimal_comma && !has_comma_)
+    out.doubt = "1.200 is read as 1200; or do some cells have too many decimals?";
   if (out.rule.zone.empty()) return out;
   out.rule.zone = cli::zone();
   out.doubt +=

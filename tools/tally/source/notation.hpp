@@ -51,6 +51,7 @@ private:
   };
   contracts::field target_;
   std::vector<candidate> candidates_; ///< that have read all cells, the simplest first
+  bool has_comma_ = false;
 };
 
 /// The cell as a value of the field; nothing if it is none.
