@@ -6,6 +6,8 @@
 #include "messages/base/clock.hpp"
 #include "tools/client/declaration.hpp"
 
+#include <boost/json/serialize.hpp>
+
 namespace tallymesh::client {
 
 namespace {
