@@ -1,6 +1,7 @@
 #include "tools/tally/job/sql_workbook.hpp"
 
 #include "contracts/rows/dates.hpp"
+#include "tools/tally/reconcile/workbook.hpp"
 
 #include <xlsxwriter.h>
 
@@ -20,18 +21,6 @@ error beyond_excel() {
           "beyond_excel"};
 }
 
-/// Spreadsheets read _x0041_ as A, unless its first character is written in that way too.
-std::string cell_text(std::string_view text) {
-  constexpr std::string_view underscore = "_x005F_";
-  auto safe = printable_lines(text);
-  for (std::size_t at = 0; (at = safe.find("_x", at)) != safe.npos; ++at)
-    if (at + 6 < safe.size() && safe[at + 6] == '_') {
-      safe.replace(at, 1, underscore);
-      at += underscore.size() - 1;
-    }
-  return safe;
-}
-
 class result_sheet {
 public:
   result_sheet(lxw_workbook* book, const char* name, std::size_t columns)
@@ -43,7 +32,7 @@ public:
   }
 
   void text(std::string_view content, bool is_bold = false) {
-    keep(worksheet_write_string(raw_, row_, column_++, cell_text(content).c_str(),
+    keep(worksheet_write_string(raw_, row_, column_++, workbook_text(content).c_str(),
                                 is_bold ? bold_ : nullptr));
   }
 

@@ -3,6 +3,7 @@
 #include "tools/tally/commands.hpp"
 #include "tools/tally/reconcile/report.hpp"
 
+#include <boost/algorithm/string/replace.hpp>
 #include <fstream>
 #include <xlsxwriter.h>
 
@@ -34,7 +35,7 @@ public:
     auto size = std::min(x.size(), max_text_bytes);
     while (size < x.size() && (static_cast<unsigned char>(x[size]) & 0xC0) == 0x80)
       --size; // not within a character
-    const auto shown = printable_lines(x.substr(0, size)) + (size == x.size() ? "" : "…");
+    const auto shown = workbook_text(x.substr(0, size)) + (size == x.size() ? "" : "…");
     keep(worksheet_write_string(raw_, row_, column, shown.c_str(), with));
   }
   void number(lxw_col_t column, double x, lxw_format* with = nullptr) {
@@ -143,6 +144,20 @@ void write_rows(sheet& to, const reconcile_result& x, const report_wording& word
 }
 
 } // namespace
+
+/// Spreadsheets read _x0041_ as A, unless its first character is written in that way too.
+std::string workbook_text(std::string_view text) {
+  constexpr std::string_view underscore = "_x005F_";
+  auto safe = printable_lines(text);
+  for (std::size_t at = 0; (at = safe.find("_x", at)) != safe.npos; ++at)
+    if (at + 6 < safe.size() && safe[at + 6] == '_') {
+      safe.replace(at, 1, underscore);
+      at += underscore.size() - 1;
+    }
+  boost::replace_all(safe, "\xEF\xBF\xBE", "_xFFFE_"); // XML forbids these two
+  boost::replace_all(safe, "\xEF\xBF\xBF", "_xFFFF_");
+  return safe;
+}
 
 result<void> write_workbook(const reconcile_result& outcome, const std::string& file) {
   const report_wording english{
