@@ -46,6 +46,9 @@ struct field_rule {
   day_order order = day_order::ymd;
   std::string zone;                          ///< of a datetime without an offset
   std::shared_ptr<const translation> values; ///< null: no translation
+  /// For numbers of workbooks: digits after so many decimals are dropped if they are below
+  /// 1e-8.
+  std::optional<int> residue_after = {};
 };
 
 /// The value in the form that nodes take: "2026/11/5" becomes 2026-11-05, "1,234.50" becomes

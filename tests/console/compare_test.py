@@ -408,6 +408,35 @@ class Refusals(Clerk):
         browser.find(".drop input").send_keys(str(scratch / "huge.csv"))
         browser.find(".drop [role=alert]", "文件超过 128 MiB")
 
+    def upload(self, kind, path, fields=("number", "customer", "amount"), **request):
+        """The result of a job for the returns of one customer, whose name is that of the file."""
+        request = {"name": path.name, "table": "trade.returns", "where": [{"field": "customer", "value": path.stem}],
+                   "rules": [{"field": x, "column": x} for x in fields], **request}
+        body = json.dumps(request).encode() + b"\n" + path.read_bytes()
+        last = json.loads(mesh.request("POST", f"/v1/jobs/{kind}", mesh.bearer(account="wang"), body).read().splitlines()[-1])
+        self.assertIn("result", last)
+        return last["result"]
+
+    def test_the_residue_of_a_subtraction_is_no_difference_but_a_third_decimal_is(self):
+        store_returns("residue", "R1", "R2", "R3", amount="46.63")
+        rows = sheet_row("number", "customer", "amount") + "".join(
+            sheet_row(f"R{i + 1}", "residue", f"<c><v>{x}</v></c>") for i, x in enumerate(("46.63000000000102", "46.6299999999974", "46.631")))
+        result = self.upload("compare", write_workbook("residue.xlsx", {"a": rows}))
+        self.assertEqual([x["key"] for x in result["rows"]], [["R3"]])
+
+    def test_a_point_that_can_separate_thousands_is_asked_about(self):
+        path = write_csv("point.csv", [["number", "customer", "amount"], ["P1", "point", "1.250"], ["P2", "point", "900"]])
+        self.assertEqual(self.upload("preview", path)["rules"][2]["decimal"], "")
+
+    def test_rows_without_key_and_texts_that_an_export_changed_are_not_stored(self):
+        store_returns("export", "T1", "T2", memo="+86 138")
+        fields = ("number", "customer", "amount", "memo")
+        path = write_csv("export.csv", [fields, ["T1", "export", "10", "'+86 138"], ["T2", "export", "10", "a\ufffdb"], ["", "export", "20", ""]], "utf-8")
+        result = self.upload("compare", path, fields)
+        self.assertNotIn("40.00", json.dumps(result["totals"]))
+        plan = self.upload("store", path, fields, height=result["height"])
+        self.assertEqual([x["effect"] for x in plan["rows"]], ["refused"] * 3)
+
     def test_a_request_needs_clear_rules_and_stores_only_what_was_previewed(self):
         height = self.job("compare")["result"]["height"]
         self.assertEqual(self.job("compare", rules=[{"field": "number", "column": "a"}] * 2)["error"]["code"], "malformed")

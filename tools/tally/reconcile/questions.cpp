@@ -117,10 +117,13 @@ json::object open_arguments(const reconcile_result& compared, const question& as
   return out;
 }
 
-/// The id of the operation follows from the question without its deadline.
-result<client::receipt> perform_once(client::connection& client, client::operation open) {
+/// The id of the operation follows from the question without its deadline. Ids are public, so
+/// without the secret, hidden keys could be guessed.
+result<client::receipt> perform_once(client::connection& client, client::operation open,
+                                     const std::string& secret) {
   auto subject = open.arguments;
   subject.erase("due_ms");
+  subject["secret"] = secret;
   open.id = plain_sha256(as_bytes(json::serialize(subject))).hex().substr(0, open.id.size());
   if (auto earlier = client.operation_status(open.id))
     if (auto receipt = client::receipt::from_json(std::move(*earlier)))
@@ -182,8 +185,9 @@ result<opened_discrepancies> open_discrepancies(const gateway& own_node,
   for (const auto& each : questions_of(compared, options.node, home, out.left_out)) {
     const client::operation open{"reconciliation", "open",
                                  open_arguments(compared, each, options.days)};
-    TALLYMESH_TRY(const auto receipt,
-                  options.is_idempotent ? perform_once(client, open) : perform(client, open));
+    TALLYMESH_TRY(const auto receipt, options.secret.empty()
+                                          ? perform(client, open)
+                                          : perform_once(client, open, options.secret));
     if (!receipt.ok)
       return make_error(errc::conflict, each.node + " is not asked: " + receipt.explanation());
     const auto id = receipt.event_text("discrepancy");

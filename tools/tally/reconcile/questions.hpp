@@ -10,8 +10,8 @@ struct question_options {
   std::string node;       ///< empty: for each row, the node that has changed it
   std::uint64_t days = 0; ///< until the answer is due; 0: no deadline
   bool attaches_values = false;
-  /// The same question of an account about the same height is asked only once.
-  bool is_idempotent = false;
+  /// If not empty, the same question of an account with this secret is asked only once.
+  std::string secret = {};
 };
 
 struct opened_discrepancy {

@@ -1,6 +1,8 @@
 #include "tools/tally/source/cells.hpp"
 
 #include <algorithm>
+#include <charconv>
+#include <cmath>
 
 namespace tallymesh::tally {
 
@@ -22,8 +24,27 @@ std::string_view without_zero_fraction(std::string_view number) {
   return is_whole ? number.substr(0, point) : number;
 }
 
+/// 46.63 for 46.63000000000102, the result of a subtraction in a spreadsheet.
+std::string without_residue(std::string_view number, int decimals) {
+  constexpr double max_residue = 1e-8, max_number = 1e9;
+  constexpr int max_decimals = 6; // more could not be told from a residue
+  double exact = 0, rounded = 0;
+  std::from_chars(number.begin(), number.end(), exact);
+  if (decimals > max_decimals || std::abs(exact) >= max_number
+      || std::ssize(number.substr(std::min(number.find('.'), number.size()))) <= decimals + 1)
+    return std::string(number);
+  char text[32];
+  auto* end =
+      std::to_chars(text, std::end(text), exact, std::chars_format::fixed, decimals).ptr;
+  std::from_chars(text, end, rounded);
+  if (std::abs(exact - rounded) >= max_residue) return std::string(number);
+  return rounded == 0 ? "0" : std::string(text, end);
+}
+
 result<std::string> read_number_cell(const field_rule& rule, std::optional<field_kind> target,
-                                     std::string_view number) {
+                                     std::string_view stored) {
+  const auto cleaned = rule.residue_after ? without_residue(stored, *rule.residue_after) : "";
+  std::string_view number = rule.residue_after ? cleaned : stored;
   if (target == field_kind::bytes) return cell_fault("is a number, but the field has bytes");
   if (target == field_kind::int64 || target == field_kind::boolean || rule.decimals > 0)
     number = without_zero_fraction(number);
@@ -60,7 +81,12 @@ result<std::string> read_present_cell(const field_rule& rule, std::optional<fiel
       && (target.value_or(field_kind::bytes) != field_kind::bytes
           || rule.as > reading_as::text))
     return cell_fault("is binary, but the field is not; convert it in the query");
-  return configs::read_value(rule, text);
+  auto read = configs::read_value(rule, text);
+  // 5.0 is 5, but 5.000 may be 5000.
+  if (read && rule.as == reading_as::number && target == field_kind::int64
+      && !read->ends_with(".000"))
+    return std::string(without_zero_fraction(*read));
+  return read;
 }
 
 } // namespace

@@ -149,8 +149,10 @@ mapping_guess guess_rules(const contracts::table& table, std::vector<sampled_col
                           const known_values& known) {
   mapping_guess out;
   for (const auto& field : table.fields) {
-    auto same = std::ranges::find_if(
-        columns, [&](const auto& x) { return plain(x.name) == plain(field.name); });
+    auto same = std::ranges::find(columns, field.name, &sampled_column::name);
+    if (same == columns.end())
+      same = std::ranges::find_if(
+          columns, [&](const auto& x) { return plain(x.name) == plain(field.name); });
     if (same == columns.end())
       same = std::ranges::find_if(columns, [&](const auto& x) {
         const auto is_named = [&](const auto& other) {

@@ -16,7 +16,7 @@ result<json::value> ask(const input& given) {
                                          {.node = text_at(given.request, "node"),
                                           .days = static_cast<std::uint64_t>(days),
                                           .attaches_values = flag_at(given.request, "attach"),
-                                          .is_idempotent = true});
+                                          .secret = text_at(given.request, "secret")});
   if (!opened) return with_code(opened.error());
   json::array discrepancies;
   for (const auto& each : opened->all)

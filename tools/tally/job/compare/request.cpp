@@ -26,6 +26,8 @@ result<std::vector<configs::field_rule>> rules_of(const json::value& request,
     if (std::ranges::count(rules, field->name, &configs::field_rule::field) > 0)
       return make_error(errc::malformed, "there are two rules for " + field->name);
     TALLYMESH_TRY(rules.emplace_back(), rule_of(each, *field));
+    if (std::ranges::count(table.key, field - table.fields.data()) > 0) // as in a row of totals
+      rules.back().blank = configs::blank_as::missing;
   }
   if (rules.empty()) return error{errc::malformed, "the request has no rules", "missing_key"};
   return rules;
@@ -82,6 +84,7 @@ result<configs::field_rule> rule_of(const json::value& rule, const contracts::fi
     out.as = reading_as::number;
     out.decimal_comma = mark == ",";
     out.decimals = static_cast<std::size_t>(decimals);
+    out.residue_after = decimals > 0 ? 0 : field.scale;
   } else if (field.kind == field_kind::date || field.kind == field_kind::datetime) {
     const auto order = text_at(rule, "order", "ymd");
     if (order != "ymd" && order != "dmy" && order != "mdy") return invalid("order");

@@ -34,6 +34,13 @@ json::value field_json(const value_map& row, const std::string& name) {
   return held == nullptr ? json::value() : exact_json(*held);
 }
 
+/// Exports put ' before formulas, and replace invisible characters by U+FFFD.
+bool is_changed_by_export(const field_difference& field) {
+  const auto *yours = field.yours.as<std::string>(), *chain = field.chain.as<std::string>();
+  return yours != nullptr && chain != nullptr
+         && (*yours == "'" + *chain || yours->find("\uFFFD") != std::string::npos);
+}
+
 /// Other fields keep their values, because a store changes only those that it names.
 void plan_change(planned_row& row, const contracts::table& table, const hidden_parts& hidden) {
   const auto& difference = *row.difference;
@@ -47,6 +54,7 @@ void plan_change(planned_row& row, const contracts::table& table, const hidden_p
         field_json(difference.yours, table.fields[number].name);
   for (const auto& each : difference.fields) {
     if (each.why == cause::undecryptable) row.refuse("undecryptable");
+    if (is_changed_by_export(each)) row.refuse("changed_by_export");
     row.values[each.field] = exact_json(each.yours);
     expected[each.field] = exact_json(each.chain);
   }
@@ -87,7 +95,8 @@ std::vector<planned_row> plan(const compared_file& compared, const hidden_parts&
 std::string digest_of(const std::vector<planned_row>& rows) {
   std::string all;
   for (const auto& row : rows)
-    if (row.is_open()) all += json::serialize(row.values) + json::serialize(row.expect);
+    if (row.effect != "refused")
+      all += json::serialize(row.values) + json::serialize(row.expect);
   return plain_sha256(as_bytes(all)).hex();
 }
 
@@ -159,11 +168,13 @@ result<json::value> store(const input& given) {
   client::connection client(compared.table.node.target);
   TALLYMESH_TRY(const auto hidden, hidden_parts_of(client, compared.table.declared));
   auto rows = plan(compared, hidden);
+  // Also before storing: a row that the preview has shown as refused must not be sent.
+  TALLYMESH_CHECK(send(client, compared.table, true, rows));
   const auto digest = digest_of(rows);
   const bool is_trial = member(given.request, "confirm") == nullptr;
   if (!is_trial && text_at(given.request, "confirm") != digest)
     return error{errc::conflict, "the changes are not those of the preview", "plan_changed"};
-  TALLYMESH_CHECK(send(client, compared.table, is_trial, rows));
+  if (!is_trial) TALLYMESH_CHECK(send(client, compared.table, false, rows));
   TALLYMESH_CHECK(find_unchanged(client, compared.outcome.table, hidden, rows));
 
   json::object counts;

@@ -4,12 +4,27 @@
 #include "tools/tally/reconcile/tolerance.hpp"
 
 #include <algorithm>
+#include <boost/algorithm/string/predicate.hpp>
 
 namespace tallymesh::tally::job {
 
 namespace {
 
 enum class selected { no, yes, unknown };
+
+/// The values of the fields with "currency" in their names.
+class currencies {
+public:
+  void add(std::string_view field, std::string_view text) {
+    if (text.empty() || !boost::icontains(field, "currency")) return;
+    are_mixed_ |= first_.emplace(field, text).first->second != text;
+  }
+  bool are_mixed() const { return are_mixed_; }
+
+private:
+  std::map<std::string, std::string> first_;
+  bool are_mixed_ = false;
+};
 
 /// `row` lacks the fields whose cells cannot be read.
 selected is_selected(const contracts::table& table, const value_map& where,
@@ -28,7 +43,7 @@ selected is_selected(const contracts::table& table, const value_map& where,
 }
 
 result<void> add_file(const compared_file& compared, const value_map& where,
-                      std::vector<field_total>& totals) {
+                      std::vector<field_total>& totals, currencies& seen) {
   TALLYMESH_TRY(auto reader, row_reader::open(compared.request.source));
   progress bar("adding up the file", 0);
   for (std::uint64_t count = 0;; bar.update(++count)) {
@@ -37,9 +52,16 @@ result<void> add_file(const compared_file& compared, const value_map& where,
     TALLYMESH_TRY(const auto cells, parse_json(row->object));
     const auto selection = is_selected(compared.table.declared, where, cells);
     if (selection == selected::no) continue;
+    const auto& table = compared.table.declared;
+    for (const auto& field : table.fields)
+      seen.add(field.name, text_at(cells, field.name));
+    const bool has_key = std::ranges::none_of(table.key, [&](auto number) {
+      const auto* cell = member(cells, table.fields[number].name);
+      return cell != nullptr && cell->is_null();
+    });
     for (auto& total : totals)
       if (const auto* cell = member(cells, total.field);
-          cell == nullptr || selection == selected::unknown)
+          cell == nullptr || !has_key || selection == selected::unknown)
         ++total.yours.left_out;
       else if (!cell->is_null())
         total.yours.add(text_at(cells, total.field));
@@ -47,7 +69,7 @@ result<void> add_file(const compared_file& compared, const value_map& where,
 }
 
 result<void> add_chain(const compared_file& compared, const value_map& where,
-                       std::vector<field_total>& totals) {
+                       std::vector<field_total>& totals, currencies& seen) {
   progress bar("adding up the table", 0);
   std::uint64_t count = 0;
   const auto add_page = [&](const table_page& page) -> result<void> {
@@ -58,6 +80,8 @@ result<void> add_chain(const compared_file& compared, const value_map& where,
         return held != nullptr && *held == condition.second;
       };
       if (!std::ranges::all_of(where, holds)) continue;
+      for (const auto& [name, held] : row)
+        if (const auto* text = held.as<std::string>()) seen.add(name, *text);
       // A hidden value is null and an encrypted one a marker; neither has the text of a number.
       for (auto& total : totals)
         if (const auto* held = find(row, total.field)) total.chain.add(held->to_text());
@@ -100,8 +124,10 @@ result<std::vector<field_total>> totals_of(const compared_file& compared) {
     TALLYMESH_TRY(auto wanted, contracts::value_from_text(*table.find_field(name), text));
     put(where, name, std::move(wanted));
   }
-  TALLYMESH_CHECK(add_file(compared, where, totals));
-  TALLYMESH_CHECK(add_chain(compared, where, totals));
+  currencies seen;
+  TALLYMESH_CHECK(add_file(compared, where, totals, seen));
+  TALLYMESH_CHECK(add_chain(compared, where, totals, seen));
+  if (seen.are_mixed()) totals.clear();
   return totals;
 }
 

@@ -82,7 +82,8 @@ export function compare() {
   const request = { table: table.table, sheet: form.sheet ?? preview.sheets[0], rules, where: where ? [where] : [] };
   start('compare', async (job) => {
     const result = await job('compare', request);
-    return { result, pinned: { ...request, height: result.height }, step: null, asked: null, plan: null, stored: null, corrections: null };
+    const secret = crypto.getRandomValues(new Uint32Array(4)).join();
+    return { result, pinned: { ...request, height: result.height, secret }, step: null, asked: null, plan: null, stored: null, corrections: null };
   });
 }
 
