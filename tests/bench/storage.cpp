@@ -107,11 +107,9 @@ private:
     if (change.previous.height != 0) change.before = change.after;
     last_[number] = {done.height, position};
     for (std::uint8_t index = 0; index < 2 && !change.before; ++index)
-      commit.indexes.push_back({change.table,
-                                index,
-                                {static_cast<std::uint8_t>(number % 31), 0},
-                                {change.key.begin(), change.key.end()},
-                                true});
+      commit.indexes.push_back({change.table, index,
+                                short_bytes(bytes{static_cast<std::uint8_t>(number % 31), 0}),
+                                short_bytes(change.key), true});
     done.changes.push_back(std::move(change));
   }
 
