@@ -27,8 +27,9 @@ add_library(tallymesh_messages STATIC
 tallymesh_target(tallymesh_messages)
 target_link_libraries(tallymesh_messages PUBLIC Boost::headers PRIVATE OpenSSL::Crypto PkgConfig::sodium cereal::cereal)
 
-# Text from outside: other encodings, and XML.
-add_library(tallymesh_text STATIC text/converter.cpp text/csv.cpp text/duration.cpp text/encoding.cpp
+# Text from outside: other encodings, XML, and the JSON of the REST interface.
+add_library(tallymesh_text STATIC api/json.cpp api/operations.cpp
+  text/converter.cpp text/csv.cpp text/duration.cpp text/encoding.cpp
   text/json_fields.cpp text/json_out.cpp text/percent.cpp text/text_stream.cpp text/xml.cpp text/xml_out.cpp text/xml_parser.cpp)
 tallymesh_target(tallymesh_text)
 target_link_libraries(tallymesh_text PUBLIC tallymesh_messages Boost::json PRIVATE PkgConfig::expat)

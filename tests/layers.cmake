@@ -2,7 +2,7 @@
 #   cmake -D SOURCE_DIR=. -P tests/layers.cmake
 # From the lowest to the highest. A folder counts with its subfolders, unless they are listed too.
 set(layers
-  messages/base messages/encoding messages messages/introspection
+  messages/base messages/encoding messages messages/api messages/introspection
   contracts/model contracts/rows contracts/encryption contracts/comparison contracts/lua contracts/execution
   contracts/builtin contracts/access contracts/json
   storage

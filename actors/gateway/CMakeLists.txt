@@ -2,6 +2,8 @@
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS rest/openapi.json)
 file(READ rest/openapi.json TALLYMESH_OPENAPI)
 configure_file(rest/openapi_text.cpp.in openapi_text.cpp @ONLY)
+# So are the comments of requests and responses.
+include(routing/api_comments.cmake)
 add_subdirectory(console)
 
 # The typed interface.
@@ -62,6 +64,7 @@ target_link_libraries(tallymesh_http_server
 add_library(tallymesh_gateway STATIC
   routing/route.cpp
   routing/router.cpp
+  routing/schemas.cpp
   rest/accounts.cpp
   rest/chain.cpp
   rest/contracts.cpp
@@ -96,6 +99,7 @@ add_library(tallymesh_gateway STATIC
   console/sessions.cpp
   dispatcher.cpp
   routes.cpp
+  ${CMAKE_CURRENT_BINARY_DIR}/api_comments.cpp
   ${CMAKE_CURRENT_BINARY_DIR}/openapi_text.cpp
 )
 tallymesh_target(tallymesh_gateway)

@@ -3,6 +3,7 @@
 #include "actors/gateway/console/browsers.hpp"
 #include "actors/gateway/console/health.hpp"
 #include "actors/gateway/console/jobs.hpp"
+#include "actors/gateway/rest/handlers.hpp"
 #include "actors/gateway/rest/openapi.hpp"
 #include "actors/gateway/routing/router.hpp"
 #include "actors/gateway/soap/adapter.hpp"
@@ -10,30 +11,6 @@
 #include "configs/document.hpp"
 
 namespace tallymesh::gateway {
-
-// The handlers in rest/. Only the table uses them, so they are declared here.
-namespace rest {
-sync_handler is_alive, is_ready, get_status, get_metrics, get_usage; // monitoring.cpp
-async_handler import_operations;                                     // import.cpp
-async_handler submit_operations, get_receipt;                        // operations.cpp
-workload submission_workload(const call&);
-sync_handler get_tables, get_rows, get_one_row, get_access, get_history; // tables.cpp
-sync_handler get_changes, get_snapshot, get_digests, compare_table, get_search;
-sync_handler get_blocks, get_block, get_epochs, get_trace;    // chain.cpp
-sync_handler get_operation_proof, get_row_proof, post_proofs; // proofs.cpp
-sync_handler get_contracts, get_contract;                     // contracts.cpp
-sync_handler get_session, get_accounts, renew_token;          // accounts.cpp
-sync_handler get_discrepancies, get_one_discrepancy;          // discrepancies.cpp
-async_handler poll_deliveries, acknowledge_deliveries;        // deliveries.cpp
-sync_handler get_lateness, get_row_deliveries;
-sync_handler get_links, get_load;                                   // mesh.cpp
-sync_handler get_syncs, post_sync, delete_sync, post_sync_decision; // syncs.cpp
-sync_handler stream_events;                                         // events.cpp
-async_handler poll_events, get_webhooks, post_webhook, delete_webhook, replay, rotate_key,
-    send_test;
-sync_handler get_encryption, get_share_plan, get_disclosure, check_disclosure; // encryption.cpp
-async_handler post_share;
-} // namespace rest
 
 namespace {
 
@@ -69,6 +46,9 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
   using namespace rest;
   using std::bind_front;
   const auto health = std::make_shared<console::health_reports>();
+  const auto part_of_health = [&](auto part) {
+    return bind_front(&console::health_reports::get, health, part);
+  };
   const auto soap = std::make_shared<soap::adapter>();
   const auto description = std::make_shared<openapi_description>();
   // clang-format off
@@ -89,12 +69,15 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
 
       {"POST", "/v1/operations",
        {"wait", "timeout_ms", "blank", "unchanged", "dry_run", "prepare", "consistency", "min_height"},
-       writers, submission_workload, submit_operations,
+       writers, submission_workload,
+       taking<api::operation>(returning<api::operation_status>(submit_operations)),
        "submitOperation", "Submit one operation, or several as NDJSON"},
-      {"POST", "/v1/import", {"blank"}, programs, bulk, import_operations,
+      {"POST", "/v1/import", {"blank"}, programs, bulk,
+       returning<api::import_report>(import_operations),
        "importOperations", "Execute any number of operations in order, while they arrive",
        {.takes_parts = true}},
-      {"GET", "/v1/operations/{id}", {"author", "wait"}, readers, quick, get_receipt,
+      {"GET", "/v1/operations/{id}", {"author", "wait"}, readers, quick,
+       returning<api::operation_status>(get_receipt),
        "getReceipt", "Receipt of an operation"},
       {"GET", "/v1/operations/{id}/trace", {"author", "calls"}, readers, page, get_trace,
        "traceOperation", "Receipt, block, batch, author and changes of an operation"},
@@ -106,7 +89,7 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
       {"GET", "/v1/tables", {}, readers, quick, get_tables,
        "listTables", "Tables that the account may read or change"},
       {"GET", "/v1/tables/{table}/rows", {"limit", "after", "at", "last_change", "*"}, readers,
-       page, get_rows,
+       page, returning<api::row_page>(get_rows),
        "listRows", "Rows in the order of their keys"},
       {"GET", "/v1/tables/{table}/rows/{key}", {"at", "last_change"}, readers, by_height,
        get_one_row,
@@ -174,7 +157,7 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
        poll_deliveries,
        "listDeliveries", "Deliveries to this node that are not acknowledged"},
       {"POST", "/v1/deliveries/ack", {"timeout_ms"}, programs, by_body_length,
-       acknowledge_deliveries,
+       taking<api::acknowledgement>(returning<api::operation_status>(acknowledge_deliveries)),
        "acknowledgeDeliveries", "Acknowledge deliveries. Can safely be sent again"},
       {"GET", "/v1/lateness", {"node"}, readers, page, get_lateness,
        "getLateness", "Late deliveries by recipient"},
@@ -190,7 +173,7 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
       {"GET", "/v1/webhooks", {}, admins, page, get_webhooks,
        "listWebhooks", "Webhooks of this node"},
       {"POST", "/v1/webhooks", {"url", "after", "kinds", "contract", "table", "record"}, admins,
-       page, post_webhook,
+       page, returning<api::webhook>(post_webhook, 201),
        "addWebhook", "Add a webhook"},
       {"DELETE", "/v1/webhooks/{id}", {}, admins, page, delete_webhook,
        "removeWebhook", "Remove a webhook"},
@@ -208,7 +191,8 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
       {"DELETE", "/v1/syncs/{name}", {}, diagnostic(programs), quick, delete_sync,
        "removeSync", "Forget a synchronisation of this account"},
       {"POST", "/v1/syncs/{name}/decisions", {},
-       diagnostic({administrators, session_use::needs_proof}), by_body_length, post_sync_decision,
+       diagnostic({administrators, session_use::needs_proof}), by_body_length,
+       returning<api::nothing>(post_sync_decision, 202),
        "decideSyncEntry", "Ask a synchronisation to retry, overwrite or discard an entry"},
 
       {"GET", "/v1/mesh/links", {}, diagnostic(readers), page, get_links,
@@ -223,22 +207,22 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
        {.takes_parts = true}},
 
       {"POST", "/v1/session", {}, diagnostic({accounts, session_use::starts}), quick,
-       bind_front(console::log_in, sessions),
+       returning<api::login>(bind_front(console::log_in, sessions)),
        "logIn", "Start a session of the console"},
       {"DELETE", "/v1/session", {}, diagnostic(readers), quick,
-       bind_front(console::log_out, sessions),
+       returning<api::nothing>(bind_front(console::log_out, sessions)),
        "logOut", "End the session of the cookie"},
       {"POST", "/v1/session/link", {}, diagnostic(programs), quick,
        bind_front(console::log_in_link, sessions),
        "createLogInLink", "A link that logs in to the console once"},
       {"GET", "/v1/mesh", {}, diagnostic(readers), quick,
-       bind_front(&console::health_reports::get, health, &console::health_responses::mesh),
+       returning<api::mesh_health>(part_of_health(&console::health_responses::mesh)),
        "getMesh", "Voters and observers, as this node sees them"},
       {"GET", "/v1/nodes", {}, diagnostic(readers), quick,
-       bind_front(&console::health_reports::get, health, &console::health_responses::nodes),
+       returning<api::member_list>(part_of_health(&console::health_responses::nodes)),
        "listNodes", "All present, joining and former nodes"},
       {"GET", "/v1/why", {}, diagnostic({administrators}), quick,
-       bind_front(&console::health_reports::get, health, &console::health_responses::why),
+       returning<api::diagnosis>(part_of_health(&console::health_responses::why)),
        "getWhy", "What holds this node back; for its administrators"},
 
       {"GET", "/soap/{contract}", {"wsdl", "WSDL"}, systems, page,

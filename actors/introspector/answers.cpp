@@ -165,10 +165,14 @@ tree_report tree(const node::context& context) {
   }
   out.clock = registry.clock;
   out.expiring = expiring(context);
-  for (const auto& each : context.syncs.all())
-    out.syncs.push_back({each.name, each.account, each.state,
-                         each.is_silent() ? each.age().count() : 0, each.oldest_pending_ms,
-                         each.refused, each.conflicts, each.rejected, each.unverified});
+  const auto count = [](std::uint64_t reported) {
+    return static_cast<std::int64_t>(std::min<std::uint64_t>(reported, INT64_MAX));
+  };
+  for (const auto& sync : context.syncs.all())
+    out.syncs.push_back({sync.name, sync.account, sync.state,
+                         sync.is_silent() ? sync.age().count() : 0,
+                         count(sync.oldest_pending_ms), count(sync.refused),
+                         count(sync.conflicts), count(sync.rejected), count(sync.unverified)});
   out.encryption = keys_at_risk(context);
   out.erasure = context.erasures.look();
   out.usage = usage(context);

@@ -67,7 +67,7 @@ struct requester {
   std::uint32_t number;
 
   void answer(value_map body = {}) const;
-  void answer(const introspection::with_fields auto& report) const {
+  void answer(const described_struct auto& report) const {
     answer(introspection::to_map(report));
   }
   template <class Report>

@@ -3,60 +3,30 @@
 // spells them as text. Any thread.
 #pragma once
 
+#include "messages/base/described.hpp"
 #include "messages/introspection/introspection.hpp"
 
 #include <algorithm>
 #include <array>
-#include <boost/describe/bases.hpp>
-#include <boost/describe/class.hpp>
-#include <boost/describe/members.hpp>
-#include <boost/mp11/algorithm.hpp>
 #include <optional>
 
 namespace tallymesh::introspection {
 
-template <class T>
-concept with_fields = boost::describe::has_describe_members<T>::value;
-
 namespace fields {
-
-template <class T, template <class...> class Template>
-constexpr bool is_a = false;
-template <template <class...> class Template, class... Arguments>
-constexpr bool is_a<Template<Arguments...>, Template> = true;
 
 template <class T>
 concept scalar = std::same_as<T, bool> || std::same_as<T, std::int64_t> || std::same_as<
     T, std::string> || std::same_as<T, bytes>;
 
-struct any_field {
-  template <class T>
-  operator T() const;
-};
-template <class Struct, std::size_t... Index>
-constexpr bool can_initialize(std::index_sequence<Index...>) {
-  return requires { Struct{(void(Index), any_field{})...}; };
-}
-
-template <class Struct, class Visit>
-void for_each(Visit visit) {
-  using namespace boost::describe;
-  constexpr auto listed = boost::mp11::mp_size<describe_members<Struct, mod_public>>::value
-                          + boost::mp11::mp_size<describe_bases<Struct, mod_public>>::value;
-  static_assert(!can_initialize<Struct>(std::make_index_sequence<listed + 1>()),
-                "a member is missing in BOOST_DESCRIBE_STRUCT");
-  boost::mp11::mp_for_each<describe_members<Struct, mod_public | mod_inherited>>(visit);
-}
-
 template <class T>
 value write(const T& source) {
   if constexpr (scalar<T>) {
     return value(source);
-  } else if constexpr (is_a<T, std::optional>) {
+  } else if constexpr (is_instance_of<T, std::optional>) {
     return source ? fields::write(*source) : value();
-  } else if constexpr (with_fields<T>) {
+  } else if constexpr (described_struct<T>) {
     value_map map;
-    fields::for_each<T>([&](auto field) {
+    for_each_member<T>([&](auto field) {
       if (auto written = fields::write(source.*field.pointer); !written.is_null())
         put(map, field.name, std::move(written));
     });
@@ -80,17 +50,17 @@ bool read(const value& source, T& target) {
     target = *source.as<T>();
     if constexpr (std::same_as<T, std::int64_t>)
       target = std::clamp(target, -max_number, max_number);
-  } else if constexpr (is_a<T, std::optional>) {
+  } else if constexpr (is_instance_of<T, std::optional>) {
     typename T::value_type content{};
     if (!fields::read(source, content)) return false;
     target = std::move(content);
-  } else if constexpr (with_fields<T>) {
+  } else if constexpr (described_struct<T>) {
     if (!source.as<value_map>()) return false;
     fields::read_struct(*source.as<value_map>(), target);
   } else {
     const auto* list = source.as<value_list>();
     if (!list) return false;
-    if constexpr (is_a<T, std::vector>) {
+    if constexpr (is_instance_of<T, std::vector>) {
       for (const auto& element : *list)
         if (!fields::read(element, target.emplace_back())) target.pop_back();
     } else {
@@ -103,7 +73,7 @@ bool read(const value& source, T& target) {
 
 template <class Struct>
 void read_struct(const value_map& map, Struct& target) {
-  fields::for_each<Struct>([&](auto field) {
+  for_each_member<Struct>([&](auto field) {
     if (const auto* found = find(map, field.name)) fields::read(*found, target.*field.pointer);
   });
 }
@@ -112,14 +82,14 @@ void read_struct(const value_map& map, Struct& target) {
 
 /// Members can be bool, std::int64_t, std::string, bytes, such structs, and vectors, arrays and
 /// optionals of them. Empty optionals are left out.
-template <with_fields Struct>
+template <described_struct Struct>
 value_map to_map(const Struct& source) {
   return std::get<value_map>(fields::write(source).data);
 }
 
 /// For maps from outside. A member that is missing or has another type keeps its default, and
 /// such an element of a vector is skipped. Unknown keys are ignored.
-template <with_fields Struct>
+template <described_struct Struct>
 Struct from_map(const value_map& map) {
   Struct target;
   fields::read_struct(map, target);

@@ -27,6 +27,13 @@ public:
     char digits[24];
     return literal({digits, std::to_chars(digits, std::end(digits), x).ptr});
   }
+  /// Writes a text that is JSON already.
+  json_out& literal(std::string_view x) {
+    separate();
+    out_ += x;
+    comma_ = true;
+    return *this;
+  }
   /// Writes all but bool as strings: JavaScript and others would round numbers.
   json_out& typed(const value& x);
   json_out& typed(const value_map& x);
@@ -39,14 +46,6 @@ public:
       return key(name).boolean(x);
     else
       return key(name).number(x);
-  }
-  /// Writes null if there is none.
-  json_out& row(std::string_view name, const std::optional<value_map>& fields) {
-    return fields ? key(name).typed(*fields) : key(name).null();
-  }
-  /// Writes null for an empty text, such as the cursor of the last page.
-  json_out& text_or_null(std::string_view name, std::string_view x) {
-    return x.empty() ? key(name).null() : key(name).text(x);
   }
   /// Ends a document of NDJSON.
   void end_line() {
@@ -63,12 +62,6 @@ private:
   }
   json_out& close(char bracket) {
     out_ += bracket;
-    comma_ = true;
-    return *this;
-  }
-  json_out& literal(std::string_view x) {
-    separate();
-    out_ += x;
     comma_ = true;
     return *this;
   }

@@ -2,6 +2,7 @@
 // time.
 #include "actors/gateway/api/json_forms.hpp"
 #include "contracts/json/json_in.hpp"
+#include "messages/api/json.hpp"
 
 #include <cstdio>
 #include <ctime>
@@ -59,11 +60,11 @@ int main() {
   std::string body;
   measure("receipts written", [&] {
     body.clear();
-    json_out out(body);
+    text::json_out out(body);
     receipt x;
     for (const auto& each : operations) {
       x.id = each.id;
-      write_receipt(out, x, "hq");
+      api::write(out, published(x, "hq"));
       out.end_line();
     }
   });

@@ -251,6 +251,7 @@ class Screens(unittest.TestCase):
                                  .then((all) => Object.assign({}, ...all.map((x) => x.default)))""")
         findings = listed("actors/machines/health/finding.cpp", "wordings(.*)Only the shell", r'\{"(\w+)"')
         choices = lambda name, after: listed(f"contracts/builtin/{name}.lua", after + r" = one_of\{(.*?)\}", r'"(\w+)"')
+        schemas = mesh.get("/v1/openapi.json")["components"]["schemas"]
         codes = {
             "finding": findings, "advice": findings,
             "code": listed("messages/results/receipt.hpp", "enum class outcome(.*?)};", r"^  (\w+)")
@@ -260,8 +261,8 @@ class Screens(unittest.TestCase):
             "comparison": listed("actors/runtime/status/comparisons.hpp", r"names\[\](.*?)}", '"(.+?)"'),
             "delivery": choices("distribution", "state"), "discrepancy": choices("reconciliation", "state"),
             "answer": choices("reconciliation", "answer"), "entry": choices("settlement", "state"), "says": choices("settlement", "says"),
-            "sync.state": listed("actors/gateway/rest/syncs.cpp", r"sync_states\[\](.*?)}", '"(.+?)"'),
-            "sync.decision": listed("actors/gateway/rest/syncs.cpp", r"decision_outcomes\[\](.*?)}", '"(.+?)"'),
+            "sync.state": schemas["sync_status"]["properties"]["state"]["enum"],
+            "sync.decision": schemas["sync_report"]["properties"]["decisions"]["items"]["properties"]["state"]["enum"],
             "effect": choices("lifecycle", "kind"),
             "motion": listed("contracts/builtin/membership.cpp", r"decisions\[\](.*?);", '"(.+?)"'),
             "proposal.kind": choices("lifecycle", "kind"), "phase": choices("lifecycle", "phase"),
@@ -775,7 +776,10 @@ class Administration(unittest.TestCase):
         browser.go("syncs")
         self.addCleanup(mesh.request, "DELETE", "/v1/syncs/erp", mesh.bearer())
         mesh.request("POST", "/v1/syncs/erp", mesh.bearer(),
-                     json.dumps({"state": "running", "lag_blocks": 3, "refused": 1, "conflicts": 1, "entries": entries}))
+                     json.dumps({"state": "running", "lag_blocks": 3, "refused": 1, "conflicts": 1, "decisions": [],
+                                 "entries": [{**entry, "version": ""} for entry in entries],
+                                 **dict.fromkeys(("pending", "oldest_pending_ms", "rejected", "unverified"), 0),
+                                 **dict.fromkeys(("problem", "instance", "location"), "")}))
         browser.find("dd", "落后 3 个区块")
         browser.find("li", "<i>S")
         browser.find("article", "超出了字段允许的范围")

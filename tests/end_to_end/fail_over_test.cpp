@@ -121,7 +121,7 @@ BOOST_AUTO_TEST_CASE(operations_count_once_while_a_client_changes_between_two_no
   std::jthread following([&] {
     const auto note = [&](const client::event& change) {
       if (change.kind == "change")
-        followed.push_back(text::number_at(change.data.at("after"), "count"));
+        followed.push_back(text::number_at(change.data.json.at("after"), "count"));
       return followed.size() < counts;
     };
     client::connection(gateways, {.retry_for = 120s})

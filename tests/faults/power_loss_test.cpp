@@ -122,7 +122,7 @@ bool is_of_file(const disk_record& x, std::string_view name) {
 std::uint64_t executed_height(const client::http_target& gateway) {
   client::connection over(gateway, {.timeout = 2000ms});
   const auto status = over.status();
-  return status ? static_cast<std::uint64_t>(tally::number_at(*status, "executed_height")) : 0;
+  return status ? status->executed_height : 0;
 }
 
 /// Starts the mesh from its current disks. All nodes must have all acknowledged operations.

@@ -4,6 +4,14 @@
 #include "tools/client/http_client.hpp"
 
 using namespace tallymesh::client;
+namespace api = tallymesh::api;
+
+/// What was read can be written and read again.
+template <class Body>
+static void check_round_trip(const json::value& tree) {
+  if (const auto body = api::from_json<Body>(tree))
+    TALLYMESH_INVARIANT(api::parse<Body>(api::to_json(*body)).has_value());
+}
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const std::string_view input(reinterpret_cast<const char*>(data), size);
@@ -19,9 +27,11 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     for (const auto& each : events) {
       const auto& expected = whole->at(count++);
       TALLYMESH_INVARIANT(each.id == expected.id && each.kind == expected.kind);
-      receipt::from_json(each.data);
-      row::from_json(each.data);
-      session::from_json(each.data);
+      check_round_trip<api::result_line>(each.data.json);
+      check_round_trip<api::change_event>(each.data.json);
+      check_round_trip<api::row_page>(each.data.json);
+      check_round_trip<api::table_list>(each.data.json);
+      check_round_trip<api::sync_report>(each.data.json);
     }
   }
   TALLYMESH_INVARIANT(count == whole->size());

@@ -18,7 +18,10 @@ set(archives tallymesh_client tallymesh_http tallymesh_json tallymesh_text tally
 install(TARGETS ${archives} ARCHIVE DESTINATION lib/tallymesh ${component})
 install(FILES client.hpp DESTINATION include/tallymesh ${component})
 foreach(header
-    messages/base/bytes messages/base/keys messages/base/result messages/text/json_fields
+    messages/api/accounts messages/api/chain messages/api/events messages/api/json messages/api/local_data
+    messages/api/members messages/api/node messages/api/operations messages/api/tables
+    messages/base/bytes messages/base/described messages/base/keys messages/base/result messages/encoding/value
+    messages/text/json_fields messages/text/json_out
     tools/client/connection tools/client/http_client tools/client/loader tools/client/request_signer tools/client/types)
   cmake_path(GET header PARENT_PATH folder)
   install(FILES ${PROJECT_SOURCE_DIR}/${header}.hpp DESTINATION include/tallymesh/${folder} ${component})

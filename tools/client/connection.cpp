@@ -3,13 +3,11 @@
 #include "tools/client/event_parser.hpp"
 #include "tools/client/request_signer.hpp"
 
-#include <boost/json/serialize.hpp>
 #include <thread>
 
 namespace tallymesh::client {
 
 using namespace std::chrono_literals;
-using text::list_at, text::parse_json, text::text_at;
 
 namespace {
 
@@ -33,11 +31,13 @@ result<std::string> successful_body(http_client& gateway, const http_request& re
   return std::move(response.body);
 }
 
-result<json::value> document_in(std::string_view body, const http_target& gateway,
-                                const std::string& path) {
-  auto parsed = parse_json(body);
-  if (parsed) return parsed;
-  return make_error(errc::malformed, gateway.url() + path + ": " + parsed.error().context);
+template <class Body>
+result<Body> body_in(std::string_view text, const http_target& gateway,
+                     const std::string& path) {
+  auto body = api::parse<Body>(text);
+  if (body) return body;
+  return make_error(errc::malformed, gateway.url() + path + ": " + body.error().context
+                                         + "; do client and node have the same release?");
 }
 
 parameters parameters_of(const event_filter& filter) {
@@ -58,10 +58,10 @@ result<bool> read_stream(http_client& gateway, const std::string& path, event_fi
     TALLYMESH_TRY(const auto events, parser.feed(piece));
     for (const auto& each : events) {
       if (each.kind == "error") {
-        const auto code = text_at(each.data, "code");
+        TALLYMESH_TRY(const auto failure, api::from_json<api::error_event>(each.data.json));
+        const auto& code = failure.code;
         const bool is_final = code == "forbidden" || code == "unauthenticated";
-        return error{is_final ? errc::forbidden : errc::unavailable,
-                     text_at(each.data, "detail"), code};
+        return error{is_final ? errc::forbidden : errc::unavailable, failure.detail, code};
       }
       if (!each.kind.empty() && !visit(each)) return false;
       if (each.id.empty()) continue;
@@ -137,10 +137,11 @@ result<std::string> connection::exchange(http_request request, retry policy) {
   return body;
 }
 
-connection::document connection::call(http_request request, retry policy) {
-  TALLYMESH_TRY(const auto body, exchange(request, policy));
-  return document_in(body, gateways_[policy == retry::anywhere ? current_ : 0].target(),
-                     request.path);
+template <class Body>
+result<Body> connection::call(const http_request& request, retry policy) {
+  TALLYMESH_TRY(const auto text, exchange(request, policy));
+  return body_in<Body>(text, gateways_[policy == retry::anywhere ? current_ : 0].target(),
+                       request.path);
 }
 
 /// A read at a given height needs no quorum.
@@ -157,16 +158,29 @@ std::string connection::read_path(const std::string& path, parameters query) con
   return with_query(path, query);
 }
 
-connection::document connection::get(const std::string& path, const parameters& query,
-                                     std::chrono::milliseconds timeout) {
-  return call({.path = read_path(path, query), .timeout = timeout}, retry::anywhere);
+template <class Body>
+result<Body> connection::read(const std::string& path, const parameters& query,
+                              std::chrono::milliseconds timeout) {
+  return call<Body>({.path = read_path(path, query), .timeout = timeout}, retry::anywhere);
 }
 
-connection::document connection::administer(const std::string& path, const parameters& query,
-                                            std::chrono::milliseconds timeout) {
-  return call(
+template <class Body>
+result<Body> connection::administer(const std::string& path, const parameters& query,
+                                    std::chrono::milliseconds timeout) {
+  return call<Body>(
       {.method = http_method::post, .path = with_query(path, query), .timeout = timeout},
       retry::never);
+}
+
+template <class Body>
+result<Body> connection::diagnose(const std::string& path) {
+  return call<Body>({.path = path}, retry::anywhere);
+}
+
+result<json::value> connection::get(const std::string& path, const parameters& query,
+                                    std::chrono::milliseconds timeout) {
+  TALLYMESH_TRY(auto body, read<api::any_value>(path, query, timeout));
+  return std::move(body.json);
 }
 
 // --- Operations
@@ -176,8 +190,10 @@ result<receipt> connection::wait_for_receipt(const http_request& request, const 
   std::optional<receipt> received;
   TALLYMESH_CHECK(repeat(policy, request.timeout, [&](http_client& gateway) -> result<void> {
     TALLYMESH_TRY(const auto body, successful_body(gateway, request));
-    TALLYMESH_TRY(auto answer, document_in(body, gateway.target(), request.path));
-    received = receipt::from_json(std::move(answer));
+    TALLYMESH_TRY(auto status,
+                  body_in<api::operation_status>(body, gateway.target(), request.path));
+    if (auto* final_receipt = std::get_if<receipt>(&status))
+      received = std::move(*final_receipt);
     if (received) return {};
     return error{errc::unavailable, "operation " + id + " is not final after 30 s", "pending"};
   }));
@@ -197,17 +213,8 @@ result<receipt> connection::submit(const operation& request) {
                         .body = body,
                         .timeout = receipt_timeout},
                        request.id, body == plain ? retry::at_first : retry::anywhere);
-  if (received && verifier)
-    TALLYMESH_CHECK(verifier->check(*this, json::serialize(received->document)));
+  if (received && verifier) TALLYMESH_CHECK(verifier->check(*this, api::to_json(*received)));
   return received;
-}
-
-/// A proof needs no fresh tables.
-connection::document connection::own_proof(const std::vector<std::string>& ids) {
-  const json::object question{{"ids", json::array(ids.begin(), ids.end())}};
-  return call({http_method::post, read_path("/v1/proofs", {{"consistency", "local"}}),
-               json::serialize(question)},
-              retry::anywhere);
 }
 
 result<http_response> connection::submit_lines(std::string lines, const parameters& query,
@@ -237,10 +244,10 @@ std::string connection::table_path(std::string_view table, const row_key& key) {
 }
 
 result<std::optional<row>> connection::find_row(std::string_view table, const row_key& key) {
-  const auto answer = row_details(table, key);
+  auto answer = row_details(table, key);
   if (!answer && answer.error().name() != "not_found") return answer.error();
-  if (!answer || text::member(*answer, "row") == nullptr) return std::optional<row>();
-  return std::optional(row::from_json(*answer));
+  if (!answer) return std::optional<row>();
+  return std::optional(row::from(std::move(*answer)));
 }
 
 result<void> connection::each_row(std::string_view table, parameters conditions,
@@ -249,29 +256,26 @@ result<void> connection::each_row(std::string_view table, parameters conditions,
   conditions.emplace_back("limit", page_rows);
   auto& cursor = conditions.emplace_back("after", std::nullopt).value;
   do {
-    TALLYMESH_TRY(const auto page, row_page(table, conditions));
-    for (const auto& each : list_at(page, "rows"))
-      if (!visit(row::from_json(each))) return {};
-    cursor = unless_empty(text_at(page, "next"));
+    TALLYMESH_TRY(auto page, row_page(table, conditions));
+    for (auto& entry : page.rows)
+      if (!visit(row::from(std::move(entry)))) return {};
+    cursor = page.next;
   } while (cursor);
   return {};
 }
 
-connection::document
+result<api::table_digests>
 connection::digests_at(std::optional<std::uint64_t> height,
-                       const std::function<void(const json::value& page)>& on_page) {
-  json::array tables;
+                       const std::function<void(const api::digest_page&)>& on_page) {
+  std::vector<api::table_digests::table_digest> tables;
   for (parameters query{{"at", height}};;) {
-    TALLYMESH_TRY(auto page, get("/v1/digest", query, scan_timeout));
+    TALLYMESH_TRY(const auto page, read<api::digest_page>("/v1/digest", query, scan_timeout));
     if (on_page) on_page(page);
-    for (const auto& each : list_at(page, "tables"))
-      tables.push_back(each);
-    const auto next = text_at(page, "next");
-    if (next.empty()) {
-      if (page.is_object()) page.get_object()["tables"] = std::move(tables);
-      return page;
-    }
-    query = {{"at", text::number_at(page, "height")}, {"after", next}};
+    tables.insert(tables.end(), page.tables.begin(), page.tables.end());
+    if (!page.next)
+      return api::table_digests{page.height, page.salt_digest, page.execution,
+                                std::move(tables)};
+    query = {{"at", page.height}, {"after", page.next}};
   }
 }
 
@@ -310,31 +314,21 @@ result<event_page> connection::poll_events(const event_filter& filter,
                                            std::chrono::milliseconds wait) {
   auto query = parameters_of(filter);
   query.emplace_back("wait_ms", wait.count());
-  TALLYMESH_TRY(auto answer, get("/v1/events/page", query, wait + options_.timeout));
-  event_page page{{},
-                  text_at(answer, "next"),
-                  static_cast<std::uint64_t>(text::number_at(answer, "height"))};
-  auto* events = answer.is_object() ? answer.get_object()["events"].if_array() : nullptr;
-  if (events == nullptr || page.next.empty())
-    return make_error(errc::malformed, target().url() + ": the answer is no page of events");
-  for (auto& each : *events)
-    if (each.is_object())
-      page.events.push_back(
-          {text_at(each, "id"), text_at(each, "kind"), std::move(each.get_object()["data"])});
-  return page;
+  return read<event_page>("/v1/events/page", query, wait + options_.timeout);
 }
 
-connection::document connection::add_webhook(std::string_view url, const event_filter& filter) {
+result<api::webhook> connection::add_webhook(std::string_view url, const event_filter& filter) {
   auto query = parameters_of(filter);
   query.emplace_back("url", url);
-  return administer("/v1/webhooks", query);
+  return administer<api::webhook>("/v1/webhooks", query);
 }
 
-connection::document connection::deliveries(parameters query, std::chrono::milliseconds wait) {
+result<api::delivery_page> connection::deliveries(parameters query,
+                                                  std::chrono::milliseconds wait) {
   query.emplace_back("wait_ms", wait.count());
-  return call({.path = read_path("/v1/deliveries", std::move(query)),
-               .timeout = wait + options_.timeout},
-              retry::at_first);
+  return call<api::delivery_page>({.path = read_path("/v1/deliveries", std::move(query)),
+                                   .timeout = wait + options_.timeout},
+                                  retry::at_first);
 }
 
 result<receipt> connection::acknowledge(const std::vector<std::int64_t>& numbers) {
@@ -342,8 +336,7 @@ result<receipt> connection::acknowledge(const std::vector<std::int64_t>& numbers
   const http_request request{
       .method = http_method::post,
       .path = "/v1/deliveries/ack?timeout_ms=30000",
-      .body = json::serialize(
-          json::object{{"id", id}, {"numbers", json::array(numbers.begin(), numbers.end())}}),
+      .body = api::to_json(api::acknowledgement{.id = id, .numbers = numbers}),
       .timeout = receipt_timeout};
   for (;;) {
     auto received = wait_for_receipt(request, id, retry::at_first);
@@ -351,11 +344,165 @@ result<receipt> connection::acknowledge(const std::vector<std::int64_t>& numbers
   }
 }
 
-// --- The node
+// --- What only one node has
 
-result<session> connection::whoami() {
-  TALLYMESH_TRY(const auto answer, diagnose("/v1/session"));
-  return session::from_json(answer);
+result<api::login_link> connection::new_login_link() {
+  return administer<api::login_link>("/v1/session/link");
+}
+
+result<api::new_token> connection::new_token(std::string_view account,
+                                             const parameters& query) {
+  return administer<api::new_token>("/v1/accounts/" + url_encoded(account) + "/token", query);
+}
+
+result<api::share_page> connection::share_keys(std::string_view reader, const parameters& query,
+                                               bool gives) {
+  return call<api::share_page>(
+      {.method = gives ? http_method::post : http_method::get,
+       .path = read_path("/v1/encryption/readers/" + url_encoded(reader), query),
+       .timeout = scan_timeout},
+      retry::at_first);
+}
+
+result<api::sync_list> connection::syncs() {
+  return call<api::sync_list>({.path = "/v1/syncs"}, retry::at_first);
+}
+
+result<api::sync_requests> connection::report_sync(std::string_view name,
+                                                   const api::sync_report& report) {
+  return call<api::sync_requests>(
+      {http_method::post, "/v1/syncs/" + url_encoded(name), api::to_json(report)},
+      retry::never);
+}
+
+result<api::nothing> connection::remove_sync(std::string_view name) {
+  return call<api::nothing>({http_method::remove, "/v1/syncs/" + url_encoded(name)},
+                            retry::never);
+}
+
+result<api::webhook_list> connection::webhooks() {
+  return call<api::webhook_list>({.path = "/v1/webhooks"}, retry::at_first);
+}
+
+result<api::webhook> connection::remove_webhook(std::string_view id) {
+  return call<api::webhook>({http_method::remove, webhook_path(id)}, retry::never);
+}
+
+result<api::webhook> connection::replay_webhook(std::string_view id, const parameters& query) {
+  return administer<api::webhook>(webhook_path(id) + "/replay", query);
+}
+
+result<api::webhook> connection::rotate_webhook(std::string_view id) {
+  return administer<api::webhook>(webhook_path(id) + "/rotation");
+}
+
+result<api::webhook_test> connection::test_webhook(std::string_view id) {
+  return administer<api::webhook_test>(webhook_path(id) + "/test", {}, 60s);
+}
+
+// --- Other queries
+
+result<session> connection::whoami() { return diagnose<session>("/v1/session"); }
+
+result<api::status> connection::status() { return diagnose<api::status>("/v1/status"); }
+
+result<api::diagnosis> connection::why() { return diagnose<api::diagnosis>("/v1/why"); }
+
+result<api::member_list> connection::nodes() { return diagnose<api::member_list>("/v1/nodes"); }
+
+result<api::usage> connection::usage() { return read<api::usage>("/v1/usage"); }
+
+result<api::account_list> connection::accounts() {
+  return read<api::account_list>("/v1/accounts");
+}
+
+result<api::table_list> connection::tables() { return read<api::table_list>("/v1/tables"); }
+
+result<api::epoch_page> connection::epochs(std::uint64_t after) {
+  return read<api::epoch_page>("/v1/epochs", {{"after", after}});
+}
+
+result<api::block_page> connection::blocks(const parameters& query) {
+  return read<api::block_page>("/v1/blocks", query);
+}
+
+result<api::block> connection::block(std::uint64_t height) {
+  return read<api::block>("/v1/blocks/" + std::to_string(height));
+}
+
+result<api::contract_list> connection::contracts() {
+  return read<api::contract_list>("/v1/contracts");
+}
+
+result<api::contract_with_source> connection::contract(std::string_view name) {
+  return read<api::contract_with_source>("/v1/contracts/" + url_encoded(name));
+}
+
+result<api::operation_status> connection::operation_status(std::string_view id) {
+  return read<api::operation_status>("/v1/operations/" + url_encoded(id));
+}
+
+result<api::trace> connection::trace(std::string_view id, const parameters& query) {
+  return read<api::trace>("/v1/operations/" + url_encoded(id) + "/trace", query);
+}
+
+result<api::proof_text> connection::operation_proof(std::string_view id,
+                                                    const parameters& query) {
+  return read<api::proof_text>("/v1/operations/" + url_encoded(id) + "/proof", query);
+}
+
+result<api::proof_text> connection::row_proof(std::string_view table, const row_key& key) {
+  return read<api::proof_text>(table_path(table, key) + "/proof");
+}
+
+result<api::proof_text> connection::own_proof(const std::vector<std::string>& ids) {
+  return call<api::proof_text>({http_method::post,
+                                read_path("/v1/proofs", {{"consistency", "local"}}),
+                                api::to_json(api::proof_request{{ids.begin(), ids.end()}})},
+                               retry::anywhere);
+}
+
+result<api::discrepancy_details> connection::discrepancy(std::string_view id,
+                                                         const parameters& query) {
+  return read<api::discrepancy_details>("/v1/discrepancies/" + url_encoded(id), query);
+}
+
+result<api::row_page> connection::row_page(std::string_view table, const parameters& query) {
+  return read<api::row_page>(table_path(table) + "/rows", query);
+}
+
+result<api::change_page> connection::changes(std::string_view table, const parameters& query) {
+  return read<api::change_page>(table_path(table) + "/changes", query);
+}
+
+result<api::row_entry> connection::row_details(std::string_view table, const row_key& key,
+                                               const parameters& query) {
+  return read<api::row_entry>(table_path(table, key), query);
+}
+
+result<api::change_page> connection::history(std::string_view table, const row_key& key,
+                                             const parameters& query) {
+  return read<api::change_page>(table_path(table, key) + "/history", query);
+}
+
+result<api::access_report> connection::access(std::string_view table, const row_key& key,
+                                              std::string_view account) {
+  return read<api::access_report>(table_path(table, key) + "/access", {{"account", account}});
+}
+
+result<api::key_survey> connection::encryption() {
+  return read<api::key_survey>("/v1/encryption", {}, scan_timeout);
+}
+
+result<api::disclosure> connection::disclose(std::string_view table, const row_key& key,
+                                             const parameters& query) {
+  return read<api::disclosure>(table_path(table, key) + "/disclosure", query);
+}
+
+result<api::disclosure> connection::check_disclosure(const api::disclosure_claim& claim) {
+  return call<api::disclosure>(
+      {http_method::post, read_path("/v1/encryption/disclosure", {}), api::to_json(claim)},
+      retry::anywhere);
 }
 
 bool connection::is_ready() {

@@ -3,8 +3,8 @@
 // block. Each object belongs to one thread at a time.
 //
 // Errors of all requests: unavailable, overloaded, unauthenticated, forbidden, not_found,
-// conflict, too_large, malformed, bad_config (a certificate file). `error::reason` has the
-// node's own code, such as "unknown_field".
+// conflict, too_large, malformed (also a response that lacks a member), bad_config (a
+// certificate file). `error::reason` has the node's own code, such as "unknown_field".
 #pragma once
 
 #include "tools/client/http_client.hpp"
@@ -24,8 +24,6 @@ struct connection_options {
 
 class connection {
 public:
-  using document = result<json::value>;
-
   explicit connection(http_target gateway, connection_options options = {});
   /// At least one gateway. To submit, all tokens must be those of one account, and the first
   /// gateway that of its own node.
@@ -79,69 +77,48 @@ public:
 
   // --- Other queries. /v1/openapi.json of a node describes their parameters and answers.
 
-  result<session> whoami();
   bool is_ready();
-  document status() { return diagnose("/v1/status"); }
-  document why() { return diagnose("/v1/why"); }
-  document usage() { return get("/v1/usage"); }
-  document nodes() { return diagnose("/v1/nodes"); }
-  document accounts() { return get("/v1/accounts"); }
-  document tables() { return get("/v1/tables"); }
-  document digests() { return digests_at({}, {}); }
-  /// Joins all pages of GET /v1/digest. `on_page` can be empty.
-  document digests_at(std::optional<std::uint64_t> height,
-                      const std::function<void(const json::value& page)>& on_page);
-  document epochs(std::int64_t after) { return get("/v1/epochs", {{"after", after}}); }
-  document blocks(const parameters& query) { return get("/v1/blocks", query); }
-  document block(std::uint64_t height) { return get("/v1/blocks/" + std::to_string(height)); }
-  document contracts() { return get("/v1/contracts"); }
-  document contract(std::string_view name) { return get("/v1/contracts/" + url_encoded(name)); }
+  result<session> whoami();
+  result<api::status> status();
+  result<api::diagnosis> why();
+  result<api::member_list> nodes();
+  result<api::usage> usage();
+  result<api::account_list> accounts();
+  result<api::table_list> tables();
+  result<api::epoch_page> epochs(std::uint64_t after);
+  result<api::block_page> blocks(const parameters& query);
+  result<api::block> block(std::uint64_t height);
+  result<api::contract_list> contracts();
+  result<api::contract_with_source> contract(std::string_view name);
   /// The receipt or the state of an operation of this account.
-  document operation_status(std::string_view id) {
-    return get("/v1/operations/" + url_encoded(id));
-  }
-  document trace(std::string_view id, const parameters& query) {
-    return get("/v1/operations/" + url_encoded(id) + "/trace", query);
-  }
-  document operation_proof(std::string_view id, const parameters& query = {}) {
-    return get("/v1/operations/" + url_encoded(id) + "/proof", query);
-  }
-  document row_proof(std::string_view table, const row_key& key) {
-    return get(table_path(table, key) + "/proof");
-  }
+  result<api::operation_status> operation_status(std::string_view id);
+  result<api::trace> trace(std::string_view id, const parameters& query);
+  result<api::proof_text> operation_proof(std::string_view id, const parameters& query = {});
+  result<api::proof_text> row_proof(std::string_view table, const row_key& key);
   /// One proof of up to 1,000 operations of this account that are in one block.
-  document own_proof(const std::vector<std::string>& ids);
-  document discrepancy(std::string_view id, const parameters& query = {}) {
-    return get("/v1/discrepancies/" + url_encoded(id), query);
-  }
-  document row_page(std::string_view table, const parameters& query) {
-    return get(table_path(table) + "/rows", query);
-  }
-  document changes(std::string_view table, const parameters& query) {
-    return get(table_path(table) + "/changes", query);
-  }
+  result<api::proof_text> own_proof(const std::vector<std::string>& ids);
+  result<api::discrepancy_details> discrepancy(std::string_view id,
+                                               const parameters& query = {});
+  result<api::row_page> row_page(std::string_view table, const parameters& query);
+  result<api::change_page> changes(std::string_view table, const parameters& query);
   /// A row with its last change.
-  document row_details(std::string_view table, const row_key& key,
-                       const parameters& query = {}) {
-    return get(table_path(table, key), query);
-  }
-  document history(std::string_view table, const row_key& key, const parameters& query = {}) {
-    return get(table_path(table, key) + "/history", query);
-  }
+  result<api::row_entry> row_details(std::string_view table, const row_key& key,
+                                     const parameters& query = {});
+  result<api::change_page> history(std::string_view table, const row_key& key,
+                                   const parameters& query = {});
   /// The rights of an account to a row, or with an empty key to the table.
-  document access(std::string_view table, const row_key& key, std::string_view account) {
-    return get(table_path(table, key) + "/access", {{"account", account}});
-  }
-  document encryption() { return get("/v1/encryption", {}, scan_timeout); }
-  document disclose(std::string_view table, const row_key& key, const parameters& query) {
-    return get(table_path(table, key) + "/disclosure", query);
-  }
+  result<api::access_report> access(std::string_view table, const row_key& key,
+                                    std::string_view account);
+  result<api::key_survey> encryption();
+  result<api::disclosure> disclose(std::string_view table, const row_key& key,
+                                   const parameters& query);
   /// The disclosure as the chain has it. The reason is "mismatch" if its key opens nothing.
-  document check_disclosure(std::string disclosure) {
-    return call(
-        {http_method::post, read_path("/v1/encryption/disclosure", {}), std::move(disclosure)},
-        retry::anywhere);
-  }
+  result<api::disclosure> check_disclosure(const api::disclosure_claim& claim);
+  result<api::table_digests> digests() { return digests_at({}, {}); }
+  /// Joins all pages of GET /v1/digest. `on_page` can be empty.
+  result<api::table_digests>
+  digests_at(std::optional<std::uint64_t> height,
+             const std::function<void(const api::digest_page&)>& on_page);
   /// An encoded table_page.
   result<std::string> snapshot_page(std::string_view table, const parameters& query);
   /// Sends an encoded comparison::question, and returns the encoded answer. `height`: that of
@@ -152,46 +129,27 @@ public:
   // --- What only one node has. These requests go to the first gateway.
 
   /// A page of the node's inbox. Waits up to `wait` for new deliveries.
-  document deliveries(parameters query, std::chrono::milliseconds wait);
+  result<api::delivery_page> deliveries(parameters query, std::chrono::milliseconds wait);
   /// Waits until the acknowledgement of these deliveries is final.
   result<receipt> acknowledge(const std::vector<std::int64_t>& numbers);
-  document new_login_link() { return administer("/v1/session/link"); }
-  document new_token(std::string_view account, const parameters& query) {
-    return administer("/v1/accounts/" + url_encoded(account) + "/token", query);
-  }
+  result<api::webhook> add_webhook(std::string_view url, const event_filter& filter);
+  result<api::login_link> new_login_link();
+  result<api::new_token> new_token(std::string_view account, const parameters& query);
   /// A page of the data keys that a reader lacks. `gives`: also share them.
-  document share_keys(std::string_view reader, const parameters& query, bool gives) {
-    return call({.method = gives ? http_method::post : http_method::get,
-                 .path = read_path("/v1/encryption/readers/" + url_encoded(reader), query),
-                 .timeout = scan_timeout},
-                retry::at_first);
-  }
-  document syncs() { return call({.path = "/v1/syncs"}, retry::at_first); }
-  document report_sync(std::string_view name, std::string report) {
-    return call({http_method::post, "/v1/syncs/" + url_encoded(name), std::move(report)},
-                retry::never);
-  }
-  document remove_sync(std::string_view name) {
-    return call({http_method::remove, "/v1/syncs/" + url_encoded(name)}, retry::never);
-  }
-  document webhooks() { return call({.path = "/v1/webhooks"}, retry::at_first); }
-  document add_webhook(std::string_view url, const event_filter& filter);
-  document remove_webhook(std::string_view id) {
-    return call({http_method::remove, webhook_path(id)}, retry::never);
-  }
-  document replay_webhook(std::string_view id, const parameters& query) {
-    return administer(webhook_path(id) + "/replay", query);
-  }
-  document rotate_webhook(std::string_view id) {
-    return administer(webhook_path(id) + "/rotation");
-  }
-  document test_webhook(std::string_view id) {
-    return administer(webhook_path(id) + "/test", {}, std::chrono::seconds(60));
-  }
+  result<api::share_page> share_keys(std::string_view reader, const parameters& query,
+                                     bool gives);
+  result<api::sync_list> syncs();
+  result<api::sync_requests> report_sync(std::string_view name, const api::sync_report& report);
+  result<api::nothing> remove_sync(std::string_view name);
+  result<api::webhook_list> webhooks();
+  result<api::webhook> remove_webhook(std::string_view id);
+  result<api::webhook> replay_webhook(std::string_view id, const parameters& query);
+  result<api::webhook> rotate_webhook(std::string_view id);
+  result<api::webhook_test> test_webhook(std::string_view id);
 
   /// Any other query of the chain. A timeout of zero means that of the options.
-  document get(const std::string& path, const parameters& query = {},
-               std::chrono::milliseconds timeout = {});
+  result<json::value> get(const std::string& path, const parameters& query = {},
+                          std::chrono::milliseconds timeout = {});
 
 private:
   enum class retry { anywhere, at_first, never };
@@ -207,11 +165,18 @@ private:
                       const std::function<result<void>(http_client&)>& attempt);
   /// Returns the body of a successful response.
   result<std::string> exchange(http_request request, retry policy);
-  document call(http_request request, retry policy);
-  document administer(const std::string& path, const parameters& query = {},
-                      std::chrono::milliseconds timeout = {});
+  // `Body` is a struct of messages/api.
+  template <class Body>
+  result<Body> call(const http_request& request, retry policy);
+  template <class Body>
+  result<Body> read(const std::string& path, const parameters& query = {},
+                    std::chrono::milliseconds timeout = {});
+  template <class Body>
+  result<Body> administer(const std::string& path, const parameters& query = {},
+                          std::chrono::milliseconds timeout = {});
   /// A query about the node itself, which it answers however old its tables are.
-  document diagnose(const std::string& path) { return call({.path = path}, retry::anywhere); }
+  template <class Body>
+  result<Body> diagnose(const std::string& path);
   /// The path with its query, and with how fresh the answer must be.
   std::string read_path(const std::string& path, parameters query) const;
   result<receipt> wait_for_receipt(const http_request& request, const std::string& id,

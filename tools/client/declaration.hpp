@@ -14,7 +14,7 @@ inline contracts::principal principal_of(const session& self) {
           .node = self.home,
           .home = self.home_index,
           .tier = contracts::tier_named(self.tier).value_or(contracts::tier::service),
-          .is_admin = self.is_admin,
+          .is_admin = self.admin,
           .roles = {self.roles.begin(), self.roles.end()}};
 }
 
@@ -22,8 +22,7 @@ inline contracts::principal principal_of(const session& self) {
 inline result<contracts::contract> contract_in_force(connection& node,
                                                      const std::string& name) {
   TALLYMESH_TRY(const auto answer, node.contract(name));
-  return contracts::parse(text::text_at(answer, "source"), name, {},
-                          {.builtin = text::flag_at(answer, "builtin")});
+  return contracts::parse(answer.source, name, {}, {.builtin = answer.builtin});
 }
 
 } // namespace tallymesh::client

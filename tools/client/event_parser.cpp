@@ -30,7 +30,8 @@ result<std::vector<event>> event_parser::feed(std::string_view piece) {
       return make_error(errc::malformed, "the data of an event " + data.error().context);
     data_.clear();
     if (!id_.empty() || !kind_.empty())
-      events.push_back({std::exchange(id_, {}), std::exchange(kind_, {}), std::move(*data)});
+      events.push_back(
+          {std::exchange(id_, {}), std::exchange(kind_, {}), {.json = std::move(*data)}});
   }
 }
 

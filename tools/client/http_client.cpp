@@ -1,5 +1,7 @@
 #include "tools/client/http_client.hpp"
 
+#include "messages/api/json.hpp"
+#include "messages/api/operations.hpp"
 #include "messages/http/client_connection.hpp"
 #include "messages/text/json_fields.hpp"
 
@@ -76,12 +78,9 @@ static errc meaning_of(unsigned status) {
 
 error error_in(const http_response& response, const http_target& gateway) {
   std::string message, code;
-  if (const auto problem = text::parse_json(response.body);
-      problem && response.content_type.find("json") != std::string::npos) {
-    message = text::text_at(*problem, "detail");
-    if (message.empty()) message = text::text_at(*problem, "title");
-    code = text::text_at(*problem, "code");
-    if (!code.empty()) message += " (" + code + ")";
+  if (const auto problem = api::parse<api::problem>(response.body)) {
+    code = problem->code;
+    message = (problem->detail.empty() ? problem->title : problem->detail) + " (" + code + ")";
   }
   if (message.empty()) message = "answered with status " + std::to_string(response.status);
   return {meaning_of(response.status), gateway.url() + ": " + message, code};

@@ -8,8 +8,6 @@
 
 namespace tallymesh::client {
 
-using text::flag_at, text::json_quoted, text::number_at, text::parse_json, text::text_at;
-
 namespace {
 
 constexpr std::size_t max_request_bytes = 2 * 1024 * 1024;
@@ -50,17 +48,17 @@ public:
     return key_hash != 0 && found != places_.end() && found->second == not_final;
   }
   /// False if the row was executed before an earlier one with its key.
-  bool is_in_order(std::uint64_t key_hash, const json::value& receipt) {
+  bool is_in_order(std::uint64_t key_hash, const receipt& executed) {
     if (key_hash == 0) return true;
-    const place own{number_at(receipt, "height"), number_at(receipt, "position")};
+    const place reached{executed.height, executed.position};
     auto& last = places_[key_hash];
-    last = own < last ? not_final : own;
-    return last == own;
+    last = reached < last ? not_final : reached;
+    return last == reached;
   }
 
 private:
-  using place = std::pair<std::int64_t, std::int64_t>;
-  static constexpr place not_final{INT64_MAX, 0};
+  using place = std::pair<std::uint64_t, std::uint64_t>;
+  static constexpr place not_final{UINT64_MAX, 0};
   std::unordered_map<std::uint64_t, place> places_;
 };
 
@@ -125,13 +123,14 @@ void loader::close(lane& which) {
 /// Like operation::to_json, but the row is not parsed, and the braces are left out.
 void loader::append_step(std::string& text, const input_row& row) const {
   const auto& table = row.is_line ? settings_.lines_table : table_;
-  text.append(R"("contract":)").append(json_quoted(table.contract));
+  text.append(R"("contract":)").append(text::json_quoted(table.contract));
   if (settings_.calls && !row.is_line) {
-    text.append(R"(,"action":)").append(json_quoted(table.table));
+    text.append(R"(,"action":)").append(text::json_quoted(table.table));
     text.append(R"(,"arguments":)").append(row.object);
     return;
   }
-  text.append(R"(,"action":"store","arguments":{"table":)").append(json_quoted(table.table));
+  text.append(R"(,"action":"store","arguments":{"table":)")
+      .append(text::json_quoted(table.table));
   if (!row.expect.empty()) text.append(R"(,"expect":)").append(row.expect);
   text.append(R"(,"row":)").append(row.object) += '}';
 }
@@ -369,18 +368,14 @@ void loader::refuse(const pending& entry, std::size_t step, std::string why,
   if (refused_.size() > settings_.refused_kept) refused_.erase(std::prev(refused_.end()));
 }
 
-void loader::count_receipt(const pending& entry, const json::value& receipt) {
-  const auto result = text_at(receipt, "result");
-  if (!flag_at(receipt, "ok")) {
-    auto why = text_at(receipt, "description", result);
-    if (const auto detail = text_at(receipt, "detail"); !detail.empty())
-      why += " (" + detail + ")";
-    return refuse(entry, number_at(receipt, "step"), std::move(why), result);
+void loader::count_receipt(const pending& entry, const receipt& executed) {
+  if (!executed.ok) {
+    auto why = executed.description;
+    if (!executed.detail.empty()) why += " (" + executed.detail + ")";
+    return refuse(entry, executed.step.value_or(0), std::move(why), executed.result);
   }
-  std::uint64_t stored = result == "no_change" ? 0 : entry.rows.size();
-  if (const auto* effects = text::member(receipt, "effects");
-      effects && stored > 1 && !settings_.calls)
-    stored = std::min<std::uint64_t>(stored, number_at(*effects, "stored"));
+  std::uint64_t stored = executed.result == "no_change" ? 0 : entry.rows.size();
+  if (stored > 1 && !settings_.calls) stored = std::min(stored, executed.effects.stored);
   summary_.stored += stored;
   summary_.unchanged += entry.rows.size() - stored;
   if (stored > 0 && summary_.first_stored.size() < max_first_stored)
@@ -395,47 +390,47 @@ void loader::account(lane& mine, chunk& rows, std::string_view answer) {
   for (; at < rows.size() && !answer.empty(); ++at) {
     const auto line = answer.substr(0, answer.find('\n'));
     answer.remove_prefix(std::min(line.size() + 1, answer.size()));
-    const auto parsed = parse_json(line);
+    const auto parsed = api::parse<api::result_line>(line);
     if (!parsed) break;
-    const auto status = text_at(*parsed, "status");
+    const auto* executed = std::get_if<receipt>(&*parsed);
+    const auto* refused = std::get_if<api::refused_line>(&*parsed);
     // If an operation was refused before its id was read, the answer has only its line number.
-    const bool by_line = status == "refused" && text_at(*parsed, "id").empty()
-                         && number_at(*parsed, "line") == static_cast<std::int64_t>(at + 1);
+    const bool by_line = refused && !refused->id && refused->line == at + 1;
     // If the answer is for another row, the request was truncated: repeat the rest.
-    if (!by_line && text_at(*parsed, "id") != rows[at].id) break;
+    const auto has_id = [&](const auto& alternative) { return alternative.id == rows[at].id; };
+    if (!by_line && !std::visit(has_id, *parsed)) break;
     if (auto& row = rows[at]; order.follows_postponed(row.key_hash)) {
       again.push_back(std::move(row));
       continue;
-    } else if (status == "finalized" && !order.is_in_order(row.key_hash, *parsed)) {
+    } else if (executed && !order.is_in_order(row.key_hash, *executed)) {
       const auto former_id = std::exchange(row.id, new_operation_id());
       row.text.replace(row.text.find(former_id), former_id.size(), row.id);
       again.push_back(std::move(row));
       continue;
     }
-    if (status == "refused" && !comes_later(text_at(*parsed, "code"))) {
-      auto why = text_at(*parsed, "detail", text_at(*parsed, "code"));
+    if (refused && !comes_later(refused->code)) {
+      auto why = refused->detail;
       const auto step = take_step(why);
-      refuse(rows[at], step, std::move(why), text_at(*parsed, "code"));
-    } else if (status == "tried") {
-      const auto effect = text_at(*parsed, "effect");
+      refuse(rows[at], step, std::move(why), refused->code);
+    } else if (const auto* tried = std::get_if<api::tried_line>(&*parsed)) {
+      const auto& effect = tried->effect;
       ++(effect == "new"         ? summary_.created
          : effect == "changed"   ? summary_.changed
          : effect == "returned"  ? summary_.returned
          : effect == "unchanged" ? summary_.unchanged
                                  : summary_.stored);
-    } else if (status == "skipped") {
+    } else if (const auto* skipped = std::get_if<api::skipped_line>(&*parsed)) {
       ++summary_.unchanged;
-    } else if (status != "finalized") {
-      if (status == "refused") mine.postponed_because = text_at(*parsed, "detail");
+      summary_.last_height = std::max(summary_.last_height, skipped->height);
+    } else if (executed == nullptr) {
+      if (refused) mine.postponed_because = refused->detail;
       order.postponed(rows[at].key_hash);
       again.push_back(std::move(rows[at]));
       continue;
     } else {
-      count_receipt(rows[at], *parsed);
+      count_receipt(rows[at], *executed);
+      summary_.last_height = std::max(summary_.last_height, executed->height);
     }
-    summary_.last_height = std::max(
-        summary_.last_height,
-        static_cast<std::uint64_t>(std::max<std::int64_t>(0, number_at(*parsed, "height"))));
     mine.last_receipt = clock::now();
     mine.postponed_because.clear();
   }

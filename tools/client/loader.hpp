@@ -125,7 +125,7 @@ private:
   /// `step`: from 1; 0 if no single row is the cause.
   void refuse(const pending& entry, std::size_t step, std::string why,
               std::string outcome = {});
-  void count_receipt(const pending& entry, const json::value& receipt);
+  void count_receipt(const pending& entry, const receipt& executed);
   void close(lane& which);
 
   table_name table_;

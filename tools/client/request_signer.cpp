@@ -30,7 +30,7 @@ std::string_view take_line(std::string_view& lines) {
 /// Preparing reveals the values to the node at which the account is a guest.
 result<void> check_host(const session& guest,
                         const std::vector<encryption::argument>& arguments) {
-  const auto tier = contracts::tier_named(guest.node_tier);
+  const auto tier = contracts::tier_named(guest.node_tier.value_or(""));
   for (const auto& each : arguments)
     if (!tier
         || !each.column->has_reader(guest.node, *tier,
@@ -42,24 +42,26 @@ result<void> check_host(const session& guest,
   return {};
 }
 
+using preparation = std::variant<api::prepared_line, api::refused_line>;
+
 /// Puts the ciphertexts of `answer` in place of the clear values, if they hold the same.
 result<void> take_ciphertexts(const std::vector<encryption::argument>& arguments,
-                              const json::value& answer, const digest& chain,
+                              const preparation& answer, const digest& chain,
                               json::value& request) {
-  if (text::text_at(answer, "status") != "prepared")
-    return error{text::text_at(answer, "code") == "unavailable"  ? errc::unavailable
-                 : text::text_at(answer, "code") == "overloaded" ? errc::overloaded
-                                                                 : errc::refused,
-                 text::text_at(answer, "detail"), text::text_at(answer, "code")};
+  if (const auto* refused = std::get_if<api::refused_line>(&answer))
+    return error{refused->code == "unavailable"  ? errc::unavailable
+                 : refused->code == "overloaded" ? errc::overloaded
+                                                 : errc::refused,
+                 refused->detail, refused->code};
   const auto substituted =
       make_error(errc::damaged, "the node has encrypted other values than it was given, so "
                                 "nothing was signed");
-  const auto& values = text::list_at(answer, "values");
+  const auto& values = std::get<api::prepared_line>(answer).values;
   if (values.size() != arguments.size()) return substituted;
   for (std::size_t i = 0; i < values.size(); ++i) {
     const auto& each = arguments[i];
-    auto ciphertext = from_hex(text::text_at(values[i], "ciphertext"));
-    const auto raw_key = from_hex(text::text_at(values[i], "value_key"));
+    auto ciphertext = from_hex(values[i].ciphertext);
+    const auto raw_key = from_hex(values[i].value_key);
     encryption::secret key;
     if (!ciphertext || !is_ciphertext_size(each.type(), ciphertext->size()) || !raw_key
         || raw_key->size() != key.size())
@@ -180,7 +182,7 @@ result<void> request_signer::encrypt(connection& node, std::vector<draft>& draft
   std::string_view rest = answers;
   for (auto& each : drafts) {
     if (!each.has_clear_values) continue;
-    TALLYMESH_TRY(const auto answer, text::parse_json(take_line(rest)));
+    TALLYMESH_TRY(const auto answer, api::parse<preparation>(take_line(rest)));
     TALLYMESH_TRY(auto request, text::parse_json(each.text));
     TALLYMESH_CHECK(take_ciphertexts(each.arguments(), answer, known_->chain, request));
     each.typed->arguments = each.decoded;

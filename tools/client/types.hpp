@@ -2,7 +2,12 @@
 // the fields of arguments and rows, so these are JSON objects. Value types; any thread.
 #pragma once
 
-#include "messages/text/json_fields.hpp"
+#include "messages/api/accounts.hpp"
+#include "messages/api/chain.hpp"
+#include "messages/api/events.hpp"
+#include "messages/api/json.hpp"
+#include "messages/api/local_data.hpp"
+#include "messages/api/node.hpp"
 
 #include <cstdint>
 #include <optional>
@@ -43,67 +48,19 @@ struct operation {
   std::string to_json() const;
 };
 
-/// The result of an operation that is final.
-struct receipt {
-  struct event {
-    std::string name;
-    json::value fields;
-  };
-
-  std::string id;
-  bool ok = false;         ///< false if the operation was refused when it was executed
-  std::string outcome;     ///< "done", "no_change", "refused_by_contract", ...
-  std::string detail;      ///< the contract's own code, or the field concerned
-  std::string description; ///< of the outcome, for people
-  std::uint64_t height = 0, gas = 0;
-  std::size_t step = 0; ///< of a transaction: the one that was refused, from 1; 0: none
-  std::vector<event> events;
-  json::value document; ///< the node's whole answer
-
-  /// Nothing if the answer is not a receipt.
-  static std::optional<receipt> from_json(json::value answer);
-  /// "refused_by_contract (not_open): the contract refused it"
-  std::string explanation() const;
-  /// A field of the first event that has it, such as "proposal"; empty if none has.
-  std::string event_text(std::string_view field) const;
-};
+using api::event, api::event_page, api::receipt, api::session;
 
 struct row {
   row_key key;
   json::value fields; ///< an object; all values but true and false are strings
 
-  static row from_json(const json::value& answer);
+  static row from(api::row_entry entry);
   /// Empty if the row has no such text.
   std::string text(std::string_view field) const { return text::text_at(fields, field); }
 };
 
-/// The account that a token identifies.
-struct session {
-  std::string name, home; ///< "li-na" and "hq"
-  std::string tier;       ///< of its home node
-  std::uint16_t home_index = 0;
-  std::string chain; ///< identifies the mesh
-  std::vector<std::string> roles{};
-  bool is_admin = false;
-  std::vector<std::uint64_t> recoveries{}; ///< the last height that each one has kept
-  std::string node{}, node_tier{};         ///< of the gateway; a guest has another home
-
-  static session from_json(const json::value& answer);
-  std::string account() const { return name + "@" + home; }
-};
-
-/// Something that happened on the chain.
-struct event {
-  std::string id;   ///< its place on the chain, the same at all nodes; empty for "behind"
-  std::string kind; ///< change, erase, delivery, contract, receipt, block or behind
-  json::value data;
-};
-
-struct event_page {
-  std::vector<event> events;
-  std::string next;         ///< for event_filter::after
-  std::uint64_t height = 0; ///< no event of a block up to this one comes after `next`
-};
+/// The values of a key in a response.
+row_key texts_of(const json::value& key);
 
 /// Selects events. An empty member selects all.
 struct event_filter {

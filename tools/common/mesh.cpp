@@ -209,34 +209,10 @@ std::vector<client::connection> clients_of(const std::vector<gateway>& gateways,
   return out;
 }
 
-std::vector<result<json::value>> ask_all(std::vector<client::connection>& clients,
-                                         const gateway_call& ask) {
-  std::vector<result<json::value>> answers(clients.size(),
-                                           make_error(errc::unavailable, "was not asked"));
-  std::vector<std::thread> threads;
-  for (std::size_t i = 0; i < clients.size(); ++i)
-    threads.emplace_back([&, i] { answers[i] = ask(clients[i]); });
-  for (auto& each : threads)
-    each.join();
-  return answers;
-}
-
-result<json::value> ask_one(const place& where, const gateway_call& ask) {
-  TALLYMESH_TRY(const auto at, find_gateway(where));
-  client::connection client(at.target);
-  return ask(client);
-}
-
-exit_code print_answer(const place& where, const invocation& args, const gateway_call& ask,
-                       const std::function<void(const json::value&)>& print,
-                       exit_code (*on_error)(const error&)) {
-  const auto at = find_gateway(where);
-  if (!at) return report(at.error());
-  client::connection client(at->target);
-  const auto answer = ask(client);
-  if (!answer) return on_error(answer.error());
-  args.json() ? print_json(*answer) : print(*answer);
-  return exit_code::ok;
+void in_parallel(std::size_t count, const std::function<void(std::size_t)>& work) {
+  std::vector<std::jthread> threads;
+  for (std::size_t i = 0; i < count; ++i)
+    threads.emplace_back(work, i);
 }
 
 std::string_view unreadable_cause(const json::value& field) {

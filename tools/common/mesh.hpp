@@ -60,22 +60,56 @@ std::filesystem::path retired_file(const std::filesystem::path& node_directory);
 std::filesystem::path pid_file(const std::filesystem::path& node_directory);
 std::filesystem::path log_file(const std::filesystem::path& node_directory);
 
-using gateway_call = std::function<result<json::value>(client::connection&)>;
-
 std::vector<client::http_target> targets_of(const std::vector<gateway>& gateways);
 /// One connection for each gateway.
 std::vector<client::connection> clients_of(const std::vector<gateway>& gateways,
                                            const client::connection_options& options = {});
+/// Calls `work` with each number below `count`, each on a thread of its own.
+void in_parallel(std::size_t count, const std::function<void(std::size_t)>& work);
+
+void print_json(const json::value& x);
+/// For a struct of messages/api, or a list of them.
+template <class Body>
+requires described_struct<Body> || is_instance_of<Body, std::vector> json::value
+json_tree(const Body& body) {
+  return json::parse(api::to_json(body), {}, {.max_depth = 64});
+}
+void print_json(const described_struct auto& body) { print_json(json_tree(body)); }
+template <described_struct Body>
+void print_json(const std::vector<Body>& list) {
+  print_json(json_tree(list));
+}
+
+// In these, `ask` takes a connection and returns a result.
+
 /// Asks all gateways in parallel; answers in the same order.
-std::vector<result<json::value>> ask_all(std::vector<client::connection>& clients,
-                                         const gateway_call& ask);
+template <class Ask, class Answer = std::invoke_result_t<Ask, client::connection&>>
+std::vector<Answer> ask_all(std::vector<client::connection>& clients, Ask ask) {
+  std::vector<Answer> answers(clients.size(), make_error(errc::unavailable, "was not asked"));
+  in_parallel(clients.size(),
+              [&](std::size_t i) { answers[i] = std::invoke(ask, clients[i]); });
+  return answers;
+}
 /// Asks the gateway of `where`.
-result<json::value> ask_one(const place& where, const gateway_call& ask);
+template <class Ask>
+std::invoke_result_t<Ask, client::connection&> ask_one(const place& where, Ask ask) {
+  TALLYMESH_TRY(const auto at, find_gateway(where));
+  client::connection client(at.target);
+  return std::invoke(ask, client);
+}
 /// The body of a simple command: asks one gateway, and prints the answer as JSON or with
 /// `print`.
-exit_code print_answer(const place& where, const invocation& args, const gateway_call& ask,
-                       const std::function<void(const json::value&)>& print,
-                       exit_code (*on_error)(const error&) = report);
+template <class Ask, class Print>
+exit_code print_answer(const place& where, const invocation& args, Ask ask, Print print,
+                       exit_code (*on_error)(const error&) = report) {
+  const auto at = find_gateway(where);
+  if (!at) return report(at.error());
+  client::connection client(at->target);
+  const auto answer = std::invoke(ask, client);
+  if (!answer) return on_error(answer.error());
+  args.json() ? print_json(*answer) : print(*answer);
+  return exit_code::ok;
+}
 
 using contracts::encryption::unreadable_cause;
 /// The same for a field of a row in JSON.
@@ -86,8 +120,6 @@ std::string unreadable_text(std::string_view why);
 /// Text without quotes, "-" for null, `unreadable_text` for an unreadable value, anything else
 /// as JSON.
 std::string shown(const json::value& x);
-
-void print_json(const json::value& x);
 
 /// Calls `done` every `interval` until it returns true or the time limit is reached.
 bool poll_until(std::chrono::milliseconds limit, std::chrono::milliseconds interval,

@@ -48,7 +48,7 @@ exit_code act(const place& where, std::string_view contract, std::string_view ac
   }
   const bool done = receipt->ok;
   if (args.json()) {
-    print_json(receipt->document);
+    print_json(*receipt);
   } else if (done) {
     std::cout << "done at height " << receipt->height << ", operation "
               << printable(receipt->id) << '\n';

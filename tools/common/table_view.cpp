@@ -7,12 +7,10 @@
 
 namespace tallymesh::tally {
 
-table_view::table_view(const json::value& tables, std::string_view name) {
-  for (const auto& each : list_of(tables)) {
-    const auto* declared = member(each, "fields");
-    if (text_at(each, "table") != name || declared == nullptr || !declared->is_object())
-      continue;
-    for (const auto& [field, type] : declared->get_object()) {
+table_view::table_view(const api::table_list& tables, std::string_view name) {
+  for (const auto& summary : tables) {
+    if (summary.table != name) continue;
+    for (const auto& [field, type] : summary.fields) {
       fields_.emplace_back(field);
       if (type == "datetime{}" || type == "optional(datetime{})"
           || type == "encrypted(datetime{})" || type == "optional(encrypted(datetime{}))")
@@ -27,14 +25,12 @@ result<table_view> table_view::ask(const place& where, std::string_view name) {
   return table_view(tables, name);
 }
 
-void table_view::localize(json::value& entry) const {
-  if (!entry.is_object()) return;
-  for (const auto* side : {"row", "before", "after"})
-    if (auto* row = entry.get_object().if_contains(side); row != nullptr && row->is_object())
-      for (const auto& name : times_)
-        if (auto* time = row->get_object().if_contains(name);
-            time && unreadable_cause(*time).empty())
-          *time = local_datetime(shown(*time));
+void table_view::localize(json::value& row) const {
+  if (!row.is_object()) return;
+  for (const auto& name : times_)
+    if (auto* time = row.get_object().if_contains(name);
+        time && unreadable_cause(*time).empty())
+      *time = local_datetime(shown(*time));
 }
 
 void table_view::name_zone() const {

@@ -8,16 +8,19 @@ namespace tallymesh::tally {
 
 class table_view {
 public:
-  /// `tables`: the answer of GET /v1/tables. Without this table, nothing is known of its
-  /// fields.
-  table_view(const json::value& tables, std::string_view name);
+  /// If `tables` lacks this one, nothing is known of its fields.
+  table_view(const api::table_list& tables, std::string_view name);
   /// Asks the gateway of `where`. Errors: those of client::connection.
   static result<table_view> ask(const place& where, std::string_view name);
 
   const std::vector<std::string>& fields() const { return fields_; }
 
-  /// Rewrites the times in the members `row`, `before` and `after` of a row or a change.
-  void localize(json::value& entry) const;
+  /// Rewrites the times in a row, which can be null.
+  void localize(json::value& row) const;
+  void localize_change(auto& change) const {
+    localize(change.before.json);
+    localize(change.after.json);
+  }
 
   /// Reads conditions such as "day>=2026-11-01". A time without an offset is in the zone, and a
   /// day stands for all its times. Errors: bad_config.

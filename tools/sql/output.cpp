@@ -95,14 +95,13 @@ void print_result(const query_result& answer, output_format format) {
               << counted(answer.requests, "request") << '\n';
 }
 
-query_result table_list(const json::value& tables) {
+query_result table_list(const api::table_list& tables) {
   query_result list{.columns = {"table", "rows"}};
-  for (const auto& each : list_of(tables))
-    if (flag_at(each, "readable"))
-      list.rows.push_back({text_at(each, "table"),
-                           flag_at(each, "all_rows")
-                               ? make_datum(kind::integer, number{number_at(each, "records")})
-                               : make_datum(kind::null)});
+  for (const auto& each : tables)
+    if (each.readable)
+      list.rows.push_back({each.table, each.all_rows
+                                           ? make_datum(kind::integer, number{each.records})
+                                           : make_datum(kind::null)});
   return list;
 }
 

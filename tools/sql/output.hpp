@@ -11,7 +11,7 @@ namespace tallymesh::tally::sql {
 void print_result(const query_result& answer, output_format format);
 
 /// Those that the account may read. `tables`: the answer of connection::tables.
-query_result table_list(const json::value& tables);
+query_result table_list(const api::table_list& tables);
 query_result column_list(const table_schema& schema);
 
 } // namespace tallymesh::tally::sql

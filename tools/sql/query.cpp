@@ -43,7 +43,7 @@ int check_interrupt(void* context) {
 result<block_height> fix_height(client::connection& client, const std::string& table,
                                 std::optional<block_height> wanted) {
   TALLYMESH_TRY(const auto page, client.row_page(table, {{"limit", 1}, {"at", wanted}}));
-  const block_height height = number_at(page, "height");
+  const block_height height = page.height.value_or(0);
   client.read_after(height);
   return height;
 }

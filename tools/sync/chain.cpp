@@ -13,9 +13,9 @@ result<void> chain_view::refresh() {
   TALLYMESH_TRY(const auto all, node.contracts());
   digests_.clear();
   frozen_.clear();
-  for (const auto& contract : list_of(all)) {
-    digests_[text_at(contract, "contract")] = text_at(contract, "digest");
-    if (text_at(contract, "state") == "frozen") frozen_.insert(text_at(contract, "contract"));
+  for (const auto& contract : all) {
+    digests_[contract.contract] = contract.digest;
+    if (contract.state == "frozen") frozen_.insert(contract.contract);
   }
   return {};
 }
@@ -45,8 +45,8 @@ bool chain_view::is_frozen(const std::string& target) const {
 void chain_view::note_frozen(const std::string& target) { frozen_.insert(contract_in(target)); }
 
 std::string chain_view::identity() const {
-  return joined({self.chain, std::to_string(self.recoveries.size()), self.account(), self.tier,
-                 self.is_admin ? "admin" : "", joined(self.roles)});
+  return joined({self.chain, std::to_string(self.recoveries.size()), self.account, self.tier,
+                 self.admin ? "admin" : "", joined(self.roles)});
 }
 
 result<std::uint64_t> head_height(client::connection& node, bool is_latest) {
@@ -54,7 +54,7 @@ result<std::uint64_t> head_height(client::connection& node, bool is_latest) {
       const auto page,
       node.row_page("mesh.accounts",
                     {{"limit", 1}, {"consistency", is_latest ? "latest" : "bounded"}}));
-  const auto height = static_cast<std::uint64_t>(number_at(page, "height"));
+  const auto height = page.height.value_or(0);
   node.read_after(height);
   return height;
 }
@@ -66,7 +66,7 @@ bool is_absent_or_forbidden(const error& failure) {
 
 result<void> each_change(client::connection& node, const contracts::table& declared,
                          const row_key& key, std::uint64_t through,
-                         const std::function<bool(const json::value&)>& visit) {
+                         const std::function<bool(const api::row_change&)>& visit) {
   const auto values = key_values(declared, key);
   if (!values) return {}; // of an earlier version
   std::optional<std::string> before;
@@ -74,11 +74,30 @@ result<void> each_change(client::connection& node, const contracts::table& decla
     const auto page = node.history(key.table, key_texts(declared, *values),
                                    {{"limit", limit}, {"before", before}});
     if (!page) return is_absent_or_forbidden(page.error()) ? result<void>() : page.error();
-    for (const auto& change : list_at(*page, "changes"))
-      if (std::cmp_less_equal(number_at(change, "height"), through) && !visit(change))
-        return {};
-    if (!(before = unless_empty(text_at(*page, "next")))) return {};
+    for (const auto& change : page->changes)
+      if (change.height <= through && !visit(change)) return {};
+    if (!(before = page->next)) return {};
   }
+}
+
+result<chain_event> chain_event_of(client::event event) {
+  chain_event out{{}, std::move(event.id), std::move(event.kind)};
+  api::change_event& change = out;
+  auto& data = event.data.json;
+  if (out.kind == "change") {
+    TALLYMESH_TRY(change, api::from_json<api::change_event>(std::move(data)));
+  } else if (out.kind == "erase") {
+    TALLYMESH_TRY(const auto erased, api::from_json<api::erase_event>(std::move(data)));
+    change = {.table = erased.table,
+              .key = erased.key,
+              .author = erased.author,
+              .operation = erased.operation,
+              .time_ms = erased.time_ms};
+  } else if (out.kind == "contract") {
+    TALLYMESH_TRY(const auto installed, api::from_json<api::contract_event>(std::move(data)));
+    out.contract = installed.contract;
+  }
+  return out;
 }
 
 result<std::set<row_key>> ordered_erasures(client::connection& node) {
@@ -97,18 +116,16 @@ result<last_change> last_change_of(client::connection& node, const contracts::ta
   constexpr std::size_t max_past = 2000;
   using enum chain_row::presence;
   last_change last;
-  TALLYMESH_CHECK(each_change(node, declared, key, through, [&](const json::value& change) {
-    const auto *before = member(change, "before"), *after = member(change, "after");
+  TALLYMESH_CHECK(each_change(node, declared, key, through, [&](const api::row_change& change) {
+    const auto &before = change.before.json, &after = change.after.json;
     if (last.state == unknown) {
-      const bool has_row = after != nullptr && after->is_object();
-      last = {has_row                     ? present
-              : flag_at(change, "erased") ? erased
-                                          : deleted,
-              has_row ? *after : json::value(),
-              static_cast<std::uint64_t>(number_at(change, "height"))};
+      last = {after.is_object() ? present
+              : change.erased   ? erased
+                                : deleted,
+              after, change.height};
     }
-    if (std::cmp_less_equal(number_at(change, "height"), since)) return false;
-    if (before != nullptr && before->is_object()) last.past.push_back(*before);
+    if (change.height <= since) return false;
+    if (before.is_object()) last.past.push_back(before);
     return last.past.size() < max_past;
   }));
   return last;

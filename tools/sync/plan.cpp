@@ -154,7 +154,7 @@ private:
       if (!shared.contains(field.name))
         rules.unmapped.insert(field.name);
       else if (opaque.contains(field.name))
-        note(bound, "in rows where " + chain_.self.account() + " cannot read the field "
+        note(bound, "in rows where " + chain_.self.account + " cannot read the field "
                         + field.name + ", it is " + (bound.receives ? "not received, and " : "")
                         + "neither verified nor checked for conflicts");
     }
@@ -164,7 +164,7 @@ private:
   std::string unreadable(const binding& bound) const {
     return bound.declared == nullptr
                ? "the mesh has no table " + bound.settings.chain + "; `tally tables` lists them"
-               : chain_.self.account() + " may not read " + bound.settings.chain
+               : chain_.self.account + " may not read " + bound.settings.chain
                      + "; see `tally account explain`";
   }
 
@@ -400,8 +400,7 @@ private:
              + " is encrypted, so a constant cannot select rows by it; correct the mapping";
     if (!is_write_only && is_always_hidden(*bound.declared, *field, account_)
         && (bound.receives || bound.settings.on_conflict != conflict_rule::local))
-      return "the field " + field->name + " is hidden from " + chain_.self.account()
-             + leave_out;
+      return "the field " + field->name + " is hidden from " + chain_.self.account + leave_out;
     if (column.name.empty() || !(bound.receives || column.is_key)) return {};
     auto why = irreversibility(shared); // R3.2
     for (const auto& other : bound.fields)
@@ -450,7 +449,7 @@ private:
   std::string missing_right(const binding& bound) const {
     const auto account = account_.actor();
     if (!covered_in_part(bound.declared->storers, account))
-      return chain_.self.account() + " may not store in " + bound.settings.chain
+      return chain_.self.account + " may not store in " + bound.settings.chain
              + "; see `tally account explain`";
     if (bound.settings.receives() && !bound.receives) return unreadable(bound);
     if (bound.settings.on_conflict != conflict_rule::local

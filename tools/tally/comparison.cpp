@@ -7,26 +7,18 @@
 
 namespace tallymesh::tally {
 
-node_digest node_digest::from(std::string node, const result<json::value>& answer) {
+node_digest node_digest::from(std::string node, const result<api::table_digests>& answer) {
   node_digest out;
   out.node = std::move(node);
   if (!answer) {
     out.failure = answer.error();
     return out;
   }
-  const auto height = number_at(*answer, "height", -1);
-  out.execution = text_at(*answer, "execution");
-  if (height < 0 || out.execution.empty()) {
-    out.failure = make_error(errc::malformed,
-                             out.node + ": the answer has no height or execution digest");
-    return out;
-  }
-  out.height = static_cast<std::uint64_t>(height);
-  out.salt_digest = text_at(*answer, "salt_digest");
-  for (const auto& each : list_at(*answer, "tables"))
-    out.tables[text_at(each, "table")] = {
-        static_cast<std::uint64_t>(std::max<std::int64_t>(0, number_at(each, "records"))),
-        text_at(each, "digest")};
+  out.height = answer->height;
+  out.execution = answer->execution;
+  out.salt_digest = answer->salt_digest;
+  for (const auto& table : answer->tables)
+    out.tables[table.table] = {table.records, table.digest};
   return out;
 }
 

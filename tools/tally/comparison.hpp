@@ -23,7 +23,7 @@ struct node_digest {
   std::map<std::string, table_state> tables;
   std::string salt_digest; ///< identifies the salt of the tables' digests
 
-  static node_digest from(std::string node, const result<json::value>& answer);
+  static node_digest from(std::string node, const result<api::table_digests>& answer);
 };
 
 struct node_comparison {

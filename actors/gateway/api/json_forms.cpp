@@ -4,68 +4,82 @@
 
 namespace tallymesh::gateway {
 
-void write_receipt(json_out& out, const receipt& executed, std::string_view lane,
-                   std::size_t events_left_out) {
-  out.begin_object().field("id", executed.id.hex()).field("status", "finalized");
-  out.field("height", executed.height).field("position", executed.position);
-  out.field("lane", lane).field("seq", executed.seq);
-  out.field("result", to_string(executed.result)).field("ok", executed.ok());
-  out.field("detail", valid_utf8(executed.detail)); // it can be shortened
-  if (executed.step > 0) out.field("step", executed.step);
-  out.field("description", describe(executed.result));
-  out.field("changes", executed.changes).field("gas", executed.gas);
+api::key_or_null published_key(value key) {
+  auto* parts = key.as<value_list>();
+  return parts == nullptr ? api::key_or_null() : api::key_or_null{std::move(*parts)};
+}
+
+api::receipt published(const receipt& executed, std::string_view lane,
+                       std::size_t events_left_out) {
   const auto& counts = executed.effects;
-  out.key("effects").begin_object().field("stored", counts.stored);
-  out.field("deleted", counts.deleted).field("erased", counts.erased);
-  out.field("settled", counts.settled).field("distributed", counts.distributed).end_object();
-  out.key("events").begin_array();
-  for (const auto& each : executed.events)
-    out.begin_object().field("name", each.name).key("what").typed(each.fields).end_object();
-  out.end_array();
-  if (executed.events_erased) out.field("events_erased", true);
-  if (events_left_out > 0) out.field("events_left_out", events_left_out);
-  out.end_object();
+  api::receipt out{.id = executed.id.hex(),
+                   .height = executed.height,
+                   .position = executed.position,
+                   .lane = std::string(lane),
+                   .seq = executed.seq,
+                   .result = std::string(to_string(executed.result)),
+                   .ok = executed.ok(),
+                   .detail = valid_utf8(executed.detail), // it can be shortened
+                   .step = if_set(executed.step),
+                   .description = std::string(describe(executed.result)),
+                   .changes = executed.changes,
+                   .gas = executed.gas,
+                   .effects = {counts.stored, counts.deleted, counts.erased, counts.settled,
+                               counts.distributed},
+                   .events_erased = if_set(executed.events_erased.has_value()),
+                   .events_left_out = if_set(events_left_out)};
+  for (const auto& emitted : executed.events)
+    out.events.push_back({emitted.name, {emitted.fields}});
+  return out;
 }
 
-void write_rows_of(json_out& out, const visible_change& changed) {
-  out.row("before", changed.before).row("after", changed.after);
-  if (changed.is_erased) out.field("erased", true);
-}
-
-void write_event(json_out& out, const chain_event& event) {
-  out.begin_object();
-  std::visit(
-      overload{
-          [](std::monostate) {},
-          [&](const attributed_change& changed) {
-            out.field("table", changed.table).key("key").typed(changed.key);
-            out.field("action", changed.is_store ? "store" : "delete");
-            write_rows_of(out, changed);
-            out.field("author", changed.author).field("operation", changed.operation.hex());
-            out.field("time_ms", event.time_ms);
-          },
-          [&](const erase_event& erased) {
-            out.field("table", erased.table).key("key").typed(erased.key);
-            out.field("reason", erased.reason).field("author", erased.author);
-            out.field("operation", erased.operation.hex()).field("time_ms", event.time_ms);
-          },
-          [&](const delivery_event& delivery) {
-            out.field("number", delivery.number).field("table", delivery.table);
-            out.key("key").typed(delivery.key).field("author", delivery.author);
-          },
-          [&](const contract_event& installed) {
-            out.field("contract", installed.contract).field("version", installed.version);
-            out.field("digest", installed.digest).field("time_ms", event.time_ms);
-          },
-          [&](const receipt_event& own) {
-            write_receipt(out.key("receipt"), own.receipt, own.lane);
-          },
-          [&](const block_event& block) {
-            out.field("height", event.at.height).field("time_ms", event.time_ms);
-            out.field("operations", block.operations).field("changes", block.changes);
-          }},
+api::event_data published(chain_event event) {
+  using data = api::event_data;
+  return std::visit(
+      overload{[](std::monostate) -> data {
+                 invariant_broken("a test event has no data", __FILE__, __LINE__);
+               },
+               [&](attributed_change& changed) -> data {
+                 return api::change_event{.table = std::move(changed.table),
+                                          .key = published_key(std::move(changed.key)),
+                                          .action = changed.is_store ? "store" : "delete",
+                                          .before = {std::move(changed.before)},
+                                          .after = {std::move(changed.after)},
+                                          .erased = if_set(changed.is_erased),
+                                          .author = std::move(changed.author),
+                                          .operation = changed.operation.hex(),
+                                          .time_ms = event.time_ms};
+               },
+               [&](const erase_event& erased) -> data {
+                 return api::erase_event{.table = erased.table,
+                                         .key = published_key(erased.key),
+                                         .reason = erased.reason,
+                                         .author = erased.author,
+                                         .operation = erased.operation.hex(),
+                                         .time_ms = event.time_ms};
+               },
+               [](const delivery_event& delivery) -> data {
+                 return api::delivery_event{.number = delivery.number,
+                                            .table = delivery.table,
+                                            .key = published_key(delivery.key),
+                                            .author = delivery.author};
+               },
+               [&](const contract_event& installed) -> data {
+                 return api::contract_event{.contract = installed.contract,
+                                            .version = installed.version,
+                                            .digest = installed.digest,
+                                            .time_ms = event.time_ms};
+               },
+               [](const receipt_event& executed) -> data {
+                 return api::receipt_event{published(executed.receipt, executed.lane)};
+               },
+               [&](const block_event& block) -> data {
+                 return api::block_event{.height = event.at.height,
+                                         .time_ms = event.time_ms,
+                                         .operations = block.operations,
+                                         .changes = block.changes};
+               }},
       event.data);
-  out.end_object();
 }
 
 } // namespace tallymesh::gateway

@@ -1,20 +1,24 @@
-// Receipts, changes and events in JSON, as both the REST interface and webhooks send them. Pure
-// functions; any thread.
+// Receipts and events as both the REST interface and webhooks send them. Pure functions; any
+// thread.
 #pragma once
 
 #include "actors/gateway/events/event_reader.hpp"
-#include "messages/text/json_out.hpp"
+#include "messages/api/events.hpp"
 
 namespace tallymesh::gateway {
 
-using text::json_out;
+/// For members that are left out if they are empty, 0 or false.
+template <class T>
+std::optional<T> if_set(T content) {
+  return content == T() ? std::nullopt : std::optional<T>(std::move(content));
+}
 
+/// `key`: a list or null.
+api::key_or_null published_key(value key);
 /// `lane`: name of the lane's node. `events_left_out`: events that were removed from it.
-void write_receipt(json_out& out, const receipt& executed, std::string_view lane,
-                   std::size_t events_left_out = 0);
-/// The members "before", "after" and "erased" of an object.
-void write_rows_of(json_out& out, const visible_change& changed);
-/// The data of the event, as an object.
-void write_event(json_out& out, const chain_event& event);
+api::receipt published(const receipt& executed, std::string_view lane,
+                       std::size_t events_left_out = 0);
+/// Not for a test event, which has no data.
+api::event_data published(chain_event event);
 
 } // namespace tallymesh::gateway

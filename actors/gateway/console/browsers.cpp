@@ -3,7 +3,6 @@
 #include "actors/gateway/console/files.hpp"
 #include "actors/gateway/console/headers.hpp"
 #include "actors/gateway/http/content.hpp"
-#include "actors/gateway/routing/json_response.hpp"
 #include "contracts/execution/builtins.hpp"
 
 #include <algorithm>
@@ -141,19 +140,16 @@ result<response> log_in(const sessions_ptr& known, const call& handled) {
   const auto secret = known->cookies.add(handled.caller.full_name(), handled.token);
   if (!secret) return too_many_sessions();
   auto started = with_cookie(node, handled.request, *secret);
-  started.body = R"({"proof":")" + proof_of(*known, *secret) + R"("})";
+  started.body = api::to_json(api::login{proof_of(*known, *secret)});
   return started;
 }
 
-result<response> log_in_link(const sessions_ptr& known, const call& handled) {
+result<api::login_link> log_in_link(const sessions_ptr& known, const call& handled) {
   const auto account = handled.caller.full_name();
   const auto secret = known->links.add(account, handled.token);
   if (!secret) return too_many_sessions();
-  json_response out;
   // Browsers do not send the fragment, so neither logs nor previews of the link get the secret.
-  out.begin_object().field("account", account).field("path", "/#/login/" + *secret);
-  out.field("valid_s", sessions::link_lifetime.count()).end_object();
-  return out.finish();
+  return api::login_link{account, "/#/login/" + *secret, sessions::link_lifetime.count()};
 }
 
 result<response> log_out(const sessions_ptr& known, const call& handled) {

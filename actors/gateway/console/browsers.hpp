@@ -4,6 +4,7 @@
 
 #include "actors/gateway/console/sessions.hpp"
 #include "actors/gateway/routing/route.hpp"
+#include "messages/api/accounts.hpp"
 
 namespace tallymesh::gateway::console {
 
@@ -27,7 +28,7 @@ result<void> check_session_operation(const operation& sent);
 
 // Errors: unavailable, if there are too many sessions.
 result<response> log_in(const sessions_ptr& known, const call& handled);
-result<response> log_in_link(const sessions_ptr& known, const call& handled);
+result<api::login_link> log_in_link(const sessions_ptr& known, const call& handled);
 
 result<response> log_out(const sessions_ptr& known, const call& handled);
 

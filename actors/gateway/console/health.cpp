@@ -1,7 +1,8 @@
 #include "actors/gateway/console/health.hpp"
 
-#include "actors/gateway/routing/json_response.hpp"
+#include "actors/gateway/api/json_forms.hpp"
 #include "actors/machines/health/diagnosis.hpp"
+#include "messages/api/node.hpp"
 #include "storage/ledger/ledger.hpp"
 
 #include <algorithm>
@@ -35,80 +36,67 @@ public:
     found_ = health::diagnose(facts(), std::abs(now_ms_ - tree_.last_block_ms) < recent_ms, {});
   }
 
-  response mesh() const {
-    response response;
-    json_out out(response.body);
-    begin(out);
-    out.field("height", tree_.height);
-    out.field("last_block_ms", tree_.last_block_ms).key("nodes").begin_array();
-    for (const auto& each : partners_) {
-      if (!each.is_expected) continue;
-      out.begin_object().field("node", each.link.node).field("state", state_of(each));
-      out.field("up", each.link.up).field("voter", each.link.is_voter);
-      if (each.link.since_ms > 0) out.field("since_ms", each.link.since_ms);
-      if (each.height) out.field("height", *each.height);
-      if (each.lag) out.field("lag", *each.lag);
-      if (each.differs_at) out.field("differs_at", *each.differs_at);
-      out.end_object();
-    }
-    out.end_array().end_object();
-    return response;
+  api::mesh_health mesh() const {
+    api::mesh_health out{summary(), tree_.height, tree_.last_block_ms};
+    for (const auto& seen : partners_)
+      if (seen.is_expected)
+        out.nodes.push_back({.node = seen.link.node,
+                             .state = std::string(state_of(seen)),
+                             .up = seen.link.up,
+                             .voter = seen.link.is_voter,
+                             .since_ms = if_set(seen.link.since_ms),
+                             .height = seen.height,
+                             .lag = seen.lag,
+                             .differs_at = seen.differs_at});
+    return out;
   }
 
-  response nodes() const {
-    response response;
-    json_out out(response.body);
-    begin(out);
-    out.field("chain", node_.chain.hex()).field("height", tree_.height);
-    out.field("epoch", status_.epoch).field("sealed", mesh_->newest.epoch > status_.epoch);
-    out.field("vm", mesh_->newest.vm.version);
-    if (mesh_->next_vm) out.field("next_vm", mesh_->next_vm->version);
-    out.key("nodes").begin_array();
+  api::member_list nodes() const {
+    api::member_list out{summary(), node_.chain.hex(), tree_.height, status_.epoch};
+    out.sealed = mesh_->newest.epoch > status_.epoch;
+    out.vm = mesh_->newest.vm.version;
+    if (mesh_->next_vm) out.next_vm = mesh_->next_vm->version;
     for (node_index i = 0; i < partners_.size(); ++i)
-      write_member(out, i);
-    out.end_array().end_object();
-    return response;
+      out.nodes.push_back(member_at(i));
+    return out;
   }
 
-  response why() const {
-    response response;
-    json_out out(response.body);
-    begin(out);
-    out.key("findings").begin_array();
-    for (const auto& each : found_.findings) {
-      out.begin_object().field("weight", to_string(each.severity)).field("node", each.node);
-      out.field("code", each.code).key("parameters").begin_object();
-      for (const auto& [name, x] : each.parameters)
-        out.field(name, valid_utf8(x.to_text()));
-      out.end_object().field("what", valid_utf8(each.summary)).field("advice", each.advice);
-      out.end_object();
+  api::diagnosis why() const {
+    api::diagnosis out{summary()};
+    for (const auto& finding : found_.findings) {
+      out.findings.push_back({.weight = to_string(finding.severity),
+                              .node = finding.node,
+                              .code = std::string(finding.code),
+                              .what = valid_utf8(finding.summary),
+                              .advice = finding.advice});
+      for (const auto& [name, parameter] : finding.parameters)
+        out.findings.back().parameters.emplace_back(name, valid_utf8(parameter.to_text()));
     }
-    out.end_array().end_object();
-    return response;
+    return out;
   }
 
 private:
-  void write_member(json_out& out, node_index number) const {
+  api::mesh_member member_at(node_index number) const {
     const auto& node = mesh_->nodes[number];
     const auto& seen = partners_[number];
     const auto& first = node_.first_addresses;
-    out.begin_object().field("node", node.name).field("number", number);
-    out.field("tier", to_string(node.at)).field("role", to_string(node.role));
-    out.field("address",
-              node.address.empty() && number < first.size() ? first[number] : node.address);
-    out.field("link_key", node.link_key.hex());
-    if (node.last_epoch > 0) out.field("last_epoch", node.last_epoch);
     const auto state = state_of(seen);
-    if (seen.is_expected) out.field("state", state);
-    out.field("up", seen.link.up);
-    out.field("votes", node.votes() && seen.link.up && seen.height
-                           && seen.epoch == status_.epoch && !seen.lacks_key
-                           && state != "silent" && state != "halted" && state != "differs"
-                           && seen.lag.value_or(0) <= health::behind_blocks);
-    if (seen.epoch > 0) out.field("epoch", seen.epoch);
-    if (seen.height) out.field("height", *seen.height);
-    if (seen.lag) out.field("lag", *seen.lag);
-    out.end_object();
+    return {.node = node.name,
+            .number = number,
+            .tier = std::string(to_string(node.at)),
+            .role = to_string(node.role),
+            .address =
+                node.address.empty() && number < first.size() ? first[number] : node.address,
+            .link_key = node.link_key.hex(),
+            .last_epoch = if_set(node.last_epoch),
+            .state = if_set(std::string(seen.is_expected ? state : "")),
+            .up = seen.link.up,
+            .votes = node.votes() && seen.link.up && seen.height && seen.epoch == status_.epoch
+                     && !seen.lacks_key && state != "silent" && state != "halted"
+                     && state != "differs" && seen.lag.value_or(0) <= health::behind_blocks,
+            .epoch = if_set(seen.epoch),
+            .height = seen.height,
+            .lag = seen.lag};
   }
 
   void read_links() {
@@ -213,10 +201,13 @@ private:
     return "ok";
   }
 
-  void begin(json_out& out) const {
-    out.begin_object().field("node", node_.name).field("now_ms", now_ms_);
-    out.field("verdict", found_.code).field("healthy", found_.healthy);
-    out.field("taking_part", found_.taking_part).field("quorum", found_.quorum);
+  api::health summary() const {
+    return {.node = node_.name,
+            .now_ms = now_ms_,
+            .verdict = std::string(found_.code),
+            .healthy = found_.healthy,
+            .taking_part = static_cast<std::int64_t>(found_.taking_part),
+            .quorum = static_cast<std::int64_t>(found_.quorum)};
   }
 
   const backend& node_;
@@ -253,7 +244,8 @@ result<void> health_reports::get(part wanted, const call_ptr& handled,
     if (!report) return examined(report.error());
     api.run(workload::quick, "(health)", examined, [&api, examined, state = *report] {
       const examination seen(api.node, *state);
-      examined(health_responses{seen.mesh(), seen.nodes(), seen.why()});
+      examined(health_responses{json_response(seen.mesh()), json_response(seen.nodes()),
+                                json_response(seen.why())});
     });
   });
   return {};

@@ -1,6 +1,5 @@
 #include "actors/gateway/console/jobs.hpp"
 
-#include "actors/gateway/routing/json_response.hpp"
 #include "contracts/execution/builtins.hpp"
 
 #include <algorithm>
@@ -43,15 +42,11 @@ void write_part(const call_ptr& handled, const ticket_ptr& ticket, const respond
 
 } // namespace
 
-result<response> get_jobs(const call& handled) {
-  json_response out;
-  out.begin_object().field("max_file_bytes", max_job_file_bytes);
-  if (const auto possible = handled.api.node.check_jobs(); !possible) {
-    out.key("off").begin_object().field("code", possible.error().name());
-    out.field("detail", possible.error().context).end_object();
-  }
-  out.end_object();
-  return out.finish();
+result<api::job_service> get_jobs(const call& handled) {
+  api::job_service service{.max_file_bytes = max_job_file_bytes};
+  if (const auto possible = handled.api.node.check_jobs(); !possible)
+    service.off = {std::string(possible.error().name()), possible.error().context};
+  return service;
 }
 
 result<void> run_job(const call_ptr& handled, const responder& respond) {

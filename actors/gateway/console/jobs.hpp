@@ -2,12 +2,13 @@
 #pragma once
 
 #include "actors/gateway/routing/route.hpp"
+#include "messages/api/node.hpp"
 
 namespace tallymesh::gateway::console {
 
-sync_handler get_jobs;
+sync_handler<api::job_service> get_jobs;
 /// Takes its body in parts. The job is cancelled when the client closes the connection.
-async_handler run_job;
+async_handler<> run_job;
 
 /// Whether a job may use this route: what its account may read, and for some kinds operations.
 bool is_open_to_job(const route& wanted, job_writes writes);

@@ -66,10 +66,12 @@ std::string chunk_of(std::string_view x) {
 
 } // namespace
 
-void write_problem(text::json_out& out, unsigned status, std::string_view code,
-                   std::string_view detail) {
-  out.field("type", "about:blank").field("title", reason(status)).field("status", status);
-  out.field("detail", valid_utf8(detail)).field("code", code); // a detail can be shortened
+api::problem problem_of(unsigned status, std::string_view code, std::string_view detail) {
+  return {.type = "about:blank",
+          .title = std::string(reason(status)),
+          .status = status,
+          .detail = valid_utf8(detail), // it can be shortened
+          .code = std::string(code)};
 }
 
 response with_status_headers(response refusal) {
@@ -81,11 +83,8 @@ response with_status_headers(response refusal) {
 }
 
 response problem(unsigned status, std::string_view code, std::string_view detail) {
-  response refusal{status, problem_type};
-  text::json_out out(refusal.body);
-  write_problem(out.begin_object(), status, code, detail);
-  out.end_object();
-  return with_status_headers(std::move(refusal));
+  return with_status_headers(
+      {status, problem_type, api::to_json(problem_of(status, code, detail))});
 }
 
 class connection : public std::enable_shared_from_this<connection> {

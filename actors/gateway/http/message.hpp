@@ -2,7 +2,8 @@
 // types; any thread.
 #pragma once
 
-#include "messages/text/json_out.hpp"
+#include "messages/api/json.hpp"
+#include "messages/api/operations.hpp"
 
 #include <functional>
 #include <optional>
@@ -65,8 +66,7 @@ inline constexpr const char* problem_type = "application/problem+json";
 /// A problem document (RFC 9457).
 response problem(unsigned status, std::string_view code, std::string_view detail);
 /// Its members, for a document that has further ones.
-void write_problem(text::json_out& out, unsigned status, std::string_view code,
-                   std::string_view detail);
+api::problem problem_of(unsigned status, std::string_view code, std::string_view detail);
 /// Adds the headers that belong to the statuses 401, 429 and 503.
 response with_status_headers(response refusal);
 

@@ -3,47 +3,40 @@
 
 namespace tallymesh::gateway::rest {
 
-static void write_contract(json_out& out, const contracts::contract_set& rules,
-                           const contracts::contract_entry& entry) {
+static api::contract_summary summary_of(const contracts::contract_set& rules,
+                                        const contracts::contract_entry& entry) {
   const auto& declared = entry.declared;
-  out.field("contract", declared.name).field("version", declared.version);
-  out.field("digest", declared.source.hex());
-  out.field("state", rules.is_frozen(declared.name) ? "frozen" : "active");
-  out.field("builtin", entry.native != nullptr).field("signed", declared.author_signs);
-  out.key("tables").begin_array();
-  for (const auto& each : declared.tables)
-    out.text(each.full_name);
-  out.end_array().key("actions").begin_array();
-  for (const auto& each : declared.actions) {
-    out.begin_object().field("action", each.name).field("doc", each.doc);
-    out.key("params").begin_object();
-    for (const auto* param : in_declared_order(each.params))
-      out.field(param->name, param->type_text());
-    out.end_object();
-    write_labels(out, each.labels).end_object();
-  }
-  out.end_array().field("tests", declared.tests.size());
+  api::contract_summary summary{.contract = declared.name,
+                                .version = declared.version,
+                                .digest = declared.source.hex(),
+                                .state = rules.is_frozen(declared.name) ? "frozen" : "active",
+                                .builtin = entry.native != nullptr,
+                                .signed_ = declared.author_signs,
+                                .tests = declared.tests.size()};
+  for (const auto& table : declared.tables)
+    summary.tables.push_back(table.full_name);
+  for (const auto& action : declared.actions)
+    summary.actions.push_back({.action = action.name,
+                               .doc = action.doc,
+                               .params = types_of(action.params),
+                               .label = label_of(action.labels),
+                               .labels = part_labels_of(action.labels)});
+  return summary;
 }
 
-result<response> get_contracts(const call& handled) {
+result<api::contract_list> get_contracts(const call& handled) {
   const auto rules = handled.api.node.rules();
-  json_response out;
-  out.begin_array();
-  for (const auto& [name, entry] : rules->contracts()) {
-    write_contract(out.begin_object(), *rules, entry);
-    out.end_object();
-  }
-  out.end_array();
-  return out.finish();
+  api::contract_list summaries;
+  for (const auto& [name, entry] : rules->contracts())
+    summaries.push_back(summary_of(*rules, entry));
+  return summaries;
 }
 
-result<response> get_contract(const call& handled) {
+result<api::contract_with_source> get_contract(const call& handled) {
   const auto context = handled.context();
   TALLYMESH_TRY(const auto* entry, context.contract(handled.path[0]));
-  json_response out;
-  write_contract(out.begin_object(), *context.rules, *entry);
-  out.field("source", entry->source).end_object();
-  return out.finish();
+  return api::contract_with_source{summary_of(*context.rules, *entry),
+                                   std::string(entry->source)};
 }
 
 } // namespace tallymesh::gateway::rest

@@ -15,23 +15,21 @@ using contracts::distribution::max_at_once;
 constexpr std::uint64_t max_wait_ms = 60'000;
 constexpr std::size_t max_acknowledgement_bytes = 64 * 1024; ///< enough for 3,000 numbers
 
-response inbox_response(const inbox_page& page) {
+api::delivery_page published_inbox(inbox_page inbox) {
   using contracts::number_in;
   using contracts::text_in;
-  json_response out;
-  out.begin_object().key("deliveries").begin_array();
-  for (const auto& [delivery, key, row] : page.deliveries) {
-    out.begin_object().field("number", number_in(delivery, "number"));
-    out.field("table", text_in(delivery, "table")).key("key").typed(value(key)).row("row", row);
-    out.field("height", number_in(delivery, "height"));
-    out.field("author", text_in(delivery, "author"));
-    out.field("distributed_ms", number_in(delivery, "distributed_ms"));
-    if (const auto* deadline = find(delivery, "deadline_ms"))
-      out.key("deadline_ms").typed(*deadline);
-    out.field("state", text_in(delivery, "state")).end_object();
-  }
-  out.end_array().field("next", page.next).end_object();
-  return out.finish();
+  api::delivery_page page{.next = inbox.next};
+  for (auto& [delivery, key, row] : inbox.deliveries)
+    page.deliveries.push_back({.number = number_in(delivery, "number"),
+                               .table = std::string(text_in(delivery, "table")),
+                               .key = {std::move(key)},
+                               .row = {std::move(row)},
+                               .height = number_in(delivery, "height"),
+                               .author = std::string(text_in(delivery, "author")),
+                               .distributed_ms = number_in(delivery, "distributed_ms"),
+                               .deadline_ms = if_set(number_in(delivery, "deadline_ms")),
+                               .state = text_in(delivery, "state")});
+  return page;
 }
 
 /// Converts {"numbers": [18, 20]} to the operation's arguments: first, last, and a bit for
@@ -82,16 +80,17 @@ result<boost::json::object> read_acknowledgement(const std::string& body) {
   return std::move(given.get_object());
 }
 
-void write_deliveries(json_out& out, const delivery_list& list) {
-  out.key("deliveries").begin_array();
-  for (const auto& each : list.deliveries)
-    each ? out.typed(*each) : out.null();
-  out.end_array();
+std::vector<api::row_or_null> published_rows(const delivery_list& list) {
+  std::vector<api::row_or_null> rows;
+  for (const auto& delivery : list.deliveries)
+    rows.push_back({delivery});
+  return rows;
 }
 
 } // namespace
 
-result<void> poll_deliveries(const call_ptr& handled, const responder& respond) {
+result<void> poll_deliveries(const call_ptr& handled,
+                             const callback<api::delivery_page>& respond) {
   TALLYMESH_TRY(const auto wait_ms, handled->number("wait_ms", 0, 0, max_wait_ms));
   inbox_query query;
   if (handled->find("after")) {
@@ -101,7 +100,7 @@ result<void> poll_deliveries(const call_ptr& handled, const responder& respond) 
   query.table = handled->find("table").value_or("");
   handled->api.poll_inbox(handled->caller.full_name(), query,
                           std::chrono::steady_clock::now() + std::chrono::milliseconds(wait_ms),
-                          respond.after<inbox_page>(inbox_response));
+                          respond.after<inbox_page>(published_inbox));
   return {};
 }
 
@@ -118,30 +117,23 @@ result<void> acknowledge_deliveries(const call_ptr& handled, const responder& re
   return {};
 }
 
-result<response> get_lateness(const call& handled) {
+result<api::lateness> get_lateness(const call& handled) {
   TALLYMESH_TRY(const auto report, measure_lateness(handled.context(), handled.find("node")));
-  json_response out;
-  out.begin_object().key("nodes").begin_array();
-  for (const auto& each : report.nodes) {
-    out.begin_object()
-        .field("node", each.node)
-        .field("open", each.open)
-        .field("late", each.late);
-    out.field("max_delay_ms", each.max_delay_ms).field("complete", each.is_complete);
-    out.field("taken_late", each.taken_late);
-    out.field("taken_late_complete", each.is_taken_late_complete).end_object();
-  }
-  write_deliveries(out.end_array(), report.most_overdue);
-  out.end_object();
-  return out.finish();
+  api::lateness out{.deliveries = published_rows(report.most_overdue)};
+  for (const auto& node : report.nodes)
+    out.nodes.push_back({.node = node.node,
+                         .open = node.open,
+                         .late = node.late,
+                         .max_delay_ms = node.max_delay_ms,
+                         .complete = node.is_complete,
+                         .taken_late = node.taken_late,
+                         .taken_late_complete = node.is_taken_late_complete});
+  return out;
 }
 
-result<response> get_row_deliveries(const call& handled) {
+result<api::row_deliveries> get_row_deliveries(const call& handled) {
   TALLYMESH_TRY(const auto list, list_row_deliveries(handled.context(), row_in(handled)));
-  json_response out;
-  write_deliveries(out.begin_object(), list);
-  out.field("complete", list.is_complete).end_object();
-  return out.finish();
+  return api::row_deliveries{published_rows(list), list.is_complete};
 }
 
 } // namespace tallymesh::gateway::rest

@@ -1,7 +1,6 @@
 // The keys of encrypted fields, and disclosures of single values.
 #include "actors/gateway/encryption/custody.hpp"
 #include "actors/gateway/rest/forms.hpp"
-#include "messages/text/json_fields.hpp"
 
 #include <algorithm>
 
@@ -9,22 +8,18 @@ namespace tallymesh::gateway::rest {
 
 namespace {
 
-constexpr std::size_t max_surveyed_pages = 500, max_disclosure_bytes = 2 * 1024 * 1024;
+constexpr std::size_t max_surveyed_pages = 500;
 
 result<share_page> share_page_for(const call& handled) {
   TALLYMESH_TRY(const bool repeats, handled.flag("all"));
   return plan_sharing(handled.context(), {handled.path[0], repeats, handled.find("after")});
 }
 
-response share_response(const share_page& page) {
-  json_response out;
-  out.begin_object().field("reader_key", page.reader_key.hex()).key("keys").begin_array();
-  for (const auto& each : page.keys) {
-    out.begin_object().field("field", each.field).key("scope").typed(each.owners);
-    out.field("can_share", each.can_share).end_object();
-  }
-  out.end_array().text_or_null("next", page.next).end_object();
-  return out.finish();
+api::share_page published_plan(const share_page& page) {
+  api::share_page out{.reader_key = page.reader_key.hex(), .next = if_set(page.next)};
+  for (const auto& key : page.keys)
+    out.keys.push_back({key.field, {key.owners}, key.can_share});
+  return out;
 }
 
 result<void> check_shared(const submission_result& shared) {
@@ -41,38 +36,20 @@ result<void> check_shared(const submission_result& shared) {
   return {};
 }
 
-response disclosure_response(const backend& node, const disclosure& shown) {
-  json_response out;
-  out.begin_object().field("chain", node.chain.hex()).field("table", shown.row.table);
-  write_texts(out, "key", shown.row.key);
-  out.field("field", shown.field).key("value").typed(shown.clear);
-  out.field("height", shown.height).field("time_ms", shown.time_ms);
-  out.field("value_key", to_hex(shown.value_key)).end_object();
-  return out.finish();
-}
-
-result<disclosure> disclosure_in(const call& handled) {
-  if (handled.request.body.size() > max_disclosure_bytes)
-    return make_error(errc::too_large, "a disclosure has at most 2 MiB");
-  TALLYMESH_TRY(const auto given, text::parse_json(handled.request.body));
-  disclosure claimed{{text::text_at(given, "table"), {}}, text::text_at(given, "field")};
-  for (const auto& each : text::list_at(given, "key"))
-    claimed.row.key.emplace_back(each.is_string() ? std::string_view(each.get_string()) : "");
-  const auto height = text::number_at(given, "height");
-  const auto key = from_hex(text::text_at(given, "value_key"));
-  if (height < 1 || !key || key->size() != claimed.value_key.size())
-    return make_error(errc::malformed,
-                      "a disclosure needs chain, table, key, field, height and value_key");
-  if (text::text_at(given, "chain") != handled.api.node.chain.hex())
-    return error{errc::not_found, "this disclosure is from another mesh", "mismatch"};
-  claimed.height = static_cast<block_height>(height);
-  std::ranges::copy(*key, claimed.value_key.begin());
-  return claimed;
+api::disclosure published_disclosure(const backend& node, const disclosure& shown) {
+  return {{.chain = node.chain.hex(),
+           .table = shown.row.table,
+           .key = shown.row.key,
+           .field = shown.field,
+           .height = shown.height,
+           .value_key = to_hex(shown.value_key)},
+          {shown.clear},
+          shown.time_ms};
 }
 
 } // namespace
 
-result<response> get_encryption(const call& handled) {
+result<api::key_survey> get_encryption(const call& handled) {
   const auto context = handled.context();
   node::key_survey survey(context.rules);
   for (std::size_t pages = 0;; ++pages) {
@@ -82,36 +59,30 @@ result<response> get_encryption(const call& handled) {
     TALLYMESH_TRY(const bool has_more, survey.advance(context.node.ledger));
     if (!has_more) break;
   }
-  json_response out;
-  out.begin_object().key("fields").begin_array();
+  api::key_survey out;
   for (const auto& field : survey.reports()) {
-    out.begin_object().field("field", field.field).field("keys", field.keys);
-    out.field("lost", field.lost).key("nodes").begin_array();
-    for (const auto& each : field.nodes) {
-      out.begin_object().field("node", each.node).field("held", each.held);
-      out.field("alone", each.alone).field("missing", each.missing).end_object();
-    }
-    out.end_array().end_object();
+    out.fields.push_back({.field = field.field, .keys = field.keys, .lost = field.lost});
+    for (const auto& node : field.nodes)
+      out.fields.back().nodes.push_back(
+          {.node = node.node, .held = node.held, .alone = node.alone, .missing = node.missing});
   }
-  out.end_array().key("nodes").begin_array();
   node::key_directory directory(context.node.ledger, *context.rules);
   for (node_index i = 0; i < context.mesh().nodes.size(); ++i) {
     if (!context.mesh().nodes[i].is_staying()) continue;
     TALLYMESH_TRY(const auto* published, directory.published_by(i));
-    out.begin_object().field("node", context.mesh().nodes[i].name);
-    out.text_or_null("key", published->valid.empty() ? "" : published->valid.front().hex());
-    out.end_object();
+    out.nodes.push_back(
+        {context.mesh().nodes[i].name,
+         if_set(published->valid.empty() ? "" : published->valid.front().hex())});
   }
-  out.end_array().end_object();
-  return out.finish();
+  return out;
 }
 
-result<response> get_share_plan(const call& handled) {
+result<api::share_page> get_share_plan(const call& handled) {
   TALLYMESH_TRY(const auto page, share_page_for(handled));
-  return share_response(page);
+  return published_plan(page);
 }
 
-result<void> post_share(const call_ptr& handled, const responder& respond) {
+result<void> post_share(const call_ptr& handled, const callback<api::share_page>& respond) {
   TALLYMESH_TRY(auto page, share_page_for(*handled));
   if (handled->find("reader_key") != page.reader_key.hex())
     return make_error(errc::conflict,
@@ -120,27 +91,33 @@ result<void> post_share(const call_ptr& handled, const responder& respond) {
   std::vector<contracts::checked_operation> operations;
   for (auto& each : page.operations)
     operations.push_back({std::move(each)});
-  handled->api.submit(
-      handled->caller, std::move(operations), {},
-      respond.after<submission_result>(
-          [answer = share_response(page)](const submission_result& shared) -> result<response> {
-            TALLYMESH_CHECK(check_shared(shared));
-            return answer;
-          }));
+  handled->api.submit(handled->caller, std::move(operations), {},
+                      respond.after<submission_result>(
+                          [answer = published_plan(page)](
+                              const submission_result& shared) -> result<api::share_page> {
+                            TALLYMESH_CHECK(check_shared(shared));
+                            return answer;
+                          }));
   return {};
 }
 
-result<response> get_disclosure(const call& handled) {
+result<api::disclosure> get_disclosure(const call& handled) {
   TALLYMESH_TRY(const auto height, height_in(handled));
   TALLYMESH_TRY(const auto made, disclose_value(handled.context(), row_in(handled),
                                                 handled.find("field").value_or(""), height));
-  return disclosure_response(handled.api.node, made);
+  return published_disclosure(handled.api.node, made);
 }
 
-result<response> check_disclosure(const call& handled) {
-  TALLYMESH_TRY(auto claimed, disclosure_in(handled));
+result<api::disclosure> check_disclosure(const call& handled, api::disclosure_claim claim) {
+  if (claim.height < 1 || claim.height > INT64_MAX)
+    return make_error(errc::malformed, "/height must be that of a block");
+  if (claim.chain != handled.api.node.chain.hex())
+    return error{errc::not_found, "this disclosure is from another mesh", "mismatch"};
+  disclosure claimed{{std::move(claim.table), std::move(claim.key)}, std::move(claim.field)};
+  claimed.height = claim.height;
+  std::ranges::copy(*from_hex(claim.value_key), claimed.value_key.begin());
   TALLYMESH_TRY(const auto opened, open_disclosure(handled.context(), std::move(claimed)));
-  return disclosure_response(handled.api.node, opened);
+  return published_disclosure(handled.api.node, opened);
 }
 
 } // namespace tallymesh::gateway::rest

@@ -12,28 +12,24 @@ std::string mark(const backend& node, event_place place) {
   return "id: " + place.to_text(node.recoveries) + "\n\n";
 }
 
-std::string batch_text(const backend& node, const event_batch& batch, event_place place) {
+std::string batch_text(const backend& node, event_batch batch, event_place place) {
   std::string text;
   if (batch.blocks_behind > 0)
-    text = "event: behind\ndata: {\"blocks\":" + std::to_string(batch.blocks_behind) + "}\n\n";
-  for (const auto& each : batch.events) {
-    text.append("id: ").append(each.at.to_text(node.recoveries));
-    text.append("\nevent: ").append(each.kind()).append("\ndata: ");
-    json_out data(text);
-    write_event(data, each);
+    text =
+        "event: behind\ndata: " + api::to_json(api::behind_event{batch.blocks_behind}) + "\n\n";
+  for (auto& event : batch.events) {
+    text.append("id: ").append(event.at.to_text(node.recoveries));
+    text.append("\nevent: ").append(event.kind()).append("\ndata: ");
+    text::json_out data(text);
+    api::write(data, published(std::move(event)));
     text += "\n\n";
   }
   return text.empty() ? mark(node, place) : text;
 }
 
 std::string error_event(const error& failure) {
-  std::string text = "event: error\ndata: ";
-  json_out data(text);
-  data.begin_object()
-      .field("code", failure.name())
-      .field("detail", failure.context)
-      .end_object();
-  return text += "\n\n";
+  const api::error_event event{std::string(failure.name()), valid_utf8(failure.context)};
+  return "event: error\ndata: " + api::to_json(event) + "\n\n";
 }
 
 struct event_stream : event_subscription {
@@ -54,49 +50,44 @@ result<std::shared_ptr<event_stream>> subscription_in(const call& handled) {
   return stream;
 }
 
-result<response> event_page(const backend& node, const event_batch& batch, event_place place) {
+result<api::event_page> event_page(const backend& node, event_batch batch, event_place place) {
   TALLYMESH_TRY(const auto head, node.ledger.head());
-  json_response out;
-  out.begin_object().key("events").begin_array();
-  for (const auto& each : batch.events) {
-    out.begin_object().field("id", each.at.to_text(node.recoveries));
-    write_event(out.field("kind", each.kind()).key("data"), each);
-    out.end_object();
-  }
-  out.end_array().field("next", place.to_text(node.recoveries));
-  out.field("height", std::min(place.height - 1, head.height)).end_object();
-  return out.finish();
+  api::event_page page{.next = place.to_text(node.recoveries),
+                       .height = std::min(place.height - 1, head.height)};
+  for (auto& event : batch.events)
+    page.events.push_back({event.at.to_text(node.recoveries),
+                           std::string(event.kind()),
+                           {published(std::move(event))}});
+  return page;
 }
 
-void write_webhook(json_out& out, const backend& node, const webhook_status& hook) {
+api::webhook published_webhook(const backend& node, const webhook_status& hook) {
   const auto& filter = hook.filter;
-  out.begin_object().field("id", hook.id).field("url", hook.url).field("account", hook.account);
-  if (!filter.contract.empty()) out.field("contract", filter.contract);
-  write_texts(out, "tables", filter.tables);
+  api::webhook out{.id = hook.id,
+                   .url = hook.url,
+                   .account = hook.account,
+                   .contract = if_set(filter.contract),
+                   .tables = filter.tables,
+                   .kinds = filter.kinds,
+                   .state = !hook.disabled.empty() ? "disabled"
+                            : hook.problem.empty() ? "active"
+                                                   : "failing",
+                   .problem = hook.disabled.empty() ? hook.problem : hook.disabled,
+                   .after = hook.delivered_to.to_text(node.recoveries),
+                   .oldest_undelivered_ms = hook.oldest_undelivered_ms,
+                   .public_keys = hook.public_keys,
+                   .secret = if_set(hook.secret)};
   const auto rules = node.rules();
   if (const auto* table = filter.record ? rules->find_table(filter.tables.front()) : nullptr)
     if (const auto key = decoded_key(*table, *filter.record))
-      out.key("record").typed(value(*key));
-  write_texts(out, "kinds", filter.kinds);
-  out.field("state", !hook.disabled.empty() ? "disabled"
-                     : hook.problem.empty() ? "active"
-                                            : "failing");
-  out.field("problem", hook.disabled.empty() ? hook.problem : hook.disabled);
-  out.field("after", hook.delivered_to.to_text(node.recoveries));
-  out.field("oldest_undelivered_ms", hook.oldest_undelivered_ms);
-  write_texts(out, "public_keys", hook.public_keys);
-  if (!hook.secret.empty()) out.field("secret", hook.secret);
-  out.end_object();
+      out.record = api::key_values{*key};
+  return out;
 }
 
-callback<webhook_status> sending_webhook(const call& handled, const responder& respond,
-                                         unsigned status = 200) {
+callback<webhook_status> sending_webhook(const call& handled,
+                                         const callback<api::webhook>& respond) {
   return respond.after<webhook_status>(
-      [&node = handled.api.node, status](const webhook_status& hook) {
-        json_response out(status);
-        write_webhook(out, node, hook);
-        return out.finish();
-      });
+      std::bind_front(published_webhook, std::cref(handled.api.node)));
 }
 
 } // namespace
@@ -115,32 +106,30 @@ result<response> stream_events(const call& handled) {
       stream->has_failed = !batch;
       if (!batch) return take(error_event(batch.error()));
       if (batch->is_last) return take(std::nullopt);
-      take(batch_text(api.node, *batch, stream->at));
+      take(batch_text(api.node, std::move(*batch), stream->at));
     });
   };
   return opened;
 }
 
-result<void> poll_events(const call_ptr& handled, const responder& respond) {
+result<void> poll_events(const call_ptr& handled, const callback<api::event_page>& respond) {
   TALLYMESH_TRY(const auto poll, subscription_in(*handled));
   TALLYMESH_TRY(const auto wait_ms, handled->number("wait_ms", 0, 0, 60'000));
   poll->poll_for = std::chrono::milliseconds(wait_ms);
-  handled->api.next_events(poll, respond.after<event_batch>([&node = handled->api.node,
-                                                             poll](const event_batch& batch) {
-    return event_page(node, batch, poll->at);
-  }));
+  handled->api.next_events(
+      poll, respond.after<event_batch>([&node = handled->api.node, poll](event_batch batch) {
+        return event_page(node, std::move(batch), poll->at);
+      }));
   return {};
 }
 
-result<void> get_webhooks(const call_ptr& handled, const responder& respond) {
+result<void> get_webhooks(const call_ptr& handled, const callback<api::webhook_list>& respond) {
   handled->api.manage_webhooks(list_webhooks{respond.after<std::vector<webhook_status>>(
       [&node = handled->api.node](const std::vector<webhook_status>& hooks) {
-        json_response out;
-        out.begin_array();
-        for (const auto& each : hooks)
-          write_webhook(out, node, each);
-        out.end_array();
-        return out.finish();
+        api::webhook_list list;
+        for (const auto& hook : hooks)
+          list.push_back(published_webhook(node, hook));
+        return list;
       })});
   return {};
 }
@@ -152,19 +141,21 @@ result<void> post_webhook(const call_ptr& handled, const responder& respond) {
     filter.kinds = {"change", "erase", "delivery", "contract"};
   TALLYMESH_TRY(const auto after,
                 handled->api.events.begin(handled->find("after").value_or("")));
+  const auto created = respond.after<api::webhook>(
+      [](const api::webhook& hook) { return json_response(hook, 201); });
   handled->api.manage_webhooks(add_webhook{handled->caller, handled->find("url").value_or(""),
                                            std::move(filter), after,
-                                           sending_webhook(*handled, respond, 201)});
+                                           sending_webhook(*handled, created)});
   return {};
 }
 
-result<void> delete_webhook(const call_ptr& handled, const responder& respond) {
+result<void> delete_webhook(const call_ptr& handled, const callback<api::webhook>& respond) {
   handled->api.manage_webhooks(
       remove_webhook{handled->path[0], sending_webhook(*handled, respond)});
   return {};
 }
 
-result<void> replay(const call_ptr& handled, const responder& respond) {
+result<void> replay(const call_ptr& handled, const callback<api::webhook>& respond) {
   std::optional<event_place> first;
   if (const auto id = handled->find("from")) {
     TALLYMESH_TRY(first, event_place::from_text(*id, handled->api.node.recoveries));
@@ -174,20 +165,16 @@ result<void> replay(const call_ptr& handled, const responder& respond) {
   return {};
 }
 
-result<void> rotate_key(const call_ptr& handled, const responder& respond) {
+result<void> rotate_key(const call_ptr& handled, const callback<api::webhook>& respond) {
   handled->api.manage_webhooks(
       rotate_webhook_key{handled->path[0], sending_webhook(*handled, respond)});
   return {};
 }
 
-result<void> send_test(const call_ptr& handled, const responder& respond) {
+result<void> send_test(const call_ptr& handled, const callback<api::webhook_test>& respond) {
   handled->api.manage_webhooks(test_webhook{
       handled->path[0], respond.after<webhook_answer>([](const webhook_answer& answer) {
-        json_response out;
-        out.begin_object().field("accepted", answer.is_ok());
-        out.field("status", answer.status).field("problem", answer.failure);
-        out.end_object();
-        return out.finish();
+        return api::webhook_test{answer.is_ok(), answer.status, answer.failure};
       })});
   return {};
 }

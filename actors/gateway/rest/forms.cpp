@@ -66,35 +66,38 @@ callback<operation_status> sending_status(const call& handled, const responder& 
                                           unsigned pending_status) {
   return respond.after<operation_status>(
       [&node = handled.api.node, pending_status](const operation_status& status) {
-        json_response out(status.receipt ? 200 : pending_status);
-        write_status(out, node.rules()->mesh(), status);
-        return out.finish();
+        return json_response(published_status(node.rules()->mesh(), status),
+                             status.receipt ? 200 : pending_status);
       });
 }
 
-json_out& write_labels(json_out& out, const contracts::label_map& labels) {
-  const auto write = [&](std::string_view name, const contracts::label& texts) {
-    out.key(name).begin_object();
-    for (const auto& [language, text] : texts)
-      out.field(language, text);
-    out.end_object();
-  };
-  auto next = labels.begin();
-  if (labels.contains("")) write("label", next++->second);
-  if (next == labels.end()) return out;
-  for (out.key("labels").begin_object(); next != labels.end(); ++next)
-    write(next->first, next->second);
-  return out.end_object();
+std::optional<api::label_texts> label_of(const contracts::label_map& labels) {
+  const auto found = labels.find("");
+  if (found == labels.end()) return std::nullopt;
+  return api::label_texts(found->second.begin(), found->second.end());
 }
 
-void write_status(json_out& out, const contracts::mesh_facts& mesh,
-                  const operation_status& status) {
+std::optional<api::named<api::label_texts>> part_labels_of(const contracts::label_map& labels) {
+  api::named<api::label_texts> parts;
+  for (const auto& [path, texts] : labels)
+    if (!path.empty()) parts.emplace_back(path, api::label_texts(texts.begin(), texts.end()));
+  return if_set(std::move(parts));
+}
+
+api::named<std::string> types_of(const std::vector<contracts::field>& fields) {
+  api::named<std::string> types;
+  for (const auto* field : in_declared_order(fields))
+    types.emplace_back(field->name, field->type_text());
+  return types;
+}
+
+api::operation_status published_status(const contracts::mesh_facts& mesh,
+                                       const operation_status& status) {
   if (status.receipt)
-    return write_receipt(out, *status.receipt, node_name(mesh, status.receipt->lane),
-                         status.events_left_out);
-  out.begin_object().field("id", status.id->hex());
-  out.field("status", status.state == operation_state::accepted ? "accepted" : "pending");
-  out.end_object();
+    return published(*status.receipt, node_name(mesh, status.receipt->lane),
+                     status.events_left_out);
+  return api::operation_state{
+      status.id->hex(), status.state == operation_state::accepted ? "accepted" : "pending"};
 }
 
 } // namespace tallymesh::gateway::rest

@@ -2,7 +2,8 @@
 // functions; any thread.
 #pragma once
 
-#include "actors/gateway/routing/json_response.hpp"
+#include "actors/gateway/api/json_forms.hpp"
+#include "actors/gateway/rest/handlers.hpp"
 
 namespace tallymesh::gateway::rest {
 
@@ -28,21 +29,19 @@ struct operation_lines {
 operation_lines take_lines(contracts::operation_reader& reader, std::string_view& text,
                            std::size_t& line, std::size_t limit);
 
-void write_texts(json_out& out, std::string_view name, const auto& texts) {
-  out.key(name).begin_array();
-  for (const auto& each : texts)
-    out.text(each);
-  out.end_array();
-}
+std::vector<std::string> texts_of(const auto& texts) { return {texts.begin(), texts.end()}; }
+
+/// The label of a table or an action itself, and those of its parts.
+std::optional<api::label_texts> label_of(const contracts::label_map& labels);
+std::optional<api::named<api::label_texts>> part_labels_of(const contracts::label_map& labels);
+/// The type of each field or parameter, in declared order.
+api::named<std::string> types_of(const std::vector<contracts::field>& fields);
 
 /// 200 with the receipt; otherwise the state of the operation, with `pending_status`.
 callback<operation_status> sending_status(const call& handled, const responder& respond,
                                           unsigned pending_status = 202);
-/// A receipt, or the state of an operation that is not refused.
-/// Writes the members `label` and `labels`, if there are any.
-json_out& write_labels(json_out& out, const contracts::label_map& labels);
-
-void write_status(json_out& out, const contracts::mesh_facts& mesh,
-                  const operation_status& status);
+/// For an operation that is not refused.
+api::operation_status published_status(const contracts::mesh_facts& mesh,
+                                       const operation_status& status);
 
 } // namespace tallymesh::gateway::rest

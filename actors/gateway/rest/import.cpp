@@ -17,14 +17,7 @@ constexpr std::size_t max_listed_refusals = 1000;
 constexpr std::size_t import_place_bytes = 512;
 
 /// The results of an import's lines, from the first one on.
-struct import_report {
-  struct refused_line {
-    std::size_t number;
-    std::string code, detail;
-  };
-  std::size_t lines = 0, ok = 0, refused = 0;
-  std::vector<refused_line> refusals;
-
+struct import_counter : api::import_report {
   /// Stops at the first operation without a result. Returns how many it has counted.
   std::size_t count(const submission_result& submitted,
                     const std::vector<std::size_t>& numbers) {
@@ -43,18 +36,12 @@ struct import_report {
   }
 
   response to_response(const std::optional<error>& failure) const {
-    const auto status = failure ? status_of(*failure) : 200;
-    json_response out(status, failure ? problem_type : "application/json");
-    out.begin_object();
-    if (failure) write_problem(out, status, failure->name(), failure->context);
-    out.field("lines", lines).field("ok", ok).field("refused", refused);
-    out.key("refusals").begin_array();
-    for (const auto& each : refusals) {
-      out.begin_object().field("line", each.number).field("code", each.code);
-      out.field("detail", each.detail).end_object();
-    }
-    out.end_array().end_object();
-    return with_status_headers(out.finish());
+    const api::import_report& report = *this;
+    if (!failure) return json_response(report);
+    const auto status = status_of(*failure);
+    const api::import_problem body{problem_of(status, failure->name(), failure->context),
+                                   report};
+    return with_status_headers({status, problem_type, api::to_json(body)});
   }
 };
 
@@ -274,7 +261,7 @@ private:
   std::deque<import_slice_ptr> in_flight_; ///< submitted and not counted, in their order
   std::shared_ptr<submission_sequence> sequence_;
   bool is_interrupted_ = false; ///< no slice is added until `in_flight_` is empty
-  import_report report_;
+  import_counter report_;
   std::optional<error> input_error_; ///< ends the import when the earlier lines have results
   std::optional<error> failure_;     ///< ends it at once
 };

@@ -7,13 +7,13 @@
 namespace tallymesh::gateway::rest {
 
 /// This node, the voters, and as many of its observers as fit.
-static std::vector<node_index> nodes_of_matrix(const backend& own,
+static std::vector<node_index> nodes_of_matrix(const backend& local,
                                                const contracts::mesh_facts& mesh) {
-  const auto peers = own.status().peers;
+  const auto peers = local.status().peers;
   std::vector<node_index> shown, observers;
   for (node_index i = 0; i < mesh.nodes.size(); ++i) {
     const auto& member = mesh.nodes[i];
-    if (i == own.lane || member.votes())
+    if (i == local.lane || member.votes())
       shown.push_back(i);
     else if (member.is_present()
              && std::ranges::count(peers, member.name, &node::peer_status::node) > 0)
@@ -24,47 +24,38 @@ static std::vector<node_index> nodes_of_matrix(const backend& own,
   return shown;
 }
 
-result<response> get_links(const call& handled) {
-  const auto& own = handled.api.node;
-  const auto rules = own.rules();
-  const auto shown = nodes_of_matrix(own, rules->mesh());
+result<api::link_matrix> get_links(const call& handled) {
+  const auto& local = handled.api.node;
+  const auto rules = local.rules();
+  const auto shown = nodes_of_matrix(local, rules->mesh());
   const auto now = std::chrono::steady_clock::now();
-  json_response out;
-  out.begin_object().field("node", own.name).key("nodes").begin_array();
+  api::link_matrix matrix{.node = local.name};
   for (const auto from : shown) {
     const auto& member = rules->mesh().nodes[from];
-    const auto row = own.links->row_of(from, now);
-    out.begin_object().field("node", member.name).field("voter", member.votes());
-    out.key("round_trip_us").begin_array();
+    const auto row = local.links->row_of(from, now);
+    matrix.nodes.push_back({.node = member.name, .voter = member.votes()});
     for (const auto to : shown) {
       const auto link = std::ranges::find(row, to, &peer_link::measured_link::to);
-      link == row.end() || to == from ? out.null() : out.number(link->round_trip_us);
+      auto& round_trip_us = matrix.nodes.back().round_trip_us.emplace_back();
+      if (link != row.end() && to != from) round_trip_us = link->round_trip_us;
     }
-    out.end_array().end_object();
   }
-  out.end_array().end_object();
-  return out.finish();
+  return matrix;
 }
 
-result<response> get_load(const call& handled) {
+result<api::load_history> get_load(const call& handled) {
   using std::chrono::milliseconds;
   const auto now = std::chrono::steady_clock::now();
   const auto hour = handled.api.load.last_hour(now);
-  json_response out;
-  const auto write_series = [&](std::string_view name, auto member) {
-    out.key(name).begin_array();
-    for (const auto& each : hour.samples)
-      each.*member ? out.number(*(each.*member)) : out.null();
-    out.end_array();
-  };
-  out.begin_object().field("step_ms", milliseconds(load_history::step).count());
-  out.field("end_ms",
-            wall_clock_ms() - std::chrono::round<milliseconds>(now - hour.end).count());
-  write_series("operations", &load_sample::operations);
-  write_series("p50_us", &load_sample::p50_us);
-  write_series("p99_us", &load_sample::p99_us);
-  out.end_object();
-  return out.finish();
+  api::load_history history{
+      .step_ms = milliseconds(load_history::step).count(),
+      .end_ms = wall_clock_ms() - std::chrono::round<milliseconds>(now - hour.end).count()};
+  for (const auto& sample : hour.samples) {
+    history.operations.emplace_back(sample.operations);
+    history.p50_us.emplace_back(sample.p50_us);
+    history.p99_us.emplace_back(sample.p99_us);
+  }
+  return history;
 }
 
 } // namespace tallymesh::gateway::rest

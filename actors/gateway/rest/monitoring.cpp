@@ -23,69 +23,56 @@ result<response> is_ready(const call& handled) {
                         : "ready\n");
 }
 
-result<response> get_status(const call& handled) {
+result<api::status> get_status(const call& handled) {
   const auto& node = handled.api.node;
   const auto status = node.status();
   const auto rules = node.rules();
-  json_response out;
-  out.begin_object().field("node", status.node).field("tier", status.tier);
-  out.field("version", status.version).field("chain", status.chain.hex());
-  out.field("state", to_string(status.state)).field("height", status.height);
-  out.field("view", status.view).field("finalized_view", status.finalized_view);
-  out.field("leader", status.leader).key("peers").begin_array();
+  api::status out{.node = status.node,
+                  .tier = status.tier,
+                  .version = status.version,
+                  .chain = status.chain.hex(),
+                  .state = std::string(to_string(status.state)),
+                  .height = status.height,
+                  .view = status.view,
+                  .finalized_view = status.finalized_view,
+                  .leader = status.leader,
+                  .peers_total = status.peers.size(),
+                  .role = to_string(rules->mesh().nodes.at(node.lane).role),
+                  .epoch = status.epoch,
+                  .voters = rules->mesh().voters(),
+                  .pending_operations = status.pending_operations,
+                  .last_block_ms = if_set(status.last_block_ms),
+                  .executed_height = status.executed_height,
+                  .attested_height = status.attested_height,
+                  .certified_bytes = status.certified_bytes,
+                  .store_format = storage::store_format,
+                  .link_protocol = peer_link::protocol_version,
+                  .evidence = status.evidence,
+                  .uptime_ms = status.uptime_ms};
   for (const auto& peer : status.peers) {
-    out.begin_object().field("node", peer.node).field("up", peer.up);
-    out.field("since_ms", peer.since_ms).end_object();
+    out.peers.push_back({peer.node, peer.up, peer.since_ms});
+    out.peers_up += peer.up;
   }
-  out.end_array().field("peers_up",
-                        std::ranges::count(status.peers, true, &node::peer_status::up));
-  out.field("peers_total", status.peers.size());
-  out.field("role", to_string(rules->mesh().nodes.at(node.lane).role));
-  out.field("epoch", status.epoch).field("voters", rules->mesh().voters());
-  out.field("pending_operations", status.pending_operations).key("last_block_ms");
-  if (status.last_block_ms == 0) {
-    out.null().key("last_block_age_ms").null();
-  } else {
-    out.number(status.last_block_ms).key("last_block_age_ms");
-    out.number(std::max<std::int64_t>(0, wall_clock_ms() - status.last_block_ms));
-  }
-  out.field("executed_height", status.executed_height);
-  out.field("attested_height", status.attested_height);
-  out.field("certified_bytes", status.certified_bytes);
-  out.field("store_format", storage::store_format);
-  out.field("link_protocol", peer_link::protocol_version).key("vms").begin_array();
-  for (const auto& each : contracts::carried_vms()) {
-    out.begin_object().field("version", each.version).field("prices", each.prices.hex());
-    out.end_object();
-  }
-  out.end_array().field("evidence", status.evidence).field("uptime_ms", status.uptime_ms);
-  out.end_object();
-  return out.finish();
+  if (out.last_block_ms)
+    out.last_block_age_ms = std::max<std::int64_t>(0, wall_clock_ms() - *out.last_block_ms);
+  for (const auto& vm : contracts::carried_vms())
+    out.vms.push_back({vm.version, vm.prices.hex()});
+  return out;
 }
 
-result<response> get_usage(const call& handled) {
-  json_response out;
-  const auto write_use = [&](const auto& user) {
-    out.field("gas_per_second", user.recent.gas_per_second);
-    out.field("bytes_per_second", user.recent.bytes_per_second)
-        .field("deferred", user.deferred);
+result<api::usage> get_usage(const call& handled) {
+  const auto rates_of = [](const auto& user) {
+    return api::rates{user.recent.gas_per_second, user.recent.bytes_per_second, user.deferred};
   };
-  out.begin_object().key("nodes").begin_array();
+  api::usage usage;
   for (const auto& node : handled.api.node.usage()) {
-    out.begin_object().field("node", node.node).field("bytes_per_day", node.budget_bytes);
-    out.field("budget_left_bytes", node.budget_left_bytes);
-    out.field("reserve_left_bytes", node.reserve_left_bytes);
-    write_use(node);
-    out.key("accounts").begin_array();
-    for (const auto& account : node.accounts) {
-      out.begin_object().field("account", account.name + "@" + node.node);
-      write_use(account);
-      out.end_object();
-    }
-    out.end_array().end_object();
+    usage.nodes.push_back({rates_of(node), node.node, node.budget_bytes, node.budget_left_bytes,
+                           node.reserve_left_bytes});
+    for (const auto& account : node.accounts)
+      usage.nodes.back().accounts.push_back(
+          {rates_of(account), account.name + "@" + node.node});
   }
-  out.end_array().end_object();
-  return out.finish();
+  return usage;
 }
 
 } // namespace tallymesh::gateway::rest

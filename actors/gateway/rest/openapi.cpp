@@ -1,5 +1,6 @@
 #include "actors/gateway/rest/openapi.hpp"
 
+#include "messages/api/events.hpp"
 #include "messages/base/ascii.hpp"
 
 #include <algorithm>
@@ -145,7 +146,6 @@ json::object with_unreadable_values(json::object row, const contracts::table& ta
 json::object operation_schema(const json::object& general, const std::string& contract,
                               std::string_view action, json::object arguments) {
   auto out = general;
-  out.erase("example"); // it is of another contract
   auto& properties = out["properties"].as_object();
   properties.erase("steps");
   out["required"] = json::array{"contract", "action", "arguments"};
@@ -170,8 +170,7 @@ public:
       if (stored != row) schemas_[stored] = row_schema(table);
       if (!table.storers.empty()) add_store(table, stored);
       if (!table.deleters.empty()) add_delete(table);
-      add_path("/v1/tables/{table}/rows", "listRows", table, row);
-      add_path("/v1/tables/{table}/rows/{key}", "getRow", table, row);
+      add_row_paths(table, row);
     }
     for (const auto& action : contract_.actions) {
       const label_scope labels{action.labels};
@@ -198,7 +197,6 @@ private:
   /// Its steps can be of any contract, so they are not typed.
   void add_transaction() {
     auto schema = schemas_["operation"].as_object();
-    schema.erase("example");
     for (const auto* name : {"contract", "action", "arguments"})
       schema["properties"].as_object().erase(name);
     schema["required"] = json::array{"steps"};
@@ -230,7 +228,7 @@ private:
   }
   /// A path with the table's name instead of {table}, whose responses have typed rows.
   void add_path(std::string pattern, const std::string& id, const contracts::table& x,
-                const std::string& row) {
+                const std::string& body) {
     auto item = paths_[pattern].as_object();
     auto& get = item["get"].as_object();
     get["operationId"] = id + "_" + x.name;
@@ -238,21 +236,19 @@ private:
     for (const auto& each : get["parameters"].as_array())
       if (each.at("name") != "table") parameters.push_back(each);
     get["parameters"] = std::move(parameters);
-    put_row(get["responses"].as_object()["200"], row);
+    auto& response = get.at("responses").at("200").at("content").at("application/json");
+    response.at("schema") = reference_to(body);
     paths_[pattern.replace(pattern.find("{table}"), 7, x.full_name)] = std::move(item);
   }
-  /// Types the member `row`, wherever it is.
-  static void put_row(json::value& in, const std::string& row) {
-    if (auto* list = in.if_array()) {
-      for (auto& each : *list)
-        put_row(each, row);
-    } else if (auto* object = in.if_object()) {
-      for (auto& [name, held] : *object)
-        if (name == "row")
-          held = reference_to(row);
-        else
-          put_row(held, row);
-    }
+  /// Copies of row_entry and row_page with typed rows.
+  void add_row_paths(const contracts::table& table, const std::string& row) {
+    auto entry = schemas_.at("row_entry"), page = schemas_.at("row_page");
+    entry.at_pointer("/properties/row") = reference_to(row);
+    page.at_pointer("/properties/rows/items") = reference_to(row + "_entry");
+    schemas_[row + "_entry"] = std::move(entry);
+    schemas_[row + "_page"] = std::move(page);
+    add_path("/v1/tables/{table}/rows", "listRows", table, row + "_page");
+    add_path("/v1/tables/{table}/rows/{key}", "getRow", table, row + "_entry");
   }
 
   const contracts::contract& contract_;
@@ -283,6 +279,33 @@ void add_parameter(json::array& parameters, std::string_view name, std::string_v
                         {"schema", {{"type", "string"}}}});
 }
 
+/// The member, which is added if it is missing.
+json::object& object_at(json::object& parent, std::string_view key) {
+  return parent.emplace(key, json::object()).first->value().as_object();
+}
+
+/// Adds the schemas that follow from the types of the handler.
+void add_bodies(json::object& details, const route_handler& handler, schema_set& schemas) {
+  const auto add_json = [&](json::object& body, schema_maker make) {
+    json::object content; // generators take the first media type
+    object_at(content, "application/json")["schema"] = (schemas.*make)();
+    auto& others = object_at(body, "content");
+    content.insert(others.begin(), others.end());
+    others = std::move(content);
+  };
+  if (handler.request_schema) {
+    auto& request = object_at(details, "requestBody");
+    request["required"] = true;
+    add_json(request, handler.request_schema);
+  }
+  if (handler.response_schema) {
+    auto& success =
+        object_at(object_at(details, "responses"), std::to_string(handler.success_status));
+    success.emplace("description", "Success");
+    add_json(success, handler.response_schema);
+  }
+}
+
 /// `details` can name a shared parameter or a problem by a text instead of an object.
 json::object describe_operation(const route& described, json::object details,
                                 const json::object& shared_parameters) {
@@ -301,11 +324,7 @@ json::object describe_operation(const route& described, json::object details,
                   "path");
   for (const auto name : described.query)
     add_parameter(parameters, name, "query");
-  const json::object any_object{
-      {"200",
-       {{"description", "Success"},
-        {"content", {{"application/json", {{"schema", {{"type", "object"}}}}}}}}}};
-  auto& responses = details.emplace("responses", any_object).first->value().as_object();
+  auto& responses = details.at("responses").as_object();
   const auto allowed = described.access.open_to;
   if (allowed != access_rule::audience::anyone)
     responses.emplace("401", "Missing or invalid token");
@@ -314,6 +333,7 @@ json::object describe_operation(const route& described, json::object details,
   if (described.access.is_read)
     responses.emplace(
         "503", "The node is busy, or its data is not fresh enough: stale, behind or no_quorum");
+  responses["default"] = "Another error";
   for (auto& each : responses)
     if (each.value().is_string()) each.value() = problem_response(each.value().get_string());
   if (allowed == access_rule::audience::anyone) details["security"] = json::array();
@@ -324,14 +344,22 @@ json::object describe_operation(const route& described, json::object details,
 
 void openapi_description::describe(const std::vector<route>& routes) {
   auto whole = json::parse(openapi_details()).as_object();
-  const auto &details = whole.at("x-operations").as_object(),
-             &parameters = whole.at("x-parameters").as_object();
+  const auto details = whole.at("x-operations").as_object(),
+             parameters = whole.at("x-parameters").as_object();
   json::object paths;
-  for (const auto& each : routes) {
-    const auto* own = details.if_contains(each.operation_id);
-    paths.emplace(each.path, json::object()).first->value().as_object()[to_lower(each.method)] =
-        describe_operation(each, own ? own->as_object() : json::object(), parameters);
+  schema_set schemas;
+  for (const auto& listed : routes) {
+    const auto* found = details.if_contains(listed.operation_id);
+    auto operation = found ? found->as_object() : json::object();
+    add_bodies(operation, listed.handle, schemas);
+    object_at(paths, listed.path)[to_lower(listed.method)] =
+        describe_operation(listed, std::move(operation), parameters);
   }
+  // openapi.json refers to these.
+  schemas.of<std::variant<api::import_problem, api::problem, api::result_line,
+                          api::behind_event, api::error_event>>();
+  object_at(object_at(whole, "components"), "schemas")
+      .insert(schemas.components.begin(), schemas.components.end());
   whole.erase("x-operations");
   whole.erase("x-parameters");
   whole["paths"] = std::move(paths);

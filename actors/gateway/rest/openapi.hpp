@@ -1,5 +1,6 @@
 // The OpenAPI description of the gateway. Paths, parameters and summaries come from the route
-// table; openapi.json adds schemas and longer texts. Immutable after `describe`; any thread.
+// table, and schemas from the types of its handlers; openapi.json adds longer texts and the
+// bodies that are no JSON. Immutable after `describe`; any thread.
 #pragma once
 
 #include "actors/gateway/routing/route.hpp"

@@ -42,41 +42,45 @@ result<operation_lines> read_operations(const call& handled, bool is_ndjson,
                                          + " lines; split them into several requests");
 }
 
-void write_refused(json_out& out, const std::optional<operation_id>& id, const error& refusal,
-                   std::size_t line) {
-  out.begin_object().text_or_null("id", id ? id->hex() : "");
-  out.field("status", "refused").field("code", refusal.name());
-  out.field("detail", valid_utf8(refusal.context)).field("line", line).end_object();
+api::refused_line refused_line(const std::optional<operation_id>& id, const error& refusal,
+                               std::size_t line) {
+  return {.id = if_set(id ? id->hex() : ""),
+          .code = std::string(refusal.name()),
+          .detail = valid_utf8(refusal.context),
+          .line = line};
+}
+
+void add_line(response& lines, const auto& line) {
+  text::json_out out(lines.body);
+  api::write(out, line);
+  out.end_line();
 }
 
 response result_lines(const contracts::mesh_facts& mesh, const submission_result& result,
                       const std::vector<std::size_t>& numbers,
                       std::span<const skipped_line> skipped) {
   constexpr std::size_t usual_line_bytes = 384;
-  json_response out(result.is_stopping ? 503 : 200, ndjson_type);
-  out.written().reserve(numbers.size() * usual_line_bytes);
+  response out{result.is_stopping ? 503u : 200u, ndjson_type};
+  out.body.reserve(numbers.size() * usual_line_bytes);
   bool is_busy = result.is_stopping;
-  const auto write_skipped_before = [&](std::size_t number) {
-    for (; !skipped.empty() && skipped.front().number < number; skipped = skipped.subspan(1)) {
-      out.begin_object().field("id", skipped.front().id.hex()).field("status", "skipped");
-      out.field("height", skipped.front().height).end_object().end_line();
-    }
+  const auto add_skipped_before = [&](std::size_t number) {
+    for (; !skipped.empty() && skipped.front().number < number; skipped = skipped.subspan(1))
+      add_line(out, api::skipped_line{.id = skipped.front().id.hex(),
+                                      .height = skipped.front().height});
   };
   for (std::size_t i = 0; i < numbers.size(); ++i) {
-    write_skipped_before(numbers[i]);
+    add_skipped_before(numbers[i]);
     const auto& status = result.operations[i];
     if (status.state == operation_state::refused) {
       is_busy = is_busy || status.refusal.code == errc::overloaded;
-      write_refused(out, status.id, status.refusal, numbers[i]);
+      add_line(out, refused_line(status.id, status.refusal, numbers[i]));
     } else {
-      write_status(out, mesh, status);
+      add_line(out, published_status(mesh, status));
     }
-    out.end_line();
   }
-  write_skipped_before(SIZE_MAX);
-  auto finished = out.finish();
-  if (is_busy) finished.headers.emplace_back("Retry-After", "1");
-  return finished;
+  add_skipped_before(SIZE_MAX);
+  if (is_busy) out.headers.emplace_back("Retry-After", "1");
+  return out;
 }
 
 void submit_lines(const call& handled, operation_lines lines, wait_options wait,
@@ -143,43 +147,35 @@ result<response> try_out(const call& handled, const operation_lines& lines) {
   const auto context = handled.context();
   TALLYMESH_TRY(const auto effects,
                 try_operations(context, encrypted_for_dry_run(context, lines.operations)));
-  json_response out(200, ndjson_type);
+  response out{200, ndjson_type};
   for (std::size_t i = 0; i < effects.size(); ++i) {
     const auto& [content, client_id, encrypted_values] = lines.operations[i];
-    if (!effects[i]) {
-      write_refused(out, content ? content->id : client_id, effects[i].error(),
-                    lines.numbers[i]);
-    } else {
-      out.begin_object().field("id", content->id.hex()).field("status", "tried");
-      out.field("effect", *effects[i]).end_object();
-    }
-    out.end_line();
+    if (effects[i])
+      add_line(out, api::tried_line{.id = content->id.hex(), .effect = *effects[i]});
+    else
+      add_line(out, refused_line(content ? content->id : client_id, effects[i].error(),
+                                 lines.numbers[i]));
   }
-  return out.finish();
+  return out;
 }
 
 result<response> prepared_lines(const encrypted_operations& prepared,
                                 const std::vector<std::size_t>& numbers, bool is_ndjson) {
-  json_response out(200, is_ndjson ? ndjson_type : "application/json");
+  response out{200, is_ndjson ? ndjson_type : "application/json"};
   for (std::size_t i = 0; i < numbers.size(); ++i) {
     const auto& checked = prepared.operations[i];
     if (!checked.content) {
       if (!is_ndjson) return checked.content.error();
-      write_refused(out, checked.client_id, checked.content.error(), numbers[i]);
-      out.end_line();
+      add_line(out, refused_line(checked.client_id, checked.content.error(), numbers[i]));
       continue;
     }
-    out.begin_object().field("id", checked.content->id.hex()).field("status", "prepared");
-    out.key("values").begin_array();
-    for (const auto& each : prepared.values[i]) {
-      out.begin_object()
-          .field("pointer", each.pointer)
-          .field("ciphertext", to_hex(each.ciphertext));
-      out.field("value_key", to_hex(each.value_key)).end_object();
-    }
-    out.end_array().end_object().end_line();
+    api::prepared_line line{.id = checked.content->id.hex()};
+    for (const auto& encrypted : prepared.values[i])
+      line.values.push_back(
+          {encrypted.pointer, to_hex(encrypted.ciphertext), to_hex(encrypted.value_key)});
+    add_line(out, line);
   }
-  return out.finish();
+  return out;
 }
 
 void prepare_lines(const call& handled, operation_lines lines, wait_options wait,

@@ -7,90 +7,63 @@ namespace tallymesh::gateway::rest {
 
 namespace {
 
-constexpr std::size_t max_report_bytes = 64 * 1024;
-constexpr std::string_view sync_states[] = {"loading", "running", "paused", "failing",
-                                            "stopped"};
-
-constexpr std::string_view sync_actions[] = {"retry", "overwrite", "discard"};
-constexpr std::string_view decision_outcomes[] = {"done", "changed", "failed"};
-
-result<node::sync_decision> sync_decision_in(const boost::json::value& given) {
-  node::sync_decision decision{text::number_at(given, "number"),
-                               text::text_at(given, "version"), text::text_at(given, "action")};
-  if (!is_name(decision.version, true)
-      || std::ranges::count(sync_actions, decision.action) == 0)
-    return make_error(errc::malformed, "a decision needs number and version of an entry, and "
-                                       "the action retry, overwrite or discard");
-  return decision;
+result<node::sync_decision> sync_decision_of(const api::sync_choice& choice) {
+  if (!is_name(choice.version, true))
+    return make_error(errc::malformed, "/version must be that of an entry");
+  return node::sync_decision{choice.number, choice.version, choice.action};
 }
 
-json_out& begin_decision(json_out& out, const node::sync_decision& decision) {
-  out.begin_object().field("number", decision.number).field("version", decision.version);
-  return out.field("action", decision.action);
+api::sync_choice choice_of(const node::sync_decision& decision) {
+  return {decision.number, decision.version, decision.action};
 }
 
-/// Empty unless it is a name.
-std::string name_at(const boost::json::value& object, std::string_view key) {
-  const auto found = text::text_at(object, key);
-  return is_name(found, true) ? found : "";
-}
+std::string name_or_empty(const std::string& text) { return is_name(text, true) ? text : ""; }
 
 /// Keeps the values that fit their fields.
-node::sync_state::stuck_entry stuck_entry_in(const contracts::contract_set& rules,
-                                             const boost::json::value& given) {
-  node::sync_state::stuck_entry entry{text::number_at(given, "number"),
-                                      name_at(given, "status"), name_at(given, "reason")};
-  entry.version = name_at(given, "version");
-  const auto* table = rules.find_table(text::text_at(given, "table"));
-  const auto* row = text::member(given, "row");
-  if (table == nullptr || row == nullptr) return entry;
+node::sync_state::stuck_entry stuck_entry_of(const contracts::contract_set& rules,
+                                             const api::sync_entry& reported) {
+  node::sync_state::stuck_entry entry{.number = reported.number,
+                                      .status = name_or_empty(reported.status),
+                                      .reason = name_or_empty(reported.reason),
+                                      .version = name_or_empty(reported.version)};
+  const auto* table = rules.find_table(reported.table);
+  if (table == nullptr || reported.row.json.is_null()) return entry;
   entry.table = table->full_name;
   for (const auto& field : table->fields)
-    if (const auto* cell = text::member(*row, field.name); cell && cell->is_string())
+    if (const auto* cell = text::member(reported.row.json, field.name);
+        cell && cell->is_string())
       if (auto typed = contracts::value_from_text(field, cell->get_string()))
         put(entry.row, field.name, std::move(*typed));
   return entry;
 }
 
-result<node::sync_state> sync_state_in(const call& handled) {
+result<node::sync_state> sync_state_of(const call& handled, const api::sync_report& report) {
   if (!is_name(handled.path[0], true))
     return make_error(errc::malformed, "the name must have up to 64 of a-z, 0-9, - and _");
-  if (handled.request.body.size() > max_report_bytes)
-    return make_error(errc::too_large, "a report has at most 64 KiB");
-  TALLYMESH_TRY(const auto given, text::parse_json(handled.request.body));
-  const auto count = [&](std::string_view key) {
-    return std::max<std::int64_t>(text::number_at(given, key), 0);
-  };
-  node::sync_state report{handled.path[0],
-                          handled.caller.full_name(),
-                          text::text_at(given, "state"),
-                          text::text_at(given, "problem"),
-                          count("lag_blocks"),
-                          count("pending"),
-                          count("oldest_pending_ms"),
-                          count("refused"),
-                          count("conflicts"),
-                          count("rejected"),
-                          count("unverified"),
-                          name_at(given, "instance"),
-                          name_at(given, "location")};
-  if (std::ranges::count(sync_states, report.state) == 0)
-    return make_error(errc::malformed,
-                      "state must be loading, running, paused, failing or stopped");
+  node::sync_state state{.name = handled.path[0],
+                         .account = handled.caller.full_name(),
+                         .state = report.state,
+                         .problem = report.problem,
+                         .lag_blocks = report.lag_blocks,
+                         .pending = report.pending,
+                         .oldest_pending_ms = report.oldest_pending_ms,
+                         .refused = report.refused,
+                         .conflicts = report.conflicts,
+                         .rejected = report.rejected,
+                         .unverified = report.unverified,
+                         .instance = name_or_empty(report.instance),
+                         .location = name_or_empty(report.location)};
   const auto rules = handled.api.node.rules();
-  for (const auto& each : text::list_at(given, "entries"))
-    if (report.entries.size() < node::sync_state::max_entries)
-      report.entries.push_back(stuck_entry_in(*rules, each));
-  for (const auto& each : text::list_at(given, "decisions")) {
-    TALLYMESH_TRY(auto outcome, sync_decision_in(each));
-    outcome.state = text::text_at(each, "state");
-    if (std::ranges::count(decision_outcomes, outcome.state) == 0)
-      return make_error(errc::malformed,
-                        "the state of a decision must be done, changed or failed");
-    if (report.decisions.size() < node::sync_state::max_entries)
-      report.decisions.push_back(std::move(outcome));
+  for (const auto& entry : report.entries)
+    if (state.entries.size() < node::sync_state::max_entries)
+      state.entries.push_back(stuck_entry_of(*rules, entry));
+  for (const auto& outcome : report.decisions) {
+    TALLYMESH_TRY(auto decision, sync_decision_of(outcome));
+    decision.state = outcome.state;
+    if (state.decisions.size() < node::sync_state::max_entries)
+      state.decisions.push_back(std::move(decision));
   }
-  return report;
+  return state;
 }
 
 /// The fields of the entry that the reader may see.
@@ -106,79 +79,75 @@ std::optional<value_map> visible_values(const query_context& context,
   return visible;
 }
 
-void write_sync(json_out& out, const query_context& context, const node::sync_state& report) {
-  out.begin_object().field("name", report.name).field("account", report.account);
-  out.field("state", report.is_silent() && report.state != "stopped" ? "silent" : report.state);
-  if (report.account == context.reader.full_name()) out.field("problem", report.problem);
-  out.field("age_ms", report.age().count()).field("lag_blocks", report.lag_blocks);
-  out.field("pending", report.pending).field("oldest_pending_ms", report.oldest_pending_ms);
-  out.field("refused", report.refused).field("conflicts", report.conflicts);
-  out.field("rejected", report.rejected).field("unverified", report.unverified);
-  out.field("instance", report.instance).field("location", report.location);
-  out.key("entries").begin_array();
-  for (const auto& each : report.entries) {
-    out.begin_object().field("number", each.number).field("status", each.status);
-    out.field("reason", each.reason).field("table", each.table).field("version", each.version);
-    out.row("row", visible_values(context, each)).end_object();
+api::sync_status published_sync(const query_context& context, const node::sync_state& sync) {
+  api::sync_status out{{.lag_blocks = sync.lag_blocks,
+                        .pending = sync.pending,
+                        .oldest_pending_ms = sync.oldest_pending_ms,
+                        .refused = sync.refused,
+                        .conflicts = sync.conflicts,
+                        .rejected = sync.rejected,
+                        .unverified = sync.unverified,
+                        .instance = sync.instance,
+                        .location = sync.location},
+                       sync.name,
+                       sync.account};
+  out.state = sync.is_silent() && sync.state != "stopped" ? "silent" : sync.state;
+  if (sync.account == context.reader.full_name()) out.problem = sync.problem;
+  out.age_ms = sync.age().count();
+  for (const auto& entry : sync.entries)
+    out.entries.push_back({.number = entry.number,
+                           .status = entry.status,
+                           .reason = entry.reason,
+                           .table = entry.table,
+                           .version = entry.version,
+                           .row = {visible_values(context, entry)}});
+  for (const auto& decision : sync.decisions) {
+    const auto age = std::chrono::steady_clock::now() - decision.requested;
+    out.decisions.push_back({choice_of(decision), decision.state, decision.author,
+                             std::chrono::floor<std::chrono::milliseconds>(age).count()});
   }
-  out.end_array().key("decisions").begin_array();
-  for (const auto& each : report.decisions) {
-    const auto age = std::chrono::steady_clock::now() - each.requested;
-    begin_decision(out, each).field("state", each.state).field("author", each.author);
-    out.field("age_ms", std::chrono::floor<std::chrono::milliseconds>(age).count())
-        .end_object();
-  }
-  out.end_array().end_object();
+  return out;
 }
 
 } // namespace
 
-result<response> get_syncs(const call& handled) {
+result<api::sync_list> get_syncs(const call& handled) {
   const auto context = handled.context();
   const auto& viewer = handled.caller;
-  json_response out;
-  out.begin_array();
-  for (const auto& each : context.node.syncs->all())
-    if (viewer.administers(context.node.name) || each.account == viewer.full_name())
-      write_sync(out, context, each);
-  out.end_array();
-  return out.finish();
+  api::sync_list list;
+  for (const auto& sync : context.node.syncs->all())
+    if (viewer.administers(context.node.name) || sync.account == viewer.full_name())
+      list.push_back(published_sync(context, sync));
+  return list;
 }
 
-result<response> post_sync(const call& handled) {
-  TALLYMESH_TRY(auto report, sync_state_in(handled));
-  const auto pending = handled.api.node.syncs->set(std::move(report));
+result<api::sync_requests> post_sync(const call& handled, api::sync_report report) {
+  TALLYMESH_TRY(auto state, sync_state_of(handled, report));
+  const auto pending = handled.api.node.syncs->set(std::move(state));
   if (!pending)
     return make_error(errc::too_large,
                       "an account can report 8 synchronisations, and a node keeps 256");
-  json_response out;
-  out.begin_object().key("decisions").begin_array();
-  for (const auto& each : *pending)
-    begin_decision(out, each).field("author", each.author).end_object();
-  out.end_array().end_object();
-  return out.finish();
+  api::sync_requests requests;
+  for (const auto& decision : *pending)
+    requests.decisions.push_back({choice_of(decision), decision.author});
+  return requests;
 }
 
-result<response> post_sync_decision(const call& handled) {
-  constexpr std::size_t max_decision_bytes = 1024;
-  const auto& own = handled.api.node;
-  if (handled.request.body.size() > max_decision_bytes)
-    return make_error(errc::too_large, "a decision has at most 1 KiB");
-  TALLYMESH_TRY(const auto given, text::parse_json(handled.request.body));
-  TALLYMESH_TRY(auto decision, sync_decision_in(given));
-  const auto account = text::text_at(given, "account");
-  if (!account.ends_with("@" + own.name))
+result<response> post_sync_decision(const call& handled, api::sync_decision_request request) {
+  const auto& node = handled.api.node;
+  TALLYMESH_TRY(auto decision, sync_decision_of(request));
+  if (!request.account.ends_with("@" + node.name))
     return make_error(errc::forbidden,
-                      "account must be one of this node, such as erp@" + own.name
+                      "account must be one of this node, such as erp@" + node.name
                           + "; for others, use `tally sync retry` or `discard`");
   decision.author = handled.caller.full_name();
-  TALLYMESH_CHECK(own.syncs->decide(account, handled.path[0], std::move(decision)));
-  return response{.status = 202, .body = "{}"};
+  TALLYMESH_CHECK(node.syncs->decide(request.account, handled.path[0], std::move(decision)));
+  return json_response(api::nothing(), 202);
 }
 
-result<response> delete_sync(const call& handled) {
+result<api::nothing> delete_sync(const call& handled) {
   handled.api.node.syncs->remove(handled.caller.full_name(), handled.path[0]);
-  return response{.body = "{}"};
+  return api::nothing();
 }
 
 } // namespace tallymesh::gateway::rest

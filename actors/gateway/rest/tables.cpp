@@ -23,19 +23,16 @@ result<row_query> row_query_in(const call& handled) {
   return query;
 }
 
-json_out& write_row(json_out& out, const visible_row& row) {
-  out.key("key").begin_array();
-  for (const auto& each : row.key)
-    out.typed(each);
-  out.end_array().key("row").typed(row.fields);
-  const auto& [place, time_ms, author] = row.last_change;
-  if (place.height == 0) return out;
-  out.key("last_change")
-      .begin_object()
-      .field("height", place.height)
-      .field("index", place.index);
-  if (!author.empty()) out.field("time_ms", time_ms).field("author", author);
-  return out.end_object();
+api::row_entry published_row(visible_row row) {
+  api::row_entry entry{.key = {std::move(row.key)}, .row = {std::move(row.fields)}};
+  auto& [place, time_ms, author] = row.last_change;
+  if (place.height == 0) return entry;
+  entry.last_change =
+      api::row_entry::change_summary{.height = place.height, .index = place.index};
+  if (author.empty()) return entry;
+  entry.last_change->time_ms = time_ms;
+  entry.last_change->author = std::move(author);
+  return entry;
 }
 
 /// All rows of a list as NDJSON. Only one part is in memory.
@@ -48,15 +45,17 @@ struct row_stream {
   result<std::string> next_part() {
     has_ended = true;
     TALLYMESH_TRY(auto reader, api.reauthenticate(token));
-    TALLYMESH_TRY(const auto page,
+    TALLYMESH_TRY(auto page,
                   list_rows({api.node, std::move(reader), stream_part_bytes}, query));
     has_ended = page.next.empty();
     query.page.cursor = page.next;
     query.height = page.height;
     std::string lines;
-    json_out out(lines);
-    for (const auto& each : page.rows)
-      write_row(out.begin_object(), each).end_object().end_line();
+    text::json_out out(lines);
+    for (auto& row : page.rows) {
+      api::write(out, published_row(std::move(row)));
+      out.end_line();
+    }
     return lines;
   }
 };
@@ -87,30 +86,30 @@ result<response> stream_rows(const call& handled) {
   return first;
 }
 
-response change_list(const change_page& page, bool with_keys) {
-  json_response out;
-  out.begin_object().key("changes").begin_array();
-  for (const auto& each : page.changes) {
-    out.begin_object();
-    if (with_keys) out.key("key").typed(each.key);
-    out.field("height", each.height).field("time_ms", each.time_ms);
-    out.field("operation", each.operation.hex()).field("author", each.author);
-    out.field("action", each.is_store ? "store" : "delete");
-    if (!each.call.empty()) out.field("call", each.call);
-    write_rows_of(out, each);
-    out.end_object();
+api::change_page change_list(change_page page, bool with_keys) {
+  api::change_page out{.next = if_set(page.next)};
+  for (auto& change : page.changes) {
+    out.changes.push_back({.height = change.height,
+                           .time_ms = change.time_ms,
+                           .operation = change.operation.hex(),
+                           .author = std::move(change.author),
+                           .action = change.is_store ? "store" : "delete",
+                           .call = if_set(change.call),
+                           .before = {std::move(change.before)},
+                           .after = {std::move(change.after)},
+                           .erased = if_set(change.is_erased)});
+    if (auto* key = change.key.as<value_list>(); key != nullptr && with_keys)
+      out.changes.back().key = api::key_values{std::move(*key)};
   }
-  out.end_array().text_or_null("next", page.next).end_object();
-  return out.finish();
+  return out;
 }
 
 /// The fields that are hidden in all or in some of the rows that the reader sees. Rows do not
 /// say whether a field is hidden or has no value.
-void write_hidden(json_out& out, const contracts::read_rights& rights,
-                  const contracts::table& table) {
+void add_hidden(api::table_summary& summary, const contracts::read_rights& rights,
+                const contracts::table& table) {
   const auto reader = rights.reader.actor();
   const auto own_rows = own_rows_of(table, table.readers, reader);
-  out.key("hidden").begin_object();
   for (const auto& hidden : table.hidden) {
     const auto sees = [&](const value_map& row) {
       return rights.may_select_by(table, hidden.first, row);
@@ -119,10 +118,9 @@ void write_hidden(json_out& out, const contracts::read_rights& rights,
         std::ranges::all_of(own_rows, sees)
         && (!rights.depends_on_author(table) || covers_author(hidden.second, reader));
     if (sees({}) || (sees_own && !rights.may_read_all(table))) continue;
-    out.field(table.fields[hidden.first].name,
-              rights.may_follow(table, hidden.first) ? "some" : "all");
+    summary.hidden.emplace_back(table.fields[hidden.first].name,
+                                rights.may_follow(table, hidden.first) ? "some" : "all");
   }
-  out.end_object();
 }
 
 response binary(const bytes& encoded) {
@@ -131,33 +129,31 @@ response binary(const bytes& encoded) {
 
 } // namespace
 
-result<response> get_tables(const call& handled) {
+result<api::table_list> get_tables(const call& handled) {
   const auto context = handled.context();
   TALLYMESH_TRY(const auto summaries, list_tables(context));
-  json_response out;
-  out.begin_array();
+  api::table_list list;
   for (const auto& summary : summaries) {
     const auto& table = *summary.declared;
-    const auto write_names = [&](const contracts::field_numbers& fields) {
-      out.begin_array();
-      for (const auto each : fields)
-        out.text(table.fields[each].name);
-      out.end_array();
+    const auto names_of = [&](const contracts::field_numbers& fields) {
+      std::vector<std::string> names;
+      for (const auto number : fields)
+        names.push_back(table.fields[number].name);
+      return names;
     };
-    out.begin_object().field("table", table.full_name).field("readable", summary.is_readable);
-    out.field("all_rows", summary.has_all_rows).field("records", summary.rows).key("key");
-    write_names(table.key);
-    out.key("fields").begin_object();
-    for (const auto* field : in_declared_order(table.fields))
-      out.field(field->name, field->type_text());
-    out.end_object().key("indexes").begin_array();
+    list.push_back({.table = table.full_name,
+                    .readable = summary.is_readable,
+                    .all_rows = summary.has_all_rows,
+                    .records = summary.rows,
+                    .key = names_of(table.key),
+                    .fields = types_of(table.fields),
+                    .label = label_of(table.labels),
+                    .labels = part_labels_of(table.labels)});
     for (const auto& index : table.indexes)
-      write_names(index);
-    write_hidden(out.end_array(), context.rights, table);
-    write_labels(out, table.labels).end_object();
+      list.back().indexes.push_back(names_of(index));
+    add_hidden(list.back(), context.rights, table);
   }
-  out.end_array();
-  return out.finish();
+  return list;
 }
 
 result<response> get_rows(const call& handled) {
@@ -165,23 +161,21 @@ result<response> get_rows(const call& handled) {
   if (accepts(accepted, ndjson_type) && !accepts(accepted, "application/json"))
     return stream_rows(handled);
   TALLYMESH_TRY(const auto query, row_query_in(handled));
-  TALLYMESH_TRY(const auto page, list_rows(handled.context(), query));
-  json_response out;
-  out.begin_object().key("rows").begin_array();
-  for (const auto& each : page.rows)
-    write_row(out.begin_object(), each).end_object();
-  out.end_array().key("next");
-  if (page.next.empty()) out.null();
-  auto etag = etag_of(out.written()); // cursor and height change even if the rows do not
-  if (!page.next.empty()) out.text(page.next);
-  if (page.height) out.field("height", *page.height);
-  out.end_object();
-  auto finished = out.finish();
-  finished.etag = std::move(etag);
+  TALLYMESH_TRY(auto page, list_rows(handled.context(), query));
+  api::row_page out{.next = if_set(page.next), .height = page.height};
+  out.rows.reserve(page.rows.size());
+  for (auto& row : page.rows)
+    out.rows.push_back(published_row(std::move(row)));
+  auto finished = json_response(out);
+  // Cursor and height change even if the rows do not. So only the cursor's first byte counts,
+  // which says whether there is one.
+  constexpr std::string_view next_key = R"("next":)";
+  const std::string_view body = finished.body;
+  finished.etag = etag_of(body.substr(0, body.rfind(next_key) + next_key.size() + 1));
   return finished;
 }
 
-result<response> get_one_row(const call& handled) {
+result<api::row_entry> get_one_row(const call& handled) {
   TALLYMESH_TRY(const auto height, height_in(handled));
   TALLYMESH_TRY(const bool with_last_change, handled.flag("last_change"));
   const auto context = handled.context();
@@ -189,40 +183,40 @@ result<response> get_one_row(const call& handled) {
   if (with_last_change) {
     TALLYMESH_TRY(row.last_change, attribute(context, row.last_change.place));
   }
-  json_response out;
-  write_row(out.begin_object(), row).end_object();
-  return out.finish();
+  return published_row(std::move(row));
 }
 
-result<response> get_access(const call& handled) {
+result<api::access_report> get_access(const call& handled) {
   const auto context = handled.context();
   TALLYMESH_TRY(const auto report,
                 explain_access(context, row_in(handled), handled.find("account")));
-  json_response out;
-  out.begin_object().field("account", report.account).field("active", report.is_active);
-  out.field("tier", to_string(report.tier)).field("table", handled.path[0]);
-  out.field("contract", report.contract->name).field("version", report.contract->version);
-  out.field("source", report.contract->source.hex()).field("author", report.is_author);
-  write_texts(out, "roles", report.roles);
-  out.key("rights").begin_array();
-  for (const auto& each : report.rights) {
-    out.begin_object().field("right", each.right).field("given", each.given);
-    if (!each.only_where.empty()) out.field("only_where", each.only_where);
-    if (!each.needs_role.empty()) out.field("needs_role", each.needs_role);
-    out.text_or_null("by", each.granted_by).field("line", each.line).end_object();
-  }
-  out.end_array().end_object();
-  return out.finish();
+  api::access_report out{.account = report.account,
+                         .active = report.is_active,
+                         .tier = std::string(to_string(report.tier)),
+                         .table = handled.path[0],
+                         .contract = report.contract->name,
+                         .version = report.contract->version,
+                         .source = report.contract->source.hex(),
+                         .author = report.is_author,
+                         .roles = texts_of(report.roles)};
+  for (const auto& right : report.rights)
+    out.rights.push_back({.right = right.right,
+                          .given = right.given,
+                          .only_where = if_set(right.only_where),
+                          .needs_role = if_set(right.needs_role),
+                          .by = if_set(right.granted_by),
+                          .line = right.line});
+  return out;
 }
 
-result<response> get_history(const call& handled) {
+result<api::change_page> get_history(const call& handled) {
   TALLYMESH_TRY(const auto request, page_in(handled, "before"));
-  TALLYMESH_TRY(const auto page, row_history(handled.context(), row_in(handled), request,
-                                             handled.find("calls") == "true"));
-  return change_list(page, false);
+  TALLYMESH_TRY(auto page, row_history(handled.context(), row_in(handled), request,
+                                       handled.find("calls") == "true"));
+  return change_list(std::move(page), false);
 }
 
-result<response> get_changes(const call& handled) {
+result<api::change_page> get_changes(const call& handled) {
   change_query query;
   query.table = handled.path[0];
   query.field = handled.find("field");
@@ -230,8 +224,8 @@ result<response> get_changes(const call& handled) {
   TALLYMESH_TRY(query.page, page_in(handled, "before"));
   TALLYMESH_TRY(query.since_ms, handled.number("since_ms", 0, 0, INT64_MAX));
   TALLYMESH_TRY(query.author, author_in(handled));
-  TALLYMESH_TRY(const auto page, list_changes(handled.context(), query));
-  return change_list(page, true);
+  TALLYMESH_TRY(auto page, list_changes(handled.context(), query));
+  return change_list(std::move(page), true);
 }
 
 result<response> get_snapshot(const call& handled) {
@@ -250,46 +244,33 @@ result<response> compare_table(const call& handled) {
   return binary(answer);
 }
 
-result<response> get_digests(const call& handled) {
+result<api::digest_page> get_digests(const call& handled) {
   TALLYMESH_TRY(const auto head, handled.api.node.ledger.head());
   TALLYMESH_TRY(const auto height, handled.number("at", head.height, 0, head.height));
   TALLYMESH_TRY(const auto digests,
                 digest_tables(handled.context(), height, handled.find("after")));
-  json_response out;
-  out.begin_object().field("height", digests.height).field("salt_digest", digests.salt.hex());
-  out.field("execution", digests.execution.hex()).key("tables").begin_array();
-  for (const auto& each : digests.tables) {
-    out.begin_object().field("table", each.name).field("records", each.rows);
-    out.field("digest", each.salted.hex()).end_object();
-  }
-  out.end_array().field("rows_read", digests.rows_read);
-  out.field("rows_stored", digests.rows_stored);
-  if (!digests.next.empty()) out.field("next", digests.next);
-  out.end_object();
-  return out.finish();
+  api::digest_page page{{.height = digests.height,
+                         .salt_digest = digests.salt.hex(),
+                         .execution = digests.execution.hex()},
+                        digests.rows_read,
+                        digests.rows_stored,
+                        if_set(digests.next)};
+  for (const auto& table : digests.tables)
+    page.tables.push_back({table.name, table.rows, table.salted.hex()});
+  return page;
 }
 
-result<response> get_search(const call& handled) {
+result<api::search_result> get_search(const call& handled) {
   const auto context = handled.context();
   TALLYMESH_TRY(const auto hits, search(context, handled.find("q").value_or("")));
-  json_response out;
-  out.begin_object().key("rows").begin_array();
-  for (const auto& each : hits.rows) {
-    out.begin_object().field("table", each.table).field("exact", each.is_exact);
-    write_row(out, each).end_object();
-  }
-  out.end_array().key("operations").begin_array();
-  for (const auto& each : hits.operations) {
-    out.begin_object().field("id", each.id.hex()).field("height", each.height);
-    out.field("author", account_name(context.mesh(), each.author)).end_object();
-  }
-  out.end_array().key("blocks").begin_array();
-  if (hits.block) out.number(*hits.block);
-  out.end_array();
-  write_texts(out, "accounts", hits.accounts);
-  write_texts(out, "tables", hits.tables);
-  out.end_object();
-  return out.finish();
+  api::search_result out{.accounts = hits.accounts, .tables = hits.tables};
+  for (const auto& row : hits.rows)
+    out.rows.push_back({published_row(row), row.table, row.is_exact});
+  for (const auto& executed : hits.operations)
+    out.operations.push_back(
+        {executed.id.hex(), executed.height, account_name(context.mesh(), executed.author)});
+  if (hits.block) out.blocks.push_back(*hits.block);
+  return out;
 }
 
 } // namespace tallymesh::gateway::rest

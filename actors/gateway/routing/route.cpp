@@ -98,6 +98,13 @@ result<void> when_fresh(const freshness& wanted, workload kind, const call_ptr& 
   return {};
 }
 
+result<boost::json::value> json_in(const call& handled, std::size_t max_bytes) {
+  if (handled.request.body.size() > max_bytes)
+    return make_error(errc::too_large,
+                      "the body has more than " + std::to_string(max_bytes) + " bytes");
+  return text::parse_json(handled.request.body);
+}
+
 unsigned status_of(const error& failure) {
   switch (failure.code) {
   case errc::unauthenticated:

@@ -4,6 +4,7 @@
 
 #include "actors/gateway/api/node_api.hpp"
 #include "actors/gateway/http/message.hpp"
+#include "actors/gateway/routing/schemas.hpp"
 
 #include <any>
 
@@ -49,22 +50,101 @@ using call_ptr = std::shared_ptr<const call>;
 /// An error is sent in the form of the route.
 using responder = callback<response>;
 
-/// Answers at once.
-using sync_handler = result<response>(const call&);
-/// Returns an error, or calls the responder now or later.
-using async_handler = result<void>(const call_ptr&, const responder&);
+inline constexpr const char* ndjson_type = "application/x-ndjson";
 
-class route_handler : public std::function<async_handler> {
+/// `body`: a struct of messages/api.
+template <class Body>
+response json_response(const Body& body, unsigned status = 200) {
+  return {.status = status, .body = api::to_json(body)};
+}
+/// Errors: too_large, malformed.
+result<boost::json::value> json_in(const call& handled, std::size_t max_bytes);
+
+// In these, `Body` is a struct of messages/api, or else a finished response.
+
+/// Answers at once.
+template <class Body = response>
+using sync_handler = result<Body>(const call&);
+/// The same for a request with a JSON body, which is a struct with `max_bytes`.
+template <class Body, class Request>
+using body_handler = result<Body>(const call&, Request);
+/// Returns an error, or calls the callback now or later.
+template <class Body = response>
+using async_handler = result<void>(const call_ptr&, const callback<Body>&);
+
+/// A handler, and the schemas that follow from its types.
+class route_handler : public std::function<async_handler<>> {
 public:
   template <std::invocable<const call_ptr&, const responder&> Handler>
   route_handler(Handler handler) : function(std::move(handler)) {}
-  template <std::invocable<const call&> Handler>
+
+  template <std::invocable<const call&> Handler,
+            class Body = typename std::invoke_result_t<Handler, const call&>::value_type>
   route_handler(Handler handler)
+      : function([handler](const call_ptr& handled, const responder& respond) -> result<void> {
+          TALLYMESH_TRY(auto body, handler(*handled));
+          respond(response_of(std::move(body)));
+          return {};
+        }),
+        response_schema(schema_of<Body>()) {}
+
+  /// An error goes through the callback, or else that would report that it was dropped.
+  template <class Body>
+  requires(!std::same_as<Body, response>) route_handler(async_handler<Body>* handler)
       : function([handler](const call_ptr& handled, const responder& respond) {
-          respond(handler(*handled));
+          const auto typed = respond.after<Body>(response_of<Body>);
+          typed.guard([&] {
+            if (auto started = handler(handled, typed); !started)
+              typed(std::move(started).error());
+          });
           return result<void>();
-        }) {}
+        }),
+        response_schema(schema_of<Body>()) {}
+
+  template <class Body, class Request>
+  route_handler(body_handler<Body, Request>* handler)
+      : route_handler([handler](const call& handled) -> result<Body> {
+          TALLYMESH_TRY(auto tree, json_in(handled, Request::max_bytes));
+          TALLYMESH_TRY(auto request, api::from_json<Request>(std::move(tree)));
+          return handler(handled, std::move(request));
+        }) {
+    request_schema = &schema_set::of<Request>;
+  }
+
+  /// Null if the body is no JSON.
+  schema_maker request_schema = nullptr, response_schema = nullptr;
+  unsigned success_status = 200;
+
+private:
+  template <class Body>
+  static response response_of(Body body) {
+    if constexpr (std::same_as<Body, response>)
+      return body;
+    else
+      return json_response(body);
+  }
+  template <class Body>
+  static schema_maker schema_of() {
+    if constexpr (std::same_as<Body, response>)
+      return nullptr;
+    else
+      return &schema_set::of<Body>;
+  }
 };
+
+/// For a handler that makes the response itself, because it chooses the status or headers.
+template <class Body>
+route_handler returning(route_handler handler, unsigned status = 200) {
+  handler.response_schema = &schema_set::of<Body>;
+  handler.success_status = status;
+  return handler;
+}
+/// For a handler that reads the request itself, because a contract declares its types.
+template <class Request>
+route_handler taking(route_handler handler) {
+  handler.request_schema = &schema_set::of<Request>;
+  return handler;
+}
 
 struct access_rule {
   enum class audience : std::uint8_t { anyone, accounts, administrators };

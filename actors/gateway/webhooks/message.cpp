@@ -2,6 +2,7 @@
 
 #include "actors/gateway/api/json_forms.hpp"
 #include "contracts/rows/dates.hpp"
+#include "messages/api/json.hpp"
 
 #include <sodium.h>
 
@@ -10,12 +11,12 @@ namespace tallymesh::gateway {
 static std::string cloud_event(std::string_view id, std::string_view source,
                                const chain_event& x) {
   std::string body;
-  json_out json(body);
+  text::json_out json(body);
   json.begin_object().field("specversion", "1.0").field("id", id).field("source", source);
   json.field("type", "tallymesh." + std::string(x.kind()));
   json.field("time", contracts::datetime_text(x.time_ms));
   json.field("datacontenttype", "application/json").key("data");
-  write_event(json, x);
+  x.kind() == "test" ? api::write(json, api::nothing()) : api::write(json, published(x));
   json.end_object();
   return body;
 }

@@ -43,9 +43,9 @@ struct sync_state {
   std::string name, account;
   std::string state;   ///< loading, running, paused, failing or stopped
   std::string problem; ///< can quote values, so it is only for `account`
-  std::int64_t lag_blocks = 0, pending = 0, oldest_pending_ms = 0;
-  std::int64_t refused = 0, conflicts = 0, rejected = 0;
-  std::int64_t unverified = 0; ///< tables that may differ from the chain
+  std::uint64_t lag_blocks = 0, pending = 0, oldest_pending_ms = 0;
+  std::uint64_t refused = 0, conflicts = 0, rejected = 0;
+  std::uint64_t unverified = 0; ///< tables that may differ from the chain
   /// Which database sends, so that a copy of it can notice the original. Empty if the process
   /// cannot reach it.
   std::string instance, location;

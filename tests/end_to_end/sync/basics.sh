@@ -342,7 +342,9 @@ late_commits_and_frozen_contracts_wait() {
   expect 0 "$tally" account add stranger --save
   reported 'length == 0' stranger || fail 'another account sees the report'
   expect 0 curl -sf -H "Authorization: Bearer $(< "$mesh/hq/erp.token")" "$(url_of hq)/v1/syncs/z" \
-    -d '{"state": "failing", "problem": "SECRET", "entries": [{"table": "trade.people", "row": {"id": "p", "phone": "SECRET"}}]}'
+    -d '{"state": "failing", "problem": "SECRET", "instance": "", "location": "", "decisions": [], "lag_blocks": 0, "pending": 0,
+      "oldest_pending_ms": 0, "refused": 1, "conflicts": 0, "rejected": 0, "unverified": 0, "entries": [{"number": 1,
+      "status": "refused", "reason": "", "version": "", "table": "trade.people", "row": {"id": "p", "phone": "SECRET"}}]}'
   expect 0 "$tally" account add boss --admin --save
   reported '.[1] | .entries[0].row.phone == "SECRET"' admin || fail "no values in the report: $(cat "$scratch/out")"
   reported '.[1] | .state == "failing" and (tostring | test("SECRET") | not)' boss || fail "a report leaks: $(cat "$scratch/out")"

@@ -66,8 +66,7 @@ BOOST_AUTO_TEST_CASE(a_refused_connection_names_the_gateway) {
 
 BOOST_AUTO_TEST_CASE(a_refusal_shows_its_detail_and_code) {
   server gate([](const received_request&) -> std::optional<server_answer> {
-    return server_answer{
-        404, R"({"title":"Not Found","detail":"no table x","code":"not_found"})", ""};
+    return problem_answer(404, "not_found", "no table x");
   });
   const auto answer = connection(gate.target()).row_page("x", {});
   BOOST_REQUIRE(!answer.has_value());
@@ -83,6 +82,27 @@ BOOST_AUTO_TEST_CASE(an_answer_that_is_not_json_is_an_error_of_one_line) {
   const auto answer = connection(gate.target()).status();
   BOOST_REQUIRE(!answer.has_value());
   BOOST_TEST(answer.error().context.find('\n') == std::string::npos);
+}
+
+BOOST_AUTO_TEST_CASE(a_member_that_is_missing_or_has_another_type_is_an_error_that_names_it) {
+  const std::pair<std::string, std::string> cases[] = {
+      {R"({"epochs":[]})", "/next is missing"},
+      {R"({"epochs":[{"epoch":2,"height":"7"}],"next":null})",
+       "/epochs/0/height must be an unsigned"},
+      {R"({"epochs":[],"next":-1})", "/next must be an unsigned"},
+      {R"({"epochs":null,"next":null})", "/epochs must be an array"}};
+  for (const auto& bad : cases) {
+    server gate([&](const received_request&) { return server_answer{200, bad.first}; });
+    const auto answer = connection(gate.target()).epochs(0);
+    BOOST_REQUIRE(!answer.has_value());
+    BOOST_TEST(answer.error().context.find(bad.second) != std::string::npos,
+               answer.error().context);
+  }
+}
+
+BOOST_AUTO_TEST_CASE(a_member_of_a_later_release_is_ignored) {
+  BOOST_TEST(*api::parse<api::epoch_page>(R"({"epochs":[],"new":1,"next":3})").value().next
+             == 3u);
 }
 
 BOOST_AUTO_TEST_CASE(urls_are_parsed_and_unsupported_parts_are_refused) {
@@ -119,10 +139,10 @@ BOOST_AUTO_TEST_CASE(an_unsigned_operation_is_repeated_unchanged_at_the_first_ga
   server own([&](const received_request& request) {
     bodies.push_back(request.body);
     if (bodies.size() == 1) return server_answer{429, "{}"};
-    if (bodies.size() == 2) return server_answer{202, R"({"status":"pending"})"};
+    if (bodies.size() == 2) return server_answer{202, R"({"id":"1","status":"pending"})"};
     return server_answer{
-        200,
-        R"({"status":"finalized","result":"refused_by_contract","detail":"shut","height":7})"};
+        200, api::to_json(
+                 api::receipt{.height = 7, .result = "refused_by_contract", .detail = "shut"})};
   });
   std::atomic<int> elsewhere = 0;
   server other([&](const received_request&) { return ++elsewhere, server_answer{503, "{}"}; });
@@ -140,24 +160,26 @@ BOOST_AUTO_TEST_CASE(an_unsigned_operation_is_repeated_unchanged_at_the_first_ga
 BOOST_AUTO_TEST_CASE(a_connection_reads_its_own_writes_at_the_next_gateway) {
   server first([&](const received_request& x) {
     return x.method == "POST"
-               ? server_answer{200, R"({"id":"1","status":"finalized","ok":true,"height":75})",
-                               ""}
+               ? server_answer{200, api::to_json(api::receipt{.height = 75, .ok = true}), ""}
                : server_answer{503, "", ""};
   });
+  std::vector<std::string> paths;
   server second([&](const received_request& x) {
-    return server_answer{200, '"' + x.path + '"', ""};
+    paths.push_back(x.path);
+    return server_answer{404};
   });
   connection mesh({first.target(), second.target()});
   BOOST_TEST_REQUIRE(mesh.submit({"a", "b"}).has_value());
-  BOOST_TEST(mesh.row_details("a.b", {"1"}).value() == "/v1/tables/a.b/rows/1?min_height=75");
-  BOOST_TEST(mesh.status().value() == "/v1/status");
+  std::ignore = mesh.row_details("a.b", {"1"});
+  std::ignore = mesh.status();
+  BOOST_TEST(
+      (paths == std::vector<std::string>{"/v1/tables/a.b/rows/1?min_height=75", "/v1/status"}));
 }
 
 BOOST_AUTO_TEST_CASE(administration_is_repeated_only_while_the_node_is_catching_up) {
   std::atomic<int> requests = 0;
   server gate([&](const received_request&) {
-    return server_answer{503, ++requests == 1 ? R"({"code":"catching_up"})"
-                                              : R"({"code":"overloaded"})"};
+    return problem_answer(503, ++requests == 1 ? "catching_up" : "overloaded");
   });
   const auto answer = connection(gate.target(), {.retry_for = 5s}).rotate_webhook("w");
   BOOST_REQUIRE(!answer.has_value());
@@ -193,7 +215,7 @@ BOOST_AUTO_TEST_CASE(a_broken_stream_continues_at_the_next_gateway_after_the_las
   });
   std::string seen;
   const auto note = [&](const event& change) {
-    return seen += change.id + " ", change.data != 2;
+    return seen += change.id + " ", change.data.json != 2;
   };
   BOOST_TEST(connection(std::vector{first.target(), second.target()})
                  .follow({.table = "a.b"}, note)

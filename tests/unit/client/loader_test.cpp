@@ -17,6 +17,8 @@ using text::member, text::parse_json, text::text_at;
 
 namespace {
 
+std::string line_of(const api::result_line& line) { return api::to_json(line) + "\n"; }
+
 /// The operations that the fake gateways executed, by id.
 struct ledger {
   std::mutex mutex;
@@ -24,10 +26,13 @@ struct ledger {
   std::atomic<int> requests = 0;
 
   std::string receipt(const std::string& id, std::string_view result = "done") {
-    return R"({"id":")" + id + R"(","status":"finalized","height":7,"result":")"
-           + std::string(result) + R"(","ok":)"
-           + (result == "done" || result == "no_change" ? "true" : "false")
-           + R"(,"description":"why","detail":"field"})" + "\n";
+    return line_of(api::receipt{.id = id,
+                                .height = 7,
+                                .result = std::string(result),
+                                .ok = result == "done" || result == "no_change",
+                                .detail = "field",
+                                .description = "why",
+                                .effects = {.stored = 1}});
   }
   /// Receipts for every line of the request.
   std::string execute(const std::string& body) {
@@ -71,16 +76,13 @@ BOOST_AUTO_TEST_CASE(the_last_row_of_a_key_is_stored_last_although_the_first_is_
     for (std::string line; std::getline(lines, line);) {
       const auto operation = *parse_json(line);
       const auto id = text_at(operation, "id");
-      answer += R"({"id":")" + id;
       if (std::exchange(is_first, false)) {
-        answer += R"(","status":"refused","code":"overloaded"})"
-                  "\n";
+        answer += line_of(api::refused_line{.id = id, .code = "overloaded"});
         continue;
       }
       if (heights.try_emplace(id, heights.size() + 1).second)
         executed += text_at(operation.at("arguments").at("row"), "code");
-      answer +=
-          R"(","status":"finalized","ok":true,"height":)" + std::to_string(heights[id]) + "}\n";
+      answer += line_of(api::receipt{.id = id, .height = heights[id], .ok = true});
     }
     return server_answer{200, answer, ""};
   });
@@ -101,15 +103,13 @@ BOOST_AUTO_TEST_CASE(a_row_with_an_empty_cell_is_signed) {
     if (x.path == "/v1/session")
       return server_answer{
           200,
-          R"({"name":"li-na","home":"hq","home_index":0,"tier":"level1","chain":")"
-              + std::string(64, 'a') + "\"}",
-          ""};
+          api::to_json(api::session{
+              .name = "li-na", .home = "hq", .tier = "level1", .chain = std::string(64, 'a')})};
     if (x.path == "/v1/contracts/people")
       return server_answer{
-          200,
-          R"({"source":"return { contract = 'people', version = 1, tables = { persons = { key = {'id'}, )"
-          R"(fields = { id = text{max=8}, age = optional(int64{}) }, store = {'anyone'} } } }"})",
-          ""};
+          200, api::to_json(api::contract_with_source{
+                   {}, R"(return { contract = 'people', version = 1, tables = { persons = {
+        key = {'id'}, fields = { id = text{max=8}, age = optional(int64{}) }, store = {'anyone'} } } })"})};
     sent = x.body;
     return server_answer{200, held.execute(x.body), ""};
   });
@@ -188,9 +188,9 @@ BOOST_AUTO_TEST_CASE(only_operations_without_a_receipt_are_sent_again) {
     for (std::string line; std::getline(lines, line);)
       ids.push_back(text_at(*parse_json(line), "id"));
     return server_answer{200,
-                         held.receipt(ids[0]) + R"({"id":")" + ids[1]
-                             + "\",\"status\":\"accepted\"}\n{\"id\":\"" + ids[2]
-                             + "\",\"status\":\"refused\",\"code\":\"overloaded\"}\n",
+                         held.receipt(ids[0])
+                             + line_of(api::operation_state{ids[1], "accepted"})
+                             + line_of(api::refused_line{.id = ids[2], .code = "overloaded"}),
                          ""};
   });
   auto settings = small();
@@ -235,7 +235,7 @@ BOOST_AUTO_TEST_CASE(refused_rows_are_listed_by_line_number) {
 
 BOOST_AUTO_TEST_CASE(a_wrong_token_stops_the_load_at_once) {
   server gate([](const received_request&) -> std::optional<server_answer> {
-    return server_answer{401, R"({"detail":"no such token"})", ""};
+    return problem_answer(401, "unauthenticated", "no such token");
   });
   const auto done = load({gate.target()}, 1000, small());
   BOOST_REQUIRE(!done.has_value());

@@ -2,6 +2,8 @@
 // thread per connection, and the destructor stops and joins all of them.
 #pragma once
 
+#include "messages/api/json.hpp"
+#include "messages/api/operations.hpp"
 #include "tools/client/http_client.hpp"
 
 #include <arpa/inet.h>
@@ -23,6 +25,12 @@ struct server_answer {
   std::string body;
   std::string headers; ///< complete lines, each ending with \r\n
 };
+
+inline server_answer problem_answer(unsigned status, std::string code,
+                                    std::string detail = "") {
+  return {status, api::to_json(api::problem{
+                      .status = status, .detail = std::move(detail), .code = std::move(code)})};
+}
 
 class server {
 public:

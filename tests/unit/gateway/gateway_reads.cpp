@@ -880,8 +880,11 @@ BOOST_AUTO_TEST_CASE(a_contract_is_described_with_its_types) {
              == json::parse(R"(["words"])"));
   const auto& rows = described.at("paths").at("/v1/tables/divisions.cities/rows").at("get");
   BOOST_TEST(rows.at("operationId") == "listRows_cities");
-  BOOST_TEST(json::serialize(rows).find(R"("row":{"$ref":"#/components/schemas/cities_row"})")
-             != std::string::npos);
+  BOOST_TEST(json::serialize(rows).find("/cities_row_page\"") != std::string::npos);
+  BOOST_TEST(schemas.at_pointer("/cities_row_page/properties/rows/items/$ref")
+             == "#/components/schemas/cities_row_entry");
+  BOOST_TEST(schemas.at_pointer("/cities_row_entry/properties/row/$ref")
+             == "#/components/schemas/cities_row");
   BOOST_TEST(at.get("/v1/openapi.json?contract=nothing").get().status == 404u);
 }
 

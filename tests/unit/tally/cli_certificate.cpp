@@ -229,7 +229,7 @@ BOOST_AUTO_TEST_CASE(a_new_receipt_is_refused_if_the_voters_of_an_ended_epoch_si
     return client::fixture::server_answer{200, body, ""};
   });
   client::connection link(gate.target());
-  const auto line = R"({"status":"finalized","height":1,"id":")" + operation_id{}.hex() + "\"}";
+  const auto line = api::to_json(api::receipt{.id = operation_id{}.hex(), .height = 1});
 
   const auto checked = options.make_verifier({}).value()->check(link, line);
 

@@ -87,16 +87,6 @@ BOOST_AUTO_TEST_CASE(digests_with_different_salts_are_not_compared) {
          "in its execution digest: x, others e");
 }
 
-BOOST_AUTO_TEST_CASE(an_answer_without_a_digest_is_a_failure_and_not_an_empty_node) {
-  BOOST_TEST(node_digest::from("a", *parse_json("{}")).failure.has_value());
-  const auto read = node_digest::from(
-      "a",
-      *parse_json(
-          R"({"height":4,"execution":"ab","tables":[{"table":"t.u","records":2,"digest":"cd"}]})"));
-  BOOST_TEST(!read.failure.has_value());
-  BOOST_TEST(read.tables.at("t.u").records == 2u);
-}
-
 BOOST_AUTO_TEST_SUITE_END()
 
 BOOST_AUTO_TEST_SUITE(printing)

@@ -127,7 +127,8 @@ struct node_inbox {
   answer(const client::fixture::received_request& received_request) {
     const std::lock_guard lock(mutex);
     if (received_request.path == "/v1/status")
-      return client::fixture::server_answer{200, R"({"node":"coop","chain":"17"})", {}};
+      return client::fixture::server_answer{
+          200, api::to_json(api::status{.node = "coop", .chain = "17"}), {}};
     if (received_request.path.starts_with("/v1/deliveries?"))
       return client::fixture::server_answer{200, page(received_request.path), {}};
     std::vector<int> numbers;
@@ -140,7 +141,7 @@ struct node_inbox {
       open.erase(each);
       acknowledged.push_back(each);
     }
-    return client::fixture::server_answer{200, R"({"status":"finalized","ok":true})", {}};
+    return client::fixture::server_answer{200, api::to_json(api::receipt{.ok = true}), {}};
   }
 
 private:
@@ -153,18 +154,22 @@ private:
   /// A page has at most two deliveries.
   std::string page(const std::string& path) {
     const auto table = parameter(path, "table"), after = parameter(path, "after");
-    int next = after.empty() ? 0 : std::stoi(after);
-    std::string text;
+    api::delivery_page found{.next = after.empty() ? 0 : std::stoi(after)};
     for (const auto& [number, of_table] : open) {
-      if (number <= next || (!table.empty() && table != of_table)) continue;
-      if (std::count(text.begin(), text.end(), '{') == 2) break;
-      text += (text.empty() ? "" : ",");
-      text += R"({"number":)" + std::to_string(number) + R"(,"row":""})";
-      next = number;
+      if (number <= found.next || (!table.empty() && table != of_table)) continue;
+      if (found.deliveries.size() == 2) break;
+      found.deliveries.push_back({.number = number});
+      found.next = number;
     }
-    return R"({"deliveries":[)" + text + R"(],"next":)" + std::to_string(next) + "}";
+    return api::to_json(found);
   }
 };
+
+/// The line for a delivery of node_inbox.
+std::string delivered(int number) {
+  auto text = api::to_json(api::delivery{.number = number});
+  return text.insert(text.find(','), R"(,"inbox":"coop of 17")");
+}
 
 struct subscribed : inbox_on_disk {
   node_inbox node;
@@ -189,13 +194,14 @@ BOOST_FIXTURE_TEST_CASE(deliveries_are_written_before_they_are_acknowledged, sub
   node.on_ack =
       [&](const std::vector<int>& numbers) -> std::optional<client::fixture::server_answer> {
     for (const auto each : numbers)
-      if (read().find(line(each) + "\n") == std::string::npos) missing += std::to_string(each);
+      if (read().find(delivered(each) + "\n") == std::string::npos)
+        missing += std::to_string(each);
     return std::nullopt;
   };
   BOOST_TEST(take().has_value());
   BOOST_TEST(missing == "");
   BOOST_TEST(node.open.empty());
-  BOOST_TEST(read() == line(1) + "\n" + line(2) + "\n" + line(4) + "\n");
+  BOOST_TEST(read() == delivered(1) + "\n" + delivered(2) + "\n" + delivered(4) + "\n");
 }
 
 BOOST_FIXTURE_TEST_CASE(after_a_failed_acknowledgement_the_next_run_writes_nothing_twice,
@@ -205,10 +211,10 @@ BOOST_FIXTURE_TEST_CASE(after_a_failed_acknowledgement_the_next_run_writes_nothi
     return client::fixture::server_answer{400, "{}", {}};
   };
   BOOST_TEST(!take().has_value());
-  BOOST_TEST(read() == line(1) + "\n" + line(2) + "\n");
+  BOOST_TEST(read() == delivered(1) + "\n" + delivered(2) + "\n");
   node.on_ack = nullptr;
   BOOST_TEST(take().has_value());
-  BOOST_TEST(read() == line(1) + "\n" + line(2) + "\n" + line(3) + "\n");
+  BOOST_TEST(read() == delivered(1) + "\n" + delivered(2) + "\n" + delivered(3) + "\n");
   BOOST_TEST((node.acknowledged == std::vector{1, 2, 3}));
 }
 

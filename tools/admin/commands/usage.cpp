@@ -8,23 +8,22 @@ namespace tallymesh::tally {
 
 namespace {
 
-std::vector<cell> usage_line(std::string name, const json::value& used) {
-  const auto deferred = number_at(used, "deferred");
-  return {printable(name), grouped(number_at(used, "gas_per_second")),
-          bytes_text(number_at(used, "bytes_per_second")),
+std::vector<cell> usage_line(std::string name, const api::rates& used) {
+  const auto deferred = used.deferred;
+  return {printable(name), grouped(used.gas_per_second), bytes_text(used.bytes_per_second),
           deferred > 0 ? cell(grouped(deferred), colour::yellow) : cell("0")};
 }
 
-void print_usage(const json::value& usage) {
+void print_usage(const api::usage& usage) {
   std::vector<std::vector<cell>> lines;
-  for (const auto& node : list_at(usage, "nodes")) {
-    auto line = usage_line(text_at(node, "node"), node);
-    const auto left = number_at(node, "budget_left_bytes");
-    line.emplace_back(bytes_text(number_at(node, "bytes_per_day")));
+  for (const auto& node : usage.nodes) {
+    auto line = usage_line(node.node, node);
+    const auto left = node.budget_left_bytes;
+    line.emplace_back(bytes_text(node.bytes_per_day));
     line.push_back(left > 0 ? cell(bytes_text(left)) : cell("none", colour::red));
     lines.push_back(std::move(line));
-    for (const auto& account : list_at(node, "accounts"))
-      lines.emplace_back(usage_line("  " + text_at(account, "account"), account)).resize(6, "");
+    for (const auto& account : node.accounts)
+      lines.emplace_back(usage_line("  " + account.account, account)).resize(6, "");
   }
   print_table(std::cout,
               {{"node, account"},

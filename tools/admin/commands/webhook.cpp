@@ -16,23 +16,17 @@ struct webhook_options {
 using webhook_options_ptr = std::shared_ptr<webhook_options>;
 
 /// "divisions.areas: change, delivery"
-std::string wanted(const json::value& x) {
-  std::vector<std::string> kinds;
-  for (const auto& each : list_at(x, "kinds"))
-    kinds.push_back(shown(each));
-  std::vector<std::string> tables;
-  for (const auto& each : list_at(x, "tables"))
-    tables.push_back(shown(each));
-  auto subject = tables.empty() ? text_at(x, "contract", "all") : joined(tables);
-  if (member(x, "record")) subject += " " + shown(*member(x, "record"));
-  return kinds.empty() ? subject : subject + ": " + joined(kinds);
+std::string events_text(const api::webhook& hook) {
+  auto subject = hook.tables.empty() ? hook.contract.value_or("all") : joined(hook.tables);
+  if (hook.record) subject += " " + shown(hook.record->json);
+  return hook.kinds.empty() ? subject : subject + ": " + joined(hook.kinds);
 }
 
-void print_keys(const json::value& x) {
+void print_keys(const api::webhook& hook) {
   std::cerr << "The secret with which the target checks v1 signatures. It is shown only now:\n";
-  std::cout << text_at(x, "secret") << std::endl;
-  if (const auto& keys = list_at(x, "public_keys"); !keys.empty())
-    std::cerr << "The public key, for v1a signatures: " << shown(keys.front()) << '\n';
+  std::cout << hook.secret.value_or("") << std::endl;
+  if (const auto& keys = hook.public_keys; !keys.empty())
+    std::cerr << "The public key, for v1a signatures: " << keys.front() << '\n';
 }
 
 exit_code run_add(const webhook_options& options, const invocation& args) {
@@ -45,26 +39,26 @@ exit_code run_add(const webhook_options& options, const invocation& args) {
     print_json(*answer);
     return exit_code::ok;
   }
-  const auto id = printable(text_at(*answer, "id"));
+  const auto id = printable(answer->id);
   std::cerr << "added webhook " << id << " at " << at->node << '\n';
   print_keys(*answer);
   std::cerr << "next: tally node webhook test " << id << '\n';
   return exit_code::ok;
 }
 
-void print_webhooks(const json::value& webhooks, output_format format) {
+void print_webhooks(const api::webhook_list& webhooks, output_format format) {
   std::vector<std::vector<cell>> lines;
-  for (const auto& each : list_of(webhooks)) {
-    const auto state = text_at(each, "state");
-    const auto oldest = number_at(each, "oldest_undelivered_ms");
-    lines.push_back({text_at(each, "id"),
-                     text_at(each, "url"),
-                     wanted(each),
-                     text_at(each, "account"),
-                     text_at(each, "after"),
+  for (const auto& each : webhooks) {
+    const auto state = each.state;
+    const auto oldest = each.oldest_undelivered_ms;
+    lines.push_back({each.id,
+                     each.url,
+                     events_text(each),
+                     each.account,
+                     each.after,
                      oldest == 0 ? cell::missing() : cell(time_text(oldest)),
                      {state, state == "active" ? colour::none : colour::red},
-                     text_at(each, "problem")});
+                     each.problem});
   }
   print_table(std::cout,
               {{"id"},
@@ -81,15 +75,15 @@ void print_webhooks(const json::value& webhooks, output_format format) {
 exit_code run_list(const webhook_options& options, const invocation& args) {
   return print_answer(
       options.where, args, &client::connection::webhooks,
-      [&](const json::value& webhooks) { print_webhooks(webhooks, args.output); });
+      [&](const api::webhook_list& webhooks) { print_webhooks(webhooks, args.output); });
 }
 
 exit_code run_remove(const webhook_options& options, const invocation& args) {
   const auto remove = [&](client::connection& client) {
     return client.remove_webhook(options.id);
   };
-  const auto print = [](const json::value& webhook) {
-    std::cout << "removed " << text_at(webhook, "id") << '\n';
+  const auto print = [](const api::webhook& webhook) {
+    std::cout << "removed " << webhook.id << '\n';
   };
   return print_answer(options.where, args, remove, print, report_absence);
 }
@@ -98,9 +92,8 @@ exit_code run_replay(const webhook_options& options, const invocation& args) {
   const auto replay = [&](client::connection& client) {
     return client.replay_webhook(options.id, {{"from", unless_empty(options.from)}});
   };
-  const auto print = [](const json::value& webhook) {
-    std::cout << text_at(webhook, "id") << " continues after event "
-              << text_at(webhook, "after") << '\n';
+  const auto print = [](const api::webhook& webhook) {
+    std::cout << webhook.id << " continues after event " << webhook.after << '\n';
   };
   return print_answer(options.where, args, replay, print, report_absence);
 }
@@ -109,7 +102,7 @@ exit_code run_rotate(const webhook_options& options, const invocation& args) {
   const auto rotate = [&](client::connection& client) {
     return client.rotate_webhook(options.id);
   };
-  const auto print = [](const json::value& webhook) {
+  const auto print = [](const api::webhook& webhook) {
     print_keys(webhook);
     std::cerr << "The former ones sign, too, for 24 hours.\n";
   };
@@ -122,16 +115,15 @@ exit_code run_test(const webhook_options& options, const invocation& args) {
   client::connection client(at->target);
   const auto got = client.test_webhook(options.id);
   if (!got) return report_absence(got.error());
-  const bool is_accepted = flag_at(*got, "accepted");
+  const bool is_accepted = got->accepted;
   if (args.json())
     print_json(*got);
   else if (is_accepted)
     std::cout << "the target accepted a test event\n";
   else
     std::cout << "the target did not accept a test event: "
-              << (number_at(*got, "status") == 0
-                      ? printable(text_at(*got, "problem"))
-                      : "it answered " + std::to_string(number_at(*got, "status")))
+              << (got->status == 0 ? printable(got->problem)
+                                   : "it answered " + std::to_string(got->status))
               << '\n';
   return is_accepted ? exit_code::ok : exit_code::differs;
 }

@@ -25,7 +25,7 @@ bool node_change::can_decide() const {
                                [&](const gateway& x) {
                                  return !x.directory.empty() && is_voter(now_.node(x.node));
                                })
-         >= number_at(now_.answer, "quorum");
+         >= now_.answer.quorum;
 }
 
 void node_change::say(const std::string& line) const {
@@ -41,7 +41,7 @@ bool node_change::end(std::string_view status, const std::string& message) {
   code_ = status == "in_force" || status == "planned" ? exit_code::ok : exit_code::differs;
   report_["node"] = given_.name;
   report_["status"] = status;
-  report_["epoch"] = number_at(now_.answer, "epoch");
+  report_["epoch"] = now_.answer.epoch;
   note("message", message,
        (status == "refused"    ? "Refused: "
         : status == "in_force" ? "In force: "
@@ -57,7 +57,7 @@ bool node_change::show_plan(const std::function<plan()>& make,
   // After a start or a new epoch, peers need a moment to report.
   poll_until(3s, 200ms, [&] {
     plan = make();
-    if (now_.alive() < number_at(now_.answer, "quorum"))
+    if (now_.alive() < now_.answer.quorum)
       plan.refusal =
           "the mesh has no quorum, so it cannot decide anything; see `tally node list`";
     return plan.refusal.empty() || now_.missing().empty() || !refresh();
@@ -81,7 +81,7 @@ bool node_change::show_plan(const std::function<plan()>& make,
 /// The event with the count of votes.
 static json::value count_in(const client::receipt& receipt) {
   for (const auto& each : receipt.events)
-    if (each.name == "node_vote") return each.fields;
+    if (each.name == "node_vote") return each.what.json;
   return nullptr;
 }
 
@@ -113,7 +113,7 @@ result<bool> node_change::vote(std::string_view action, const json::object& argu
   // A node that is cut off cannot send operations, so it comes last.
   std::stable_partition(voters.begin(), voters.end(), decides_alone);
   std::stable_partition(voters.begin(), voters.end(),
-                        [&](const gateway& x) { return flag_at(now_.node(x.node), "up"); });
+                        [&](const gateway& x) { return now_.node(x.node).up; });
   for (const auto& each : voters) {
     client::connection voter(each.target);
     TALLYMESH_TRY(const auto receipt, perform(voter, {"mesh", std::string(action), arguments}));
@@ -126,7 +126,7 @@ result<bool> node_change::vote(std::string_view action, const json::object& argu
                     number_at(count, "needed")));
     if (flag_at(count, "decided"))
       return wait([&] {
-        return number_at(now_.answer, "height") >= static_cast<std::int64_t>(receipt.height)
+        return now_.answer.height >= static_cast<std::int64_t>(receipt.height)
                    ? ""
                    : gateways_.front().node + " to execute the decision";
       });

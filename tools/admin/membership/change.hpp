@@ -28,7 +28,7 @@ public:
 
   result<void> connect();
   const overview& now() const { return now_; }
-  json::value subject() const { return now_.node(given_.name); }
+  api::mesh_member subject() const { return now_.node(given_.name); }
   client::connection& client() { return *client_; }
   /// True if this machine has the tokens of enough voters to decide.
   bool can_decide() const;

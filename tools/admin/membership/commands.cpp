@@ -49,7 +49,7 @@ public:
 
   result<bool> add() {
     TALLYMESH_TRY(auto invitation, invitation_for(options_.observer ? "observer" : "voter"));
-    const bool is_new = subject().is_null();
+    const bool is_new = subject().node.empty();
     const bool votes = invitation.purpose == "voter";
     const auto make_plan = [&] {
       std::int64_t more = votes && !is_voter(subject());
@@ -57,11 +57,10 @@ public:
       // Candidates that have offered a key join in the same epoch, also if they have stopped
       // since.
       for (const auto& each : now().nodes())
-        if (const auto other = text_at(each, "node"); votes && other != name_
-                                                      && text_at(each, "role") == "candidate"
-                                                      && has_field(other, "offered")) {
+        if (const auto other = each.node; votes && other != name_ && each.role == "candidate"
+                                          && has_field(other, "offered")) {
           ++more;
-          if (!flag_at(each, "up")) stopped.push_back(other);
+          if (!each.up) stopped.push_back(other);
         }
       plan out{fmt::format("add the {} {} ({}) at {}", invitation.purpose, name_,
                            invitation.tier, invitation.address),
@@ -71,8 +70,7 @@ public:
             "these stopped candidates would become voters, too; start or remove them first: "
             + joined(stopped);
       if (has_key_of(invitation)
-          && (invitation.tier != text_at(subject(), "tier")
-              || invitation.address != text_at(subject(), "address")
+          && (invitation.tier != subject().tier || invitation.address != subject().address
               || votes == (role() == "invited" || role() == "observer")))
         out.refusal =
             "the voters have admitted " + name_ + " with another role, tier or address";
@@ -92,7 +90,7 @@ public:
       return done;
     const auto planned =
         now().voters() + std::ranges::count_if(now().nodes(), [](const auto& each) {
-          return text_at(each, "role") == "candidate";
+          return each.role == "candidate";
         });
     if (votes && planned < fewest_voters)
       return end(
@@ -112,18 +110,18 @@ public:
               + (invitation.address.empty() ? "" : ", and move it to " + invitation.address),
           now().voters(), others_alive() + is_voter(subject())};
       if (has_key_of(invitation) && !invitation.address.empty()
-          && invitation.address != text_at(subject(), "address"))
+          && invitation.address != subject().address)
         out.refusal = "the voters have accepted this key with another address";
-      if (const auto quorum = number_at(now().answer, "quorum"); others_alive() < quorum)
+      if (const auto quorum = now().answer.quorum; others_alive() < quorum)
         out.refusal = fmt::format("{} cannot vote during the change, so {} other voters must "
                                   "be alive, but only {} are",
                                   name_, quorum, others_alive());
       return out;
     };
     const auto encryption = [&] {
-      return with_sole_keys(decryption_lines(
-          text_at(subject(), "tier"), "whoever has the new key can decrypt new values of ",
-          "whoever has the old key can still decrypt the earlier values"));
+      return with_sole_keys(
+          decryption_lines(subject().tier, "whoever has the new key can decrypt new values of ",
+                           "whoever has the old key can still decrypt the earlier values"));
     };
     if (!show_plan(make_plan, encryption)) return false;
     if (const auto done = admit(invitation, "rekey_node", {}); !done || !*done) return done;
@@ -136,7 +134,7 @@ public:
     if (role() != "retired" && !is_member()) return false;
     const auto encryption = [&] {
       return with_sole_keys(
-          decryption_lines(text_at(subject(), "tier"), name_ + " gets no more keys for ",
+          decryption_lines(subject().tier, name_ + " gets no more keys for ",
                            "it can still decrypt the values that it can decrypt now"));
     };
     if (!show_plan([&] { return plan_removal(); }, encryption)) return false;
@@ -183,11 +181,11 @@ public:
                                              + configs::in_quotes(options_.address)
                                              + ", expected HOST:PORT");
     if (!is_member()) return false;
-    const auto from = text_at(subject(), "address"), to = address->to_text();
+    const auto from = subject().address, to = address->to_text();
     const auto make_plan = [&] {
       plan out{fmt::format("move {} from {} to {}", name_, from, to), now().voters(),
                now().alive()};
-      if (now().voters() > 1 && others_alive() < number_at(now().answer, "quorum"))
+      if (now().voters() > 1 && others_alive() < now().answer.quorum)
         out.refusal = "the mesh would have no quorum while " + name_
                       + " moves; start the missing voters first";
       return out;
@@ -219,11 +217,9 @@ public:
   }
 
 private:
-  std::string role() const { return text_at(subject(), "role"); }
-  std::int64_t others_alive() const { return now().alive() - flag_at(subject(), "votes"); }
-  bool has_key_of(const invitation& x) const {
-    return text_at(subject(), "link_key") == x.link_key.hex();
-  }
+  std::string role() const { return subject().role; }
+  std::int64_t others_alive() const { return now().alive() - subject().votes; }
+  bool has_key_of(const invitation& x) const { return subject().link_key == x.link_key.hex(); }
   bool is_here() const {
     return options_.where.url.empty() && exists(directory_ / "node.toml");
   }
@@ -236,7 +232,7 @@ private:
   }
 
   bool is_member() {
-    if (subject().is_null())
+    if (subject().node.empty())
       return end("refused", "there is no node " + name_ + "; see `tally node list`");
     return role() != "retired" || end("refused", name_ + " has left the mesh");
   }
@@ -248,13 +244,13 @@ private:
     std::vector<std::string> lines;
     const auto at = contracts::tier_named(tier);
     const auto listed = client().contracts();
-    if (!at || !listed || !listed->is_array()) return lines;
-    for (const auto& entry : listed->get_array()) {
-      if (flag_at(entry, "builtin")) continue;
-      const auto contract_name = text_at(entry, "contract");
+    if (!at || !listed) return lines;
+    for (const auto& entry : *listed) {
+      if (entry.builtin) continue;
+      const auto contract_name = entry.contract;
       const auto in_force = client().contract(contract_name);
       if (!in_force) continue;
-      const auto declared = check_contract(text_at(*in_force, "source"), contract_name);
+      const auto declared = check_contract(in_force->source, contract_name);
       if (!declared) continue;
       has_encrypted_fields_ |= declared->has_encrypted_fields();
       for (const auto& table : declared->tables)
@@ -276,23 +272,23 @@ private:
                       + " has: " + status.error().context);
       return lines;
     }
-    for (const auto& field : list_at(*status, "fields"))
-      for (const auto& each : list_at(field, "nodes"))
-        if (text_at(each, "node") == name_ && number_at(each, "alone") > 0)
+    for (const auto& field : status->fields)
+      for (const auto& each : field.nodes)
+        if (each.node == name_ && each.alone > 0)
           lines.push_back(
               fmt::format("warning: only {0} can decrypt some values of {1} (data keys: {2}); "
                           "first run `tally "
                           "encryption share` at {0} for another reader, or they can be lost",
-                          name_, text_at(field, "field"), number_at(each, "alone")));
+                          name_, field.field, each.alone));
     return lines;
   }
 
   plan plan_removal() const {
     plan out{"remove " + name_};
     for (const auto& each : now().nodes())
-      if (text_at(each, "role") == "voter" && text_at(each, "node") != name_) {
+      if (each.role == "voter" && each.node != name_) {
         ++out.voters;
-        out.alive += flag_at(each, "votes");
+        out.alive += each.votes;
       }
     if (role() != "voter") return out;
     const auto needed = out.voters - faulty_of(out.voters);
@@ -317,11 +313,10 @@ private:
         && (purpose != "rekey" || is_prepared(directory_) || has_field(name_, "rekeyed")))
       return earlier;
     invitation invitation{"", purpose, name_, options_.tier, options_.address};
-    if (invitation.address.empty() && !is_here())
-      invitation.address = text_at(subject(), "address");
+    if (invitation.address.empty() && !is_here()) invitation.address = subject().address;
     if (invitation.address.empty() && purpose != "rekey") {
       TALLYMESH_TRY(const auto ports, find_free_ports(1));
-      const auto neighbor = text_at(now().node(text_at(now().answer, "node")), "address");
+      const auto neighbor = now().node(now().answer.node).address;
       invitation.address =
           neighbor.substr(0, neighbor.rfind(':') + 1) + std::to_string(ports[0]);
     }
@@ -332,7 +327,7 @@ private:
   result<invitation> given_invitation(bool is_rekey) {
     const auto& file = options_.invitation;
     TALLYMESH_TRY(auto invitation, read_invitation(file));
-    if (invitation.chain != text_at(now().answer, "chain"))
+    if (invitation.chain != now().answer.chain)
       return make_error(errc::conflict, file + " is for another mesh");
     if (invitation.node != name_ || is_rekey != (invitation.purpose == "rekey"))
       return make_error(errc::conflict,
@@ -359,8 +354,7 @@ private:
   /// Lets the voters accept the key, and gives the node what it needs to start.
   result<bool> admit(invitation& invitation, std::string_view action, json::object arguments) {
     const bool is_local = options_.invitation.empty();
-    if (!is_local && has_key_of(invitation) && flag_at(subject(), "up"))
-      return true; // it has joined
+    if (!is_local && has_key_of(invitation) && subject().up) return true; // it has joined
     if (is_local && !has_key_of(invitation)) {
       if (!can_decide())
         return end("refused", "too few voters run in this mesh directory to decide; use `tally "
@@ -373,7 +367,7 @@ private:
     if (!has_key_of(invitation))
       if (const auto done = vote(action, arguments); !done || !*done) return done;
     TALLYMESH_TRY(const auto epochs, read_epochs(client()));
-    const auto welcome = welcome_for(invitation, number_at(subject(), "number"), epochs);
+    const auto welcome = welcome_for(invitation, subject().number, epochs);
     if (!is_local) {
       const auto file = name_ + ".welcome";
       TALLYMESH_CHECK(configs::replace_file(file, json::serialize(welcome) + "\n"));
@@ -418,12 +412,10 @@ private:
     const auto x = subject();
     if (started_ && !node_process::find(directory_))
       return name_ + ", which has stopped; see " + log_file(directory_).string();
-    if (!flag_at(x, "up")) return name_ + " to start at " + text_at(x, "address");
+    if (!x.up) return name_ + " to start at " + x.address;
     if (role() != "observer"
-        && (!flag_at(x, "votes") || has_field(name_, "rekeyed")
-            || flag_at(now().answer, "sealed")))
-      return number_at(x, "lag") > 0
-                 ? fmt::format("{} to catch up, {} blocks", name_, grouped(number_at(x, "lag")))
+        && (!x.votes || has_field(name_, "rekeyed") || now().answer.sealed))
+      return x.lag > 0 ? fmt::format("{} to catch up, {} blocks", name_, grouped(*x.lag))
              : role() == "invited" ? name_ + " to report its start"
                                    : "an epoch with the new vote key of " + name_;
     if (!started_) return "";
@@ -434,10 +426,9 @@ private:
   std::string obstacle_to_leaving() const {
     if (role() == "leaving")
       return "the other voters to offer new keys; keep " + name_ + " running";
-    const auto last = number_at(subject(), "last_epoch");
-    const auto arrived = std::ranges::count_if(now().nodes(), [&](const auto& x) {
-      return is_voter(x) && number_at(x, "epoch") > last;
-    });
+    const auto last = subject().last_epoch.value_or(0);
+    const auto arrived = std::ranges::count_if(
+        now().nodes(), [&](const auto& x) { return is_voter(x) && x.epoch > last; });
     const auto needed = now().voters() - faulty_of(now().voters());
     if (last == 0 || arrived >= needed) return "";
     return fmt::format("{} more voters to begin epoch {}; keep {} running", needed - arrived,

@@ -26,9 +26,9 @@ struct upgrade_options {
 };
 
 /// Whether the running program of a node has this VM.
-bool runs_vm(const json::value& status, const vm_id& vm) {
-  return std::ranges::any_of(list_at(status, "vms"), [&](const json::value& x) {
-    return text_at(x, "version") == vm.version && text_at(x, "prices") == vm.prices.hex();
+bool runs_vm(const api::status& status, const vm_id& vm) {
+  return std::ranges::any_of(status.vms, [&](const api::status::vm& x) {
+    return x.version == vm.version && x.prices == vm.prices.hex();
   });
 }
 
@@ -36,7 +36,7 @@ bool runs_vm(const json::value& status, const vm_id& vm) {
 
 /// All of them, because a node that has lost its data executes the chain from genesis.
 result<std::vector<std::string>> vms_of_chain(client::connection& client, const overview& now) {
-  std::set<std::string> all{text_at(now.answer, "vm"), text_at(now.answer, "next_vm")};
+  std::set<std::string> all{now.answer.vm, now.answer.next_vm.value_or("")};
   TALLYMESH_CHECK(client.each_row("mesh.epochs", {}, [&](const client::row& row) {
     all.insert(row.text("vm"));
     return true;
@@ -45,10 +45,10 @@ result<std::vector<std::string>> vms_of_chain(client::connection& client, const 
   return std::vector(all.begin(), all.end());
 }
 
-std::vector<std::string> upgrade_obstacles(const json::value& status,
+std::vector<std::string> upgrade_obstacles(const api::status& status,
                                            const std::vector<std::string>& needed_vms) {
   std::vector<std::string> found;
-  if (const auto format = number_at(status, "store_format"); format != storage::store_format)
+  if (const auto format = status.store_format; format != storage::store_format)
     found.push_back(fmt::format("its stores have format {}, not {}, so it must start with an "
                                 "empty data directory and catch up",
                                 format, storage::store_format));
@@ -67,7 +67,7 @@ result<void> check_node_files(const std::filesystem::path& directory) {
   return {};
 }
 
-json::object check_takeover(const gateway& node, const result<json::value>& status,
+json::object check_takeover(const gateway& node, const result<api::status>& status,
                             const std::vector<std::string>& vms) {
   if (!status)
     return {{"node", node.node},
@@ -77,8 +77,8 @@ json::object check_takeover(const gateway& node, const result<json::value>& stat
   if (!node.directory.empty())
     if (const auto read = check_node_files(node.directory); !read)
       found.push_back(read.error().context);
-  return {{"node", text_at(*status, "node")},
-          {"version", text_at(*status, "version")},
+  return {{"node", status->node},
+          {"version", status->version},
           {"ready", found.empty()},
           {"finding", !found.empty()           ? fmt::format("no: {}", fmt::join(found, "; "))
                       : node.directory.empty() ? "yes, but its configuration was not checked"
@@ -90,8 +90,7 @@ std::vector<std::string> restart_order(const overview& now) {
   std::vector<std::string> all;
   for (const bool votes : {false, true})
     for (const auto& each : now.nodes())
-      if (text_at(each, "role") != "retired" && flag_at(each, "votes") == votes)
-        all.push_back(text_at(each, "node"));
+      if (each.role != "retired" && each.votes == votes) all.push_back(each.node);
   return all;
 }
 
@@ -100,7 +99,7 @@ std::string restart_advice(const overview& now, bool same_protocol) {
     return "The link protocol changes, so old and new nodes cannot connect. Restart all nodes "
            "at the same time; writes pause until a quorum runs the new program.";
   const auto order = joined(restart_order(now));
-  if (now.alive() > number_at(now.answer, "quorum"))
+  if (now.alive() > now.answer.quorum)
     return "Restart one node at a time, and wait until `tally node list` shows that it is "
            "back: "
            + order + ".";
@@ -125,7 +124,7 @@ void print_takeover(const json::array& checked, const std::vector<std::string>& 
     std::cout << "Not checked: " << printable(joined(elsewhere))
               << ". Begin only when the check has passed on their hosts, too.\n";
   std::cout << printable(advice) << '\n';
-  if (text_at(now.answer, "vm") != contracts::carried_vms().back().version)
+  if (now.answer.vm != contracts::carried_vms().back().version)
     std::cout << "When all nodes run this release, select its VM: tally node upgrade --vm "
               << newest_vm << '\n';
 }
@@ -139,13 +138,12 @@ result<exit_code> check_upgrade(const place& where, const invocation& args) {
   auto clients = clients_of(gateways);
   const auto statuses = ask_all(clients, &client::connection::status);
   json::array checked;
-  bool ready = now.alive() > number_at(now.answer, "quorum") || now.missing().empty();
+  bool ready = now.alive() > now.answer.quorum || now.missing().empty();
   bool same_protocol = true;
   for (std::size_t i = 0; i < gateways.size(); ++i) {
     checked.push_back(check_takeover(gateways[i], statuses[i], vms));
     ready &= flag_at(checked.back(), "ready");
-    same_protocol &=
-        !statuses[i] || number_at(*statuses[i], "link_protocol") == peer_link::protocol_version;
+    same_protocol &= !statuses[i] || statuses[i]->link_protocol == peer_link::protocol_version;
   }
   const auto advice = restart_advice(now, same_protocol);
   const auto order = restart_order(now);
@@ -177,7 +175,7 @@ result<vm_survey> survey_nodes(const vm_id& vm, const place& where) {
   vm_survey out;
   for (const auto& each : ask_all(clients, &client::connection::status)) {
     if (!each) continue;
-    out.asked.push_back(text_at(*each, "node"));
+    out.asked.push_back(each->node);
     if (!runs_vm(*each, vm)) out.lacking.push_back(out.asked.back());
   }
   return out;
@@ -194,26 +192,26 @@ result<exit_code> select_vm(const upgrade_options& given, const invocation& args
     return plan{
         fmt::format(
             "run contracts with \"{}\" (now \"{}\"); a node without this VM will stop{}",
-            vm.version, text_at(now.answer, "vm"),
+            vm.version, now.answer.vm,
             unasked.empty() ? "" : "; not checked from here: " + joined(unasked)),
         now.voters(), now.alive(),
         survey.lacking.empty() ? ""
                                : "install this release first on " + joined(survey.lacking)};
   };
   if (!change.show_plan(make_plan)) return change.code();
-  if (text_at(now.answer, "next_vm", text_at(now.answer, "vm")) != vm.version) {
+  if (now.answer.next_vm.value_or(now.answer.vm) != vm.version) {
     TALLYMESH_TRY(const auto decided, change.vote("upgrade_vm", {{"version", vm.version},
                                                                  {"prices", vm.prices.hex()}}));
     if (!decided) return change.code();
   }
   const auto obstacle = [&] {
-    return text_at(now.answer, "vm") != vm.version ? "a quorum of voters that carry this VM"
-           : flag_at(now.answer, "sealed")         ? "the next epoch to begin"
-                                                   : "";
+    return now.answer.vm != vm.version ? "a quorum of voters that carry this VM"
+           : now.answer.sealed         ? "the next epoch to begin"
+                                       : "";
   };
   if (change.wait(obstacle))
-    change.end("in_force", fmt::format("epoch {} runs contracts with \"{}\"",
-                                       number_at(now.answer, "epoch"), vm.version));
+    change.end("in_force", fmt::format("epoch {} runs contracts with \"{}\"", now.answer.epoch,
+                                       vm.version));
   return change.code();
 }
 

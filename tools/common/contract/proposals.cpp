@@ -35,7 +35,7 @@ std::string seconds_text(std::int64_t seconds) {
 result<void> add_progress(client::connection& client, json::value& details) {
   const auto status = client.status();
   if (!status) return status.error();
-  const auto nodes = number_at(*status, "voters"), faulty = (nodes - 1) / 3;
+  const std::int64_t nodes = status->voters, faulty = (nodes - 1) / 3;
   std::optional<json::value> rules;
   for (const auto& name : {text_at(details, "contract"), std::string("*")}) {
     if (rules) break;

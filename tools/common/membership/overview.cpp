@@ -9,41 +9,38 @@ namespace tallymesh::tally::membership {
 
 using namespace std::chrono_literals;
 
-bool is_voter(const json::value& node) {
-  const auto role = text_at(node, "role");
-  return role == "voter" || role == "leaving";
-}
-
-cell state_of(const json::value& node) {
-  const auto state = text_at(node, "state"), role = text_at(node, "role");
-  if (role == "retired") return flag_at(node, "up") ? "still running" : "-";
+cell state_of(const api::mesh_member& node) {
+  const auto state = node.state.value_or("");
+  const auto& role = node.role;
+  if (role == "retired") return node.up ? "still running" : "-";
   if (role == "observer" && state.empty()) return "unknown here";
   if (state == "runs_twice") return {"runs twice", colour::red};
-  if (!flag_at(node, "up")) return {"not connected", colour::red};
+  if (!node.up) return {"not connected", colour::red};
   if (state.empty()) return {"joining", colour::yellow};
   if (state == "observing") return {"has no vote key", colour::yellow};
   if (state == "halted" || state == "silent" || state == "differs") return {state, colour::red};
   if (state != "ok") return {state == "catching_up" ? "catching up" : state, colour::yellow};
   if (!is_voter(node)) return {"observes", colour::green};
-  return flag_at(node, "votes") ? cell("votes", colour::green)
-                                : cell("catching up", colour::yellow);
+  return node.votes ? cell("votes", colour::green) : cell("catching up", colour::yellow);
 }
 
-json::value overview::node(const std::string& name) const {
+api::mesh_member overview::node(const std::string& name) const {
   for (const auto& each : nodes())
-    if (text_at(each, "node") == name) return each;
-  return nullptr;
+    if (each.node == name) return each;
+  return {.role = ""};
 }
 
-std::int64_t overview::voters() const { return std::ranges::count_if(nodes(), is_voter); }
+std::int64_t overview::voters() const {
+  return std::ranges::count_if(nodes(), is_voter<api::mesh_member>);
+}
 
 std::int64_t overview::alive() const { return voters() - std::ssize(missing()); }
 
 std::vector<std::string> overview::missing() const {
   std::vector<std::string> out;
   for (const auto& each : nodes())
-    if (is_voter(each) && !flag_at(each, "votes"))
-      out.push_back(text_at(each, "node") + " (" + state_of(each).text + ")");
+    if (is_voter(each) && !each.votes)
+      out.push_back(each.node + " (" + state_of(each).text + ")");
   return out;
 }
 
@@ -53,9 +50,8 @@ std::vector<std::string>
 overview::members_besides(const std::vector<std::string>& asked) const {
   std::vector<std::string> out;
   for (const auto& each : nodes())
-    if (auto name = text_at(each, "node");
-        (is_voter(each) || text_at(each, "role") == "observer")
-        && std::ranges::count(asked, name) == 0)
+    if (auto name = each.node;
+        (is_voter(each) || each.role == "observer") && std::ranges::count(asked, name) == 0)
       out.push_back(std::move(name));
   return out;
 }
@@ -63,16 +59,16 @@ overview::members_besides(const std::vector<std::string>& asked) const {
 std::vector<std::string> overview::twins() const {
   std::vector<std::string> out;
   for (const auto& each : nodes())
-    if (text_at(each, "state") == "runs_twice") out.push_back(text_at(each, "node"));
+    if (each.state == "runs_twice") out.push_back(each.node);
   return out;
 }
 
 result<overview> read_overview(client::connection& client) {
   TALLYMESH_TRY(const auto status, client.status());
-  result<json::value> answer = json::value();
+  result<api::member_list> answer;
   poll_until(5s, 100ms, [&] { // the node repeats an answer for half a second
     answer = client.nodes();
-    return answer && number_at(*answer, "height") >= number_at(status, "height");
+    return answer && std::cmp_greater_equal(answer->height, status.height);
   });
   if (!answer) return answer.error();
   return overview{std::move(*answer)};
@@ -80,12 +76,12 @@ result<overview> read_overview(client::connection& client) {
 
 result<std::string> read_epochs(client::connection& client) {
   std::string out;
-  for (std::int64_t after = 0; out.size() < std::size_t{1} << 30;) {
+  for (std::uint64_t after = 0; out.size() < std::size_t{1} << 30;) {
     TALLYMESH_TRY(const auto page, client.epochs(after));
-    for (const auto& each : list_at(page, "epochs"))
-      out += text_at(each, "handover") + "\n";
-    if (number_at(page, "next") <= after || list_at(page, "epochs").empty()) return out;
-    after = number_at(page, "next");
+    for (const auto& each : page.epochs)
+      out += each.handover + "\n";
+    if (page.next.value_or(0) <= after || page.epochs.empty()) return out;
+    after = *page.next;
   }
   return make_error(errc::too_large, client.target().url() + " reports too many epochs");
 }
@@ -100,14 +96,13 @@ result<std::vector<gateway>> answering_gateways(const place& where,
   }
   auto clients = clients_of(all);
   const auto statuses = ask_all(clients, &client::connection::status);
-  std::multimap<std::tuple<bool, bool, bool, std::int64_t>, gateway> ranked;
+  std::multimap<std::tuple<bool, bool, bool, std::uint64_t>, gateway> ranked;
   for (std::size_t i = 0; i < all.size(); ++i) {
     if (!statuses[i]) continue;
     const auto& status = *statuses[i];
-    all[i].node = text_at(status, "node");
+    all[i].node = status.node;
     ranked.emplace(std::tuple(!is_voter(status), all[i].node == subject,
-                              text_at(status, "state") != "running",
-                              ~number_at(status, "height")),
+                              status.state != "running", ~status.height),
                    all[i]);
   }
   if (ranked.empty()) return statuses.front().error();
@@ -146,13 +141,13 @@ static result<std::string> verify_epochs(const place& where, client::connection&
                                          const overview& now) {
   const auto genesis =
       configs::load_genesis(std::filesystem::path(where.mesh) / "genesis.toml");
-  if (!genesis || genesis->chain.hex() != text_at(now.answer, "chain")) return std::string();
+  if (!genesis || genesis->chain.hex() != now.answer.chain) return std::string();
   TALLYMESH_TRY(const auto text, read_epochs(client));
   const auto all =
       read_handovers(text, genesis->first_voter_set(), genesis->chain, genesis->recoveries);
   const auto wrong = client.target().url() + " reports voters that do not follow from genesis";
   if (!all) return make_error(all.error().code, wrong + ": " + all.error().context);
-  const auto epoch = number_at(now.answer, "epoch");
+  const auto epoch = now.answer.epoch;
   auto proven = genesis->first_voter_set();
   for (const auto& each : *all)
     if (each.next.epoch == epoch) proven = each.next;
@@ -160,8 +155,7 @@ static result<std::string> verify_epochs(const place& where, client::connection&
                     && std::ranges::all_of(proven.voters, [&](const auto& x) {
                          return is_voter(now.node(x.name));
                        });
-  if (proven.epoch == epoch && (same || flag_at(now.answer, "sealed")))
-    return proven.id().fingerprint();
+  if (proven.epoch == epoch && (same || now.answer.sealed)) return proven.id().fingerprint();
   return make_error(errc::conflict, wrong + "; ask another node");
 }
 
@@ -171,7 +165,7 @@ static result<json::array> open_votes(client::connection& client, const overview
   TALLYMESH_TRY(const auto rows, list_table(client, "mesh.node_votes"));
   std::map<std::array<std::string, 3>, json::array> motions;
   for (const auto& x : rows)
-    if (number_at(x, "time_ms") > number_at(now.answer, "now_ms") - lifetime_ms
+    if (number_at(x, "time_ms") > now.answer.now_ms - lifetime_ms
         && is_voter(now.node(text_at(x, "node"))))
       motions[{text_at(x, "action"), text_at(x, "subject"), text_at(x, "motion")}].emplace_back(
           text_at(x, "node"));
@@ -184,14 +178,11 @@ static result<json::array> open_votes(client::connection& client, const overview
 static void print_members(const overview& now) {
   std::vector<std::vector<cell>> lines;
   for (const auto& node : now.nodes()) {
-    const auto if_known = [&](const char* key) {
-      return member(node, key) && text_at(node, "role") != "retired"
-                 ? cell(grouped(number_at(node, key)))
-                 : cell::missing();
+    const auto if_known = [&](std::optional<std::int64_t> number) {
+      return number && node.role != "retired" ? cell(grouped(*number)) : cell::missing();
     };
-    lines.push_back({text_at(node, "node"), text_at(node, "tier"), text_at(node, "role"),
-                     state_of(node), if_known("height"), if_known("lag"),
-                     text_at(node, "address"), text_at(node, "link_key").substr(0, 12)});
+    lines.push_back({node.node, node.tier, node.role, state_of(node), if_known(node.height),
+                     if_known(node.lag), node.address, node.link_key.substr(0, 12)});
   }
   print_table(std::cout,
               {{"node"},
@@ -208,34 +199,34 @@ static void print_members(const overview& now) {
 result<exit_code> list_nodes(const place& where, const invocation& args) {
   TALLYMESH_TRY(const auto gateways, answering_gateways(where, ""));
   client::connection client(gateways.front().target);
-  TALLYMESH_TRY(auto now, read_overview(client));
+  TALLYMESH_TRY(const auto now, read_overview(client));
   TALLYMESH_TRY(const auto status, client.status());
-  const bool has_tables = text_at(status, "state") != "catching_up";
+  const bool has_tables = status.state != "catching_up";
   TALLYMESH_TRY(const auto voter_set,
                 has_tables ? verify_epochs(where, client, now) : std::string());
   const bool verified = !voter_set.empty();
   TALLYMESH_TRY(const auto votes, has_tables ? open_votes(client, now) : json::array());
-  const auto quorum = number_at(now.answer, "quorum");
-  const bool is_stuck = text_at(now.answer, "verdict") == "no_progress";
+  const auto quorum = now.answer.quorum;
+  const bool is_stuck = now.answer.verdict == "no_progress";
   const auto code = now.alive() < quorum || is_stuck || !now.twins().empty()
                         ? exit_code::differs
                         : exit_code::ok;
   if (args.json()) {
-    auto& out = now.answer.as_object();
+    auto out = json_tree(now.answer).as_object();
     out["tolerance"] = tolerance_json(now.voters(), now.alive());
     out["verified"] = verified;
     if (verified) out["voter_set"] = voter_set;
     out["open_votes"] = votes;
-    print_json(now.answer);
+    print_json(out);
     return code;
   }
   print_members(now);
-  std::cout << "\nEpoch " << number_at(now.answer, "epoch")
+  std::cout << "\nEpoch " << now.answer.epoch
             << (verified      ? ", verified from genesis"
                 : !has_tables ? ", not verified (the node is catching up)"
                               : ", not verified (--mesh has no genesis file of it)")
-            << (flag_at(now.answer, "sealed") ? ". The roles are those of the next one" : "")
-            << ".\nAs " << printable(gateways.front().node)
+            << (now.answer.sealed ? ". The roles are those of the next one" : "") << ".\nAs "
+            << printable(gateways.front().node)
             << " sees it: " << tolerance_text(now.voters(), now.alive()) << ".\n";
   if (verified) std::cout << "Voter set: " << voter_set << '\n';
   for (const auto& each : votes) {

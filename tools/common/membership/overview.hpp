@@ -7,16 +7,17 @@
 namespace tallymesh::tally::membership {
 
 constexpr std::int64_t faulty_of(std::int64_t voters) { return (voters - 1) / 3; }
-bool is_voter(const json::value& node);
+/// `node`: a member, or the status of one.
+bool is_voter(const auto& node) { return node.role == "voter" || node.role == "leaving"; }
 /// Such as "votes" or "not connected".
-cell state_of(const json::value& node);
+cell state_of(const api::mesh_member& node);
 
 struct overview {
-  json::value answer;
+  api::member_list answer;
 
-  const json::array& nodes() const { return list_at(answer, "nodes"); }
-  /// JSON's null if there is no such node.
-  json::value node(const std::string& name) const;
+  const std::vector<api::mesh_member>& nodes() const { return answer.nodes; }
+  /// Has empty texts if there is no such node.
+  api::mesh_member node(const std::string& name) const;
   std::int64_t voters() const;
   /// Voters that take part in consensus now.
   std::int64_t alive() const;

@@ -78,8 +78,7 @@ public:
     for (auto& each : nodes_)
       wait_until("the links of " + each.name, [&] {
         const auto status = each.http.status();
-        return status && number_at(*status, "peers_up") == number_at(*status, "peers_total")
-               && each.http.is_ready();
+        return status && status->peers_up == status->peers_total && each.http.is_ready();
       });
     if (kind == request_kind::observer_store) add_observer();
     if (kind != request_kind::settle) return;
@@ -150,7 +149,7 @@ public:
   void wait_for_replicas() override {
     const auto height_of = [](node& x) {
       const auto status = x.http.status();
-      return status ? number_at(*status, "executed_height") : -1;
+      return status ? static_cast<std::int64_t>(status->executed_height) : -1;
     };
     std::int64_t highest = 0;
     for (auto& each : nodes_)
@@ -166,9 +165,9 @@ public:
     for (auto& each : nodes_) {
       if (each.pid == 0) continue;
       const auto tables = value_of(each.http.tables());
-      for (const auto& table : list_of(tables))
-        if (text_at(table, "table") == "bench.calls")
-          lowest = std::min(lowest, number_at(table, "records"));
+      for (const auto& table : tables)
+        if (table.table == "bench.calls")
+          lowest = std::min<std::int64_t>(lowest, table.records);
     }
     return lowest;
   }
@@ -191,7 +190,7 @@ public:
   fs::path directory() const override { return space_ / "mesh"; }
 
   bool last_node_leads() override {
-    return text_at(value_of(nodes_[0].http.status()), "leader") == nodes_.back().name;
+    return value_of(nodes_[0].http.status()).leader == nodes_.back().name;
   }
 
   void kill_last_node() override { space_.stop(std::exchange(nodes_.back().pid, 0)); }
@@ -285,7 +284,7 @@ private:
     wait_until("the observer " + name, [&] {
       auto& http = nodes_.back().http;
       const auto status = http.status();
-      return status && text_at(*status, "role") == "observer" && http.is_ready();
+      return status && status->role == "observer" && http.is_ready();
     });
   }
 

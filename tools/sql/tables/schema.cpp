@@ -62,22 +62,20 @@ void add_fields(table_schema& schema, const contracts::table& table,
 
 } // namespace
 
-result<table_schema> read_schema(client::connection& client, const json::value& tables,
+result<table_schema> read_schema(client::connection& client, const api::table_list& tables,
                                  const table_reference& source) {
   const auto missing =
       make_error(errc::not_found, "there is no table " + source.table
                                       + " that you may read; .tables lists them");
-  const auto summary = std::ranges::find(
-      list_of(tables), source.table, [](const auto& each) { return text_at(each, "table"); });
-  if (summary == list_of(tables).end() || !flag_at(*summary, "readable")) return missing;
+  const auto summary = std::ranges::find(tables, source.table, &api::table_summary::table);
+  if (summary == tables.end() || !summary->readable) return missing;
   TALLYMESH_TRY(const auto name, table_name::from_text(source.table));
   TALLYMESH_TRY(const auto contract, contract_in_force(client, name.contract));
   const auto* table = contract.find_table(name.table);
   if (table == nullptr) return missing;
   TALLYMESH_TRY(const auto hidden, hidden_parts_of(client, *table));
-  table_schema schema{.source = source,
-                      .rows = static_cast<std::uint64_t>(number_at(*summary, "records")),
-                      .has_all_rows = flag_at(*summary, "all_rows")};
+  table_schema schema{
+      .source = source, .rows = summary->records, .has_all_rows = summary->all_rows};
   add_change_columns(schema);
   add_fields(schema, *table, hidden);
   return schema;

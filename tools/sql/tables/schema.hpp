@@ -34,9 +34,9 @@ struct table_schema {
   bool has_all_rows = true;
 };
 
-/// By the contract that is in force now. `tables`: the answer of connection::tables. Errors:
+/// By the contract that is in force now.  Errors:
 /// those of client::connection; not_found, forbidden.
-result<table_schema> read_schema(client::connection& client, const json::value& tables,
+result<table_schema> read_schema(client::connection& client, const api::table_list& tables,
                                  const table_reference& source);
 
 } // namespace tallymesh::tally::sql

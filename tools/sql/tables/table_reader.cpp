@@ -56,32 +56,24 @@ datum from_json(const contracts::field& field, const json::value& held) {
   return from_text(field, text);
 }
 
-/// Null unless the member is an object.
-const json::value* row_at(const json::value& entry, std::string_view name) {
-  const auto* row = member(entry, name);
-  return row != nullptr && row->is_object() ? row : nullptr;
+client::row_key key_of(const api::row_change& change) {
+  return change.key ? client::texts_of(change.key->json) : client::row_key();
 }
 
-client::row_key key_of(const json::value& entry) { return client::row::from_json(entry).key; }
-
-block_height height_of(const json::value& change) { return number_at(change, "height"); }
-
-json::object attribution_of(const json::value& change) {
-  const auto ms = std::clamp(number_at(change, "time_ms"), contracts::min_datetime_ms,
-                             contracts::max_datetime_ms);
-  return {{changed_at_column, contracts::datetime_text(ms)},
-          {changed_by_column, text_at(change, "author")}};
+json::object attribution_of(std::int64_t time_ms, const std::string& author) {
+  const auto ms = std::clamp(time_ms, contracts::min_datetime_ms, contracts::max_datetime_ms);
+  return {{changed_at_column, contracts::datetime_text(ms)}, {changed_by_column, author}};
 }
 
 /// The row after a store, or before a delete. Null if it is erased.
-const json::value* row_of_change(const json::value& change) {
-  return row_at(change, text_at(change, "action") == "store" ? "after" : "before");
+const json::value& row_of_change(const api::row_change& change) {
+  return change.action == "store" ? change.after.json : change.before.json;
 }
 
-const char* name_of_change(const json::value& change) {
-  if (row_of_change(change) == nullptr) return "erased";
-  if (text_at(change, "action") != "store") return "delete";
-  return row_at(change, "before") == nullptr ? "insert" : "update";
+const char* name_of_change(const api::row_change& change) {
+  if (row_of_change(change).is_null()) return "erased";
+  if (change.action != "store") return "delete";
+  return change.before.json.is_null() ? "insert" : "update";
 }
 
 bool is_temporary(const error& failure) {
@@ -167,22 +159,24 @@ result<void> table_reader::append_encoded(const keyed_row& encoded, row_block& r
   return {};
 }
 
-void table_reader::append_json(const json::value* fields, const json::value& extra,
+void table_reader::append_json(const json::value& fields, const json::value& extra,
                                row_block& rows) const {
   for (const auto column : used_) {
     const auto& declared = schema_.columns[column];
     const auto* held = member(extra, declared.name);
-    if (held == nullptr && fields != nullptr) held = member(*fields, declared.field.name);
+    if (held == nullptr) held = member(fields, declared.field.name);
     const bool is_readable = declared.readable_in == visibility::all_rows;
     rows.push_back(held != nullptr ? from_json(declared.field, *held)
                                    : make_datum(is_readable ? kind::null : kind::hidden));
   }
 }
 
-void table_reader::append_listed(const json::value& entry, row_block& rows) const {
-  const auto* last_change = member(entry, "last_change");
-  append_json(row_at(entry, "row"),
-              last_change != nullptr ? attribution_of(*last_change) : json::object(), rows);
+void table_reader::append_listed(const api::row_entry& entry, row_block& rows) const {
+  const auto& last = entry.last_change;
+  append_json(entry.row.json,
+              last ? attribution_of(last->time_ms.value_or(0), last->author.value_or(""))
+                   : json::object(),
+              rows);
 }
 
 result<std::optional<row_block>>
@@ -211,30 +205,30 @@ result<std::optional<row_block>> table_reader::read_selection(const selection& s
                 selected.uses_index ? keys_changed_since() : std::optional(changed_keys()));
   if (!changed || changed->size() * request_cost > budget()) return std::optional<row_block>();
   for (const auto& each : *entries)
-    if (changed->empty() || !changed->contains(key_of(each))) append_listed(each, rows);
+    if (changed->empty() || !changed->contains(client::texts_of(each.key.json)))
+      append_listed(each, rows);
   for (const auto& key : *changed)
     TALLYMESH_CHECK(read_row(key, rows));
   return std::optional(std::move(rows));
 }
 
 /// Nothing if the budget ends first.
-result<std::optional<json::array>> table_reader::list_rows(client::parameters query,
-                                                           bool is_at_height) {
+result<std::optional<std::vector<api::row_entry>>>
+table_reader::list_rows(client::parameters query, bool is_at_height) {
   if (is_at_height) query.emplace_back("at", context_.height);
   query.push_back(last_change_parameter());
   query.emplace_back("limit", client::connection::max_page_rows);
   auto& cursor = query.emplace_back("after", unless_empty({})).value;
-  json::array entries;
+  std::vector<api::row_entry> entries;
   while (cost_ < budget()) {
     TALLYMESH_CHECK(begin_request());
-    TALLYMESH_TRY(const auto page, context_.client.row_page(schema_.source.table, query));
-    const auto& listed = list_at(page, "rows");
-    entries.insert(entries.end(), listed.begin(), listed.end());
-    count_rows(listed.size());
-    cursor = unless_empty(text_at(page, "next"));
-    if (!cursor) return std::optional<json::array>(std::move(entries));
+    TALLYMESH_TRY(auto page, context_.client.row_page(schema_.source.table, query));
+    count_rows(page.rows.size());
+    std::ranges::move(page.rows, std::back_inserter(entries));
+    cursor = page.next;
+    if (!cursor) return std::optional<std::vector<api::row_entry>>(std::move(entries));
   }
-  return std::optional<json::array>();
+  return std::optional<std::vector<api::row_entry>>();
 }
 
 /// Nothing if there are too many.
@@ -243,11 +237,11 @@ result<std::optional<table_reader::changed_keys>> table_reader::keys_changed_sin
   TALLYMESH_TRY(const auto page,
                 context_.client.changes(schema_.source.table, {{"limit", max_recent_changes}}));
   changed_keys keys;
-  for (const auto& change : list_at(page, "changes")) {
-    if (height_of(change) <= context_.height) return std::optional(std::move(keys));
+  for (const auto& change : page.changes) {
+    if (change.height <= context_.height) return std::optional(std::move(keys));
     keys.insert(key_of(change));
   }
-  return text_at(page, "next").empty() ? std::optional(std::move(keys)) : std::nullopt;
+  return page.next ? std::nullopt : std::optional(std::move(keys));
 }
 
 result<void> table_reader::read_row(const client::row_key& key, row_block& rows) {
@@ -268,14 +262,14 @@ result<void> table_reader::read_history(const client::row_key& key, row_block& r
   std::string cursor;
   do {
     TALLYMESH_TRY(auto page, read_changes(key, cursor));
-    for (const auto& change : list_at(page, "changes")) {
-      if (height_of(change) > context_.height) continue;
+    for (const auto& change : page.changes) {
+      if (change.height > context_.height) continue;
       auto& count = counts[key_of(change)];
       totals.push_back(&count);
       newer.push_back(count++);
       append_change(change, key, rows);
     }
-    cursor = text_at(page, "next");
+    cursor = page.next.value_or("");
   } while (!cursor.empty());
   // The newest change comes first, so the versions are known only now.
   const auto version_slot = slot_of(schema_.identity.front());
@@ -285,24 +279,24 @@ result<void> table_reader::read_history(const client::row_key& key, row_block& r
   return {};
 }
 
-result<json::value> table_reader::read_changes(const client::row_key& key,
-                                               const std::string& cursor) {
+result<api::change_page> table_reader::read_changes(const client::row_key& key,
+                                                    const std::string& cursor) {
   TALLYMESH_CHECK(begin_request());
   const client::parameters query{{"limit", client::connection::max_page_rows},
                                  {"before", unless_empty(cursor)}};
   auto page = key.empty() ? context_.client.changes(schema_.source.table, query)
                           : context_.client.history(schema_.source.table, key, query);
-  if (!page && page.error().name() == "not_found") return json::value(); // no such key
-  if (page) count_rows(list_at(*page, "changes").size());
+  if (!page && page.error().name() == "not_found") return api::change_page(); // no such key
+  if (page) count_rows(page->changes.size());
   return page;
 }
 
-void table_reader::append_change(const json::value& change, const client::row_key& key,
+void table_reader::append_change(const api::row_change& change, const client::row_key& key,
                                  row_block& rows) const {
-  auto extra = attribution_of(change);
+  auto extra = attribution_of(change.time_ms, change.author);
   extra[change_column] = name_of_change(change);
-  extra[height_column] = height_of(change);
-  extra[operation_column] = text_at(change, "operation");
+  extra[height_column] = change.height;
+  extra[operation_column] = change.operation;
   // An erased change has no fields, so the key does not come from them.
   const auto parts = key.empty() ? key_of(change) : key;
   for (std::size_t i = 0; i < parts.size() && i < schema_.key.size(); ++i) {

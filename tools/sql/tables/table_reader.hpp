@@ -57,18 +57,19 @@ private:
 
   result<void> append_encoded(const keyed_row& encoded, row_block& rows) const;
   /// `extra`: values by the name of their column, which go before those of `fields`.
-  void append_json(const json::value* fields, const json::value& extra, row_block& rows) const;
-  void append_change(const json::value& change, const client::row_key& key,
+  void append_json(const json::value& fields, const json::value& extra, row_block& rows) const;
+  void append_change(const api::row_change& change, const client::row_key& key,
                      row_block& rows) const;
-  void append_listed(const json::value& entry, row_block& rows) const;
+  void append_listed(const api::row_entry& entry, row_block& rows) const;
 
   result<std::optional<row_block>> read_selection(const selection& selected);
-  result<std::optional<json::array>> list_rows(client::parameters query, bool is_at_height);
+  result<std::optional<std::vector<api::row_entry>>> list_rows(client::parameters query,
+                                                               bool is_at_height);
   result<std::optional<changed_keys>> keys_changed_since();
   result<void> read_row(const client::row_key& key, row_block& rows);
   /// With an empty key, of the whole table.
   result<void> read_history(const client::row_key& key, row_block& rows);
-  result<json::value> read_changes(const client::row_key& key, const std::string& cursor);
+  result<api::change_page> read_changes(const client::row_key& key, const std::string& cursor);
 
   read_context& context_;
   table_schema schema_;

@@ -306,11 +306,10 @@ process_view view_from_gateway(const settings& file, client::connection& node) {
   const auto reports = head ? node.syncs() : head.error();
   if (!reports) return {process_state::unknown, reports.error().context};
   view.head = *head;
-  for (const auto& report : list_of(*reports))
-    if (text_at(report, "name") == file.name && member(report, "problem") != nullptr) {
-      view.state =
-          enum_named<process_state>(text_at(report, "state")).value_or(process_state::unknown);
-      view.problem = text_at(report, "problem");
+  for (const auto& report : *reports)
+    if (report.name == file.name && report.problem) {
+      view.state = enum_named<process_state>(report.state).value_or(process_state::unknown);
+      view.problem = *report.problem;
     }
   return view;
 }

@@ -48,18 +48,17 @@ result<origin_check> origin_check::open(const settings& file, local_database& lo
 result<origin_check::last_report> origin_check::ask_node() const {
   TALLYMESH_TRY(const auto reports, node_->syncs());
   last_report newest;
-  for (const auto& report : list_of(reports)) {
-    const auto age_ms = number_at(report, "age_ms");
+  for (const auto& report : reports) {
+    const auto age_ms = report.age_ms;
     // Only the account's own reports have a problem. Any other account could claim our
     // instance.
-    if (member(report, "problem") == nullptr || text_at(report, "instance") != instance_
-        || instance_.empty() || (newest.sender && newest.age_ms < age_ms))
+    if (!report.problem || report.instance != instance_ || instance_.empty()
+        || (newest.sender && newest.age_ms < age_ms))
       continue;
-    const bool has_ended = age_ms > max_report_age_ms
-                           || text_at(report, "state") == name_of(process_state::stopped);
-    newest = {last_sender{text_at(report, "location"), has_ended
-                                                           ? last_sender::activity::ended
-                                                           : last_sender::activity::recent},
+    const bool has_ended =
+        age_ms > max_report_age_ms || report.state == name_of(process_state::stopped);
+    newest = {last_sender{report.location, has_ended ? last_sender::activity::ended
+                                                     : last_sender::activity::recent},
               age_ms};
   }
   return newest;
@@ -134,7 +133,7 @@ result<void> origin_check::promote() {
 result<void> origin_check::record() {
   auto report = report_of({}, process_state::stopped, "", 0);
   add_identity(report);
-  TALLYMESH_CHECK(node_->report_sync(file_->name, json::serialize(report)));
+  TALLYMESH_CHECK(node_->report_sync(file_->name, report));
   statements work;
   for (const auto& [name, part] : identity_members)
     work.push_back(local_->state_statement(state_key::identity + name, here_.*part));
@@ -143,9 +142,9 @@ result<void> origin_check::record() {
   return {};
 }
 
-void origin_check::add_identity(json::object& report) const {
-  report["instance"] = instance_;
-  report["location"] = here_.location;
+void origin_check::add_identity(api::sync_report& report) const {
+  report.instance = instance_;
+  report.location = here_.location;
 }
 
 } // namespace tallymesh::tally::sync

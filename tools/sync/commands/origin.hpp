@@ -24,7 +24,7 @@ public:
   result<void> promote();
 
   /// For each report to the node.
-  void add_identity(json::object& report) const;
+  void add_identity(api::sync_report& report) const;
 
 private:
   origin_check(const settings& file, local_database& local, client::connection& node)

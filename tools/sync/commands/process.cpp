@@ -154,11 +154,11 @@ public:
       state = process_state::paused;
     const auto head = head_height(chain_.node, false);
     auto report = report_of(last_status_, state, problem, head ? *head : 0);
-    report["decisions"] = outcomes_;
+    report.decisions = outcomes_;
     if (now) origin_->add_identity(report); // otherwise a standby may take over at once
-    const auto response = chain_.node.report_sync(file_.name, json::serialize(report));
+    const auto response = chain_.node.report_sync(file_.name, report);
     if (response) outcomes_.clear();
-    requests_ = response ? list_at(*response, "decisions") : json::array();
+    requests_ = response ? *response : api::sync_requests();
     // Reading the catalog and counting a long outbox must not take much of the time.
     next_maintenance_ =
         steady::now()
@@ -362,26 +362,21 @@ private:
   /// a report has its outcome.
   result<void> take_decisions() {
     constexpr std::size_t max_outcomes = 20;
-    for (const auto& request : std::exchange(requests_, {})) {
+    for (const auto& request : std::exchange(requests_, {}).decisions) {
       if (outcomes_.size() >= max_outcomes) break;
-      const auto number = number_at(request, "number");
-      const auto version = text_at(request, "version"), action = text_at(request, "action");
+      const auto number = request.number;
+      const auto& version = request.version;
+      const auto& action = request.action;
       const auto choice = enum_named<decision>(action).value_or(decision::none);
       if (number <= 0 || choice == decision::none || choice == decision::confirm) continue;
       const auto taken =
           decide_version(local_, static_cast<std::uint64_t>(number), version, choice);
       if (!taken && taken.error().code == errc::overloaded) return taken.error();
-      log_line(text_at(request, "author") + " asks to " + action + " entry "
-               + std::to_string(number) + ": "
+      log_line(request.author + " asks to " + action + " entry " + std::to_string(number) + ": "
                + (!taken   ? taken.error().context
                   : *taken ? "done"
                            : "it has changed meanwhile"));
-      outcomes_.push_back(json::object{{"number", number},
-                                       {"version", version},
-                                       {"action", action},
-                                       {"state", !taken   ? "failed"
-                                                 : *taken ? "done"
-                                                          : "changed"}});
+      outcomes_.push_back({request, !taken ? "failed" : *taken ? "done" : "changed"});
       next_maintenance_ =
           steady::now() + resend_pause; // the administrator waits for the outcome
     }
@@ -419,8 +414,8 @@ private:
   std::optional<sender_driver> sender_;
   std::optional<applier_driver> applier_;
   status last_status_;
-  json::array requests_,
-      outcomes_; ///< decisions from the last response, and for the next report
+  api::sync_requests requests_;                     ///< from the last response
+  std::vector<api::sync_report::outcome> outcomes_; ///< for the next report
   std::string delay_, last_news_;
   steady::duration planning_time_{};
   steady::time_point next_maintenance_, next_comparison_;
@@ -435,8 +430,7 @@ result<void> with_synchronisation(const settings& file,
   auto local = open_watched(file);
   if (!local) {
     std::ignore = node.report_sync(
-        file.name,
-        json::serialize(report_of({}, process_state::failing, local.error().context, 0)));
+        file.name, report_of({}, process_state::failing, local.error().context, 0));
     return local.error();
   }
   synchronisation running(file, std::move(*local), std::move(node));

@@ -45,7 +45,10 @@ void print_values(const status::stuck_entry& stuck) {
 
 json::object status_json(const settings& file, const status& now, const process_view& process) {
   using enum entry_status;
-  auto out = report_of(now, process.state, process.problem, process.head.value_or(0));
+  auto out = json_tree(report_of(now, process.state, process.problem, process.head.value_or(0)))
+                 .as_object();
+  for (const auto* unknown_here : {"instance", "location", "decisions"})
+    out.erase(unknown_here);
   out["name"] = file.name;
   out["height"] = now.height ? json::value(*now.height) : json::value();
   if (!process.head) out["lag_blocks"] = nullptr;

@@ -106,27 +106,26 @@ static json::object short_values(const json::value& request) {
   return kept;
 }
 
-json::object report_of(const status& now, process_state state, std::string_view problem,
-                       std::uint64_t head) {
-  json::array entries;
+api::sync_report report_of(const status& now, process_state state, std::string_view problem,
+                           std::uint64_t head) {
+  api::sync_report report{{.lag_blocks = head - std::min(head, now.height.value_or(head)),
+                           .pending = now.pending() + now.count(entry_status::paused)
+                                      + now.count(entry_status::waiting),
+                           .oldest_pending_ms = now.oldest_pending_ms,
+                           .refused = now.count(entry_status::refused),
+                           .conflicts = now.count(entry_status::conflict),
+                           .rejected = now.count(inbox_status::rejected),
+                           .unverified = now.unverified.size()},
+                          name_of(state),
+                          valid_utf8(problem.substr(0, 1000))};
   for (const auto& stuck : now.stuck)
-    entries.push_back(json::object{{"number", stuck.number},
-                                   {"version", stuck.version},
-                                   {"status", name_of(stuck.state)},
-                                   {"reason", stuck.reason},
-                                   {"table", stuck.target},
-                                   {"row", short_values(stuck.request)}});
-  return {{"state", name_of(state)},
-          {"problem", valid_utf8(problem.substr(0, 1000))},
-          {"lag_blocks", head - std::min(head, now.height.value_or(head))},
-          {"pending",
-           now.pending() + now.count(entry_status::paused) + now.count(entry_status::waiting)},
-          {"oldest_pending_ms", now.oldest_pending_ms},
-          {"refused", now.count(entry_status::refused)},
-          {"conflicts", now.count(entry_status::conflict)},
-          {"rejected", now.count(inbox_status::rejected)},
-          {"unverified", now.unverified.size()},
-          {"entries", std::move(entries)}};
+    report.entries.push_back({.number = static_cast<std::int64_t>(stuck.number),
+                              .status = std::string(name_of(stuck.state)),
+                              .reason = stuck.reason,
+                              .table = stuck.target,
+                              .version = stuck.version,
+                              .row = {.json = short_values(stuck.request)}});
+  return report;
 }
 
 } // namespace tallymesh::tally::sync

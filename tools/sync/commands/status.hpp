@@ -74,7 +74,7 @@ struct status {
 result<status> read_status(local_database& local, const plan* planned, bool with_finished);
 
 /// For POST /v1/syncs/NAME. `head`: the height of the chain.
-json::object report_of(const status& now, process_state state, std::string_view problem,
-                       std::uint64_t head);
+api::sync_report report_of(const status& now, process_state state, std::string_view problem,
+                           std::uint64_t head);
 
 } // namespace tallymesh::tally::sync

@@ -29,25 +29,17 @@ bool is_local(const binding* bound) {
 
 error load_stopped() { return make_error(errc::expired, "the load was stopped"); }
 
-const json::value& object_at(const json::value& data, std::string_view name) {
-  static const json::value none;
-  const auto* found = member(data, name);
-  return found != nullptr && found->is_object() ? *found : none;
-}
-
 /// Nothing if the event changes no row of the local table.
-std::optional<row_change> local_change_in(const binding& bound, const client::event& event) {
+std::optional<row_change> local_change_in(const binding& bound, const chain_event& event) {
   const auto& declared = *bound.declared;
-  const auto &before = object_at(event.data, "before"), &after = object_at(event.data, "after");
+  const auto &before = event.before.json, &after = event.after.json;
   // A key of an earlier version may not fit any more.
-  const auto key_parts = typed_key(declared, list_at(event.data, "key"));
+  const auto key_parts = typed_key(declared, list_of(event.key.json));
   const auto key = key_parts ? row_key_of(declared, *key_parts) : key_parts.error();
   if (!key || !bound.has_constants(*key_parts, true)) return std::nullopt;
-  row_change change{.key = *key,
-                    .transaction =
-                        text_at(event.data, "author") + " " + text_at(event.data, "operation")};
-  const bool is_delete = text_at(event.data, "action") == "delete";
-  if (event.kind == "erase" || (is_delete && flag_at(event.data, "erased"))) {
+  row_change change{.key = *key, .transaction = event.author + " " + event.operation};
+  const bool is_delete = event.action == "delete";
+  if (event.kind == "erase" || (is_delete && event.erased)) {
     change.action = change_action::erase;
     change.fields = bound.shared_fields();
     return change;
@@ -313,8 +305,12 @@ result<void> applier_driver::advance(std::chrono::milliseconds wait) {
 
 result<void> applier_driver::apply_page(std::chrono::milliseconds wait) {
   TALLYMESH_TRY(auto page, chain_.node.poll_events(filter(next_), wait));
+  std::vector<chain_event> events;
+  for (auto& event : page.events) {
+    TALLYMESH_TRY(events.emplace_back(), chain_event_of(std::move(event)));
+  }
   next_ = page.next;
-  std::ranges::move(page.events, std::back_inserter(unapplied_));
+  std::ranges::move(events, std::back_inserter(unapplied_));
   const auto end = std::ranges::find_if(
       unapplied_, [&](const auto& event) { return height_of(event) > page.height; });
   const std::span whole(unapplied_.begin(), end);
@@ -359,13 +355,12 @@ result<void> applier_driver::apply_page(std::chrono::milliseconds wait) {
 }
 
 /// No event says which rows an account gains or loses.
-result<void> applier_driver::check_for_new_rights(std::span<const client::event> events) {
+result<void> applier_driver::check_for_new_rights(std::span<const chain_event> events) {
   const json::array own_account{chain_.self.home, chain_.self.name};
-  const auto is_new = [&](const client::event& event) {
+  const auto is_new = [&](const chain_event& event) {
     if (height_of(event) <= mirror_height_) return false;
-    if (event.kind == "contract") return text_at(event.data, "contract") != "mesh";
-    return text_at(event.data, "table") == accounts_table
-           && list_at(event.data, "key") == own_account;
+    if (event.kind == "contract") return event.contract != "mesh";
+    return event.table == accounts_table && event.key.json == own_account;
   };
   if (std::ranges::none_of(events, is_new)) return {};
   TALLYMESH_CHECK(local_.set_state(state_key::loaded_for, ""));
@@ -374,12 +369,11 @@ result<void> applier_driver::check_for_new_rights(std::span<const client::event>
 
 /// The operations among these that carry changes which were captured here.
 result<std::set<std::string>>
-applier_driver::own_operations(std::span<const client::event> events) {
+applier_driver::own_operations(std::span<const chain_event> events) {
   std::set<std::string> candidates, found;
   for (const auto& event : events)
-    if (is_local(plan_.receiver_of(text_at(event.data, "table")))
-        && text_at(event.data, "author") == chain_.self.account())
-      candidates.insert(text_at(event.data, "operation"));
+    if (is_local(plan_.receiver_of(event.table)) && event.author == chain_.self.account)
+      candidates.insert(event.operation);
   if (candidates.empty()) return found;
   const auto start = "select operation_id from " + local_.sql().outbox
                      + " where local_table is not null and operation_id in "
@@ -389,16 +383,16 @@ applier_driver::own_operations(std::span<const client::event> events) {
                             + " and height between " + std::to_string(height_of(events.front()))
                             + " and " + std::to_string(height_of(events.back()))));
   for (const auto& row : rows)
-    found.insert(chain_.self.account() + " " + row[0]);
+    found.insert(chain_.self.account + " " + row[0]);
   return found;
 }
 
 result<std::vector<row_change>>
-applier_driver::local_changes(std::span<const client::event> events) {
+applier_driver::local_changes(std::span<const chain_event> events) {
   TALLYMESH_TRY(const auto own, own_operations(events));
   std::vector<row_change> changes;
   for (const auto& event : events) {
-    const auto* bound = plan_.receiver_of(text_at(event.data, "table"));
+    const auto* bound = plan_.receiver_of(event.table);
     if (!is_local(bound)
         || height_of(event) <= std::max(
                local_height_, loaded_.number(state_key::receives + bound->settings.local)))
@@ -412,16 +406,16 @@ applier_driver::local_changes(std::span<const client::event> events) {
   return changes;
 }
 
-result<void> applier_driver::write_mirrors(std::span<const client::event> events) {
+result<void> applier_driver::write_mirrors(std::span<const chain_event> events) {
   std::map<const binding*, std::map<row_key, mirrored_row>> newest;
   for (const auto& event : events) {
-    const auto* bound = plan_.receiver_of(text_at(event.data, "table"));
+    const auto* bound = plan_.receiver_of(event.table);
     if (event.kind != "change" || bound == nullptr || is_local(bound)
         || height_of(event) <= mirror_height_)
       continue;
-    const auto& after = object_at(event.data, "after");
+    const auto& after = event.after.json;
     TALLYMESH_TRY(auto values, after.is_null()
-                                   ? typed_key(*bound->declared, list_at(event.data, "key"))
+                                   ? typed_key(*bound->declared, list_of(event.key.json))
                                    : typed_row(*bound->declared, after));
     TALLYMESH_TRY(const auto key, row_key_of(*bound->declared, values));
     newest[bound][key] = {std::move(values), !after.is_null()};
@@ -586,8 +580,8 @@ applier_driver::row_at(const binding& bound, const row_key& key, std::uint64_t h
   const auto response = chain_.node.row_details(
       key.table, key_texts(*bound.declared, *key_parts), {{"at", height}});
   if (!response && !is_absent_or_forbidden(response.error())) return response.error();
-  if (!response || object_at(*response, "row").is_null()) return std::nullopt;
-  return object_at(*response, "row");
+  if (!response) return std::nullopt;
+  return response->row.json;
 }
 
 result<chain_row> applier_driver::fetch_row(const applying::fetch_rows::request& request) {

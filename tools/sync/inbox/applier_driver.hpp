@@ -43,10 +43,10 @@ private:
   result<void> catch_up(const binding& bound, const progress_report& count);
 
   result<void> apply_page(std::chrono::milliseconds wait);
-  result<void> check_for_new_rights(std::span<const client::event> events);
-  result<std::vector<row_change>> local_changes(std::span<const client::event> events);
-  result<std::set<std::string>> own_operations(std::span<const client::event> events);
-  result<void> write_mirrors(std::span<const client::event> events);
+  result<void> check_for_new_rights(std::span<const chain_event> events);
+  result<std::vector<row_change>> local_changes(std::span<const chain_event> events);
+  result<std::set<std::string>> own_operations(std::span<const chain_event> events);
+  result<void> write_mirrors(std::span<const chain_event> events);
   result<void> take_back_side_effects();
 
   result<std::size_t> retry_inbox(bool only_waiting);
@@ -81,7 +81,7 @@ private:
   std::string position_; ///< of the last event that is applied. It is behind both heights while
                          ///< a history is filled
   std::string next_;     ///< of the last event that is read
-  std::vector<client::event> unapplied_;  ///< of a block whose end has not come yet
+  std::vector<chain_event> unapplied_;    ///< of a block whose end has not come yet
   std::deque<std::set<row_key>> untried_; ///< see applying::commit
   clock::time_point next_waiting_, next_retry_;
   clock::duration retry_time_{}; ///< of the last time that all of the inbox was tried

@@ -99,7 +99,7 @@ private:
       auto row = comparable(bound_.project(whole));
       const auto* author = find(whole, changed_by_field);
       const bool is_of_this_account =
-          author != nullptr && author->to_text() == chain_.self.account();
+          author != nullptr && author->to_text() == chain_.self.account;
       const auto local = digests_.extract(key.hex);
       const auto content = hash(digest_kind::record, encode(row));
       if (local && local.mapped() == content)

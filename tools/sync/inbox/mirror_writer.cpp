@@ -6,9 +6,8 @@ namespace tallymesh::tally::sync {
 
 namespace {
 
-std::string json_or_empty(const json::value& data, std::string_view key) {
-  const auto* found = member(data, key);
-  return found == nullptr || found->is_null() ? "" : json::serialize(*found);
+std::string json_or_empty(const json::value& content) {
+  return content.is_null() ? "" : json::serialize(content);
 }
 
 result<void> delete_mirrored(local_database& local, const binding& bound,
@@ -89,32 +88,32 @@ result<void> write_mirror(local_database& local, const binding& bound,
 }
 
 result<void> write_history(local_database& local, const plan& planned,
-                           std::span<const client::event> events) {
+                           std::span<const chain_event> events) {
   const auto& sql = local.sql();
   std::vector<cell_row> rows;
   const auto flush = [&] {
     return sql.insert(local.session(), sql.history, std::exchange(rows, {}));
   };
-  for (const auto& [id, kind, data] : events) {
-    const auto* bound = planned.receiver_of(text_at(data, "table"));
+  for (const auto& event : events) {
+    const auto* bound = planned.receiver_of(event.table);
     if (bound == nullptr || !bound->settings.keeps_history) continue;
-    const auto key = json_or_empty(data, "key");
+    const auto key = json_or_empty(event.key.json);
     const auto row_id =
         hash(digest_kind::record, as_bytes(bound->settings.chain + key)).hex().substr(0, 32);
-    if (kind == "erase") {
+    if (event.kind == "erase") {
       TALLYMESH_CHECK(flush());
       TALLYMESH_CHECK(local.run("update " + sql.history
                                 + " set old_row = null, new_row = null where row_id = '"
                                 + row_id + "'"));
     }
-    rows.push_back(
-        {number_cell(number_in(id)), number_cell(place_in_block(id)),
-         text_or_null(bound->settings.chain), text_or_null(key), text_or_null(row_id),
-         number_cell(static_cast<std::uint64_t>(number_at(data, "time_ms"))),
-         text_or_null(text_at(data, "author")), text_or_null(text_at(data, "operation")),
-         text_or_null(text_at(data, "action", "erase")),
-         text_or_null(json_or_empty(data, "before")),
-         text_or_null(json_or_empty(data, "after"))});
+    rows.push_back({number_cell(height_of(event)), number_cell(place_in_block(event.id)),
+                    text_or_null(bound->settings.chain), text_or_null(key),
+                    text_or_null(row_id),
+                    number_cell(static_cast<std::uint64_t>(event.time_ms)),
+                    text_or_null(event.author), text_or_null(event.operation),
+                    text_or_null(event.kind == "erase" ? event.kind : event.action),
+                    text_or_null(json_or_empty(event.before.json)),
+                    text_or_null(json_or_empty(event.after.json))});
   }
   return flush();
 }

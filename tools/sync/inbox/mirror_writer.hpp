@@ -17,13 +17,13 @@ result<void> write_mirror(local_database& local, const binding& bound,
 
 /// Adds the changes of tables that keep a history, and removes the values of erased rows.
 result<void> write_history(local_database& local, const plan& planned,
-                           std::span<const client::event> events);
+                           std::span<const chain_event> events);
 
 /// R1.3: for an account that the node has disabled. Returns whether they had to be emptied.
 result<bool> empty_mirrors(local_database& local);
 
 /// The block of an event.
-inline std::uint64_t height_of(const client::event& event) { return number_in(event.id); }
+inline std::uint64_t height_of(const chain_event& event) { return number_in(event.id); }
 /// The place of an event in its block.
 inline std::uint64_t place_in_block(std::string_view id) {
   return number_in(id.substr(id.find('-') + 1));

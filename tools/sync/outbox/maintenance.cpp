@@ -27,9 +27,9 @@ result<std::string> entries_of_erased(local_database& local, chain_view& chain,
   TALLYMESH_TRY(const auto* declared, chain.table(order.key.table));
   if (declared != nullptr) {
     TALLYMESH_CHECK(each_change(chain.node, *declared, order.key, order.height,
-                                [&](const json::value& change) {
-                                  if (text_at(change, "author") == chain.self.account())
-                                    operations.insert(text_at(change, "operation"));
+                                [&](const api::row_change& change) {
+                                  if (change.author == chain.self.account)
+                                    operations.insert(change.operation);
                                   return true;
                                 }));
   }
@@ -229,19 +229,18 @@ result<void> notice_restore(local_database& local, chain_view& chain, const plan
   for (const auto& bound : planned.tables) {
     if (bound.settings.way != direction::capture) continue; // the others get their changes back
     const auto page = chain.node.changes(bound.settings.chain,
-                                         {{"author", chain.self.account()}, {"limit", 1}});
+                                         {{"author", chain.self.account}, {"limit", 1}});
     if (!page && !is_absent_or_forbidden(page.error())) return page.error();
-    if (!page || list_at(*page, "changes").empty()) continue;
-    const auto& newest = list_at(*page, "changes").front();
-    const auto id = text_at(newest, "operation"),
-               noticed = state_key::restored + bound.settings.local;
+    if (!page || page->changes.empty()) continue;
+    const auto& newest = page->changes.front();
+    const auto id = newest.operation, noticed = state_key::restored + bound.settings.local;
     const auto created_ms = created_ms_of(id, state.text(state_key::instance));
     if (!created_ms || *created_ms + keep_days * day_ms <= now_ms || id == state.text(noticed))
       continue;
     TALLYMESH_TRY(const bool is_known,
                   local.has(local.sql().outbox + " where operation_id = " + local.sql().text(id)
-                            + " and (" + is_unsent() + " or height = "
-                            + std::to_string(number_at(newest, "height")) + ")"));
+                            + " and (" + is_unsent()
+                            + " or height = " + std::to_string(newest.height) + ")"));
     if (is_known) continue;
     TALLYMESH_CHECK(
         local.suspect(bound.settings.local, "the database was restored from an older copy"));

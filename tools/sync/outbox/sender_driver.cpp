@@ -203,8 +203,10 @@ sender_driver::answer sender_driver::carry_out(const sending::inspect_chain& req
         TALLYMESH_TRY(const auto responses,
                       post(std::move(lines), part.size(),
                            {{"dry_run", "true"}, {"consistency", "latest"}}));
-        for (const auto& response : responses)
-          found.effects.push_back(effect_named(text_at(response, "effect")));
+        for (const auto& response : responses) {
+          const auto* tried = std::get_if<api::tried_line>(&response);
+          found.effects.push_back(effect_named(tried ? tried->effect.c_str() : ""));
+        }
         return {};
       },
       10'000));
@@ -243,8 +245,8 @@ result<chain_row> sender_driver::newest_row(const row_key& key,
   return row;
 }
 
-result<std::vector<json::value>> sender_driver::post(std::string lines, std::size_t count,
-                                                     const client::parameters& query) {
+result<std::vector<api::result_line>> sender_driver::post(std::string lines, std::size_t count,
+                                                          const client::parameters& query) {
   auto& node = chain_.node;
   if (const auto signer = node.target().signer) {
     TALLYMESH_TRY(lines, signer->sign(node, lines));
@@ -252,10 +254,10 @@ result<std::vector<json::value>> sender_driver::post(std::string lines, std::siz
   TALLYMESH_TRY(const auto response,
                 node.submit_lines(std::move(lines), query, std::chrono::seconds(30)));
   if (response.status != 200) return client::error_in(response, node.target());
-  std::vector<json::value> responses;
+  std::vector<api::result_line> responses;
   for (std::string_view rest = response.body; !rest.empty();) {
     const auto end = std::min(rest.find('\n'), rest.size() - 1) + 1;
-    TALLYMESH_TRY(responses.emplace_back(), parse_json(rest.substr(0, end)));
+    TALLYMESH_TRY(responses.emplace_back(), api::parse<api::result_line>(rest.substr(0, end)));
     rest.remove_prefix(end);
   }
   if (responses.size() == count) return responses;
@@ -281,31 +283,30 @@ sender_driver::answer sender_driver::carry_out(const sending::submit& request) {
   return received;
 }
 
-result<sending::receipt> sender_driver::receipt_in(json::value response,
+result<sending::receipt> sender_driver::receipt_in(api::result_line response,
                                                    const sending::submit::operation& sent) {
   using outcome = sending::receipt::outcome;
-  if (sent.is_resent && text_at(response, "status") == "refused"
-      && text_at(response, "code") != "conflict") {
+  if (const auto* refused = std::get_if<api::refused_line>(&response);
+      sent.is_resent && refused && refused->code != "conflict") {
     // Contract or rights may have changed since it was executed.
     auto earlier = chain_.node.operation_status(sent.entries.front()->operation);
     if (!earlier && !is_absent_or_forbidden(earlier.error())) return earlier.error();
-    if (earlier) response = std::move(*earlier);
+    if (earlier) std::visit([&](auto& status) { response = std::move(status); }, *earlier);
   }
-  const auto status = text_at(response, "status");
-  sending::receipt receipt{outcome::unknown, text_at(response, "code"),
-                           text_at(response, "detail")};
-  if (status == "finalized") {
-    receipt.reason = text_at(response, "result");
-    receipt.height = static_cast<std::uint64_t>(number_at(response, "height"));
+  sending::receipt receipt{outcome::unknown};
+  if (const auto* refused = std::get_if<api::refused_line>(&response)) {
+    receipt = {outcome_named(refused->code), refused->code, refused->detail};
+  } else if (const auto* executed = std::get_if<api::receipt>(&response)) {
+    receipt = {executed->result == "no_change" ? outcome::no_change : outcome::done,
+               executed->result, executed->detail};
+    receipt.height = executed->height;
     chain_.node.read_after(receipt.height);
-    receipt.result = receipt.reason == "no_change" ? outcome::no_change : outcome::done;
-    if (flag_at(response, "ok")) return receipt;
-    receipt.step = static_cast<std::size_t>(number_at(response, "step"));
-    receipt.detail = text_at(response, "description")
-                     + (receipt.detail.empty() ? "" : " (" + receipt.detail + ")");
-  }
-  if (status == "finalized" || status == "refused")
+    if (executed->ok) return receipt;
     receipt.result = outcome_named(receipt.reason);
+    receipt.step = executed->step.value_or(0);
+    receipt.detail =
+        executed->description + (receipt.detail.empty() ? "" : " (" + receipt.detail + ")");
+  }
   if (receipt.detail.empty()) receipt.detail = "the mesh does not finalize operations";
   for (const auto* change : sent.entries)
     if (receipt.reason == "frozen" && !change->steps.empty())

@@ -31,9 +31,9 @@ private:
   result<void> look_at_deletes(sending::window_read& window);
   result<void> find_blockers(sending::window_read& window);
   result<chain_row> newest_row(const row_key& key, const std::set<row_key>& being_erased);
-  result<std::vector<json::value>> post(std::string lines, std::size_t count,
-                                        const client::parameters& query);
-  result<sending::receipt> receipt_in(json::value response,
+  result<std::vector<api::result_line>> post(std::string lines, std::size_t count,
+                                             const client::parameters& query);
+  result<sending::receipt> receipt_in(api::result_line response,
                                       const sending::submit::operation& sent);
 
   const plan& plan_;

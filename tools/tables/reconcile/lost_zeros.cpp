@@ -10,11 +10,10 @@ namespace tallymesh::tally {
 namespace {
 
 /// The length that all values of the field have, or 0.
-std::size_t digits_of(const json::array& rows, std::string_view field) {
+std::size_t digits_of(const std::vector<api::row_entry>& rows, std::string_view field) {
   std::size_t digits = 0;
   for (const auto& each : rows) {
-    const auto* row = member(each, "row");
-    const auto text = row == nullptr ? "" : text_at(*row, field);
+    const auto text = text_at(each.row.json, field);
     if (!configs::is_digits(text) || (digits > 0 && text.size() != digits)) return 0;
     digits = text.size();
   }
@@ -28,12 +27,12 @@ lost_zeros::lost_zeros(client::connection& client, const std::string& table) : t
   if (table.empty()) return;
   const auto all = client.tables();
   const auto sample = client.row_page(table, {{"limit", 1000}});
-  if (!all || !sample || list_at(*sample, "rows").size() < min_rows) return;
-  for (const auto& each : list_of(*all))
-    if (text_at(each, "table") == table)
-      for (const auto& name : list_at(each, "key"))
-        if (const auto digits = digits_of(list_at(*sample, "rows"), shown(name)); digits > 1)
-          codes_.push_back({shown(name), digits});
+  if (!all || !sample || sample->rows.size() < min_rows) return;
+  for (const auto& each : *all)
+    if (each.table == table)
+      for (const auto& name : each.key)
+        if (const auto digits = digits_of(sample->rows, name); digits > 1)
+          codes_.push_back({name, digits});
 }
 
 void lost_zeros::look(const row_reader& rows, const input_row& row) {

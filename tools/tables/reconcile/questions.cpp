@@ -126,8 +126,7 @@ result<client::receipt> perform_once(client::connection& client, client::operati
   subject["secret"] = secret;
   open.id = plain_sha256(as_bytes(json::serialize(subject))).hex().substr(0, open.id.size());
   if (auto earlier = client.operation_status(open.id))
-    if (auto receipt = client::receipt::from_json(std::move(*earlier)))
-      return std::move(*receipt);
+    if (auto* receipt = std::get_if<client::receipt>(&*earlier)) return std::move(*receipt);
   return perform(client, open);
 }
 

@@ -277,7 +277,7 @@ private:
     TALLYMESH_CHECK(compare_fields(found, own));
     if (out_.height == 0) return {};
     TALLYMESH_TRY(const auto block, client_.block(out_.height));
-    out_.time_ms = number_at(block, "time_ms");
+    out_.time_ms = block.time_ms;
     return {};
   }
 
@@ -320,7 +320,7 @@ private:
     if (!answer && answer.error().code == errc::not_found)
       return {"the key is not on the chain"};
     std::vector<std::string> causes;
-    if (const auto chain = answer ? state_in(*answer, "row") : std::nullopt)
+    if (const auto chain = answer ? state_in(answer->row.json) : std::nullopt)
       for (const auto& each : differing(row, *chain))
         causes.push_back(each.field + ": " + std::string(to_string(each.why)));
     return causes;
@@ -514,19 +514,19 @@ private:
     return {};
   }
 
-  /// The state of the row before or after a change. JSON does not say whether a field is
+  /// A row before or after a change. JSON does not say whether a field is
   /// missing or hidden, so it counts as hidden unless it is among `visible`.
-  std::optional<value_map> state_in(const json::value& change, std::string_view when,
+  std::optional<value_map> state_in(const json::value& side,
                                     const std::vector<field_difference>& visible = {}) const {
-    const auto* row = member(change, when);
-    if (row == nullptr || !row->is_object()) return std::nullopt;
+    const auto* row = side.if_object();
+    if (row == nullptr) return std::nullopt;
     json::object readable;
-    for (const auto& each : row->get_object())
+    for (const auto& each : *row)
       if (unreadable_cause(each.value()).empty()) readable[each.key()] = each.value();
     value_map fields;
     if (!contracts::read_fields(*table_, json::serialize(readable), false, fields))
       return std::nullopt;
-    for (const auto& each : row->get_object())
+    for (const auto& each : *row)
       if (const auto why = unreadable_cause(each.value()); !why.empty())
         put(fields, std::string(each.key()), contracts::encryption::unreadable(why));
     for (const auto& name : hidden_.in_rows_of_others)
@@ -543,15 +543,14 @@ private:
       return {}; // it was never on the chain
     if (!answer) return answer.error();
     const auto own = local_rows_.find(difference.line);
-    for (const auto& each : list_at(*answer, "changes")) {
-      chain_change change{number_at(each, "height"), number_at(each, "time_ms"),
-                          text_at(each, "author"), text_at(each, "action"),
-                          text_at(each, "operation")};
-      if (change.action == "delete" && flag_at(each, "erased")) change.action = "erase";
+    for (const auto& each : answer->changes) {
+      chain_change change{static_cast<std::int64_t>(each.height), each.time_ms, each.author,
+                          each.action, each.operation};
+      if (change.action == "delete" && each.erased) change.action = "erase";
       if (static_cast<block_height>(change.height) > out_.height) continue;
       if (!difference.last) difference.last = change;
       if (own == local_rows_.end()) return {};
-      const auto before = state_in(each, "before", difference.fields);
+      const auto before = state_in(each.before.json, difference.fields);
       if (before && differing(own->second, *before).empty()) {
         difference.outdated_since = std::move(change);
         return {};

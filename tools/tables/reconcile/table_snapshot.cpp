@@ -35,7 +35,7 @@ result<hidden_parts> hidden_parts_of(client::connection& client,
                                      const contracts::table& table) {
   hidden_parts out;
   TALLYMESH_TRY(const auto session, client.whoami());
-  out.reader = principal_of(session);
+  out.reader = client::principal_of(session);
   const auto reader = out.reader.actor();
   const auto own = own_rows_of(table, table.readers, reader);
   auto limits = table.hidden;

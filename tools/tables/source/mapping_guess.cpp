@@ -98,10 +98,9 @@ known_values read_known(client::connection& client, const std::string& table) {
   known_values out;
   const auto answer = client.row_page(table, {{"limit", 1000}});
   if (!answer) return out;
-  for (const auto& each : list_at(*answer, "rows"))
-    if (const auto* row = member(each, "row"); row != nullptr && row->is_object())
-      for (const auto& [name, held] : row->get_object())
-        if (unreadable_cause(held).empty()) out[name].insert(shown(held));
+  for (const auto& each : answer->rows)
+    for (const auto& [name, held] : each.row.json.get_object())
+      if (unreadable_cause(held).empty()) out[name].insert(shown(held));
   return out;
 }
 

@@ -241,9 +241,9 @@ static result<void> append_handovers(client::connection& client, std::int64_t& e
                                      std::string& lines) {
   for (;;) {
     TALLYMESH_TRY(const auto page, client.epochs(epoch));
-    if (list_at(page, "epochs").empty()) return {};
-    for (const auto& each : list_at(page, "epochs")) {
-      lines += text_at(each, "handover") + "\n";
+    if (page.epochs.empty()) return {};
+    for (const auto& each : page.epochs) {
+      lines += each.handover + "\n";
       ++epoch;
     }
     if (lines.size() > max_certificate_bytes)

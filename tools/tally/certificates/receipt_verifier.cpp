@@ -31,12 +31,11 @@ error unproven_receipt(const std::string& id, const std::string& problem) {
 }
 
 /// `claimed`: a receipt of the REST interface, which can leave out events.
-bool has_same_events(const json::value& claimed, const proofs::shown_details& details) {
+bool has_same_events(const api::receipt& claimed, const proofs::shown_details& details) {
   const auto proven = events_as_json(details);
-  const auto& listed = list_at(claimed, "events");
+  const auto listed = json_tree(claimed.events).as_array();
   return proven && listed.size() <= proven->size()
-         && std::cmp_equal(proven->size() - listed.size(),
-                           number_at(claimed, "events_left_out"))
+         && std::cmp_equal(proven->size() - listed.size(), claimed.events_left_out.value_or(0))
          && std::equal(listed.begin(), listed.end(), proven->begin());
 }
 
@@ -44,23 +43,19 @@ bool is_refused_for_time(outcome result) {
   return result == outcome::expired || result == outcome::valid_too_long;
 }
 
-bool has_same_result(const json::value& claimed, const proofs::operation_facts& facts,
+bool has_same_result(const api::receipt& claimed, const proofs::operation_facts& facts,
                      const proofs::shown_details& details) {
-  const auto* effects = member(claimed, "effects");
+  const auto& effects = claimed.effects;
   const auto& counts = details.effects;
-  return text_at(claimed, "result") == to_string(facts.result)
-         && flag_at(claimed, "ok") == receipt{.result = facts.result}.ok()
-         && number_at(claimed, "position") == facts.position
+  return claimed.result == to_string(facts.result)
+         && claimed.ok == receipt{.result = facts.result}.ok()
+         && claimed.position == facts.position
          // The node adds what it knows about its clock.
-         && (text_at(claimed, "detail") == details.detail || is_refused_for_time(facts.result))
-         && number_at(claimed, "step") == details.step
-         && std::cmp_equal(number_at(claimed, "gas"), details.gas) && effects != nullptr
-         && number_at(*effects, "stored") == counts.stored
-         && number_at(*effects, "deleted") == counts.deleted
-         && number_at(*effects, "erased") == counts.erased
-         && number_at(*effects, "settled") == counts.settled
-         && number_at(*effects, "distributed") == counts.distributed
-         && has_same_events(claimed, details);
+         && (claimed.detail == details.detail || is_refused_for_time(facts.result))
+         && claimed.step.value_or(0) == details.step && std::cmp_equal(claimed.gas, details.gas)
+         && effects.stored == counts.stored && effects.deleted == counts.deleted
+         && effects.erased == counts.erased && effects.settled == counts.settled
+         && effects.distributed == counts.distributed && has_same_events(claimed, details);
 }
 
 class proof_verifier final : public client::receipt_verifier {
@@ -97,15 +92,17 @@ public:
   }
 
   result<void> check(client::connection& node, std::string_view lines) override {
-    std::map<std::int64_t, std::vector<json::value>> by_height;
+    std::map<std::uint64_t, std::vector<api::receipt>> by_height;
     while (!lines.empty()) {
-      auto line = parse_json(take_first_line(lines));
-      const auto status = line ? text_at(*line, "status") : "";
-      if (status == "skipped" || status == "tried")
-        return unproven_receipt(text_at(*line, "id"), "the node has not submitted it");
-      if (status != "finalized") continue;
-      auto& of_block = by_height[number_at(*line, "height")];
-      of_block.push_back(std::move(*line));
+      // The loader takes a line that it cannot read for no answer, too.
+      auto line = api::parse<api::result_line>(take_first_line(lines));
+      if (!line) continue;
+      if (const auto* skipped = std::get_if<api::skipped_line>(&*line))
+        return unproven_receipt(skipped->id, "the node has not submitted it");
+      if (const auto* tried = std::get_if<api::tried_line>(&*line))
+        return unproven_receipt(tried->id, "the node has not submitted it");
+      if (auto* claimed = std::get_if<api::receipt>(&*line))
+        by_height[claimed->height].push_back(std::move(*claimed));
     }
     for (const auto& [height, claims] : by_height)
       for (std::span rest(claims); !rest.empty();) {
@@ -140,11 +137,11 @@ private:
     return &contracts_.at(name);
   }
 
-  result<void> check_block(client::connection& node, std::int64_t height,
-                           std::span<const json::value> claims) {
+  result<void> check_block(client::connection& node, std::uint64_t height,
+                           std::span<const api::receipt> claims) {
     std::vector<std::string> ids;
     for (const auto& each : claims)
-      ids.push_back(text_at(each, "id"));
+      ids.push_back(each.id);
     const auto text = fetch_proof(wait_for_head, [&] { return node.own_proof(ids); });
     if (!text
         && (text.error().code == errc::unavailable || text.error().code == errc::overloaded))
@@ -168,7 +165,7 @@ private:
   }
 
   /// Null if the proof confirms the receipt. `key`: with which the operation was signed.
-  const char* problem_of(const json::value& claimed, const proofs::operation_proof* proof,
+  const char* problem_of(const api::receipt& claimed, const proofs::operation_proof* proof,
                          const std::optional<public_key>& key) {
     if (proof == nullptr) return "the proof is for other operations";
     const auto* request = std::get_if<proofs::shown_request>(&proof->request);
@@ -194,11 +191,11 @@ private:
     return found != sent_.end() && found->second.contains(executed);
   }
 
-  void forget(const std::map<std::int64_t, std::vector<json::value>>& verified) {
+  void forget(const std::map<std::uint64_t, std::vector<api::receipt>>& verified) {
     const std::lock_guard guard(mutex_);
     for (const auto& [height, claims] : verified)
       for (const auto& each : claims)
-        sent_.erase(*operation_id::from_hex(text_at(each, "id")));
+        sent_.erase(*operation_id::from_hex(each.id));
   }
 
   const trust_anchor anchor_;

@@ -96,14 +96,14 @@ result<proven_block> check_proof(std::string_view text, const trust_anchor& anch
 }
 
 result<std::string> fetch_proof(std::chrono::seconds limit,
-                                const std::function<result<json::value>()>& ask) {
-  result<json::value> answer;
+                                const std::function<result<api::proof_text>()>& ask) {
+  result<api::proof_text> answer;
   poll_until(limit, std::chrono::milliseconds(25), [&] {
     answer = ask();
     return answer || answer.error().reason != "not_signed";
   });
   if (!answer) return answer.error();
-  return text_at(*answer, "proof");
+  return answer->proof;
 }
 
 std::string author_name(const proofs::operation_facts& facts) {

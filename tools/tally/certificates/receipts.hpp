@@ -19,7 +19,7 @@ result<proven_block> check_proof(std::string_view text, const trust_anchor& anch
 /// Repeats `ask` for up to `limit`, until a quorum has signed the block. Returns the text of
 /// the proof, which is not verified yet.
 result<std::string> fetch_proof(std::chrono::seconds limit,
-                                const std::function<result<json::value>()>& ask);
+                                const std::function<result<api::proof_text>()>& ask);
 
 /// "li-na@hq"
 std::string author_name(const proofs::operation_facts& facts);

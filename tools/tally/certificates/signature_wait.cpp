@@ -3,20 +3,21 @@
 namespace tallymesh::tally {
 
 void await_signatures(client::connection& client, std::chrono::milliseconds within,
-                      const std::function<signature_state(const json::value& status)>& look) {
+                      const std::function<signature_state(const api::status& status)>& look) {
   using clock = std::chrono::steady_clock;
   constexpr std::chrono::days longest_wait{7};
   const auto began = clock::now();
   auto deadline = began + within;
   std::optional<std::int64_t> counter; // starts again with its node
   std::uint64_t read_bytes = 0;
-  json::value status;
+  api::status status;
   progress bar("MiB read", 0);
   poll_until(longest_wait, std::chrono::milliseconds(100), [&] {
     if (auto newest = client.status()) status = std::move(*newest);
     const auto state = look(status);
     const auto now = clock::now();
-    const auto latest = std::max<std::int64_t>(0, number_at(status, "certified_bytes"));
+    const auto latest =
+        std::max<std::int64_t>(0, static_cast<std::int64_t>(status.certified_bytes));
     const auto more = latest - std::exchange(counter, latest).value_or(latest);
     if (more > 0 && !state.has_own) {
       read_bytes += static_cast<std::uint64_t>(more);

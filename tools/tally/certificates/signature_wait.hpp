@@ -15,6 +15,6 @@ struct signature_state {
 /// time limit does not run while this node reads tables. After that, the other nodes get as
 /// long again, and `within`.
 void await_signatures(client::connection& client, std::chrono::milliseconds within,
-                      const std::function<signature_state(const json::value& status)>& look);
+                      const std::function<signature_state(const api::status& status)>& look);
 
 } // namespace tallymesh::tally

@@ -14,13 +14,9 @@ constexpr std::chrono::seconds wait_for_deliveries{20};
 constexpr std::size_t chain_letters = 16;
 
 /// The rest of the line, after number and inbox.
-std::string rest_of(const json::value& delivery) {
-  json::object others = delivery.is_object() ? delivery.get_object() : json::object();
-  others.erase("number");
-  others.erase("inbox");
-  auto text = json::serialize(others);
-  text[0] = ',';
-  return others.empty() ? "}" : text;
+std::string rest_of(const api::delivery& delivery) {
+  const auto text = api::to_json(delivery);
+  return text.substr(text.find(','));
 }
 
 void report_waiting(const error& cause) {
@@ -57,8 +53,7 @@ result<void> subscriber::run() {
 result<void> subscriber::identify() {
   const auto status = client_.status();
   if (!status) return status.error();
-  inbox_ =
-      text_at(*status, "node") + " of " + text_at(*status, "chain").substr(0, chain_letters);
+  inbox_ = status->node + " of " + status->chain.substr(0, chain_letters);
   return {};
 }
 
@@ -91,12 +86,12 @@ result<subscriber::page> subscriber::next_page() {
                 client_.deliveries(query, subscription_.follow ? wait_for_deliveries
                                                                : std::chrono::seconds(0)));
   page fetched;
-  for (const auto& each : list_at(answer, "deliveries")) {
-    const auto number = number_at(each, "number");
+  for (const auto& each : answer.deliveries) {
+    const auto number = each.number;
     if (number <= 0) return make_error(errc::malformed, "a delivery has no number");
     fetched.deliveries.push_back({number, rest_of(each)});
   }
-  fetched.next = number_at(answer, "next");
+  fetched.next = answer.next;
   return fetched;
 }
 

@@ -85,8 +85,8 @@ public:
     const auto expected = chosen_.rows + inserted_ - erased_;
     const auto tables = value_of(clients_[0].tables());
     std::uint64_t found = 0;
-    for (const auto& each : list_of(tables))
-      if (text_at(each, "table") == subscriber_table_name) found = number_at(each, "records");
+    for (const auto& each : tables)
+      if (each.table == subscriber_table_name) found = each.records;
     if (found != expected)
       fail("the table has " + grouped(found) + " rows instead of " + grouped(expected));
   }

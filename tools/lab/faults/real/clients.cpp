@@ -180,13 +180,13 @@ bool clients::hand_in(client::connection& over, submitter& self) {
 void clients::take_answers(const submitter& self, const std::string& body) {
   for (std::size_t at = 0; at < body.size();) {
     const auto end = std::min(body.find('\n', at), body.size());
-    const auto line = tally::parse_json(std::string_view(body).substr(at, end - at));
+    const auto line = api::parse<api::receipt>(std::string_view(body).substr(at, end - at));
     at = end + 1;
-    if (!line || tally::text_at(*line, "status") != "finalized") continue;
-    const auto id = tally::text_at(*line, "id");
+    if (!line) continue;
+    const auto id = line->id;
     // For example, an operation that expired because the clock of the node is wrong.
-    if (!tally::flag_at(*line, "ok", true))
-      history_.refused(id, self.node, now(), tally::text_at(*line, "result"));
+    if (!line->ok)
+      history_.refused(id, self.node, now(), line->result);
     else
       history_.acknowledged(id, self.node, now());
   }

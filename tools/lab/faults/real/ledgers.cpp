@@ -12,9 +12,9 @@ result<void> each_block(client::connection& over, std::uint64_t from, const auto
   for (;;) {
     const auto page = over.blocks({{"limit", 100}, {"from", from}});
     if (!page) return page.error();
-    for (const auto& each : tally::list_at(*page, "blocks"))
+    for (const auto& each : page->blocks)
       visit(each);
-    const auto next = static_cast<std::uint64_t>(tally::number_at(*page, "next"));
+    const auto next = page->next.value_or(0);
     if (next <= from) return {};
     from = next;
   }
@@ -24,13 +24,13 @@ result<void> each_block(client::connection& over, std::uint64_t from, const auto
 result<void> read_changes(client::connection& over, const std::string& key, ledger_copy& into) {
   const auto page = over.history("faults.entries", {key});
   if (!page) return page.error();
-  for (const auto& each : tally::list_at(*page, "changes")) {
-    const auto height = static_cast<std::uint64_t>(tally::number_at(each, "height"));
+  for (const auto& each : page->changes) {
+    const auto height = each.height;
     if (height == 0 || height > into.blocks.size())
       return make_error(errc::malformed, "row " + key + " was changed at height "
                                              + std::to_string(height)
                                              + ", which the node does not show");
-    into.blocks[height - 1].operations.push_back(tally::text_at(each, "operation"));
+    into.blocks[height - 1].operations.push_back(each.operation);
   }
   return {};
 }
@@ -50,10 +50,7 @@ result<ledger_copy> read_one(const node_gateway& gateway) {
   ledger_copy copy;
   copy.node = gateway.node;
   TALLYMESH_CHECK(each_block(over, 1, [&](const auto& block) {
-    copy.blocks.push_back(
-        {static_cast<std::uint64_t>(tally::number_at(block, "height")),
-         tally::text_at(block, "digest") + " " + tally::text_at(block, "execution"),
-         {}});
+    copy.blocks.push_back({block.height, block.digest + " " + block.execution, {}});
   }));
   TALLYMESH_CHECK(read_rows(over, copy));
   return copy;
@@ -81,9 +78,8 @@ result<std::uint64_t> count_operations(const client::http_target& at,
                                        std::uint64_t from_height) {
   client::connection over(at);
   std::uint64_t count = 0;
-  TALLYMESH_CHECK(each_block(over, from_height, [&](const auto& block) {
-    count += tally::number_at(block, "operations");
-  }));
+  TALLYMESH_CHECK(
+      each_block(over, from_height, [&](const auto& block) { count += block.operations; }));
   return count;
 }
 

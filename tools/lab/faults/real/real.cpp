@@ -329,8 +329,8 @@ void real_run::log_progress() {
     }
     client::connection over(mesh_->gateway(i), {.timeout = 300ms});
     const auto status = over.status();
-    text += status ? "height " + std::to_string(tally::number_at(*status, "executed_height"))
-                         + " view " + std::to_string(tally::number_at(*status, "view"))
+    text += status ? "height " + std::to_string(status->executed_height) + " view "
+                         + std::to_string(status->view)
                    : std::string("no answer");
   }
   const auto history = clients_->history();
@@ -478,15 +478,15 @@ node_numbers real_run::resolve(const node_set& set) {
 
 std::optional<std::uint16_t> real_run::leader() {
   std::optional<std::uint16_t> found;
-  std::int64_t highest = -1;
+  std::uint64_t highest = -1;
   for (std::uint16_t i = 0; i < mesh_->size(); ++i) {
     if (!mesh_->running(i) || mesh_->stopped(i)) continue;
     client::connection over(mesh_->gateway(i), {.timeout = 300ms});
     const auto status = over.status();
-    if (!status || tally::number_at(*status, "view") <= highest) continue;
-    const auto name = tally::text_at(*status, "leader");
+    if (!status || status->view <= highest) continue;
+    const auto name = status->leader;
     for (std::uint16_t k = 0; k < mesh_->size(); ++k)
-      if (real_mesh::name_of(k) == name) found = k, highest = tally::number_at(*status, "view");
+      if (real_mesh::name_of(k) == name) found = k, highest = status->view;
   }
   if (found) tell("the leader is " + real_mesh::name_of(*found));
   return found;
@@ -689,9 +689,8 @@ std::vector<real_run::place> real_run::heights() {
     client::connection over(mesh_->gateway(i), {.timeout = 2000ms});
     const auto status = over.status();
     if (!status) return {};
-    found.push_back(
-        {i, static_cast<std::uint64_t>(tally::number_at(*status, "executed_height"))});
-    if (tally::number_at(*status, "evidence") > 0 && script_.byzantine().empty())
+    found.push_back({i, status->executed_height});
+    if (status->evidence > 0 && script_.byzantine().empty())
       report(check::no_double_vote,
              real_mesh::name_of(i) + " has evidence of contradicting votes");
   }
@@ -726,11 +725,11 @@ std::string real_run::why_not_settled() {
     const auto rows = over.row_page("mesh.members", {{"limit", 100}});
     if (!rows) return rows.error().context;
     for (const auto* sign : {R"("candidate")", R"("leaving")", R"("rekeyed":true)"})
-      if (tally::json::serialize(*rows).find(sign) != std::string::npos)
+      if (api::to_json(*rows).find(sign) != std::string::npos)
         return std::string("a node is still ") + sign;
     const auto status = over.status();
     if (!status) return status.error().context;
-    const auto next = std::to_string(tally::number_at(*status, "epoch") + 1);
+    const auto next = std::to_string(status->epoch + 1);
     if (over.row_details("mesh.epochs", {next}))
       return "epoch " + next + " is sealed, but has not begun";
   }
@@ -887,11 +886,12 @@ void real_run::keep_dump(std::uint16_t node, const fs::path& folder) {
   fs::copy_file(tally::log_file(mesh_->directory_of(node)), folder / (name + ".log"),
                 fs::copy_options::overwrite_existing, ignored);
   client::connection over(mesh_->gateway(node), {.timeout = 2000ms});
-  for (const auto& [page, answer] :
-       {std::pair{"status", over.status()}, {"blocks", over.blocks({{"limit", 100}})}}) {
+  const auto save = [&](const char* page, const auto& answer) {
     std::ofstream(folder / (name + '.' + page + ".json"))
-        << (answer ? boost::json::serialize(*answer) : answer.error().context) << '\n';
-  }
+        << (answer ? api::to_json(*answer) : answer.error().context) << '\n';
+  };
+  save("status", over.status());
+  save("blocks", over.blocks({{"limit", 100}}));
 }
 
 /// Writes the folder of a failed run (README.md).

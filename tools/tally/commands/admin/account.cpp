@@ -125,7 +125,7 @@ result<std::string> new_token(const account_options& options, const gateway& at,
   if (const auto day = last_day_of(options))
     query.emplace_back("last_day", configs::text_of(*day));
   TALLYMESH_TRY(const auto answer, client.new_token(options.name, query));
-  auto token = text_at(answer, "token");
+  auto token = answer.token;
   if (!options.save) return token;
   const auto saved =
       configs::replace_file(token_file(at.directory, options.name), token + "\n");
@@ -218,7 +218,7 @@ exit_code run_change(const account_options& options, const invocation& args,
   const auto receipt = change(client, "change_account", std::move(fields));
   if (!receipt) return exit_code::differs;
   if (args.json())
-    print_json(receipt->document);
+    print_json(*receipt);
   else
     std::cout << done << ' ' << name << '@' << at->node << " at height " << receipt->height
               << '\n';
@@ -257,28 +257,23 @@ exit_code run_limit(const account_options& options, const invocation& args) {
   return run_change(options, args, std::move(limits), "changed the limits of");
 }
 
-std::string limits_text(const json::value& account) {
+std::string limits_text(const api::account_summary& account) {
   std::vector<std::string> limits;
-  if (const auto bytes = number_at(account, "bytes_per_day"); bytes > 0)
-    limits.push_back(bytes_text(bytes) + "/day");
-  if (const auto gas = number_at(account, "gas_per_second"); gas > 0)
-    limits.push_back(grouped(gas) + " gas/s");
+  if (account.bytes_per_day > 0) limits.push_back(bytes_text(*account.bytes_per_day) + "/day");
+  if (account.gas_per_second > 0) limits.push_back(grouped(*account.gas_per_second) + " gas/s");
   return joined(limits);
 }
 
-void print_accounts(const json::value& accounts) {
+void print_accounts(const api::account_list& accounts) {
   std::vector<std::vector<cell>> lines;
-  for (const auto& each : list_of(accounts)) {
-    std::vector<std::string> nodes;
-    for (const auto& node : list_at(each, "admitted"))
-      nodes.push_back(printable(shown(node)));
-    std::vector<std::string> roles(flag_at(each, "admin"), "admin");
-    for (const auto& role : list_at(each, "roles"))
-      roles.push_back(printable(shown(role)));
-    lines.push_back(
-        {printable(text_at(each, "account")), roles.empty() ? cell::missing() : joined(roles),
-         flag_at(each, "active") ? cell("active") : cell("disabled", colour::yellow),
-         text_at(each, "key").empty() ? "no" : "yes", joined(nodes), limits_text(each)});
+  for (const auto& account : accounts) {
+    auto roles = account.roles;
+    if (account.admin) roles.insert(roles.begin(), "admin");
+    lines.push_back({printable(account.account),
+                     roles.empty() ? cell::missing() : printable(joined(roles)),
+                     account.active ? cell("active") : cell("disabled", colour::yellow),
+                     account.key ? "yes" : "no", printable(joined(account.admitted)),
+                     limits_text(account)});
   }
   print_table(std::cout,
               {{"account"}, {"roles"}, {"state"}, {"key"}, {"also admitted at"}, {"limits"}},

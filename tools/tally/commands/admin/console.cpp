@@ -22,14 +22,13 @@ static exit_code run_console(const place& where, const invocation& args) {
   client::connection client(at->target);
   const auto answer = client.new_login_link();
   if (!answer) return report(answer.error());
-  const auto url = browser_url(*at), link = url + text_at(*answer, "path");
+  const auto url = browser_url(*at), link = url + answer->path;
   if (args.json())
     print_json(json::value{{"console", url + "/"}, {"link", link}});
   else
     std::cout << "The console is at " << url << "/\nThis link logs in as "
-              << printable(text_at(*answer, "account")) << ". It works once, within "
-              << number_at(*answer, "valid_s") / 60 << " minutes:\n\n  " << printable(link)
-              << '\n';
+              << printable(answer->account) << ". It works once, within "
+              << answer->valid_s / 60 << " minutes:\n\n  " << printable(link) << '\n';
   return exit_code::ok;
 }
 

@@ -21,8 +21,8 @@ struct encryption_options {
 
 std::string short_key(const std::string& hex) { return printable(hex.substr(0, 16)); }
 
-void print_key_status(const json::value& status) {
-  if (list_at(status, "fields").empty()) {
+void print_key_status(const api::key_survey& status) {
+  if (status.fields.empty()) {
     std::cout << "No contract has encrypted fields.\n";
     return;
   }
@@ -31,17 +31,17 @@ void print_key_status(const json::value& status) {
   };
   std::vector<std::vector<cell>> lines;
   std::set<std::string> advice;
-  for (const auto& field : list_at(status, "fields")) {
-    const auto name = printable(text_at(field, "field"));
-    lines.push_back({name, grouped(number_at(field, "keys")), "", ""});
-    if (const auto lost = number_at(field, "lost"); lost > 0)
+  for (const auto& field : status.fields) {
+    const auto name = printable(field.field);
+    lines.push_back({name, grouped(field.keys), "", ""});
+    if (const auto lost = field.lost; lost > 0)
       lines.push_back(
           {cell("  no node", colour::red), cell(grouped(lost), colour::red), "", ""});
-    for (const auto& each : list_at(field, "nodes")) {
-      const auto node = printable(text_at(each, "node"));
-      lines.push_back({"  " + node, grouped(number_at(each, "held")),
-                       warning(number_at(each, "missing")), warning(number_at(each, "alone"))});
-      if (number_at(each, "missing") > 0)
+    for (const auto& each : field.nodes) {
+      const auto node = printable(each.node);
+      lines.push_back(
+          {"  " + node, grouped(each.held), warning(each.missing), warning(each.alone)});
+      if (each.missing > 0)
         advice.insert(node + " lacks keys. At another reader, run: tally encryption share "
                       + node);
     }
@@ -50,11 +50,11 @@ void print_key_status(const json::value& status) {
               {{"field, node"}, {"data keys", true}, {"missing", true}, {"only copy", true}},
               lines);
   lines.clear();
-  for (const auto& each : list_at(status, "nodes")) {
-    const auto key = text_at(each, "key");
-    lines.push_back(
-        {printable(text_at(each, "node")),
-         key.empty() ? cell("not published yet", colour::yellow) : cell(short_key(key))});
+  for (const auto& each : status.nodes) {
+    const auto key = each.key.value_or("");
+    lines.push_back({printable(each.node), key.empty()
+                                               ? cell("not published yet", colour::yellow)
+                                               : cell(short_key(key))});
   }
   std::cout << '\n';
   print_table(std::cout, {{"node"}, {"public key"}}, lines);
@@ -71,16 +71,15 @@ struct share_plan {
   std::map<std::pair<std::string, std::string>, counts> scopes;
   counts all;
 
-  void add(const json::value& page) {
-    reader_key = text_at(page, "reader_key");
-    for (const auto& each : list_at(page, "keys")) {
+  void add(const api::share_page& page) {
+    reader_key = page.reader_key;
+    for (const auto& each : page.keys) {
       std::string rows;
-      if (const auto* scope = member(each, "scope"); scope && scope->is_object())
-        for (const auto& owner : scope->get_object())
-          rows += (rows.empty() ? "" : ", ") + std::string(owner.key()) + " "
-                  + shown(owner.value());
-      const auto count = flag_at(each, "can_share") ? &counts::here : &counts::elsewhere;
-      ++(scopes[{text_at(each, "field"), rows.empty() ? "all" : rows}].*count);
+      for (const auto& owner : each.scope.json.get_object())
+        rows +=
+            (rows.empty() ? "" : ", ") + std::string(owner.key()) + " " + shown(owner.value());
+      const auto count = each.can_share ? &counts::here : &counts::elsewhere;
+      ++(scopes[{each.field, rows.empty() ? "all" : rows}].*count);
       ++(all.*count);
     }
   }
@@ -128,7 +127,7 @@ result<share_plan> read_plan(client::connection& node, const encryption_options&
                                    {"reader_key", unless_empty(approved_key)}},
                                   !approved_key.empty()));
     plan.add(page);
-    after = text_at(page, "next");
+    after = page.next.value_or("");
   } while (!after.empty());
   return plan;
 }
@@ -159,30 +158,27 @@ exit_code run_share(const encryption_options& options, const invocation& args) {
                                                                      : exit_code::differs;
 }
 
-void print_disclosed(const json::value& disclosure) {
+void print_disclosed(const api::disclosure& disclosure) {
   std::string key;
-  for (const auto& each : list_at(disclosure, "key"))
-    key += (key.empty() ? "" : ",") + shown(each);
-  const auto* content = member(disclosure, "value");
-  std::cout << printable(text_at(disclosure, "table") + " " + key + " had "
-                         + text_at(disclosure, "field") + " = "
-                         + (content ? shown(*content) : "-"))
-            << " after block " << number_at(disclosure, "height") << " of "
-            << contracts::datetime_text(std::clamp(number_at(disclosure, "time_ms"),
-                                                   contracts::min_datetime_ms,
-                                                   contracts::max_datetime_ms))
+  for (const auto& each : disclosure.key)
+    key += (key.empty() ? "" : ",") + each;
+  std::cout << printable(disclosure.table + " " + key + " had " + disclosure.field + " = "
+                         + shown(disclosure.value.json))
+            << " after block " << disclosure.height << " of "
+            << contracts::datetime_text(std::clamp(
+                   disclosure.time_ms, contracts::min_datetime_ms, contracts::max_datetime_ms))
             << ".\n";
 }
 
 exit_code run_disclose(const encryption_options& options, const invocation& args) {
-  const auto ask = [&](client::connection& node) -> result<json::value> {
+  const auto ask = [&](client::connection& node) -> result<api::disclosure> {
     client::parameters query{{"field", options.field}};
     if (options.height > 0) query.emplace_back("at", options.height);
     TALLYMESH_TRY(auto made, node.disclose(options.table, key_parts(options.key), query));
-    TALLYMESH_CHECK(configs::replace_file(options.file, json::serialize(made) + "\n"));
+    TALLYMESH_CHECK(configs::replace_file(options.file, api::to_json(made) + "\n"));
     return made;
   };
-  const auto print = [&](const json::value& made) {
+  const auto print = [&](const api::disclosure& made) {
     print_disclosed(made);
     std::cout << "Whoever gets " << options.file
               << " can read this value, and no other. To check it: tally encryption verify "
@@ -192,19 +188,22 @@ exit_code run_disclose(const encryption_options& options, const invocation& args
 }
 
 exit_code run_verify_disclosure(const encryption_options& options, const invocation& args) {
-  const auto ask = [&](client::connection& node) -> result<json::value> {
-    TALLYMESH_TRY(auto text, configs::read_bounded(options.file, 2 * 1024 * 1024));
-    TALLYMESH_TRY(const auto claimed, parse_json(text));
-    TALLYMESH_TRY(auto opened, node.check_disclosure(std::move(text)));
-    for (const auto* name : {"value", "time_ms"}) {
-      const auto *given = member(claimed, name), *found = member(opened, name);
-      if (given == nullptr || found == nullptr || *given != *found)
-        return make_error(errc::not_found, options.file + " has been changed: its " + name
-                                               + " is not the one on the chain");
-    }
+  const auto ask = [&](client::connection& node) -> result<api::disclosure> {
+    TALLYMESH_TRY(const auto text,
+                  configs::read_bounded(options.file, api::disclosure::max_bytes));
+    const auto claimed = api::parse<api::disclosure>(text);
+    if (!claimed)
+      return make_error(errc::malformed,
+                        options.file + " is no disclosure: " + claimed.error().context);
+    TALLYMESH_TRY(auto opened, node.check_disclosure(*claimed));
+    const bool has_value = claimed->value.json == opened.value.json;
+    if (!has_value || claimed->time_ms != opened.time_ms)
+      return make_error(errc::not_found, options.file + " has been changed: its "
+                                             + (has_value ? "time_ms" : "value")
+                                             + " is not the one on the chain");
     return opened;
   };
-  const auto print = [](const json::value& opened) {
+  const auto print = [](const api::disclosure& opened) {
     std::cout << "The chain confirms it: ";
     print_disclosed(opened);
   };

@@ -22,56 +22,48 @@ colour colour_of(const std::string& state) {
   return state == "halted" ? colour::red : colour::yellow;
 }
 
-std::uint64_t records_in(const json::value& tables) {
-  std::int64_t sum = 0;
-  for (const auto& each : list_of(tables))
-    sum += number_at(each, "records");
-  return static_cast<std::uint64_t>(std::max<std::int64_t>(0, sum));
+std::uint64_t records_in(const api::table_list& tables) {
+  std::uint64_t sum = 0;
+  for (const auto& table : tables)
+    sum += table.records;
+  return sum;
 }
 
-std::vector<cell> status_line(const std::string& node, const result<json::value>& status,
-                              const result<json::value>& tables) {
+std::vector<cell> status_line(const std::string& node, const result<api::status>& status,
+                              const result<api::table_list>& tables) {
   if (!status) return {node, {"unreachable", colour::red}};
-  const auto& status_json = *status;
-  const auto state = text_at(status_json, "state", "?"),
-             role = text_at(status_json, "role", "voter");
-  const auto up = number_at(status_json, "peers_up"),
-             total = number_at(status_json, "peers_total");
-  // There is no block yet.
-  const auto age =
-      number_at(status_json, "height") == 0
-          ? "-"
-          : duration_text(milliseconds(number_at(status_json, "last_block_age_ms")));
-  return {text_at(status_json, "node", node),
-          text_at(status_json, "tier", "-"),
-          {role == "voter" ? state : state + " (" + role + ")", colour_of(state)},
-          grouped(static_cast<std::uint64_t>(
-              std::max<std::int64_t>(0, number_at(status_json, "height")))),
-          std::to_string(number_at(status_json, "view")),
-          {std::to_string(up) + "/" + std::to_string(total),
-           up == total ? colour::none : colour::yellow},
-          std::to_string(number_at(status_json, "pending_operations")),
-          age,
-          tables ? grouped(records_in(*tables)) : "-",
-          text_at(status_json, "version", "-")};
+  const auto& state = status->state;
+  const auto& age_ms = status->last_block_age_ms;
+  return {
+      status->node,
+      status->tier,
+      {status->role == "voter" ? state : state + " (" + status->role + ")", colour_of(state)},
+      grouped(status->height),
+      std::to_string(status->view),
+      {std::to_string(status->peers_up) + "/" + std::to_string(status->peers_total),
+       status->peers_up == status->peers_total ? colour::none : colour::yellow},
+      std::to_string(status->pending_operations),
+      status->height > 0 && age_ms ? duration_text(milliseconds(*age_ms)) : "-",
+      tables ? grouped(records_in(*tables)) : "-",
+      status->version};
 }
 
 /// The members that have no directory here, as the most advanced node that has answered sees
 /// them.
 struct other_members {
   std::string seen_by;
-  std::vector<json::value> nodes;
+  std::vector<api::mesh_member> nodes;
   std::vector<std::string> twins; ///< of all members
 };
 
 result<other_members> find_other_members(const std::vector<gateway>& gateways,
                                          std::vector<client::connection>& clients,
-                                         const std::vector<result<json::value>>& statuses) {
+                                         const std::vector<result<api::status>>& statuses) {
   const auto best = std::ranges::max_element(
-      statuses, {}, [](const auto& x) { return x ? number_at(*x, "height") : -1; });
+      statuses, {}, [](const auto& x) { return x ? x->height + 1 : 0; });
   if (!*best) return other_members{};
   TALLYMESH_TRY(const auto now, membership::read_overview(clients[best - statuses.begin()]));
-  other_members out{text_at(**best, "node"), {}, now.twins()};
+  other_members out{(*best)->node, {}, now.twins()};
   std::vector<std::string> asked{out.seen_by};
   for (const auto& each : gateways)
     asked.push_back(each.node);
@@ -93,25 +85,23 @@ exit_code run_status(status_options options, const invocation& args) {
   std::vector<std::vector<cell>> lines;
   for (std::size_t i = 0; i < gateways->size(); ++i) {
     const auto& name = (*gateways)[i].node;
-    all_work &= statuses[i] && text_at(*statuses[i], "state") != "halted";
+    all_work &= statuses[i] && statuses[i]->state != "halted";
     lines.push_back(status_line(name, statuses[i], tables[i]));
     if (!statuses[i]) {
       list.push_back(
           {{"node", name}, {"state", "unreachable"}, {"error", statuses[i].error().context}});
       continue;
     }
-    auto& item = list.emplace_back(*statuses[i]);
-    if (item.is_object() && tables[i]) item.get_object()["records"] = records_in(*tables[i]);
+    auto& item = list.emplace_back(json_tree(*statuses[i]));
+    if (tables[i]) item.get_object()["records"] = records_in(*tables[i]);
   }
-  for (const auto& each : others ? others->nodes : std::vector<json::value>()) {
+  for (const auto& each : others ? others->nodes : std::vector<api::mesh_member>()) {
     auto state = membership::state_of(each);
     all_work &= state.with != colour::red;
-    list.push_back({{"node", text_at(each, "node")},
-                    {"seen_by", others->seen_by},
-                    {"seen_as", state.text}});
+    list.push_back(
+        {{"node", each.node}, {"seen_by", others->seen_by}, {"seen_as", state.text}});
     state.text += ", says " + others->seen_by;
-    lines.push_back({text_at(each, "node"), text_at(each, "tier"), state,
-                     member(each, "height") ? grouped(number_at(each, "height")) : "-"});
+    lines.push_back({each.node, each.tier, state, each.height ? grouped(*each.height) : "-"});
   }
   if (args.json())
     print_json(list);

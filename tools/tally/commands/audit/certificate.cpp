@@ -40,7 +40,7 @@ result<std::string> own_prefix(client::connection& client, const std::string& fu
   const auto* table = contract ? contract->find_table(name->table) : nullptr;
   if (table == nullptr || table->owner_fields == 0) return std::string(); // the order decides
   TALLYMESH_TRY(const auto session, client.whoami());
-  const auto account = principal_of(session);
+  const auto account = client::principal_of(session);
   const auto own = own_rows_of(*table, table->readers, account.actor());
   if (own.empty() || may_read(*table, account.actor())) return std::string();
   std::string prefix;
@@ -62,7 +62,7 @@ result<std::string> order(client::connection& client, const certificate_options&
   TALLYMESH_TRY(const auto receipt, perform(client, request));
   if (!receipt.ok)
     return make_error(errc::conflict, "no certificate: " + receipt.explanation());
-  return contracts::row_id(session.account(), *operation_id::from_hex(request.id));
+  return contracts::row_id(session.account, *operation_id::from_hex(request.id));
 }
 
 result<certified_table> ordered_table(client::connection& client, const std::string& id,
@@ -71,14 +71,13 @@ result<certified_table> ordered_table(client::connection& client, const std::str
   out.order = id;
   // The row of an order never changes.
   TALLYMESH_TRY(const auto stored, client.row_details(certificates_table, {id}));
-  if (const auto* change = member(stored, "last_change"))
-    out.order_height = static_cast<block_height>(number_at(*change, "height"));
+  if (stored.last_change) out.order_height = stored.last_change->height;
   out.table = text_at(row, "subject");
   out.prefix = text_at(row, "prefix");
   out.height = static_cast<block_height>(number_at(row, "height"));
   TALLYMESH_TRY(const auto block, client.block(out.height));
-  TALLYMESH_TRY(out.block, digest_at(block, "digest"));
-  out.time_ms = number_at(block, "time_ms");
+  TALLYMESH_TRY(out.block, digest_at(json_tree(block), "digest"));
+  out.time_ms = block.time_ms;
   return out;
 }
 
@@ -88,11 +87,11 @@ bool has_signed(const std::string& node, const std::vector<json::value>& signed_
 }
 
 /// Whether a node that is connected has not signed yet.
-bool is_awaited(const json::value& status, const std::vector<json::value>& signed_by) {
-  const auto& peers = list_at(status, "peers");
-  return !has_signed(text_at(status, "node"), signed_by)
+bool is_awaited(const api::status& status, const std::vector<json::value>& signed_by) {
+  const auto& peers = status.peers;
+  return !has_signed(status.node, signed_by)
          || std::any_of(peers.begin(), peers.end(), [&](const auto& each) {
-              return flag_at(each, "up") && !has_signed(text_at(each, "node"), signed_by);
+              return each.up && !has_signed(each.node, signed_by);
             });
 }
 
@@ -100,11 +99,10 @@ result<std::vector<json::value>> wait_for_signatures(client::connection& client,
                                                      const std::string& id,
                                                      std::uint64_t timeout_s) {
   result<std::vector<json::value>> found = std::vector<json::value>{};
-  await_signatures(client, std::chrono::seconds(timeout_s), [&](const json::value& status) {
+  await_signatures(client, std::chrono::seconds(timeout_s), [&](const api::status& status) {
     found = list_table(client, signatures, {{"id", id}});
     if (!found) return signature_state{.is_complete = true};
-    return signature_state{!is_awaited(status, *found),
-                           has_signed(text_at(status, "node"), *found)};
+    return signature_state{!is_awaited(status, *found), has_signed(status.node, *found)};
   });
   return found;
 }

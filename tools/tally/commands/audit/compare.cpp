@@ -162,7 +162,7 @@ public:
     });
     result<bool> is_done = true;
     if (id)
-      await_signatures(client_, time_left(), [&](const json::value&) {
+      await_signatures(client_, time_left(), [&](const api::status&) {
         is_done = collect(*id);
         return signature_state{!is_done || *is_done, has_answered(own_.node)};
       });
@@ -186,10 +186,10 @@ public:
 
 private:
   using clock = std::chrono::steady_clock;
-  using answer_list = std::vector<result<json::value>>;
 
-  static std::ptrdiff_t count_of(const answer_list& answers) {
-    return std::ranges::count(answers, true, &result<json::value>::has_value);
+  static std::ptrdiff_t count_of(const auto& answers) {
+    return std::ranges::count_if(answers,
+                                 [](const auto& answer) { return answer.has_value(); });
   }
 
   std::chrono::milliseconds time_left() const {
@@ -206,8 +206,8 @@ private:
   }
 
   struct common_height {
-    std::int64_t height = 0;
-    answer_list states; ///< errors for the nodes that have not reached it
+    std::uint64_t height = 0;
+    std::vector<result<api::status>> states; ///< errors for the nodes that have not reached it
   };
 
   /// Chooses the newest block of any node, and waits until all have it. It chooses again only
@@ -221,34 +221,35 @@ private:
       const bool chooses =
           std::exchange(max_answered, std::max(max_answered, answered)) < answered;
       for (const auto& each : out.states)
-        if (each && chooses) out.height = std::max(out.height, number_at(*each, "height"));
+        if (each && chooses) out.height = std::max(out.height, each->height);
       for (auto& each : out.states)
-        if (each && number_at(*each, "height") < out.height)
-          each = make_error(errc::unavailable,
-                            "it is at height " + std::to_string(number_at(*each, "height"))
-                                + ", others at " + std::to_string(out.height));
+        if (each && each->height < out.height)
+          each =
+              make_error(errc::unavailable, "it is at height " + std::to_string(each->height)
+                                                + ", others at " + std::to_string(out.height));
       return count_of(out.states) == std::ssize(clients) || answered < 2;
     });
     return out;
   }
 
   /// All nodes read their rows at the same time, however long that takes.
-  answer_list read_digests(std::vector<client::connection>& clients, const common_height& at) {
+  std::vector<result<api::table_digests>> read_digests(std::vector<client::connection>& clients,
+                                                       const common_height& at) {
     const auto began = clock::now();
     std::mutex mutex;
     std::optional<progress> bar;
     std::vector<std::uint64_t> rows_read(clients.size());
-    const auto answers = ask_all(clients, [&](client::connection& client) {
-      const auto number = static_cast<std::size_t>(&client - clients.data());
-      if (!at.states[number]) return at.states[number];
-      return client.digests_at(at.height, [&](const json::value& page) {
-        const std::lock_guard lock(mutex);
-        if (!bar)
-          bar.emplace("rows read", number_at(page, "rows_stored") * count_of(at.states));
-        rows_read[number] = number_at(page, "rows_read");
-        bar->update(std::reduce(rows_read.begin(), rows_read.end()));
-      });
-    });
+    const auto answers =
+        ask_all(clients, [&](client::connection& client) -> result<api::table_digests> {
+          const auto number = static_cast<std::size_t>(&client - clients.data());
+          if (!at.states[number]) return at.states[number].error();
+          return client.digests_at(at.height, [&](const api::digest_page& page) {
+            const std::lock_guard lock(mutex);
+            if (!bar) bar.emplace("rows read", page.rows_stored * count_of(at.states));
+            rows_read[number] = page.rows_read;
+            bar->update(std::reduce(rows_read.begin(), rows_read.end()));
+          });
+        });
     reading_time_ = clock::now() - began;
     return answers;
   }
@@ -266,7 +267,7 @@ private:
   /// Returns the id of the order. Errors: overloaded if a later attempt can succeed.
   result<std::string> order() {
     TALLYMESH_TRY(overview_, membership::read_overview(client_));
-    if (overview_.alive() < number_at(overview_.answer, "quorum"))
+    if (overview_.alive() < overview_.answer.quorum)
       return make_error(errc::overloaded,
                         "the others cannot be asked, because " + own_.node + " sees no quorum");
     // The nodes add a secret salt, so this one need not be random.
@@ -300,7 +301,7 @@ private:
       have_all_answered &= row != rows.end();
       nodes.push_back(node_digest::from(
           name, row == rows.end() ? make_error(errc::unavailable, state_of(name))
-                                  : parse_json(text_at(*row, "digests"))));
+                                  : api::parse<api::table_digests>(text_at(*row, "digests"))));
     }
     return have_all_answered;
   }
@@ -308,7 +309,7 @@ private:
   /// A node that computes other results halts, so it answers no order. But it has signed them.
   void add_attested_differences() {
     for (const auto& each : nodes)
-      if (each.failure && text_at(overview_.node(each.node), "state") == "differs")
+      if (each.failure && overview_.node(each.node).state == "differs")
         add_difference(each.node + " has signed another execution digest than " + own_.node);
   }
 

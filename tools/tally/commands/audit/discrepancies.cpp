@@ -116,48 +116,43 @@ void print_titled_lines(std::string_view title, std::string_view rest) {
 }
 
 /// The discrepancy, with all pages of its rows.
-result<json::value> read_discrepancy(client::connection& client, const std::string& id) {
-  TALLYMESH_TRY(auto first, client.discrepancy(id));
-  auto rows = list_at(first, "rows");
-  for (auto next = number_at(first, "next"); next > 0;) {
-    TALLYMESH_TRY(const auto page, client.discrepancy(id, {{"after", next}}));
-    rows.insert(rows.end(), list_at(page, "rows").begin(), list_at(page, "rows").end());
-    next = number_at(page, "next") > next ? number_at(page, "next") : 0;
+result<api::discrepancy_details> read_discrepancy(client::connection& client,
+                                                  const std::string& id) {
+  TALLYMESH_TRY(auto whole, client.discrepancy(id));
+  while (whole.next) {
+    TALLYMESH_TRY(auto page, client.discrepancy(id, {{"after", *whole.next}}));
+    std::ranges::move(page.rows, std::back_inserter(whole.rows));
+    if (page.next.value_or(0) <= *whole.next) page.next.reset();
+    whole.next = page.next;
   }
-  const auto* found = member(first, "discrepancy");
-  if (found == nullptr || !found->is_object())
-    return make_error(errc::malformed, "the node's answer has no discrepancy");
-  auto out = found->get_object();
-  out["differences"] = std::move(rows);
-  return json::value(std::move(out));
+  return whole;
 }
 
 /// One line for each field: the opener's value, and the chain's when it was compared and now.
-void add_difference(const json::value& row, std::vector<std::vector<cell>>& lines) {
-  std::set<std::string> fields, hidden;
-  for (const auto& name : list_at(row, "hidden"))
-    hidden.insert(*fields.insert(shown(name)).first);
-  for (const auto* side : {"attached", "compared", "current"})
-    if (const auto* values = member(row, side); values != nullptr && values->is_object())
-      for (const auto& each : values->get_object())
-        fields.emplace(each.key());
+void add_difference(const api::discrepancy_details::disputed_row& row,
+                    std::vector<std::vector<cell>>& lines) {
+  std::set<std::string> fields(row.hidden.begin(), row.hidden.end());
+  for (const auto* values : {&row.attached.json, &row.compared.json, &row.current.json})
+    if (values->is_object())
+      for (const auto& field : values->get_object())
+        fields.emplace(field.key());
   if (fields.empty()) fields.insert("");
   for (const auto& field : fields) {
-    const auto value_in = [&](const char* side, const cell& otherwise) -> cell {
-      const auto* values = member(row, side);
-      if (values == nullptr || !values->is_object()) return "(no such row)";
-      if (hidden.contains(field)) return "(hidden)";
-      const auto* held = member(*values, field);
-      return held == nullptr ? otherwise : held->is_null() ? cell::missing() : shown(*held);
+    const auto value_in = [&](const json::value& values, const cell& otherwise) -> cell {
+      if (values.is_null()) return "(no such row)";
+      if (std::ranges::count(row.hidden, field) > 0) return "(hidden)";
+      const auto* found = member(values, field);
+      return found == nullptr ? otherwise : found->is_null() ? cell::missing() : shown(*found);
     };
-    lines.push_back({text_at(row, "key"), field, value_in("attached", "(not attached)"),
-                     value_in("compared", cell::missing()),
-                     value_in("current", cell::missing())});
+    lines.push_back({row.key, field, value_in(row.attached.json, "(not attached)"),
+                     value_in(row.compared.json, cell::missing()),
+                     value_in(row.current.json, cell::missing())});
   }
 }
 
-void print_differences(const json::value& discrepancy) {
-  const auto& rows = list_at(discrepancy, "differences");
+void print_differences(const api::discrepancy_details& details) {
+  const auto& discrepancy = details.discrepancy.json;
+  const auto& rows = details.rows;
   std::vector<std::vector<cell>> lines;
   for (const auto& each : rows)
     add_difference(each, lines);
@@ -181,23 +176,26 @@ exit_code show_discrepancy(const discrepancy_options& options, const invocation&
   const auto at = find_gateway(options.where);
   if (!at) return report(at.error());
   client::connection client(at->target);
-  const auto found = read_discrepancy(client, options.id);
-  if (!found) return report_absence(found.error());
+  const auto details = read_discrepancy(client, options.id);
+  if (!details) return report_absence(details.error());
+  const auto* found = &details->discrepancy.json;
   if (args.json()) {
-    print_json(*found);
+    auto whole = found->get_object();
+    whole["differences"] = json_tree(details->rows);
+    print_json(whole);
     return exit_code::ok;
   }
   std::vector<std::vector<cell>> lines;
   for (const auto& member : found->as_object()) {
     const std::string name(member.key());
     const bool is_time = name.ends_with("_ms");
-    if (name != "keys" && name != "fields" && name != "differences" && name != "corrections")
+    if (name != "keys" && name != "fields" && name != "corrections")
       lines.push_back(
           {is_time ? name.substr(0, name.size() - 3) : name,
            is_time ? time_text(number_at(*found, name)) : printable(shown(member.value()))});
   }
   print_table(std::cout, {{""}, {""}}, lines);
-  print_differences(*found);
+  print_differences(*details);
   print_titled_lines("correcting operations", text_at(*found, "corrections"));
   return exit_code::ok;
 }

@@ -100,7 +100,7 @@ struct fetched_proof {
 };
 
 result<fetched_proof> fetch_checked(const proof_options& options, const trust_anchor& anchor,
-                                    const std::function<result<json::value>()>& ask) {
+                                    const std::function<result<api::proof_text>()>& ask) {
   TALLYMESH_TRY(auto text, fetch_proof(std::chrono::seconds(options.timeout_s), ask));
   TALLYMESH_TRY(auto proven, check_proof(text, anchor));
   if (proven.content.operations.size() > 1)

@@ -39,7 +39,7 @@ std::string_view meaning_of(std::string_view code) {
 exit_code refused(const std::string& subject, const client::receipt& receipt) {
   auto why = receipt.explanation();
   if (const auto meaning = meaning_of(receipt.detail); !meaning.empty()) why = meaning;
-  if (receipt.outcome == "forbidden")
+  if (receipt.result == "forbidden")
     why +=
         "; only administrators propose and vote, unless `tally list mesh.rules` names others";
   std::cerr << "tally: refused: " << printable(subject + ": " + why) << '\n';
@@ -56,7 +56,7 @@ exit_code act(const contract_options& options, const invocation& args, std::stri
   const auto receipt = perform(client, {"mesh", std::string(action), std::move(arguments)});
   if (!receipt) return report(receipt.error());
   if (args.json()) {
-    print_json(receipt->document);
+    print_json(*receipt);
     return receipt->ok ? exit_code::ok : exit_code::differs;
   }
   if (!receipt->ok) return refused(std::string(action), *receipt);

@@ -49,7 +49,7 @@ result<void> print_encryption_differences(client::connection& client,
   TALLYMESH_TRY(const auto proposed, check_contract(source, name));
   contracts::contract present;
   if (const auto in_force = client.contract(name)) {
-    TALLYMESH_TRY(present, check_contract(text_at(*in_force, "source"), name));
+    TALLYMESH_TRY(present, check_contract(in_force->source, name));
   } else if (in_force.error().code != errc::not_found) {
     return in_force.error();
   }
@@ -209,8 +209,8 @@ result<std::string> source_named(const contract_options& options,
   const auto name = name_or_file.substr(0, cut);
   TALLYMESH_TRY(const auto in_force, client.contract(name));
   if (cut == name_or_file.npos
-      || std::to_string(number_at(in_force, "version")) == name_or_file.substr(cut + 1))
-    return text_at(in_force, "source");
+      || std::to_string(in_force.version) == name_or_file.substr(cut + 1))
+    return in_force.source;
   TALLYMESH_TRY(const auto digest,
                 digest_of_version(client, name, name_or_file.substr(cut + 1)));
   return source_of(client, digest);
@@ -271,7 +271,7 @@ result<json::value> proposal_in_force(client::connection& client, const std::str
 result<std::vector<std::string>> unasked_members(const place& where,
                                                  const std::vector<gateway>& gateways) {
   TALLYMESH_TRY(const auto now, membership::find_overview(where));
-  std::vector<std::string> asked{text_at(now.answer, "node")};
+  std::vector<std::string> asked{now.answer.node};
   for (const auto& each : gateways)
     asked.push_back(each.node);
   return now.members_besides(asked);
@@ -292,7 +292,7 @@ exit_code run_verify(const contract_options& options, const invocation& args) {
   json::array nodes;
   std::vector<std::vector<cell>> lines;
   for (std::size_t i = 0; i < answers.size(); ++i) {
-    const auto reported = answers[i] ? text_at(*answers[i], "digest") : std::string();
+    const auto reported = answers[i] ? answers[i]->digest : std::string();
     const bool match = reported == wanted;
     if (match)
       ++same;
@@ -304,7 +304,7 @@ exit_code run_verify(const contract_options& options, const invocation& args) {
                                      : "another";
     nodes.push_back({{"node", (*gateways)[i].node}, {"digest", reported}, {"same", match}});
     lines.push_back({(*gateways)[i].node,
-                     answers[i] ? std::to_string(number_at(*answers[i], "version")) : "-",
+                     answers[i] ? std::to_string(answers[i]->version) : "-",
                      reported.empty() ? "-" : reported.substr(0, 16),
                      cell(verdict, match ? colour::green : colour::red)});
   }

@@ -41,11 +41,10 @@ result<json::object> arguments_of(const action_call& options) {
 
 std::string effects_text(const client::receipt& receipt) {
   std::string text;
-  const auto* effects = member(receipt.document, "effects");
-  for (const auto* kind : {"stored", "deleted", "erased", "settled", "distributed"}) {
-    const auto count = effects == nullptr ? 0 : number_at(*effects, kind);
-    if (count > 0) text += ", " + grouped(count) + " " + kind;
-  }
+  for_each_member<api::receipt::effect_counts>([&](auto kind) {
+    if (const auto count = receipt.effects.*kind.pointer; count > 0)
+      text += ", " + grouped(count) + " " + kind.name;
+  });
   return text;
 }
 
@@ -58,8 +57,8 @@ void print(const client::receipt& receipt, const std::string& label) {
   std::cout << label << ": done at height " << receipt.height << effects_text(receipt)
             << ", gas " << grouped(receipt.gas) << '\n';
   for (const auto& each : receipt.events)
-    std::cout << "  " << printable(each.name) << ' ' << printable(json::serialize(each.fields))
-              << '\n';
+    std::cout << "  " << printable(each.name) << ' '
+              << printable(json::serialize(each.what.json)) << '\n';
 }
 
 exit_code submit_and_print(const place& at, const verify_options& verify,
@@ -79,7 +78,7 @@ exit_code submit_and_print(const place& at, const verify_options& verify,
                                                               : exit_code::differs;
   }
   if (args.json())
-    print_json(receipt->document);
+    print_json(*receipt);
   else
     print(*receipt, printable(label));
   if (verify.is_on && !args.json())

@@ -50,25 +50,22 @@ result<client::parameters> query_of(const changes_options& options) {
 }
 
 /// Reads pages until --limit changes are found. `next` is not null if there are more.
-result<json::value> read_changes(const changes_options& options) {
+result<api::change_page> read_changes(const changes_options& options) {
   constexpr std::uint64_t page = 1000; // limit of the gateway
   TALLYMESH_CHECK(table_name::from_text(options.table));
   TALLYMESH_TRY(const auto query, query_of(options));
   TALLYMESH_TRY(const auto at, find_gateway(options.where));
   client::connection client(at.target);
-  json::array all;
-  std::string next;
-  do {
+  api::change_page all;
+  do { // an empty page can have a successor
     auto page_query = query;
-    page_query.emplace_back("limit", std::min(page, options.limit - all.size()));
-    page_query.emplace_back("before", unless_empty(next));
-    TALLYMESH_TRY(const auto answer, client.changes(options.table, page_query));
-    const auto& found = list_at(answer, "changes");
-    all.insert(all.end(), found.begin(), found.end());
-    next = text_at(answer, "next"); // an empty page can have a successor
-  } while (!next.empty() && all.size() < options.limit);
-  return json::value{{"changes", std::move(all)},
-                     {"next", next.empty() ? json::value() : json::value(next)}};
+    page_query.emplace_back("limit", std::min(page, options.limit - all.changes.size()));
+    page_query.emplace_back("before", all.next);
+    TALLYMESH_TRY(auto answer, client.changes(options.table, page_query));
+    std::ranges::move(answer.changes, std::back_inserter(all.changes));
+    all.next = answer.next;
+  } while (all.next && all.changes.size() < options.limit);
+  return all;
 }
 
 std::string row_text(const json::object& row) {
@@ -80,14 +77,11 @@ std::string row_text(const json::object& row) {
 
 /// A line for each field that differs: its name and both values. A new or deleted row is one
 /// line, unless a field is chosen.
-std::vector<std::vector<cell>> fields_of(const json::value& change, const std::string& chosen) {
+std::vector<std::vector<cell>> fields_of(const api::row_change& change,
+                                         const std::string& chosen) {
   static const json::object nothing;
-  const auto side = [&](const char* name) {
-    const auto* row = member(change, name);
-    return row != nullptr && row->is_object() ? &row->get_object() : nullptr;
-  };
-  const auto *before = side("before"), *after = side("after");
-  if (flag_at(change, "erased")) return {{"erased", cell::missing(), cell::missing()}};
+  const auto *before = change.before.json.if_object(), *after = change.after.json.if_object();
+  if (change.erased) return {{"erased", cell::missing(), cell::missing()}};
   if (chosen.empty() && before == nullptr && after != nullptr)
     return {{"new row", cell::missing(), row_text(*after)}};
   if (chosen.empty() && after == nullptr && before != nullptr)
@@ -111,10 +105,10 @@ std::vector<std::vector<cell>> fields_of(const json::value& change, const std::s
   return lines;
 }
 
-std::string key_text(const json::array& parts) {
+std::string key_text(const client::row_key& parts) {
   std::string text;
-  for (const auto& each : parts)
-    append_key_part(text, &each == parts.begin(), shown(each));
+  for (const auto& part : parts)
+    append_key_part(text, &part == parts.data(), part);
   return text;
 }
 
@@ -127,15 +121,15 @@ exit_code run_changes(const changes_options& options, const invocation& args) {
   }
   const auto view = table_view::ask(options.where, options.table);
   if (!view) return report(view.error());
-  auto changes = list_at(*answer, "changes");
+  auto changes = answer->changes;
   for (auto& change : changes)
-    view->localize(change);
+    view->localize_change(change);
   std::vector<std::vector<cell>> lines;
   for (const auto& change : changes)
     for (auto& fields : fields_of(change, options.field)) {
-      auto& line = lines.emplace_back(std::vector<cell>{time_text(number_at(change, "time_ms")),
-                                                        text_at(change, "author"),
-                                                        key_text(list_at(change, "key"))});
+      auto& line = lines.emplace_back(
+          std::vector<cell>{time_text(change.time_ms), change.author,
+                            change.key ? key_text(client::texts_of(change.key->json)) : ""});
       std::move(fields.begin(), fields.end(), std::back_inserter(line));
     }
   if (lines.empty())
@@ -143,8 +137,7 @@ exit_code run_changes(const changes_options& options, const invocation& args) {
   else
     print_table(std::cout, {{"time"}, {"by"}, {"key"}, {"field"}, {"before"}, {"after"}}, lines,
                 args.output);
-  if (!text_at(*answer, "next").empty())
-    std::cerr << "there are older changes; show more with --limit\n";
+  if (answer->next) std::cerr << "there are older changes; show more with --limit\n";
   return exit_code::ok;
 }
 

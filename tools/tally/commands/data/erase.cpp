@@ -177,9 +177,9 @@ void print_progress(const place& where) {
   const auto at = find_gateway(where);
   if (!at) return;
   if (const auto answer = client::connection(at->target).why())
-    for (const auto& each : list_at(*answer, "findings"))
-      if (text_at(each, "code").starts_with("erasure_"))
-        std::cout << printable(text_at(each, "node") + " " + text_at(each, "what")) << '\n';
+    for (const auto& each : answer->findings)
+      if (each.code.starts_with("erasure_"))
+        std::cout << printable(each.node + " " + each.what) << '\n';
   std::cout << "the missing nodes continue by themselves; `why` in their `tally shell` shows "
                "how far they are\n";
 }

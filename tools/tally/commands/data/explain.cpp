@@ -14,29 +14,26 @@ struct explain_options {
   std::string account, table, key;
 };
 
-void print_rights(const json::value& answer) {
-  std::cout << printable(text_at(answer, "account")) << " ("
-            << printable(text_at(answer, "tier"));
-  for (const auto& role : list_at(answer, "roles"))
-    std::cout << ", role " << printable(shown(role));
-  std::cout << ") and " << printable(text_at(answer, "table"));
-  if (flag_at(answer, "author")) std::cout << ", as author of the row";
-  const auto contract = printable(text_at(answer, "contract"));
-  std::cout << ", by contract " << contract << " version " << number_at(answer, "version")
-            << '\n';
-  if (!flag_at(answer, "active", true))
-    std::cout << "This account is disabled, so it has no rights.\n";
+void print_rights(const api::access_report& answer) {
+  std::cout << printable(answer.account) << " (" << printable(answer.tier);
+  for (const auto& role : answer.roles)
+    std::cout << ", role " << printable(role);
+  std::cout << ") and " << printable(answer.table);
+  if (answer.author) std::cout << ", as author of the row";
+  const auto contract = printable(answer.contract);
+  std::cout << ", by contract " << contract << " version " << answer.version << '\n';
+  if (!answer.active) std::cout << "This account is disabled, so it has no rights.\n";
   std::vector<std::vector<cell>> lines;
-  for (const auto& each : list_at(answer, "rights")) {
-    const bool yes = flag_at(each, "given");
-    const auto line = number_at(each, "line");
+  for (const auto& each : answer.rights) {
+    const bool yes = each.given;
+    const auto line = each.line;
     const auto place = line == 0 ? contract + ": not declared, so nobody has it"
                                  : contract + ":" + std::to_string(line);
-    const auto where = text_at(each, "only_where"), role = text_at(each, "needs_role");
+    const auto where = each.only_where.value_or(""), role = each.needs_role.value_or("");
     const auto given = yes ? (where.empty() ? "yes" : "where " + where)
                            : (role.empty() ? "no" : "no: needs the role " + role);
-    lines.push_back({printable(text_at(each, "right")), printable(given),
-                     yes ? printable(text_at(each, "by")) : "", place});
+    lines.push_back({printable(each.right), printable(given),
+                     yes ? printable(each.by.value_or("")) : "", place});
   }
   print_table(std::cout, {{"right"}, {"given"}, {"by"}, {"line"}}, lines);
 }

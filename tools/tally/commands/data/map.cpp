@@ -93,7 +93,7 @@ exit_code run_guess(const guess_options& options) {
   client::connection client(where->target);
   const auto answer = client.contract(name->contract);
   if (!answer) return report(answer.error());
-  const auto contract = check_contract(text_at(*answer, "source"), name->contract + ".lua");
+  const auto contract = check_contract(answer->source, name->contract + ".lua");
   if (!contract) return report(contract.error());
   const auto* table = contract->find_table(name->table);
   if (table == nullptr)

@@ -22,16 +22,10 @@ struct query_options {
   bool with_last_change = false;
 };
 
-result<json::value> ask(const query_options& options, const gateway_call& call) {
+template <class Call>
+std::invoke_result_t<Call, client::connection&> ask(const query_options& options, Call call) {
   if (!options.table.empty()) TALLYMESH_CHECK(table_name::from_text(options.table));
   return ask_one(options.where, call);
-}
-
-std::vector<std::string> names_in(const json::array& list) {
-  std::vector<std::string> names;
-  for (const auto& each : list)
-    names.push_back(shown(each));
-  return names;
 }
 
 client::parameter last_change_of(const query_options& options) {
@@ -39,15 +33,14 @@ client::parameter last_change_of(const query_options& options) {
 }
 
 /// Shows times in the zone, and the last change as two more fields.
-void prepare_row(json::value& entry, const table_view& view) {
-  view.localize(entry);
-  const auto* last = member(entry, "last_change");
-  auto* row = entry.is_object() ? entry.get_object().if_contains("row") : nullptr;
-  if (!last || !member(*last, "author") || !row || !row->is_object()) return;
-  const auto time_ms =
-      std::clamp<std::int64_t>(number_at(*last, "time_ms"), 0, contracts::max_datetime_ms);
-  row->get_object()[changed_at_field] = local_datetime(contracts::datetime_text(time_ms));
-  row->get_object()[changed_by_field] = text_at(*last, "author");
+void prepare_row(api::row_entry& entry, const table_view& view) {
+  view.localize(entry.row.json);
+  const auto& last = entry.last_change;
+  if (!last || !last->author || !last->time_ms) return;
+  const auto time_ms = std::clamp<std::int64_t>(*last->time_ms, 0, contracts::max_datetime_ms);
+  auto& row = entry.row.json.get_object();
+  row[changed_at_field] = local_datetime(contracts::datetime_text(time_ms));
+  row[changed_by_field] = *last->author;
 }
 
 void print_row(const json::value& row, std::vector<std::string> names) {
@@ -62,13 +55,12 @@ void print_row(const json::value& row, std::vector<std::string> names) {
 }
 
 /// One side of a change. If the row existed before and after, only the fields that differ.
-std::string row_text(const json::value& x, std::string_view side) {
-  const auto* row = member(x, side);
-  if (row == nullptr || !row->is_object()) return member(x, "erased") ? "erased" : "-";
-  const auto* other = member(x, side == "before" ? "after" : "before");
+std::string row_text(const auto& change, const api::row_or_null& side) {
+  if (side.json.is_null()) return change.erased ? "erased" : "-";
+  const auto& other = &side == &change.before ? change.after : change.before;
   std::string text;
-  for (const auto& [name, field] : row->get_object()) {
-    const auto* there = other == nullptr ? nullptr : member(*other, name);
+  for (const auto& [name, field] : side.json.get_object()) {
+    const auto* there = member(other.json, name);
     // Nobody can tell here whether an unreadable value has changed.
     if (there != nullptr && *there == field && unreadable_cause(field).empty()) continue;
     if (!text.empty()) text += ", ";
@@ -89,53 +81,45 @@ exit_code run_get(const query_options& options, const invocation& args) {
   const auto view = table_view::ask(options.where, options.table);
   if (!view) return report(view.error());
   prepare_row(*answer, *view);
-  if (const auto* row = member(*answer, "row")) print_row(*row, view->fields());
+  print_row(answer->row.json, view->fields());
   return exit_code::ok;
 }
 
 /// Reads pages until --limit rows are found. Returns the rows, the next cursor and, unless an
 /// index selects them, the height of all rows.
-result<json::value> list_rows(const query_options& options, const table_view& view) {
+result<api::row_page> list_rows(const query_options& options, const table_view& view) {
   constexpr std::uint64_t page = 1000; // limit of the gateway
   TALLYMESH_TRY(const auto conditions, view.conditions(options.conditions));
-  json::object all{{"rows", json::array()}, {"next", options.after}};
-  for (auto left = options.limit; left > 0;) {
+  api::row_page all{.next = unless_empty(options.after)};
+  do { // an empty page can have a successor: it skipped deleted or hidden rows
     auto query = conditions;
     query.push_back(last_change_of(options));
-    query.emplace_back("limit", std::min(left, page));
-    query.emplace_back("after", unless_empty(text_at(all, "next")));
-    if (all.contains("height")) query.emplace_back("at", number_at(all, "height"));
-    TALLYMESH_TRY(const auto answer, ask(options, [&](client::connection& client) {
+    query.emplace_back("limit", std::min(options.limit - all.rows.size(), page));
+    query.emplace_back("after", all.next);
+    query.emplace_back("at", all.height);
+    TALLYMESH_TRY(auto answer, ask(options, [&](client::connection& client) {
                     return client.row_page(options.table, query);
                   }));
-    const auto& rows = list_at(answer, "rows");
-    for (const auto& each : rows)
-      all["rows"].get_array().push_back(each);
-    const auto next = text_at(answer, "next");
-    all["next"] = next.empty() ? json::value() : json::value(next);
-    if (const auto* height = member(answer, "height")) all["height"] = *height;
-    if (next.empty())
-      break; // an empty page can have a successor: it skipped deleted or hidden rows
-    left -= std::min<std::uint64_t>(left, rows.size());
-  }
-  return json::value(std::move(all));
+    std::ranges::move(answer.rows, std::back_inserter(all.rows));
+    all.next = answer.next;
+    all.height = answer.height;
+  } while (all.next && all.rows.size() < options.limit);
+  return all;
 }
 
-void print_rows(const json::value& answer, std::vector<std::string> names, output_format as) {
-  for (const auto& each : list_at(answer, "rows"))
-    if (const auto* row = member(each, "row"); row != nullptr && row->is_object())
-      for (const auto& [name, ignored] : row->get_object())
-        if (std::find(names.begin(), names.end(), name) == names.end())
-          names.emplace_back(name);
+void print_rows(const api::row_page& answer, std::vector<std::string> names, output_format as) {
+  for (const auto& each : answer.rows)
+    for (const auto& [name, ignored] : each.row.json.get_object())
+      if (std::find(names.begin(), names.end(), name) == names.end()) names.emplace_back(name);
   std::vector<column> columns;
   for (const auto& each : names)
     columns.push_back({each});
   std::vector<std::vector<cell>> lines;
-  for (const auto& each : list_at(answer, "rows")) {
+  for (const auto& each : answer.rows) {
     auto& line = lines.emplace_back();
-    const auto* row = member(each, "row");
+
     for (const auto& name : names) {
-      const auto* field = row == nullptr ? nullptr : member(*row, name);
+      const auto* field = member(each.row.json, name);
       if (field != nullptr && as == output_format::csv && !unreadable_cause(*field).empty())
         line.push_back(std::string(unreadable_mark)); // `tally store` refuses it
       else
@@ -156,64 +140,57 @@ exit_code list_selected_rows(const query_options& options, const invocation& arg
     print_json(*answer);
     return exit_code::ok;
   }
-  for (auto& each : answer->at("rows").get_array())
+  for (auto& each : answer->rows)
     prepare_row(each, *view);
   print_rows(*answer, view->fields(), args.output);
-  if (const auto next = text_at(*answer, "next"); !next.empty())
-    std::cerr << "there are more rows; continue with --after " << printable(next) << '\n';
+  if (answer->next)
+    std::cerr << "there are more rows; continue with --after " << printable(*answer->next)
+              << '\n';
   return exit_code::ok;
 }
 
 /// All languages, such as "Amount / 金额".
-std::string label_text(const json::value* label) {
+std::string label_text(const api::label_texts& label) {
   std::string text;
-  if (label != nullptr && label->is_object())
-    for (const auto& [language, each] : label->get_object())
-      text += (text.empty() ? "" : " / ") + shown(each);
+  for (const auto& [language, translation] : label)
+    text += (text.empty() ? "" : " / ") + translation;
   return text;
 }
 
 /// Prints the fields of a table with their types and labels.
-void print_fields(const json::value& about) {
-  const auto key = names_in(list_at(about, "key"));
-  const auto* labels = member(about, "labels");
-  const bool has_labels = labels != nullptr && labels->is_object();
-  const table_view view(json::value(json::array(1, about)), text_at(about, "table"));
+void print_fields(const api::table_summary& table) {
   std::vector<std::vector<cell>> lines;
-  for (const auto& name : view.fields()) {
-    lines.push_back({name, text_at(*member(about, "fields"), name),
-                     std::find(key.begin(), key.end(), name) == key.end() ? "" : "key"});
-    if (!has_labels) continue;
-    lines.back().emplace_back(label_text(member(*labels, name)));
-    for (const auto& [path, label] : labels->get_object())
-      if (path.starts_with(name + "."))
-        lines.push_back(
-            {"", "  " + std::string(path.substr(name.size() + 1)), "", label_text(&label)});
+  for (const auto& [name, type] : table.fields) {
+    const auto first = lines.size();
+    lines.push_back({name, type, std::ranges::count(table.key, name) == 0 ? "" : "key"});
+    if (!table.labels) continue;
+    lines.back().emplace_back("");
+    for (const auto& [path, label] : *table.labels)
+      if (path == name)
+        lines[first].back() = label_text(label);
+      else if (path.starts_with(name + "."))
+        lines.push_back({"", "  " + path.substr(name.size() + 1), "", label_text(label)});
   }
-  if (const auto title = label_text(member(about, "label")); !title.empty())
-    std::cout << printable(title) << '\n';
+  if (table.label) std::cout << printable(label_text(*table.label)) << '\n';
   std::vector<column> columns{{"field"}, {"type"}, {""}};
-  if (has_labels) columns.push_back({"label"});
+  if (table.labels) columns.push_back({"label"});
   print_table(std::cout, columns, lines);
 }
 
 exit_code run_tables(const query_options& options, const invocation& args) {
   const auto answer = ask(options, &client::connection::tables);
   if (!answer) return report(answer.error());
-  json::array all;
+  api::table_list all;
   std::vector<std::vector<cell>> lines;
-  for (const auto& each : list_of(*answer)) {
-    const auto name = text_at(each, "table");
-    if (!options.table.empty() && name != options.table) continue;
+  for (const auto& table : *answer) {
+    if (!options.table.empty() && table.table != options.table) continue;
     std::string indexes;
-    for (const auto& index : list_at(each, "indexes"))
-      indexes += (indexes.empty() ? "" : "; ") + joined(names_in(list_of(index)));
-    const bool is_partial = flag_at(each, "readable") && !flag_at(each, "all_rows", true);
-    lines.push_back({name,
-                     (is_partial ? "some of " : "")
-                         + grouped(static_cast<std::uint64_t>(number_at(each, "records"))),
-                     joined(names_in(list_at(each, "key"))), indexes.empty() ? "-" : indexes});
-    all.push_back(each);
+    for (const auto& index : table.indexes)
+      indexes += (indexes.empty() ? "" : "; ") + joined(index);
+    const bool is_partial = table.readable && !table.all_rows;
+    lines.push_back({table.table, (is_partial ? "some of " : "") + grouped(table.records),
+                     joined(table.key), indexes.empty() ? "-" : indexes});
+    all.push_back(table);
   }
   if (all.empty() && !options.table.empty())
     return report_absence(make_error(
@@ -241,12 +218,11 @@ exit_code run_history(const query_options& options, const invocation& args) {
   const auto view = table_view::ask(options.where, options.table);
   if (!view) return report(view.error());
   std::vector<std::vector<cell>> lines;
-  for (auto each : list_at(*answer, "changes")) {
-    view->localize(each);
-    lines.push_back({std::to_string(number_at(each, "height")),
-                     time_text(number_at(each, "time_ms")), text_at(each, "author"),
-                     text_at(each, "action"), text_at(each, "operation"),
-                     row_text(each, "before"), row_text(each, "after")});
+  for (auto each : answer->changes) {
+    view->localize_change(each);
+    lines.push_back({std::to_string(each.height), time_text(each.time_ms), each.author,
+                     each.action, each.operation, row_text(each, each.before),
+                     row_text(each, each.after)});
   }
   if (lines.empty())
     std::cout << "no changes\n";
@@ -260,51 +236,39 @@ exit_code run_history(const query_options& options, const invocation& args) {
                  {"before"},
                  {"after"}},
                 lines);
-  if (const auto next = text_at(*answer, "next"); !next.empty())
-    std::cerr << "there are older changes; continue with --before " << printable(next) << '\n';
+  if (answer->next)
+    std::cerr << "there are older changes; continue with --before " << printable(*answer->next)
+              << '\n';
   return exit_code::ok;
 }
 
-void print_trace(const json::value& trace, const json::value& tables) {
-  static const json::value nothing;
-  const auto part = [&](std::string_view name) -> const json::value& {
-    const auto* found = member(trace, name);
-    return found == nullptr ? nothing : *found;
-  };
-  const auto& receipt = part("receipt");
-  const auto& block = part("block");
-  const auto& batch = part("batch");
-  auto meaning = text_at(receipt, "description");
-  if (const auto detail = text_at(receipt, "detail"); !detail.empty())
-    meaning += " (" + detail + ")";
-  if (const auto step = number_at(receipt, "step"); step > 0)
-    meaning += ", in step " + std::to_string(step);
+void print_trace(const api::trace& trace, const api::table_list& tables) {
+  const auto& receipt = trace.receipt;
+  const auto& block = trace.block;
+  const auto& batch = trace.batch;
+  auto meaning = receipt.description;
+  if (!receipt.detail.empty()) meaning += " (" + receipt.detail + ")";
+  if (receipt.step) meaning += ", in step " + std::to_string(*receipt.step);
   std::vector<std::vector<cell>> lines = {
-      {"operation", text_at(receipt, "id")},
-      {"author", text_at(trace, "author", "-")},
-      {"result", text_at(receipt, "result") + ": " + meaning},
-      {"time", time_text(number_at(block, "time_ms"))},
-      {"block", "height " + std::to_string(number_at(block, "height")) + ", view "
-                    + std::to_string(number_at(block, "view")) + ", proposed by "
-                    + text_at(block, "leader")},
-      {"block digest", text_at(block, "digest")},
-      {"batch",
-       "number " + std::to_string(number_at(batch, "seq")) + " of " + text_at(batch, "lane")}};
-  // Missing if the node no longer has the batch.
-  if (const auto digest = text_at(batch, "digest"); !digest.empty())
-    lines.push_back({"batch digest", digest});
+      {"operation", receipt.id},
+      {"author", trace.author},
+      {"result", receipt.result + ": " + meaning},
+      {"time", time_text(block.time_ms)},
+      {"block", "height " + std::to_string(block.height) + ", view "
+                    + std::to_string(block.view) + ", proposed by " + block.leader},
+      {"block digest", block.digest},
+      {"batch", "number " + std::to_string(batch.seq) + " of " + batch.lane}};
   print_table(std::cout, {{"what"}, {"value"}}, lines);
   lines.clear();
-  for (auto each : list_at(trace, "changes")) {
-    table_view(tables, text_at(each, "table")).localize(each);
-    const auto* key = member(each, "key");
-    lines.push_back({text_at(each, "table"), key == nullptr ? "-" : shown(*key),
-                     row_text(each, "before"), row_text(each, "after")});
+  for (auto each : trace.changes) {
+    table_view(tables, each.table).localize_change(each);
+    lines.push_back({each.table, shown(each.key.json), row_text(each, each.before),
+                     row_text(each, each.after)});
   }
   if (lines.empty()) return;
   std::cout << '\n';
   print_table(std::cout, {{"table"}, {"key"}, {"before"}, {"after"}}, lines);
-  if (const auto more = number_at(trace, "changes_left_out"); more > 0)
+  if (const auto more = trace.changes_left_out; more > 0)
     std::cout << "and " << more << " more changes; see the history of each row\n";
 }
 

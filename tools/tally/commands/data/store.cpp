@@ -480,7 +480,7 @@ exit_code run_delete(const delete_options& options, const invocation& args) {
     operations.push_back(expected.empty() ? plain : plain.expecting(expected));
   }
   if (options.is_atomic) operations = {client::operation::transaction(operations)};
-  json::array receipts;
+  std::vector<client::receipt> receipts;
   bool all_done = true;
   for (std::size_t i = 0; i < operations.size(); ++i) {
     auto receipt = perform(client, operations[i]);
@@ -488,9 +488,9 @@ exit_code run_delete(const delete_options& options, const invocation& args) {
     all_done = all_done && receipt->ok;
     if (!args.json()) {
       auto why = receipt->description;
-      if (receipt->outcome == "conflict") why += " (" + receipt->detail + ")";
-      if (receipt->step > 0 && receipt->step <= options.keys.size())
-        why = options.keys[receipt->step - 1] + ": " + why;
+      if (receipt->result == "conflict") why += " (" + receipt->detail + ")";
+      if (receipt->step > 0u && receipt->step <= options.keys.size())
+        why = options.keys[*receipt->step - 1] + ": " + why;
       std::cout << printable(options.table + " "
                              + (options.is_atomic ? joined(options.keys) : options.keys[i]))
                 << ": "
@@ -498,7 +498,7 @@ exit_code run_delete(const delete_options& options, const invocation& args) {
                                 : painted(colour::red, "not deleted: " + printable(why)))
                 << '\n';
     }
-    receipts.push_back(std::move(receipt->document));
+    receipts.push_back(std::move(*receipt));
   }
   if (args.json()) print_json(receipts);
   return all_done ? exit_code::ok : exit_code::differs;

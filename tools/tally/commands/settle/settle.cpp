@@ -30,7 +30,7 @@ exit_code run_confirm(const settle_options& options, const invocation& args) {
   if (revision.empty()) {
     const auto status = book->client.status();
     if (!status) return report(status.error());
-    const auto me = text_at(*status, "node");
+    const auto me = status->node;
     const auto statement =
         find_fields(book->client, "settlement.statements",
                     {options.period, book->currency, std::min(me, options.first),

@@ -1,0 +1,119 @@
+// Sessions, accounts, and the keys of encrypted fields. Value types; any thread. Comments with
+// three slashes are published in /v1/openapi.json.
+#pragma once
+
+#include "messages/api/members.hpp"
+
+namespace tallymesh::api {
+
+/// The account that a token identifies.
+struct session {
+  std::string account; ///< name@home
+  std::string name;
+  std::string home; ///< The account's own node
+  std::uint16_t home_index = 0;
+  std::string tier; ///< Of its own node
+  bool admin = false;
+  std::vector<std::string> roles;
+  std::string node;                      ///< This node. A guest has another home
+  std::string chain;                     ///< Digest of genesis
+  std::optional<std::string> node_tier;  ///< Of this node, once it is a member
+  std::vector<std::uint64_t> recoveries; ///< The last height that each recovery has kept
+};
+BOOST_DESCRIBE_STRUCT(session, (),
+                      (account, name, home, home_index, tier, admin, roles, node, chain,
+                       node_tier, recoveries))
+
+struct login {
+  std::string proof; ///< Operations of the session need it in the header Tallymesh-Proof
+};
+BOOST_DESCRIBE_STRUCT(login, (), (proof))
+
+struct login_link {
+  std::string account, path;
+  std::int64_t valid_s = 0;
+};
+BOOST_DESCRIBE_STRUCT(login_link, (), (account, path, valid_s))
+
+struct account_summary {
+  std::string account; ///< name@node
+  bool admin = false;  ///< May add and change accounts of its node
+  bool active = false;
+  nullable<std::string> key; ///< Public key of its own signatures
+  std::vector<std::string> roles;
+  std::vector<std::string> admitted;          ///< Other nodes that accept its signed operations
+  std::optional<std::int64_t> bytes_per_day;  ///< If its administrators have set a limit
+  std::optional<std::int64_t> gas_per_second; ///< If its administrators have set a limit
+};
+BOOST_DESCRIBE_STRUCT(account_summary, (),
+                      (account, admin, active, key, roles, admitted, bytes_per_day,
+                       gas_per_second))
+
+using account_list = std::vector<account_summary>;
+
+struct new_token {
+  std::string account;
+  std::string token; ///< Shown only here
+};
+BOOST_DESCRIBE_STRUCT(new_token, (), (account, token))
+
+struct key_survey {
+  struct holder {
+    std::string node;
+    std::int64_t held = 0;    ///< Data keys that it has
+    std::int64_t alone = 0;   ///< Those that no other node has
+    std::int64_t missing = 0; ///< Those that it may have, but lacks
+  };
+  struct encrypted_field {
+    std::string field;     ///< contract.table.field
+    std::int64_t keys = 0; ///< Data keys
+    std::int64_t lost = 0; ///< Those that no node has
+    std::vector<holder> nodes;
+  };
+  struct node_key {
+    std::string node;
+    nullable<std::string> key; ///< Public, hexadecimal; null if it has published none
+  };
+
+  std::vector<encrypted_field> fields;
+  std::vector<node_key> nodes;
+};
+BOOST_DESCRIBE_STRUCT(key_survey::holder, (), (node, held, alone, missing))
+BOOST_DESCRIBE_STRUCT(key_survey::encrypted_field, (), (field, keys, lost, nodes))
+BOOST_DESCRIBE_STRUCT(key_survey::node_key, (), (node, key))
+BOOST_DESCRIBE_STRUCT(key_survey, (), (fields, nodes))
+
+struct share_page {
+  struct data_key {
+    std::string field;      ///< contract.table.field
+    row_fields scope;       ///< The fields that node_in names; empty for all rows
+    bool can_share = false; ///< False: this node lacks the key, too
+  };
+
+  std::string reader_key; ///< The reader's public key, hexadecimal
+  std::vector<data_key> keys;
+  nullable<std::string> next; ///< For `after`; null on the last page
+};
+BOOST_DESCRIBE_STRUCT(share_page::data_key, (), (field, scope, can_share))
+BOOST_DESCRIBE_STRUCT(share_page, (), (reader_key, keys, next))
+
+/// Names one encrypted value, and opens it.
+struct disclosure_claim {
+  static constexpr std::size_t max_bytes = 2 * 1024 * 1024;
+
+  std::string chain; ///< Digest of genesis
+  std::string table;
+  std::vector<std::string> key;
+  std::string field;
+  std::uint64_t height = 0; ///< The row had the value after this block
+  hex<32> value_key;        ///< Opens only this value
+};
+BOOST_DESCRIBE_STRUCT(disclosure_claim, (), (chain, table, key, field, height, value_key))
+
+struct disclosure : disclosure_claim {
+  any_value value;          ///< The clear value
+  std::int64_t time_ms = 0; ///< Of the block
+};
+BOOST_DESCRIBE_STRUCT(disclosure, (disclosure_claim), (value, time_ms))
+
+} // namespace tallymesh::api

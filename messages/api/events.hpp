@@ -1,0 +1,180 @@
+// Events, webhooks and deliveries. Value types; any thread. Comments with three slashes are
+// published in /v1/openapi.json.
+#pragma once
+
+#include "messages/api/operations.hpp"
+
+namespace tallymesh::api {
+
+struct change_event {
+  std::string table;
+  key_or_null key;
+  one_of<"store", "delete"> action;
+  row_or_null before, after;
+  std::optional<bool> erased; ///< True if the rows before and after were erased
+  std::string author, operation;
+  std::int64_t time_ms = 0;
+};
+BOOST_DESCRIBE_STRUCT(change_event, (),
+                      (table, key, action, before, after, erased, author, operation, time_ms))
+
+/// Remove your copies of this row.
+struct erase_event {
+  std::string table;
+  key_or_null key;
+  std::string reason, author, operation;
+  std::int64_t time_ms = 0;
+};
+BOOST_DESCRIBE_STRUCT(erase_event, (), (table, key, reason, author, operation, time_ms))
+
+struct delivery_event {
+  std::int64_t number = 0; ///< In this node's inbox
+  std::string table;
+  key_or_null key;
+  std::string author;
+};
+BOOST_DESCRIBE_STRUCT(delivery_event, (), (number, table, key, author))
+
+struct contract_event {
+  std::string contract;
+  std::int64_t version = 0;
+  std::string digest; ///< Of the source
+  std::int64_t time_ms = 0;
+};
+BOOST_DESCRIBE_STRUCT(contract_event, (), (contract, version, digest, time_ms))
+
+struct receipt_event {
+  api::receipt receipt;
+};
+BOOST_DESCRIBE_STRUCT(receipt_event, (), (receipt))
+
+struct block_event {
+  std::uint64_t height = 0;
+  std::int64_t time_ms = 0;
+  std::uint64_t operations = 0, changes = 0;
+};
+BOOST_DESCRIBE_STRUCT(block_event, (), (height, time_ms, operations, changes))
+
+/// Only in streams: the subscriber is so many blocks behind.
+struct behind_event {
+  std::uint64_t blocks = 0;
+};
+BOOST_DESCRIBE_STRUCT(behind_event, (), (blocks))
+
+/// Only in streams, as their last event.
+struct error_event {
+  std::string code, detail;
+};
+BOOST_DESCRIBE_STRUCT(error_event, (), (code, detail))
+
+using event_data = std::variant<change_event, erase_event, delivery_event, contract_event,
+                                receipt_event, block_event>;
+
+/// Something that happened on the chain.
+struct event {
+  std::string id;   ///< Its place on the chain, the same at all nodes
+  std::string kind; ///< change, erase, delivery, contract, receipt or block
+  /// Has the schema KIND_event
+  dynamic<event_data> data;
+};
+BOOST_DESCRIBE_STRUCT(event, (), (id, kind, data))
+
+struct event_page {
+  std::vector<event> events;
+  std::string next;         ///< For `after`
+  std::uint64_t height = 0; ///< No event of a block up to this one comes after `next`
+};
+BOOST_DESCRIBE_STRUCT(event_page, (), (events, next, height))
+
+struct webhook {
+  std::string id, url;
+  std::string account; ///< Whose rights it has
+  std::optional<std::string> contract;
+  std::vector<std::string> tables;
+  std::optional<key_values> record;
+  std::vector<std::string> kinds; ///< Empty: all
+  one_of<"active", "failing", "disabled"> state;
+  std::string problem; ///< Why the last attempt failed, or why it is disabled
+  std::string after;   ///< Id of the last delivered event
+  /// Time of the first event that was not delivered; 0: there is none
+  std::int64_t oldest_undelivered_ms = 0;
+  std::vector<std::string> public_keys; ///< For v1a signatures (Ed25519), the newest first
+  /// For v1 signatures (HMAC-SHA256). Only when the webhook is added or its key is replaced
+  std::optional<std::string> secret;
+};
+BOOST_DESCRIBE_STRUCT(webhook, (),
+                      (id, url, account, contract, tables, record, kinds, state, problem, after,
+                       oldest_undelivered_ms, public_keys, secret))
+
+using webhook_list = std::vector<webhook>;
+
+struct webhook_test {
+  bool accepted = false;
+  std::int64_t status = 0; ///< Of HTTP; 0: no answer
+  std::string problem;
+};
+BOOST_DESCRIBE_STRUCT(webhook_test, (), (accepted, status, problem))
+
+struct delivery {
+  std::int64_t number = 0; ///< In this node's inbox, ascending
+  std::string table;
+  key_values key;
+  row_or_null row;         ///< The current row; null if it was deleted
+  std::int64_t height = 0; ///< Of the block that contains the distribution
+  std::string author;
+  std::int64_t distributed_ms = 0;
+  std::optional<std::int64_t> deadline_ms;
+  one_of<"pending", "received", "applied"> state;
+};
+BOOST_DESCRIBE_STRUCT(delivery, (),
+                      (number, table, key, row, height, author, distributed_ms, deadline_ms,
+                       state))
+
+struct delivery_page {
+  std::vector<delivery> deliveries;
+  std::int64_t next = 0; ///< For `after`
+};
+BOOST_DESCRIBE_STRUCT(delivery_page, (), (deliveries, next))
+
+/// Has either numbers, or first and last.
+struct acknowledgement {
+  std::optional<hex<16>> id; ///< For the operation, chosen by the client
+  /// Ascending, at most 999 above the first
+  std::optional<std::vector<std::int64_t>> numbers;
+  std::optional<std::int64_t> first;
+  std::optional<std::int64_t> last; ///< At most first + 999
+  std::optional<std::string> table; ///< Only rows of this table
+  /// Hexadecimal: one bit for each number, beginning with first. By default all that the
+  /// account may read
+  std::optional<std::string> only;
+};
+BOOST_DESCRIBE_STRUCT(acknowledgement, (), (id, numbers, first, last, table, only))
+
+struct lateness {
+  struct recipient {
+    std::string node;
+    std::uint64_t open = 0;
+    std::uint64_t late = 0; ///< Open after the deadline
+    std::int64_t max_delay_ms = 0;
+    bool complete = false;        ///< False: the numbers above are lower bounds
+    std::uint64_t taken_late = 0; ///< Handed over after the deadline
+    bool taken_late_complete = false;
+  };
+
+  std::vector<recipient> nodes;
+  /// The 100 rows of distribution.deliveries that are most overdue; null for a hidden one
+  std::vector<row_or_null> deliveries;
+};
+BOOST_DESCRIBE_STRUCT(lateness::recipient, (),
+                      (node, open, late, max_delay_ms, complete, taken_late,
+                       taken_late_complete))
+BOOST_DESCRIBE_STRUCT(lateness, (), (nodes, deliveries))
+
+struct row_deliveries {
+  /// Rows of distribution.deliveries; null for a hidden one
+  std::vector<row_or_null> deliveries;
+  bool complete = false;
+};
+BOOST_DESCRIBE_STRUCT(row_deliveries, (), (deliveries, complete))
+
+} // namespace tallymesh::api

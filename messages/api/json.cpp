@@ -1,0 +1,49 @@
+#include "messages/api/json.hpp"
+
+#include <boost/json/serialize.hpp>
+
+namespace tallymesh::api {
+
+void write_tree(text::json_out& out, const boost::json::value& tree) {
+  out.literal(boost::json::serialize(tree));
+}
+
+error reader::failure() const {
+  return make_error(errc::malformed, pointer_ + (pointer_.empty() ? "" : " ") + problem_);
+}
+
+bool reader::check_choice(std::string_view found, std::span<const std::string_view> choices) {
+  if (std::ranges::count(choices, found) > 0) return true;
+  std::string list;
+  for (const auto& choice : choices)
+    list.append(list.empty() ? "" : &choice == &choices.back() ? " or " : ", ").append(choice);
+  return expected(list);
+}
+
+bool reader::check_digits(std::string_view found, std::size_t digits) {
+  return (found.size() == digits && found.find_first_not_of("0123456789abcdef") == found.npos)
+         || expected(std::to_string(digits) + " hexadecimal characters");
+}
+
+bool reader::expected(std::string_view what) {
+  problem_ = "must be " + std::string(what);
+  return false;
+}
+
+bool reader::expected_number(bool is_signed, std::size_t size_bytes) {
+  return expected(std::string(is_signed ? "an" : "an unsigned") + " integer of "
+                  + std::to_string(8 * size_bytes) + " bits");
+}
+
+bool reader::missing(std::string_view key) {
+  problem_ = "is missing";
+  return inside(key);
+}
+
+bool reader::inside(std::string_view key) {
+  constexpr std::size_t max_key_bytes = 64;
+  pointer_.insert(0, "/" + valid_utf8(key.substr(0, max_key_bytes)));
+  return false;
+}
+
+} // namespace tallymesh::api

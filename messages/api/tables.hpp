@@ -1,0 +1,153 @@
+// Tables, their rows and changes, and the rights on them. Value types; any thread. Comments
+// with three slashes are published in /v1/openapi.json.
+#pragma once
+
+#include "messages/api/members.hpp"
+
+namespace tallymesh::api {
+
+// Texts for people, by language.
+using label_texts = named<std::string>;
+
+struct table_summary {
+  std::string table;     ///< contract.table
+  bool readable = false; ///< False if the account may only write
+  bool all_rows = false; ///< False if the account may read only some of the records
+  std::uint64_t records = 0;
+  std::vector<std::string> key;
+  named<std::string> fields; ///< The type of each field, in declared order
+  std::vector<std::vector<std::string>> indexes;
+  /// The fields that are hidden in all or in some of the rows that the account reads. Rows
+  /// leave them out
+  named<one_of<"all", "some">> hidden;
+  std::optional<label_texts> label; ///< By language
+  /// By field, then by language; those of values and members by a path such as state.new
+  std::optional<named<label_texts>> labels;
+};
+BOOST_DESCRIBE_STRUCT(table_summary, (),
+                      (table, readable, all_rows, records, key, fields, indexes, hidden, label,
+                       labels))
+
+using table_list = std::vector<table_summary>;
+
+struct row_entry {
+  struct change_summary {
+    std::uint64_t height = 0;
+    std::uint64_t index = 0;             ///< Among the changes of the block
+    std::optional<std::int64_t> time_ms; ///< With last_change=true
+    std::optional<std::string> author;   ///< With last_change=true
+  };
+
+  key_values key;
+  row_fields row;
+  std::optional<change_summary> last_change; ///< Lists have it only with last_change=true
+};
+BOOST_DESCRIBE_STRUCT(row_entry::change_summary, (), (height, index, time_ms, author))
+BOOST_DESCRIBE_STRUCT(row_entry, (), (key, row, last_change))
+
+struct row_page {
+  std::vector<row_entry> rows;
+  nullable<std::string> next; ///< For `after`; null on the last page
+  /// The block that the rows are from. Absent if an index selects them
+  std::optional<std::uint64_t> height;
+};
+BOOST_DESCRIBE_STRUCT(row_page, (), (rows, next, height))
+
+struct row_change {
+  /// Absent in the history of a row, and if it does not fit the present declaration
+  std::optional<key_values> key;
+  std::uint64_t height = 0;
+  std::int64_t time_ms = 0;
+  std::string operation, author;
+  one_of<"store", "delete"> action;
+  /// contract.action, with calls=true. Left out if the account is not the author and cannot
+  /// read all of that contract, or after the request has read 8 MiB of batches
+  std::optional<std::string> call;
+  row_or_null before, after;
+  std::optional<bool> erased; ///< True if the rows before and after were erased
+};
+BOOST_DESCRIBE_STRUCT(row_change, (),
+                      (key, height, time_ms, operation, author, action, call, before, after,
+                       erased))
+
+struct change_page {
+  std::vector<row_change> changes; ///< The newest first
+  /// For `before`. A page can be short or empty and still have a next one
+  nullable<std::string> next;
+};
+BOOST_DESCRIBE_STRUCT(change_page, (), (changes, next))
+
+struct access_report {
+  struct explained_right {
+    std::string right; ///< read, store, delete, erase, distribute, see FIELD or call ACTION
+    bool given = false;
+    std::optional<std::string> only_where; ///< If node_in limits it: province is 37
+    std::optional<std::string> needs_role; ///< A role that would give it
+    nullable<std::string> by; ///< The entry in the contract's list that includes the account
+    std::uint64_t line = 0;   ///< Of that entry or of the list in the source; 0: there is none
+  };
+
+  std::string account;
+  bool active = false;
+  std::string tier, table, contract;
+  std::int64_t version = 0;
+  std::string source;  ///< Digest of the contract's source
+  bool author = false; ///< Whether the account is the author of the row
+  std::vector<std::string> roles;
+  std::vector<explained_right> rights;
+};
+BOOST_DESCRIBE_STRUCT(access_report::explained_right, (),
+                      (right, given, only_where, needs_role, by, line))
+BOOST_DESCRIBE_STRUCT(access_report, (),
+                      (account, active, tier, table, contract, version, source, author, roles,
+                       rights))
+
+struct table_digests {
+  struct table_digest {
+    std::string table;
+    std::uint64_t records = 0;
+    std::string digest;
+  };
+
+  std::uint64_t height = 0;
+  /// Identifies the salt, which is secret. If nodes have different ones at the same height,
+  /// compare again after the next block
+  std::string salt_digest;
+  std::string execution;
+  std::vector<table_digest> tables;
+};
+BOOST_DESCRIBE_STRUCT(table_digests::table_digest, (), (table, records, digest))
+BOOST_DESCRIBE_STRUCT(table_digests, (), (height, salt_digest, execution, tables))
+
+/// Has the tables that this page has completed.
+struct digest_page : table_digests {
+  std::uint64_t rows_read = 0;     ///< In all pages so far
+  std::uint64_t rows_stored = 0;   ///< In the newest tables
+  std::optional<std::string> next; ///< For `after`; absent in the last page
+};
+BOOST_DESCRIBE_STRUCT(digest_page, (table_digests), (rows_read, rows_stored, next))
+
+struct search_result {
+  struct found_row : row_entry {
+    std::string table;
+    bool exact = false;
+  };
+  struct found_operation {
+    std::string id;
+    std::uint64_t height = 0;
+    std::string author;
+  };
+
+  /// Up to 50: whole keys, then up to 5 of each table that have q in the first field of an
+  /// index, then up to 5 whose key begins with q. Accounts that read a table as authors find
+  /// only whole keys
+  std::vector<found_row> rows;
+  std::vector<found_operation> operations;
+  std::vector<std::uint64_t> blocks;
+  std::vector<std::string> accounts, tables;
+};
+BOOST_DESCRIBE_STRUCT(search_result::found_row, (row_entry), (table, exact))
+BOOST_DESCRIBE_STRUCT(search_result::found_operation, (), (id, height, author))
+BOOST_DESCRIBE_STRUCT(search_result, (), (rows, operations, blocks, accounts, tables))
+
+} // namespace tallymesh::api
