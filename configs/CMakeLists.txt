@@ -10,7 +10,6 @@ add_library(tallymesh_configs STATIC
   mapping/times.cpp
   network.cpp
   node_config.cpp
-  reconcile_config.cpp
   tokens.cpp
   xml_config.cpp
 )

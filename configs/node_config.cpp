@@ -207,7 +207,7 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   section root(state, document, "", 1,
                {"node", "number", "genesis", "data_directory", "link_key_file", "vote_key_file",
                 "link", "gateway", "mempool", "consensus", "log", "erasure", "operator",
-                "reconcile", "xml"});
+                "xml"});
   auto link =
       root.table("link", {"listen", "handshake_timeout_ms", "heartbeat_ms", "peer_timeout_ms",
                           "reconnect_min_ms", "reconnect_max_ms", "queue_bytes"});
@@ -233,7 +233,6 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   read_log(log, out.log);
   read_duration(erasure, "rewrite_interval_ms", out.erasure.rewrite_interval, 0, 2'592'000'000);
   read_operators(root, out);
-  out.reconciles = read_reconciles(root, out.node, out.gateway.uses_tls());
   out.xml = read_xml(root, read);
   if (state.failure) return std::move(*state.failure);
   for (const auto& [key, line] : state.lines)
@@ -454,11 +453,6 @@ std::vector<config_value> values_of(const node_config& config) {
     add(prefix + "name", config.operators[i].name);
     add(prefix + "key", config.operators[i].key.hex());
     add(prefix + "role", std::string(to_string(config.operators[i].role)));
-  }
-  for (std::size_t i = 0; i < config.reconciles.size(); ++i) {
-    const auto prefix = "reconcile[" + std::to_string(i) + "].";
-    add(prefix + "name", config.reconciles[i].name);
-    add(prefix + "table", config.reconciles[i].table);
   }
   for (std::size_t i = 0; i < config.xml.size(); ++i) {
     const auto prefix = "xml[" + std::to_string(i) + "].";

@@ -2,9 +2,9 @@
 // configs/README.md describes each key. Loaded at start and partly on HUP; read by any thread.
 #pragma once
 
+#include "configs/document.hpp"
 #include "configs/genesis.hpp"
 #include "configs/network.hpp"
-#include "configs/reconcile_config.hpp"
 #include "configs/xml_config.hpp"
 #include "messages/introspection/introspection.hpp"
 
@@ -94,7 +94,6 @@ struct node_config {
   log_config log;
   erasure_config erasure;
   std::vector<node_operator> operators;
-  std::vector<reconcile_config> reconciles;
   std::vector<xml_config> xml;
   /// The source of each value that is not a default ("node.toml:12", "command line"), by full
   /// key.

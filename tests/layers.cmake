@@ -15,7 +15,6 @@ set(layers
   actors/gateway/rest actors/gateway/soap actors/gateway/xml actors/gateway/console
   actors/gateway actors/gateway/actors
   actors/consensus actors/mempool actors/contract_executor actors/ledger_writer actors/maintenance
-  actors/reconciler
   actors/introspector
   actors/node
   tools/cli tools/tallyd

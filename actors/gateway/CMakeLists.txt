@@ -11,6 +11,7 @@ add_library(tallymesh_api STATIC
   scheduling/callback.cpp
   scheduling/work_queue.cpp
   queries/changes.cpp
+  queries/comparison_registry.cpp
   queries/context.cpp
   queries/cursor.cpp
   queries/deliveries.cpp

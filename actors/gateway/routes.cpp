@@ -138,6 +138,10 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
        "listDiscrepancies", "What differs between this node's own data and the chain"},
       {"GET", "/v1/discrepancies/{id}", {"after"}, readers, page, get_one_discrepancy,
        "getDiscrepancy", "One discrepancy, with the values of up to 100 of its rows"},
+      {"POST", "/v1/comparisons/{name}", {}, diagnostic(programs), page, post_comparison,
+       "recordComparison", "Keep the result of a comparison for the console and the metrics"},
+      {"DELETE", "/v1/comparisons/{name}", {}, diagnostic(programs), page, delete_comparison,
+       "removeComparison", "Forget a comparison of this account; an administrator, of all"},
 
       {"GET", "/v1/encryption", {}, readers, scan, get_encryption,
        "getEncryption", "Which nodes have the data keys of encrypted fields"},

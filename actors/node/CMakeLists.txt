@@ -16,7 +16,6 @@ add_library(tallymesh_node STATIC
   ../ledger_writer/actor.cpp
   ../ledger_writer/block_feed.cpp
   ../mempool/actor.cpp
-  ../reconciler/reconciler.cpp
   ../maintenance/actor.cpp
   ../maintenance/certifying.cpp
   ../maintenance/advance_changes.cpp

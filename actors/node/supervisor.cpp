@@ -10,7 +10,6 @@
 #include "actors/node/supervision.hpp"
 #include "actors/peer_link/links.hpp"
 #include "actors/peer_link/resolver.hpp"
-#include "actors/reconciler/reconciler.hpp"
 #include "actors/runtime/messaging/switchboard.hpp"
 
 namespace tallymesh::node {
@@ -78,7 +77,7 @@ void replace_operators(self_ptr self, const configs::node_config& config) {
 /// All actors of a node, in the order of their start.
 std::vector<child_spec> all_child_specs(self_ptr self,
                                         const std::vector<child_spec>& gateway_specs,
-                                        const link_factory& links, const host& process) {
+                                        const link_factory& links) {
   const auto context = self->state.context;
   const auto with = [context](auto spawn, auto... more) {
     return [=](caf::actor_system& system) { return spawn(system, context, more...); };
@@ -117,18 +116,13 @@ std::vector<child_spec> all_child_specs(self_ptr self,
                 {.name = "introspector",
                  .family = "introspector",
                  .is_optional = true,
-                 .spawn = with(introspector::spawn_introspector)},
-                {.name = "reconciler",
-                 .family = "reconciler",
-                 .is_optional = true,
-                 .spawn = with(reconciler::spawn_reconciler, process.tally_program)}});
+                 .spawn = with(introspector::spawn_introspector)}});
   return specs;
 }
 
-/// The reconciler is a client of the gateway, and must not record the gateway's end as a failed
-/// comparison. The others outlast the gateway, to finalize the operations that it waits for.
+/// The other actors outlast the gateway, to finalize the operations that it waits for.
 std::deque<std::string> stop_order(const std::vector<child_spec>& gateway_specs) {
-  std::deque<std::string> names{"reconciler"};
+  std::deque<std::string> names;
   for (const auto& each : gateway_specs)
     names.push_back(each.name);
   names.insert(names.end(),
@@ -211,7 +205,7 @@ caf::behavior behaviour(self_ptr self, context_ptr context, const link_factory& 
     self->state.children->stop(names);
   });
   state.children.emplace(self, state.context->children,
-                         all_child_specs(self, gateway_specs, links, process),
+                         all_child_specs(self, gateway_specs, links),
                          supervision_settings(self, process));
   // A gateway that has never listened is set up wrongly, which must end the start.
   state.children->set_optional("gateway", false);

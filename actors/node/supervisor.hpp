@@ -21,7 +21,6 @@ caf::actor tcp_links(caf::actor_system& system, const context& context, caf::act
 
 /// What the process provides for a node. The functions are called on the supervisor's thread.
 struct host {
-  std::filesystem::path tally_program = {}; ///< for the reconciler
   std::filesystem::path job_program = {};   ///< for the jobs of the console
   std::function<void()> listening = [] {};  ///< each time the gateway has started to listen
   std::function<void()> responsive = [] {}; ///< each second, unless an essential actor hangs

@@ -8,7 +8,6 @@
 #include "actors/machines/mempool/machine.hpp"
 #include "actors/runtime/children.hpp"
 #include "actors/runtime/epochs.hpp"
-#include "actors/runtime/status/comparisons.hpp"
 #include "actors/runtime/status/erasure_registry.hpp"
 #include "actors/runtime/status/evidence_log.hpp"
 #include "actors/runtime/status/expiries.hpp"
@@ -127,18 +126,17 @@ struct context {
   const instant started;
 
   // State that several actors need while it changes, and who writes it.
-  vote_keys keys;                    ///< maintenance actor, consensus and ledger writer
-  operators admitted;                ///< supervisor
-  status_registry registry{};        ///< core actors and switchboard
-  contract_registry in_force{};      ///< executor and ledger writer
-  epoch_registry epochs{};           ///< ledger writer and consensus
-  child_registry children{};         ///< supervisor
-  comparison_registry comparisons{}; ///< reconciler
-  expiry_registry expiries{};        ///< gateway
-  sync_registry syncs{};             ///< gateway
-  key_registry data_keys{};          ///< maintenance actor
-  erasure_registry erasures{};       ///< maintenance actor
-  usage_registry usage{};            ///< ledger writer
+  vote_keys keys;               ///< maintenance actor, consensus and ledger writer
+  operators admitted;           ///< supervisor
+  status_registry registry{};   ///< core actors and switchboard
+  contract_registry in_force{}; ///< executor and ledger writer
+  epoch_registry epochs{};      ///< ledger writer and consensus
+  child_registry children{};    ///< supervisor
+  expiry_registry expiries{};   ///< gateway
+  sync_registry syncs{};        ///< gateway
+  key_registry data_keys{};     ///< maintenance actor
+  erasure_registry erasures{};  ///< maintenance actor
+  usage_registry usage{};       ///< ledger writer
   std::atomic<bool> is_bootstrapping = false; ///< consensus; see bootstrap.hpp
   /// peer links
   const std::shared_ptr<peer_link::link_registry> links =

@@ -117,15 +117,21 @@ groups:
           summary: "{{ $value }} tables of the synchronisation {{ $labels.name }} at {{ $labels.instance }} may differ from the chain"
           description: Run `tally sync status` with its file.
       - alert: TallymeshComparisonFailed
-        expr: tallymesh_reconcile_compared == 0 and tallymesh_reconcile_started_seconds > 0
+        expr: tallymesh_reconcile_compared == 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} could not compare {{ $labels.name }}"
+          summary: "{{ $labels.instance }} could not compare {{ $labels.name }} of {{ $labels.account }}"
           description: Open Discrepancies in its console.
-      - alert: TallymeshOwnDataDiffers
+      - alert: TallymeshComparisonOverdue
+        expr: time() - tallymesh_reconcile_started_seconds > 2 * 86400 # longer, if yours do not run daily
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.name }} of {{ $labels.account }} at {{ $labels.instance }} was not compared for two days"
+          description: Run `systemctl status 'tally-reconcile@*'` on its host.
+      - alert: TallymeshLocalDataDiffers
         expr: tallymesh_reconcile_differences > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} found {{ $value }} rows of {{ $labels.name }} that differ"
+          summary: "{{ $labels.instance }} found {{ $value }} rows of {{ $labels.name }} ({{ $labels.account }}) that differ"
           description: Run `tally reconcile` to see them.

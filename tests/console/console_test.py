@@ -202,7 +202,7 @@ class Requests(unittest.TestCase):
 
     def test_dashboard_and_alerts_use_metrics_that_exist(self):
         served = set(re.findall(r"TYPE tallymesh_(\w+)", mesh.request("GET", "/metrics", mesh.bearer()).read().decode()))
-        # These appear only with webhooks, scheduled comparisons and synchronisations.
+        # These appear only with webhooks, recorded comparisons and synchronisations.
         served |= set(re.findall(r'family\("((?:webhook|reconcile|sync)_\w+)', (ROOT / "actors/gateway/rest/metrics.cpp").read_text()))
         for name in ("alerts.yml", "dashboard.json"):
             used = set(re.findall(r"tallymesh_(\w+)", (ROOT / "configs/monitoring" / name).read_text()))
@@ -258,7 +258,7 @@ class Screens(unittest.TestCase):
             + listed("messages/base/result.hpp", "enum class errc(.*?)};", r"^  (\w+)"),
             "cause": listed("tools/tables/reconcile/causes.cpp", "cause_count(.*?)};", '"(.+?)"')
             + listed("tools/tables/reconcile/report.cpp", "title_of(.*?)}", '"(.+?)"'),
-            "comparison": listed("actors/runtime/status/comparisons.hpp", r"names\[\](.*?)}", '"(.+?)"'),
+            "comparison": schemas["comparison"]["properties"]["result"]["enum"],
             "delivery": choices("distribution", "state"), "discrepancy": choices("reconciliation", "state"),
             "answer": choices("reconciliation", "answer"), "entry": choices("settlement", "state"), "says": choices("settlement", "says"),
             "sync.state": schemas["sync_status"]["properties"]["state"]["enum"],

@@ -154,7 +154,10 @@ class Responses(unittest.TestCase):
         height = self.get("/v1/status")["height"]
         self.submit(operation("open", "reconciliation", subject="shop.items", height=height, cause="count differs", rows=1, keys="A",
                               fields="count", to="coop"))
+        self.send("POST", "/v1/comparisons/nightly", {"table": "shop.items", "result": "different", "duration_ms": 5, "height": height,
+                                                      "differences": 1, "causes": [{"cause": "count", "rows": 1}], "failure": ""})
         discrepancy, = self.get("/v1/discrepancies")["discrepancies"]
+        self.send("DELETE", "/v1/comparisons/nightly")
         self.assertTrue(self.get(f"/v1/discrepancies/{discrepancy['id']}")["rows"])
         entry = {"number": 1, "status": "conflict", "reason": "conflict", "table": "shop.items", "version": "v1", "row": {"id": "A"}}
         report = {"state": "running", "problem": "", "instance": "", "location": "", "entries": [entry], "decisions": [],

@@ -364,6 +364,13 @@ result<api::share_page> connection::share_keys(std::string_view reader, const pa
       retry::at_first);
 }
 
+result<api::nothing> connection::record_comparison(std::string_view name,
+                                                   const api::comparison_report& report) {
+  return call<api::nothing>(
+      {http_method::post, "/v1/comparisons/" + url_encoded(name), api::to_json(report)},
+      retry::at_first);
+}
+
 result<api::sync_list> connection::syncs() {
   return call<api::sync_list>({.path = "/v1/syncs"}, retry::at_first);
 }

@@ -138,6 +138,8 @@ public:
   /// A page of the data keys that a reader lacks. `gives`: also share them.
   result<api::share_page> share_keys(std::string_view reader, const parameters& query,
                                      bool gives);
+  result<api::nothing> record_comparison(std::string_view name,
+                                         const api::comparison_report& report);
   result<api::sync_list> syncs();
   result<api::sync_requests> report_sync(std::string_view name, const api::sync_report& report);
   result<api::nothing> remove_sync(std::string_view name);

@@ -133,12 +133,6 @@ int check(const configs::node_config& config) {
     if (!file.empty())
       if (const auto read = configs::read_bounded(file); !read)
         return config_error(read.error());
-  for (const auto& each : config.reconciles)
-    for (const auto& file : {each.token_file, each.map, each.database_password_file, each.ca})
-      if (!file.empty())
-        if (const auto read = configs::read_bounded(file); !read)
-          return config_error(make_error(read.error().code, "reconcile " + each.name + ": "
-                                                                + read.error().context));
   std::cout << config.file.string() << ": valid; node " << config.node << " of mesh "
             << config.mesh.mesh << ", " << config.mesh.nodes.size() << " nodes, chain "
             << config.mesh.chain.short_hex() << '\n';
@@ -167,8 +161,7 @@ std::string ready(const node::context& x) {
 node::host host_of(const node::context& context) {
   std::error_code unknown;
   const auto own_path = std::filesystem::read_symlink("/proc/self/exe", unknown);
-  return {.tally_program = own_path.parent_path() / "tally",
-          .job_program = own_path.parent_path() / "tally-job",
+  return {.job_program = own_path.parent_path() / "tally-job",
           .listening = [&context] { sd_notify(0, ready(context).c_str()); },
           .responsive =
               [is_watched = sd_watchdog_enabled(0, nullptr) > 0] {

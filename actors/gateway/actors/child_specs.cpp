@@ -72,7 +72,8 @@ backend backend_of(const node::context_ptr& context, const tokens_ptr& tokens) {
   node.renew_token = std::bind_front(&live_tokens::renew, tokens);
   node.status = [context] { return context->status(); };
   node.inspect = std::bind_front(ask_introspector, context);
-  node.comparisons = [context] { return context->comparisons.all(); };
+  node.comparisons = std::make_shared<comparison_registry>(context->config.data_directory
+                                                           / "comparisons.json");
   node.expiries = [context] { return context->expiries.all(); };
   node.usage = [context] { return context->usage.report(*context->mesh(), wall_clock_ms()); };
   node.syncs = {context, &context->syncs};

@@ -1,10 +1,10 @@
 // The node as the gateway sees it. Its functions are called from any thread of the gateway.
 #pragma once
 
+#include "actors/gateway/queries/comparison_registry.hpp"
 #include "actors/gateway/queries/cursor.hpp"
 #include "actors/gateway/queries/unwrapped_keys.hpp"
 #include "actors/gateway/scheduling/callback.hpp"
-#include "actors/runtime/status/comparisons.hpp"
 #include "actors/runtime/status/expiries.hpp"
 #include "actors/runtime/status/link_registry.hpp"
 #include "actors/runtime/status/status.hpp"
@@ -75,10 +75,7 @@ struct backend {
   std::function<node::node_status()> status;
   /// Asks the node's actors for their state. Must not block.
   std::function<void(callback<report_ptr>)> inspect;
-  /// The last result of each scheduled comparison.
-  std::function<std::vector<node::comparison>()> comparisons = [] {
-    return std::vector<node::comparison>();
-  };
+  std::shared_ptr<comparison_registry> comparisons = std::make_shared<comparison_registry>();
   std::function<std::vector<node::expiry>()> expiries = [] {
     return std::vector<node::expiry>();
   };

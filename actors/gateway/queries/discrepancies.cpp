@@ -1,4 +1,4 @@
-// What differs between this organisation's own data and the chain: the last scheduled
+// What differs between this organisation's own data and the chain: the recorded
 // comparisons, and the discrepancies that its node and others resolve.
 #include "actors/gateway/queries/queries.hpp"
 #include "contracts/builtin/reconciliation.hpp"
@@ -153,11 +153,16 @@ result<discrepancy_page> list_discrepancies(const query_context& context, bool e
   TALLYMESH_TRY(const auto next, collect_discrepancies(page.discrepancies, context, *table,
                                                        states, position, request.limit));
   page.next = context.cursor_at(next, binding);
-  page.comparisons = context.node.comparisons();
-  std::erase_if(page.comparisons, [&](const node::comparison& each) {
+  page.comparisons = context.node.comparisons->all();
+  std::erase_if(page.comparisons, [&](const api::comparison& each) {
+    if (each.account == context.reader.full_name()) return false;
     const auto* compared = context.rules->find_table(each.table);
     return compared == nullptr || !context.rights.may_read_as_node(*compared);
   });
+  for (auto& last : page.comparisons) // a failure can quote local data
+    if (last.account != context.reader.full_name()
+        && !context.reader.administers(context.node.name))
+      last.failure.clear();
   return page;
 }
 

@@ -196,7 +196,7 @@ struct discrepancy_page {
   std::vector<value_map>
       discrepancies; ///< of the reader's node, without the keys of their rows
   std::string next;
-  std::vector<node::comparison> comparisons; ///< the last result of each scheduled one
+  std::vector<api::comparison> comparisons;
 };
 result<discrepancy_page> list_discrepancies(const query_context& context, bool ended,
                                             const page_request& page);

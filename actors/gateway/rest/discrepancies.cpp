@@ -1,5 +1,6 @@
-// Discrepancies, and the last results of scheduled comparisons.
+// Discrepancies, and the results that `tally reconcile` records.
 #include "actors/gateway/rest/forms.hpp"
+#include "messages/base/clock.hpp"
 
 namespace tallymesh::gateway::rest {
 
@@ -7,20 +8,8 @@ result<api::discrepancy_page> get_discrepancies(const call& handled) {
   TALLYMESH_TRY(const auto request, page_in(handled, "after", max_page_rows));
   TALLYMESH_TRY(const bool ended, handled.flag("ended"));
   TALLYMESH_TRY(auto page, list_discrepancies(handled.context(), ended, request));
-  api::discrepancy_page out{.next = if_set(page.next)};
-  for (const auto& last : page.comparisons) {
-    out.comparisons.push_back({{.table = last.table,
-                                .result = to_string(last.result),
-                                .duration_ms = last.duration_ms,
-                                .height = last.height,
-                                .differences = last.differences,
-                                .failure = last.failure},
-                               last.name,
-                               "",
-                               last.started_ms});
-    for (const auto& cause : last.causes)
-      out.comparisons.back().causes.push_back({cause.description, cause.rows});
-  }
+  api::discrepancy_page out{.next = if_set(page.next),
+                            .comparisons = std::move(page.comparisons)};
   for (auto& discrepancy : page.discrepancies)
     out.discrepancies.push_back({std::move(discrepancy)});
   return out;
@@ -38,6 +27,41 @@ result<api::discrepancy_details> get_one_discrepancy(const call& handled) {
                         .hidden = row.hidden,
                         .attached = {row.attached}});
   return out;
+}
+
+result<api::nothing> post_comparison(const call& handled, api::comparison_report report) {
+  using std::chrono::milliseconds;
+  const auto& node = handled.api.node;
+  if (handled.caller.node != node.name)
+    return make_error(errc::forbidden,
+                      "record it at the account's own node, " + handled.caller.node);
+  if (!is_name(handled.path[0], true))
+    return make_error(errc::malformed, "the name must have up to 64 of a-z, 0-9, - and _");
+  const auto is_long = [](const std::string& text) {
+    return text.size() > api::comparison_report::max_text_bytes;
+  };
+  if (report.causes.size() > api::comparison_report::max_causes || is_long(report.table)
+      || is_long(report.failure)
+      || std::ranges::any_of(report.causes, is_long,
+                             &api::comparison_report::difference_cause::cause))
+    return make_error(errc::too_large,
+                      "a report has at most 20 causes, and 400 bytes in a text");
+  // That the table is missing is a failure worth recording.
+  if (const auto context = handled.context(); context.rules->find_table(report.table))
+    TALLYMESH_CHECK(context.readable_table(report.table));
+  report.duration_ms = std::clamp<std::int64_t>(report.duration_ms, 0,
+                                                milliseconds(std::chrono::days(7)).count());
+  const auto started_ms = wall_clock_ms() - report.duration_ms;
+  TALLYMESH_CHECK(node.comparisons->record(
+      {std::move(report), handled.path[0], handled.caller.full_name(), started_ms}));
+  return api::nothing();
+}
+
+result<api::nothing> delete_comparison(const call& handled) {
+  const auto& node = handled.api.node;
+  const auto account = handled.caller.administers(node.name) ? "" : handled.caller.full_name();
+  TALLYMESH_CHECK(node.comparisons->remove(handled.path[0], account));
+  return api::nothing();
 }
 
 } // namespace tallymesh::gateway::rest

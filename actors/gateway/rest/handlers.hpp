@@ -54,10 +54,11 @@ body_handler<api::disclosure, api::disclosure_claim> check_disclosure;
 // discrepancies.cpp and syncs.cpp
 sync_handler<api::discrepancy_page> get_discrepancies;
 sync_handler<api::discrepancy_details> get_one_discrepancy;
+body_handler<api::nothing, api::comparison_report> post_comparison;
 sync_handler<api::sync_list> get_syncs;
 body_handler<api::sync_requests, api::sync_report> post_sync;
 body_handler<response, api::sync_decision_request> post_sync_decision;
-sync_handler<api::nothing> delete_sync;
+sync_handler<api::nothing> delete_comparison, delete_sync;
 
 // deliveries.cpp
 async_handler<api::delivery_page> poll_deliveries;

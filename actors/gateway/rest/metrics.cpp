@@ -50,26 +50,25 @@ std::string cpu_seconds() {
 
 } // namespace
 
-static void write_comparisons(metric_writer& out, const std::vector<node::comparison>& all) {
+static void write_comparisons(metric_writer& out, const std::vector<api::comparison>& all) {
   const auto family = [&](std::string_view name, std::string_view help, auto amount_of) {
     out.family(name, "gauge", help);
     for (const auto& each : all)
-      out.sample(name, amount_of(each), "name=\"" + each.name + "\"");
+      out.sample(name, amount_of(each),
+                 "name=\"" + each.name + "\",account=\"" + each.account + "\"");
   };
-  using verdict = node::comparison::verdict;
+
   if (all.empty()) return;
   family("reconcile_started_seconds",
-         "When own data was last compared with the chain, in seconds since 1970; 0: never.",
+         "When local data was last compared with the chain, in seconds since 1970.",
          [](const auto& x) {
            return decimal{x.started_ms, 3}.to_text();
          });
   family("reconcile_duration_seconds", "Duration of the last comparison.", [](const auto& x) {
     return decimal{x.duration_ms, 3}.to_text();
   });
-  family("reconcile_compared", "1 if the last comparison succeeded.", [](const auto& x) {
-    return std::string(x.result == verdict::equal || x.result == verdict::different ? "1"
-                                                                                    : "0");
-  });
+  family("reconcile_compared", "1 if the last comparison succeeded.",
+         [](const auto& x) { return std::string(x.result == "failed" ? "0" : "1"); });
   family("reconcile_differences", "Rows that differed in the last comparison.",
          [](const auto& x) { return std::to_string(x.differences); });
 }
@@ -197,7 +196,7 @@ result<response> get_metrics(const call& handled) {
       out.sample("http_requests_total", std::to_string(count),
                  "code=\"" + std::to_string(i) + "\"");
   write_webhooks(out, counters.webhooks());
-  write_comparisons(out, node.comparisons());
+  write_comparisons(out, node.comparisons->all());
   write_syncs(out, node.syncs->all());
   write_usage(out, node.usage());
   write_expiries(out, node.expiries());

@@ -30,9 +30,6 @@ struct bad_node {
   std::string expected; ///< the error begins with this, after the file's name
 };
 
-const std::string reconcile = "[[reconcile]]\nname = \"usage\"\ntable = \"a.b\"\n"
-                              "file = \"a.csv\"\ntoken_file = \"t\"\n";
-
 std::vector<bad_node> bad_files() {
   const auto good = node_text();
   return {
@@ -74,16 +71,6 @@ std::vector<bad_node> bad_files() {
        ":1: link: is 1, expected a table [link]"},
       {"a path that is a list", replaced(good, "\"data\"", "[\"data\"]"),
        ":3: data_directory: is a list, expected text"},
-      {"a comparison without a schedule", good + reconcile,
-       ":8: reconcile[0].every: expected either every or at"},
-      {"a comparison at no time of day", good + reconcile + "at = \"24:00\"\n",
-       ":13: reconcile[0].at: is \"24:00\", expected a time such as 02:30"},
-      {"a comparison without a pause", good + reconcile + "every = \"0m\"\n",
-       ":13: reconcile[0].every: is \"0m\", expected such as 30m, 1h or 7d"},
-      {"a comparison of nothing", good + replaced(reconcile, "file = \"a.csv\"\n", ""),
-       ":8: reconcile[0].file: expected either file, or database and query"},
-      {"questions to oneself", good + reconcile + "at = \"02:30\"\nopen_to = \"n2\"\n",
-       ":14: reconcile[0].open_to: is \"n2\", expected another node"},
       {"a path with a line end", replaced(good, "\"data\"", "\"a\\nb\""),
        ":3: data_directory: is \"a b\", expected text"},
   };

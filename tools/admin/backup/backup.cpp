@@ -48,12 +48,6 @@ result<node_files> files_of(const locations& at, const std::string& node,
   const auto& node_config = out.config;
   out.needed.insert({node_config.link_key_file, node_config.gateway.tokens_file,
                      node_config.gateway.tls_certificate, node_config.gateway.tls_key});
-  for (const auto& each : node_config.reconciles) {
-    out.needed.insert({each.token_file, each.database_password_file, each.ca});
-    if (each.map.empty()) continue;
-    TALLYMESH_TRY(const auto map, read_and_list(each.map));
-    TALLYMESH_CHECK(configs::mapping::parse(map, each.map, read_and_list));
-  }
   out.needed.erase(fs::path());
   out.vote_key_mark = node_config.starts_file();
   out.data = !at.data.empty() ? at.data

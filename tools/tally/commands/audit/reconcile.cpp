@@ -18,7 +18,7 @@ namespace {
 struct reconcile_options {
   place where;
   reconcile_request request;
-  std::string report, corrections;
+  std::string report, corrections, record;
   std::optional<std::string> asked_node;
   std::vector<std::string> conditions, tolerance;
   std::uint64_t height = 0, rows = 20, days = 0;
@@ -142,8 +142,37 @@ result<opened_discrepancies> ask_nodes(const reconcile_options& options,
                             {*options.asked_node, options.days, options.attaches_values});
 }
 
-exit_code run_reconcile(const reconcile_options& options, const invocation& args) {
-  const auto done = run(options);
+/// Sends causes and numbers to the node, but no rows.
+result<void> record(const reconcile_options& options, const result<reconcile_result>& done,
+                    std::chrono::steady_clock::duration took) {
+  const auto shortened = [](std::string_view text) {
+    return valid_utf8(printable(text).substr(0, api::comparison_report::max_text_bytes));
+  };
+  api::comparison_report summary{
+      .table = shortened(options.request.table),
+      .result = !done              ? "failed"
+                : done->is_equal() ? "equal"
+                                   : "different",
+      .duration_ms = std::chrono::ceil<std::chrono::milliseconds>(took).count()};
+  if (done) {
+    summary.height = done->height;
+    summary.differences = done->differences.size();
+    for (const auto& [cause, group] : causes_of(*done))
+      if (summary.causes.size() < summary.max_causes)
+        summary.causes.push_back({shortened(cause), group.rows});
+  } else {
+    summary.failure = shortened(done.error().context);
+  }
+  TALLYMESH_TRY(const auto at, find_gateway(options.where));
+  client::connection client(at.target, {.retry_for = std::chrono::seconds(done ? 60 : 5)});
+  const auto recorded = client.record_comparison(options.record, summary);
+  if (recorded) return {};
+  return make_error(recorded.error().code,
+                    "the result was not recorded: " + recorded.error().context);
+}
+
+exit_code show_and_ask(const reconcile_options& options, const result<reconcile_result>& done,
+                       const invocation& args) {
   if (!done) {
     report(done.error());
     std::cerr << "not compared\n";
@@ -166,6 +195,25 @@ exit_code run_reconcile(const reconcile_options& options, const invocation& args
   if (options.asked_node)
     if (const auto opened = ask_nodes(options, *done); !opened) return report(opened.error());
   return done->is_equal() ? exit_code::ok : exit_code::differs;
+}
+
+exit_code run_reconcile(const reconcile_options& options, const invocation& args) {
+  if (!options.record.empty() && !is_name(options.record, true))
+    return report(
+        make_error(errc::bad_config, "--record needs a name of up to 64 of a-z, 0-9, - and _"));
+  const auto started = std::chrono::steady_clock::now();
+  const auto done = run(options);
+  const auto took = std::chrono::steady_clock::now() - started;
+  const auto code = show_and_ask(options, done, args);
+  if (options.record.empty()) return code;
+  const auto recorded =
+      record(options,
+             done && code == exit_code::failed
+                 ? make_error(errc::internal, "it was compared, but a file was not written or "
+                                              "a node not asked; see the output of the command")
+                 : done,
+             took);
+  return recorded ? code : report(recorded.error());
 }
 
 } // namespace
@@ -203,6 +251,8 @@ void add_reconcile(command& program) {
   subcommand.flag("--attach-values", options->attaches_values,
                   "With --open: let the asked node see your values of the fields that differ");
   subcommand.option("--days", options->days, "Days until it should have answered", 1, 3650);
+  subcommand.option("--record", options->record,
+                    "Keep the result at the node under this name, for its console and metrics");
   subcommand.option("--rows", options->rows, "Rows to show", 0, 100'000);
   subcommand.flag("--summary", options->summary, "With -o json: only causes, without rows");
   options->where.declare(subcommand, true);

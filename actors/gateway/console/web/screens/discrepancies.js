@@ -53,8 +53,8 @@ export function DiscrepancyState({ of }) {
 const Comparisons = ({ rows, tableOf }) => html`
   <${Card} title=${t('comparisons')}>
     <${Table} rows=${rows} columns=${[
-      [t('table'), (x) => html`<${Name}>${titleOf(tableOf(x.table))}<//><small>${x.name}</small>`],
-      [t('time'), (x) => x.started_ms > 0 && time(x.started_ms)],
+      [t('table'), (x) => html`<${Name}>${titleOf(tableOf(x.table))}<//><small>${x.name}, ${x.account}</small>`],
+      [t('time'), (x) => time(x.started_ms)],
       [t('result'), (x) => html`
         <${Badge} tone=${{ equal: 'good', different: 'warn', failed: 'bad' }[x.result]}>${t(`comparison.${x.result}`, x)}<//>
         <${Detail} text=${x.failure} />`, 'wrapped'],

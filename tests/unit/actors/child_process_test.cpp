@@ -1,5 +1,4 @@
-// Scheduled comparisons: when they run, and programs that hang, print without end or die.
-#include "actors/reconciler/reconciler.hpp"
+// Programs that hang, print without end or die.
 #include "actors/runtime/child_process.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -8,10 +7,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-namespace reconciler_tests {
+namespace child_process_tests {
 
 using namespace tallymesh;
-using namespace tallymesh::reconciler;
 using node::child_end, node::child_process;
 using way = child_end::way;
 using std::chrono::minutes;
@@ -99,37 +97,4 @@ BOOST_AUTO_TEST_CASE(a_program_can_be_cancelled_crash_or_be_missing) {
 
 BOOST_AUTO_TEST_SUITE_END()
 
-BOOST_AUTO_TEST_SUITE(scheduled_comparisons)
-
-BOOST_AUTO_TEST_CASE(an_entry_runs_at_its_time_of_day_or_after_its_pause) {
-  ::setenv("TZ", "Asia/Shanghai", 1);
-  ::tzset();
-  constexpr std::int64_t hour = 3'600'000, midnight = 1'798'041'600'000; // 2026-12-24 in China
-  configs::reconcile_config daily, hourly;
-  daily.at = minutes(150);
-  hourly.every = minutes(60);
-  BOOST_TEST(next_run_ms(daily, false, midnight) == midnight + 5 * hour / 2);
-  BOOST_TEST(next_run_ms(daily, true, midnight + 5 * hour / 2) == midnight + 53 * hour / 2);
-  BOOST_TEST(next_run_ms(daily, true, midnight + 23 * hour) == midnight + 53 * hour / 2);
-  BOOST_TEST(next_run_ms(hourly, false, midnight) == midnight);
-  BOOST_TEST(next_run_ms(hourly, true, midnight) == midnight + hour);
-}
-
-BOOST_AUTO_TEST_CASE(only_a_valid_result_counts_as_compared) {
-  using verdict = node::comparison::verdict;
-  const auto good = result_of(
-      R"({"verdict":"different","height":7,"different":3,"causes":[{"cause":"a\nb","rows":3}]})");
-  BOOST_TEST((good.result == verdict::different));
-  BOOST_TEST(good.height == 7u);
-  BOOST_TEST(good.differences == 3u);
-  BOOST_TEST_REQUIRE(good.causes.size() == 1u);
-  BOOST_TEST(good.causes[0].description == "a");
-  for (const std::string bad : {"", "{}", "[]", "equal", R"({"verdict":"fine"})",
-                                R"({"verdict":"not run yet"})", R"({"verdict":7})"})
-    BOOST_TEST((result_of(bad).result == verdict::failed), bad);
-  BOOST_TEST((result_of(std::string(100'000, '[')).result == verdict::failed));
-}
-
-BOOST_AUTO_TEST_SUITE_END()
-
-} // namespace reconciler_tests
+} // namespace child_process_tests
