@@ -31,21 +31,9 @@ void read_duration(section& section, std::string_view key, milliseconds& out, st
 
 void read_link(section section, link_config& out) {
   section.address("listen", out.listen, presence::optional);
-  read_duration(section, "handshake_timeout_ms", out.handshake_timeout, 100, 60'000);
-  read_duration(section, "heartbeat_ms", out.heartbeat, 50, 60'000);
-  read_duration(section, "peer_timeout_ms", out.peer_timeout, 100, 600'000);
-  read_duration(section, "reconnect_min_ms", out.reconnect_min, 10, 60'000);
-  read_duration(section, "reconnect_max_ms", out.reconnect_max, 10, 600'000);
+  read_duration(section, "peer_timeout_ms", out.peer_timeout, 2000, 600'000); // two heartbeats
   // The largest frame must fit.
   section.number("queue_bytes", out.queue_bytes, limits::max_frame_bytes, 1024 * mebibyte);
-  if (out.peer_timeout < 2 * out.heartbeat)
-    section.fail("peer_timeout_ms", "is " + std::to_string(out.peer_timeout.count())
-                                        + ", expected at least twice heartbeat_ms, "
-                                        + std::to_string(2 * out.heartbeat.count()));
-  if (out.reconnect_max < out.reconnect_min)
-    section.fail("reconnect_max_ms", "is " + std::to_string(out.reconnect_max.count())
-                                         + ", expected at least reconnect_min_ms, "
-                                         + std::to_string(out.reconnect_min.count()));
 }
 
 std::string plain_outside(const endpoint& listen) {
@@ -121,9 +109,7 @@ void read_gateway(section section, gateway_config& out) {
     section.fail("listen", plain_outside(out.listen));
 }
 
-void read_mempool(section section, mempool_config& out, const genesis_limits& mesh) {
-  out.batch_bytes = mesh.batch_bytes;
-  section.number("batch_bytes", out.batch_bytes, 1024, mesh.batch_bytes);
+void read_mempool(section section, mempool_config& out) {
   section.number("queue_bytes", out.queue_bytes, mebibyte, 4096 * mebibyte);
   section.number("queue_operations", out.queue_operations, 1, 10'000'000);
 }
@@ -208,14 +194,12 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
                {"node", "number", "genesis", "data_directory", "link_key_file", "vote_key_file",
                 "link", "gateway", "mempool", "consensus", "log", "erasure", "operator",
                 "xml"});
-  auto link =
-      root.table("link", {"listen", "handshake_timeout_ms", "heartbeat_ms", "peer_timeout_ms",
-                          "reconnect_min_ms", "reconnect_max_ms", "queue_bytes"});
+  auto link = root.table("link", {"listen", "peer_timeout_ms", "queue_bytes"});
   auto gateway = root.table("gateway", {"listen", "tls_certificate", "tls_key",
                                         "client_certificates", "tokens_file", "max_connections",
                                         "max_request_bytes", "max_staleness_ms",
                                         "webhook_targets", "hosts", "trusted_proxies"});
-  auto mempool = root.table("mempool", {"batch_bytes", "queue_bytes", "queue_operations"});
+  auto mempool = root.table("mempool", {"queue_bytes", "queue_operations"});
   auto consensus = root.table("consensus", {"delta_ms"});
   auto log = root.table("log", {"level", "format", "file"});
   auto erasure = root.table("erasure", {"rewrite_interval_ms"});
@@ -228,7 +212,7 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   if (out.self >= out.mesh.nodes.size())
     link.address("listen", out.link.listen, presence::required);
   read_gateway(gateway, out.gateway);
-  read_mempool(mempool, out.mempool, out.mesh.limits);
+  read_mempool(mempool, out.mempool);
   read_duration(consensus, "delta_ms", out.consensus.delta, 10, 60'000);
   read_log(log, out.log);
   read_duration(erasure, "rewrite_interval_ms", out.erasure.rewrite_interval, 0, 2'592'000'000);
@@ -420,11 +404,7 @@ std::vector<config_value> values_of(const node_config& config) {
   add("link_key_file", config.link_key_file.string());
   add("vote_key_file", config.vote_key_file.string());
   add("link.listen", config.link.listen.to_text(), "genesis");
-  add("link.handshake_timeout_ms", number(config.link.handshake_timeout.count()));
-  add("link.heartbeat_ms", number(config.link.heartbeat.count()));
   add("link.peer_timeout_ms", number(config.link.peer_timeout.count()));
-  add("link.reconnect_min_ms", number(config.link.reconnect_min.count()));
-  add("link.reconnect_max_ms", number(config.link.reconnect_max.count()));
   add("link.queue_bytes", number(config.link.queue_bytes));
   add("gateway.listen", config.gateway.listen.to_text());
   add("gateway.tls_certificate", config.gateway.tls_certificate.string());
@@ -440,7 +420,6 @@ std::vector<config_value> values_of(const node_config& config) {
     (hosts += hosts.empty() ? "" : ", ") += each;
   add("gateway.hosts", hosts);
   add("gateway.trusted_proxies", config.gateway.trusted_proxies_text);
-  add("mempool.batch_bytes", number(config.mempool.batch_bytes), "genesis");
   add("mempool.queue_bytes", number(config.mempool.queue_bytes));
   add("mempool.queue_operations", number(config.mempool.queue_operations));
   add("consensus.delta_ms", number(config.consensus.delta.count()));

@@ -15,12 +15,8 @@ namespace tallymesh::configs {
 using std::chrono::milliseconds;
 
 struct link_config {
-  endpoint listen; ///< default: the node's address in genesis
-  milliseconds handshake_timeout{5000};
-  milliseconds heartbeat{1000};
+  endpoint listen;                 ///< default: the node's address in genesis
   milliseconds peer_timeout{2500}; ///< a peer that sends nothing for this long is down
-  milliseconds reconnect_min{100};
-  milliseconds reconnect_max{5000};
   std::size_t queue_bytes =
       16 * 1024 * 1024; ///< for each peer; what does not fit is dropped and fetched later
 };
@@ -49,7 +45,6 @@ struct gateway_config {
 };
 
 struct mempool_config {
-  std::size_t batch_bytes = 0; ///< default: genesis' limits.batch_bytes
   std::size_t queue_bytes = 64 * 1024 * 1024;
   std::size_t queue_operations = 100'000;
 };

@@ -114,7 +114,7 @@ settings machine_settings(const node::context& context, const node::epoch_state&
   };
   settings.link_key = context.link_key.public_part();
   settings.forwarded_batch_bytes = limits.batch_bytes;
-  settings.batch_bytes = chosen.batch_bytes != 0 ? chosen.batch_bytes : limits.batch_bytes;
+  settings.batch_bytes = limits.batch_bytes;
   settings.queue_bytes = chosen.queue_bytes;
   settings.queue_operations = chosen.queue_operations;
   settings.block_batches = limits.block_batches;

@@ -53,11 +53,7 @@ peer_link::link_settings settings_of_links(const context& context) {
                                          {}};
   link_settings.peers = peers_of(context);
   link_settings.plans = context.genesis().accepted_plans;
-  link_settings.timing.handshake_deadline = chosen.handshake_timeout;
-  link_settings.timing.ping_after = chosen.heartbeat;
   link_settings.timing.silence = chosen.peer_timeout;
-  link_settings.timing.backoff_first = chosen.reconnect_min;
-  link_settings.timing.backoff_cap = chosen.reconnect_max;
   link_settings.limits.queue.queue_bytes = chosen.queue_bytes;
   link_settings.operators = identities(*context.admitted.all());
   link_settings.resolver = context.children.find("resolver");

@@ -39,7 +39,7 @@ struct link_timing {
   std::chrono::milliseconds silence{2500}; ///< a link that received nothing for so long is down
   std::chrono::milliseconds tick{250};     ///< interval at which the three above are checked
   std::chrono::milliseconds backoff_first{100};
-  std::chrono::milliseconds backoff_cap{2000};
+  std::chrono::milliseconds backoff_cap{5000};
   std::chrono::milliseconds steady_after{
       10000};                                 ///< a link that was up so long resets the backoff
   std::chrono::milliseconds log_every{60000}; ///< see limited_log

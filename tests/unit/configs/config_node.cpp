@@ -55,14 +55,13 @@ std::vector<bad_node> bad_files() {
        ":8: gateway.hosts: has \"hq.example:8700\", expected host names"},
       {"one text for a list", good + "webhook_targets = \"10.0.0.0/8\"\n",
        ":8: gateway.webhook_targets: is \"10.0.0.0/8\", expected a list"},
-      {"a batch above the mesh's", good + "[mempool]\nbatch_bytes = 600_000\n",
-       ":9: mempool.batch_bytes: is 600000, expected a whole number from 1024 to 524288"},
+
       {"a negative delay", good + "[consensus]\ndelta_ms = -1\n",
        ":9: consensus.delta_ms: is -1, expected"},
       {"a delta out of range", good + "[consensus]\ndelta_ms = 5\n",
        ":9: consensus.delta_ms: is 5, expected a whole number from 10 to 60000"},
       {"a timeout below the heartbeat", good + "[link]\npeer_timeout_ms = 1500\n",
-       ":9: link.peer_timeout_ms: is 1500, expected at least twice heartbeat_ms, 2000"},
+       ":9: link.peer_timeout_ms: is 1500, expected a whole number from 2000 to 600000"},
       {"an unknown level", good + "[log]\nlevel = \"loud\"\n",
        ":9: log.level: is \"loud\", expected one of: \"trace\""},
       {"a negative interval", good + "[erasure]\nrewrite_interval_ms = -1\n",
@@ -119,7 +118,6 @@ BOOST_AUTO_TEST_CASE(omitted_settings_get_their_defaults) {
   BOOST_TEST(read->self == 1u);
   BOOST_TEST(read->data_directory.string() == "mesh/n2/data");
   BOOST_TEST(read->link.listen.to_text() == "127.0.0.1:7012");
-  BOOST_TEST(read->mempool.batch_bytes == read->mesh.limits.batch_bytes);
   BOOST_TEST(read->consensus.delta.count() == 500);
   BOOST_TEST(!read->gateway.uses_tls());
 }
