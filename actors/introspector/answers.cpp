@@ -106,7 +106,7 @@ hello_report hello(const node::context& context, const configs::node_operator& i
 
 static std::vector<encrypted_field_report> keys_at_risk(const node::context& context) {
   constexpr std::size_t max_fields = 10, max_nodes = 40;
-  auto fields = context.data_keys.all();
+  auto fields = context.data_keys.get();
   for (auto& field : fields) {
     std::erase_if(field.nodes, [](const auto& each) { return each.alone + each.missing == 0; });
     field.nodes.resize(std::min(field.nodes.size(), max_nodes));
@@ -119,7 +119,7 @@ static std::vector<encrypted_field_report> keys_at_risk(const node::context& con
 static std::vector<expiry_report> expiring(const node::context& context) {
   constexpr std::size_t max_listed = 10; // the log has all
   std::vector<expiry_report> out;
-  for (const auto& each : context.expiries.all())
+  for (const auto& each : context.expiries.get()())
     if (each.needs_warning() && out.size() < max_listed)
       out.push_back({.account = each.account,
                      .day = configs::text_of(each.last_day()),
@@ -174,7 +174,7 @@ tree_report tree(const node::context& context) {
                          count(sync.oldest_pending_ms), count(sync.refused),
                          count(sync.conflicts), count(sync.rejected), count(sync.unverified)});
   out.encryption = keys_at_risk(context);
-  out.erasure = context.erasures.look();
+  out.erasure = context.erasures.get();
   out.usage = usage(context);
   for (const auto& each : context.evidence->culprits())
     out.contradicting.push_back(each);

@@ -562,7 +562,8 @@ private:
 /// each.
 class eraser {
 public:
-  explicit eraser(node::erasure_registry& registry) : registry_(registry) {}
+  explicit eraser(node::guarded<introspection::erasure_report>& registry)
+      : registry_(registry) {}
 
   result<std::vector<owed>> look(const node::context& context, std::size_t limit) {
     const auto began_ms = monotonic_ms();
@@ -640,7 +641,7 @@ private:
     return confirmer(context).unattested(page_);
   }
 
-  node::erasure_registry& registry_;
+  node::guarded<introspection::erasure_report>& registry_;
   std::optional<erasure_round> round_;
   int rounds_ = 0; ///< since the last rewrite has ended
   file_cleaner cleaner_;

@@ -71,7 +71,8 @@ result<std::vector<owed>> publication_due(const node::context& context, key_dema
 /// Counts again if the tables have changed during a count.
 class surveyor {
 public:
-  explicit surveyor(node::key_registry& registry) : registry_(registry) {}
+  explicit surveyor(node::guarded<std::vector<introspection::encrypted_field_report>>& registry)
+      : registry_(registry) {}
 
   bool is_unfinished() const { return survey_.has_value(); }
 
@@ -89,7 +90,7 @@ public:
   bool has_changed = false;
 
 private:
-  node::key_registry& registry_;
+  node::guarded<std::vector<introspection::encrypted_field_report>>& registry_;
   std::optional<node::key_survey> survey_;
 };
 

@@ -195,7 +195,7 @@ node_status context::status() const {
   const auto count_actors = [&](bool child::*flag) {
     return static_cast<std::uint64_t>(std::ranges::count(actors, true, flag));
   };
-  const auto erasing = erasures.look();
+  const auto erasing = erasures.get();
   status.counters = {
       {"operations_executed_total", "Operations executed since the node started.", false,
        reported.operations_executed},

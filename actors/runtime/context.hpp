@@ -8,10 +8,9 @@
 #include "actors/machines/mempool/machine.hpp"
 #include "actors/runtime/children.hpp"
 #include "actors/runtime/epochs.hpp"
-#include "actors/runtime/status/erasure_registry.hpp"
 #include "actors/runtime/status/evidence_log.hpp"
 #include "actors/runtime/status/expiries.hpp"
-#include "actors/runtime/status/key_registry.hpp"
+#include "actors/runtime/status/guarded.hpp"
 #include "actors/runtime/status/link_registry.hpp"
 #include "actors/runtime/status/mesh_clock.hpp"
 #include "actors/runtime/status/status.hpp"
@@ -21,6 +20,7 @@
 #include "configs/node_config.hpp"
 #include "configs/tokens.hpp"
 #include "contracts/encryption/cipher.hpp"
+#include "messages/introspection/reports.hpp"
 #include "storage/batch_store.hpp"
 #include "storage/ledger/ledger.hpp"
 #include "storage/vote_log.hpp"
@@ -132,12 +132,13 @@ struct context {
   contract_registry in_force{}; ///< executor and ledger writer
   epoch_registry epochs{};      ///< ledger writer and consensus
   child_registry children{};    ///< supervisor
-  expiry_registry expiries{};   ///< gateway
-  sync_registry syncs{};        ///< gateway
-  key_registry data_keys{};     ///< maintenance actor
-  erasure_registry erasures{};  ///< maintenance actor
-  usage_registry usage{};       ///< ledger writer
-  std::atomic<bool> is_bootstrapping = false; ///< consensus; see bootstrap.hpp
+  guarded<expiry_source> expiries{[] { return std::vector<expiry>(); }}; ///< gateway
+  sync_registry syncs{};                                                 ///< gateway
+  guarded<std::vector<introspection::encrypted_field_report>>
+      data_keys{};                                   ///< maintenance actor
+  guarded<introspection::erasure_report> erasures{}; ///< maintenance actor
+  usage_registry usage{};                            ///< ledger writer
+  std::atomic<bool> is_bootstrapping = false;        ///< consensus; see bootstrap.hpp
   /// peer links
   const std::shared_ptr<peer_link::link_registry> links =
       std::make_shared<peer_link::link_registry>();

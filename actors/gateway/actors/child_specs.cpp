@@ -74,7 +74,7 @@ backend backend_of(const node::context_ptr& context, const tokens_ptr& tokens) {
   node.inspect = std::bind_front(ask_introspector, context);
   node.comparisons = std::make_shared<comparison_registry>(context->config.data_directory
                                                            / "comparisons.json");
-  node.expiries = [context] { return context->expiries.all(); };
+  node.expiries = [context] { return context->expiries.get()(); };
   node.usage = [context] { return context->usage.report(*context->mesh(), wall_clock_ms()); };
   node.syncs = {context, &context->syncs};
   node.links = context->links;
@@ -106,7 +106,7 @@ void publish_expiries(node::context& context, const tokens_ptr& tokens,
 }
 
 void log_expiries(const node::context& context) {
-  for (const auto& each : context.expiries.all()) {
+  for (const auto& each : context.expiries.get()()) {
     if (!each.needs_warning()) continue;
     const auto day = configs::text_of(each.last_day());
     if (each.account.empty())

@@ -6,7 +6,6 @@
 
 #include <chrono>
 #include <functional>
-#include <mutex>
 #include <string>
 #include <vector>
 
@@ -24,22 +23,7 @@ struct expiry {
   bool needs_warning() const { return left() < std::chrono::days(30); }
 };
 
-class expiry_registry {
-public:
-  using source = std::function<std::vector<expiry>()>;
-  void set(source x) {
-    const std::lock_guard guard(lock_);
-    source_ = std::move(x);
-  }
-  /// The certificate, then the tokens that are still valid, earliest first.
-  std::vector<expiry> all() const {
-    const std::lock_guard guard(lock_);
-    return source_ ? source_() : std::vector<expiry>();
-  }
-
-private:
-  mutable std::mutex lock_;
-  source source_;
-};
+/// The certificate, then the tokens that are still valid, earliest first.
+using expiry_source = std::function<std::vector<expiry>()>;
 
 } // namespace tallymesh::node
