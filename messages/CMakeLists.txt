@@ -1,5 +1,6 @@
 add_library(tallymesh_messages STATIC
   base/bytes.cpp
+  base/child_process.cpp
   base/digest.cpp
   base/json_keys.cpp
   base/keys.cpp

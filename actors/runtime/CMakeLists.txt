@@ -2,7 +2,6 @@
 # precompiled header.
 add_library(tallymesh_runtime STATIC
   bootstrap.cpp
-  child_process.cpp
   children.cpp
   context.cpp
   epochs.cpp

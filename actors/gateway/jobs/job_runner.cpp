@@ -16,7 +16,7 @@ namespace {
 
 namespace fs = std::filesystem;
 using namespace std::chrono_literals;
-using way = node::child_end::way;
+using way = child_end::way;
 
 constexpr std::size_t max_request_bytes = 1 << 20, max_files = 100, max_threads = 16;
 constexpr std::size_t max_resident_bytes = 1200 << 20, max_written_bytes = 1 << 30;
@@ -230,7 +230,7 @@ result<void> job_runner::start(job& next) {
       std::vector<std::string>{settings_.program.string(), "job",
                                std::string(ticket->kind.name), directory, "--url", url},
       std::vector<std::string>{"TALLYMESH_TOKEN=" + next.token, "TMPDIR=" + directory},
-      node::child_limits{ticket->time_limit + 1min, max_error_bytes});
+      child_limits{ticket->time_limit + 1min, max_error_bytes});
   return {};
 }
 

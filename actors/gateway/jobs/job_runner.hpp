@@ -4,7 +4,7 @@
 #pragma once
 
 #include "actors/gateway/api/job_requests.hpp"
-#include "actors/runtime/child_process.hpp"
+#include "messages/base/child_process.hpp"
 
 #include <filesystem>
 #include <fstream>
@@ -57,7 +57,7 @@ private:
     std::ofstream input{};
     std::size_t input_bytes = 0, output_bytes = 0; ///< input: of the present file
     std::string token{};
-    std::optional<node::child_process> process{};
+    std::optional<child_process> process{};
     std::string output{}; ///< not passed on yet
     std::optional<error> failure{};
     bool is_in_line = false;

@@ -1,5 +1,5 @@
 // Programs that hang, print without end or die.
-#include "actors/runtime/child_process.hpp"
+#include "messages/base/child_process.hpp"
 
 #include <boost/test/unit_test.hpp>
 #include <csignal>
@@ -10,7 +10,6 @@
 namespace child_process_tests {
 
 using namespace tallymesh;
-using node::child_end, node::child_process;
 using way = child_end::way;
 using std::chrono::minutes;
 

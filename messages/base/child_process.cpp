@@ -1,4 +1,4 @@
-#include "actors/runtime/child_process.hpp"
+#include "messages/base/child_process.hpp"
 
 #include <algorithm>
 #include <array>
@@ -17,7 +17,7 @@ extern "C" {
 #include <sys/pidfd.h> // of glibc 2.36, lacks this for C++
 }
 
-namespace tallymesh::node {
+namespace tallymesh {
 
 namespace {
 
@@ -154,4 +154,4 @@ child_end child_process::finish(child_end::way ending) {
   return std::move(end_);
 }
 
-} // namespace tallymesh::node
+} // namespace tallymesh

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-namespace tallymesh::node {
+namespace tallymesh {
 
 struct child_limits {
   std::chrono::milliseconds time;
@@ -55,4 +55,4 @@ private:
   child_end end_;
 };
 
-} // namespace tallymesh::node
+} // namespace tallymesh
