@@ -39,10 +39,30 @@ std::vector<char*> pointers(const std::vector<std::string>& texts) {
   return out;
 }
 
-/// Returns 0 or an error number. The child gets no files, blocked signals or ignored signals of
-/// this process.
-int spawn(pid_t& child, const std::vector<std::string>& command,
-          const std::vector<std::string>& environment, int output, int errors) {
+/// Reads what is there. False at the end of the stream.
+bool read_into(std::string& out, int descriptor) {
+  std::array<char, 64 * 1024> part;
+  const auto size = ::read(descriptor, part.data(), part.size());
+  if (size > 0) out.append(part.data(), static_cast<std::size_t>(size));
+  return size > 0 || (size < 0 && (errno == EAGAIN || errno == EINTR));
+}
+
+} // namespace
+
+std::filesystem::path program_directory() {
+  std::error_code unknown;
+  return std::filesystem::read_symlink("/proc/self/exe", unknown).parent_path();
+}
+
+std::vector<std::string> inherited_environment(std::vector<std::string> added) {
+  for (char** variable = environ; *variable != nullptr; ++variable)
+    added.emplace_back(*variable);
+  return added;
+}
+
+result<pid_t> spawn_process(const std::vector<std::string>& command,
+                            const std::vector<std::string>& environment, int output, int errors,
+                            leader_of unit) {
   posix_spawn_file_actions_t files;
   posix_spawn_file_actions_init(&files);
   posix_spawn_file_actions_addopen(&files, 0, "/dev/null", O_RDONLY, 0);
@@ -56,25 +76,18 @@ int spawn(pid_t& child, const std::vector<std::string>& command,
   sigfillset(&all);
   posix_spawnattr_setsigmask(&attributes, &none);
   posix_spawnattr_setsigdefault(&attributes, &all);
-  posix_spawnattr_setpgroup(&attributes, 0);
-  posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF
-                                            | POSIX_SPAWN_SETPGROUP);
+  posix_spawnattr_setflags(
+      &attributes,
+      POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF
+          | (unit == leader_of::session ? POSIX_SPAWN_SETSID : POSIX_SPAWN_SETPGROUP));
+  pid_t child = 0;
   const int failed = ::posix_spawn(&child, command[0].c_str(), &files, &attributes,
                                    pointers(command).data(), pointers(environment).data());
   posix_spawnattr_destroy(&attributes);
   posix_spawn_file_actions_destroy(&files);
-  return failed;
+  if (failed == 0) return child;
+  return make_error(errc::unavailable, command[0] + ": " + std::strerror(failed));
 }
-
-/// Reads what is there. False at the end of the stream.
-bool read_into(std::string& out, int descriptor) {
-  std::array<char, 64 * 1024> part;
-  const auto size = ::read(descriptor, part.data(), part.size());
-  if (size > 0) out.append(part.data(), static_cast<std::size_t>(size));
-  return size > 0 || (size < 0 && (errno == EAGAIN || errno == EINTR));
-}
-
-} // namespace
 
 child_process::child_process(const std::vector<std::string>& command,
                              const std::vector<std::string>& environment,
@@ -82,20 +95,22 @@ child_process::child_process(const std::vector<std::string>& command,
     : deadline_(std::chrono::steady_clock::now() + limits.time),
       max_output_bytes_(limits.output_bytes) {
   auto output = make_pipe(), errors = make_pipe();
-  pid_t started = -1;
+  const auto failure = [&](int number) {
+    return make_error(errc::unavailable, command[0] + ": " + std::strerror(number));
+  };
   // Without its pipes, it would write into the log of this process.
-  int failed =
-      !output.writing || !errors.writing
-          ? EMFILE
-          : spawn(started, command, environment, output.writing.get(), errors.writing.get());
-  if (failed == 0) {
-    pid_ = started;
+  auto started = !output.writing || !errors.writing
+                     ? failure(EMFILE)
+                     : spawn_process(command, environment, output.writing.get(),
+                                     errors.writing.get(), leader_of::process_group);
+  if (started) {
+    pid_ = *started;
     process_ = file_descriptor(::pidfd_open(pid_, 0));
-    failed = process_ ? 0 : errno;
+    if (!process_) started = failure(errno);
   }
-  if (failed != 0) {
+  if (!started) {
     if (pid_ > 0) finish(child_end::way::not_started);
-    end_ = {.output = {}, .errors = command[0] + ": " + std::strerror(failed)};
+    end_ = {.output = {}, .errors = started.error().context};
     return;
   }
   output_ = std::move(output.reading);
@@ -122,6 +137,11 @@ std::optional<child_end> child_process::wait(std::chrono::milliseconds timeout) 
   if (process.revents != 0 && output.revents == 0 && errors.revents == 0)
     return finish(child_end::way::exited);
   return std::nullopt;
+}
+
+child_end child_process::wait_for_end() {
+  for (;;)
+    if (auto ended = wait(std::chrono::milliseconds(100))) return std::move(*ended);
 }
 
 child_usage child_process::usage() const {

@@ -1,15 +1,31 @@
-// Runs a program without a shell: in a process group of its own, and with limits on time and
-// output. It inherits the priority of the calling thread. One thread at a time.
+// Starts programs, without a shell. They get no files, blocked signals or ignored signals of
+// this process, but the priority of the calling thread. One thread at a time.
 #pragma once
 
 #include "messages/base/file_descriptor.hpp"
+#include "messages/base/result.hpp"
 
 #include <chrono>
+#include <filesystem>
 #include <optional>
 #include <string>
 #include <vector>
 
 namespace tallymesh {
+
+/// Of this program, which has the other programs of Tallymesh beside it. Empty without /proc.
+std::filesystem::path program_directory();
+/// `added`, then the variables of this process. Each is NAME=VALUE.
+std::vector<std::string> inherited_environment(std::vector<std::string> added = {});
+
+/// A session survives the terminal. But Linux may schedule it apart, whatever its priority.
+enum class leader_of { process_group, session };
+
+/// Does not wait for the program. `command`: absolute path, then arguments. `output`, `errors`:
+/// descriptors. Errors: unavailable.
+result<pid_t> spawn_process(const std::vector<std::string>& command,
+                            const std::vector<std::string>& environment, int output, int errors,
+                            leader_of unit);
 
 struct child_limits {
   std::chrono::milliseconds time;
@@ -28,9 +44,9 @@ struct child_usage {
   std::optional<std::size_t> resident_bytes;  ///< none if its first thread has ended
 };
 
+/// A program with limits on time and output.
 class child_process {
 public:
-  /// `command`: absolute path, then arguments. `environment`: NAME=VALUE.
   child_process(const std::vector<std::string>& command,
                 const std::vector<std::string>& environment, const child_limits& limits);
   /// Kills the program, and all that it has started.
@@ -41,6 +57,7 @@ public:
   /// Blocks until the program prints or ends, at most for `timeout`. None while it runs; after
   /// a result, do not call it again. A program that exceeds a limit is killed.
   std::optional<child_end> wait(std::chrono::milliseconds timeout);
+  child_end wait_for_end();
   /// Removes the standard output that `wait` has read. It then no longer counts for the limit.
   std::string take_output() { return std::exchange(end_.output, {}); }
   child_usage usage() const;

@@ -1,6 +1,7 @@
 #include "tools/common/processes.hpp"
 
 #include "configs/document.hpp"
+#include "messages/base/child_process.hpp"
 #include "tools/common/mesh.hpp"
 
 #include <cerrno>
@@ -10,7 +11,6 @@
 #include <fcntl.h>
 #include <fstream>
 #include <poll.h>
-#include <spawn.h>
 #include <sstream>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -49,9 +49,8 @@ bool is_tallyd_of(pid_t pid, const fs::path& node_directory) {
 }
 
 result<fs::path> tallyd_path() {
-  std::error_code code;
-  const auto beside = fs::read_symlink("/proc/self/exe", code).parent_path() / "tallyd";
-  if (!code && ::access(beside.c_str(), X_OK) == 0) return beside;
+  const auto beside = program_directory() / "tallyd";
+  if (beside.is_absolute() && ::access(beside.c_str(), X_OK) == 0) return beside;
   return make_error(errc::not_found, "there is no program " + beside.string()
                                          + "; tallyd must be in the same directory as tally");
 }
@@ -77,33 +76,14 @@ result<node_process> node_process::start(const fs::path& node_directory,
   TALLYMESH_TRY(const auto program, tallyd_path());
   const auto log = log_file(node_directory);
   const auto config = config_file(node_directory).string();
-
-  posix_spawn_file_actions_t files;
-  posix_spawn_file_actions_init(&files);
-  posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-  posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, log.c_str(),
-                                   O_WRONLY | O_CREAT | O_APPEND, 0640);
-  posix_spawn_file_actions_adddup2(&files, STDOUT_FILENO, STDERR_FILENO);
-  posix_spawn_file_actions_addclosefrom_np(&files, 3);
-  posix_spawnattr_t attributes;
-  posix_spawnattr_init(&attributes);
-  // In its own session, so that the node survives closing the terminal.
-  posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID);
-  const char* arguments[] = {program.c_str(), "--config", config.c_str(), nullptr};
-  std::vector<char*> variables;
-  for (const auto& each : environment)
-    variables.push_back(const_cast<char*>(each.c_str()));
-  for (char** each = environ; *each; ++each)
-    variables.push_back(*each);
-  variables.push_back(nullptr);
-  pid_t pid = 0;
-  const int failed = ::posix_spawn(&pid, program.c_str(), &files, &attributes,
-                                   const_cast<char* const*>(arguments), variables.data());
-  posix_spawn_file_actions_destroy(&files);
-  posix_spawnattr_destroy(&attributes);
-  if (failed != 0)
-    return make_error(errc::storage, "cannot start " + program.string() + " with its log in "
-                                         + log.string() + ": " + std::strerror(failed));
+  const file_descriptor output(
+      ::open(log.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640));
+  if (!output)
+    return make_error(errc::storage,
+                      "cannot write the log " + log.string() + ": " + std::strerror(errno));
+  TALLYMESH_TRY(const auto pid,
+                spawn_process({program, "--config", config}, inherited_environment(environment),
+                              output.get(), output.get(), leader_of::session));
   node_process started(pid, ::pidfd_open(pid, 0));
   const auto noted =
       configs::replace_file(pid_file(node_directory), std::to_string(pid) + "\n");

@@ -21,7 +21,7 @@ public:
   static std::optional<node_process> find(const std::filesystem::path& node_directory);
   /// Starts tallyd in its own session and appends its output to the node's log. `environment`:
   /// additional NAME=VALUE variables. Errors: not_found (no tallyd beside this program),
-  /// storage.
+  /// storage, unavailable.
   static result<node_process> start(const std::filesystem::path& node_directory,
                                     const std::vector<std::string>& environment = {});
 

@@ -1,5 +1,6 @@
 #include "tools/common/program.hpp"
 
+#include "messages/base/child_process.hpp"
 #include "messages/base/keys.hpp"
 
 #include <cerrno>
@@ -27,12 +28,10 @@ int run_program(int argc, char** argv, const std::function<void(command&)>& add_
 }
 
 error hand_over(const std::string& program, char** argv) {
-  std::error_code unknown; // then the program is not found
-  const auto self = std::filesystem::read_symlink("/proc/self/exe", unknown);
-  const auto path = self.parent_path() / program;
-  if (!unknown) ::execv(path.c_str(), argv);
+  const auto path = "/" / program_directory() / program; // never in the working directory
+  ::execv(path.c_str(), argv);
   return make_error(errc::unavailable,
-                    path.string() + ": " + (unknown ? unknown.message() : std::strerror(errno))
+                    path.string() + ": " + std::strerror(errno)
                         + "; this command needs that program beside tally; install the whole "
                           "package, or build everything with: cmake --build build/release");
 }

@@ -9,6 +9,7 @@
 #include "tools/cli/output.hpp"
 
 #include "actors/runtime/log.hpp"
+#include "messages/base/child_process.hpp"
 #include <caf/all.hpp>
 #include <caf/io/middleman.hpp>
 #include <csignal>
@@ -159,9 +160,8 @@ std::string ready(const node::context& x) {
 
 /// Connects the supervisor with systemd.
 node::host host_of(const node::context& context) {
-  std::error_code unknown;
-  const auto own_path = std::filesystem::read_symlink("/proc/self/exe", unknown);
-  return {.job_program = own_path.parent_path() / "tally-job",
+
+  return {.job_program = program_directory() / "tally-job",
           .listening = [&context] { sd_notify(0, ready(context).c_str()); },
           .responsive =
               [is_watched = sd_watchdog_enabled(0, nullptr) > 0] {

@@ -17,8 +17,7 @@ namespace {
 
 child_end run_to_end(const std::vector<std::string>& command, std::chrono::milliseconds time) {
   child_process child(command, {"PATH=/usr/bin:/bin", "WORD=given"}, {time, 100'000});
-  for (;;)
-    if (auto ended = child.wait(std::chrono::milliseconds(100))) return *ended;
+  return child.wait_for_end();
 }
 
 child_end run_script(const std::string& script, std::chrono::milliseconds time = minutes(2)) {

@@ -278,7 +278,7 @@ exit_code run_network(const options& chosen, const invocation& args) {
 
 exit_code run(options chosen, const invocation& args) {
   if (chosen.workloads.empty()) chosen.workloads = {"bulk", "single", "one"};
-  if (chosen.programs.empty()) chosen.programs = own_directory();
+  if (chosen.programs.empty()) chosen.programs = program_directory();
   catch_interrupts();
   if (std::ranges::count(chosen.workloads, "large") > 0) return run_large(chosen, args);
   check_options(chosen);

@@ -101,8 +101,6 @@ void sync_disk() {
   ::close(directory);
 }
 
-fs::path own_directory() { return fs::read_symlink("/proc/self/exe").parent_path(); }
-
 std::uint16_t free_port() {
   // Below the ports that the kernel gives to outgoing connections.
   static unsigned next = ::getpid() * 64u;
@@ -151,7 +149,7 @@ workspace::workspace(int stop_signal, bool unprivileged)
   check_call(::mkdtemp(name.data()) != nullptr, "mkdtemp");
   directory_ = name;
   // A copy, because `nobody` may have no access to the original.
-  fs::copy(own_directory() / sync_counter, directory_);
+  fs::copy(program_directory() / sync_counter, directory_);
   if (as_nobody_) check_call(::chown(name.c_str(), nobody, nobody) == 0, "chown");
 }
 

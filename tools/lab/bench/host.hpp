@@ -3,6 +3,7 @@
 // std::runtime_error, and destructors clean up. Main thread.
 #pragma once
 
+#include "messages/base/child_process.hpp"
 #include "messages/base/result.hpp"
 
 #include <csignal>
@@ -35,7 +36,6 @@ std::string read_text(const fs::path& file);
 double number_after(const std::string& text, const std::string& label);
 /// The parts between commas.
 std::vector<std::string> split(const std::string& list);
-fs::path own_directory();
 /// Keeps the writes of a preparation out of the measurement.
 void sync_disk();
 

@@ -13,20 +13,11 @@ constexpr std::chrono::milliseconds known_within{20'000}, ask_again{50};
 
 /// Runs `tally account` and returns its output.
 result<tally::json::value> account_command(const real_mesh& mesh,
-                                           const std::string& arguments) {
-  const auto programs = program_directory();
-  if (!programs) return programs.error();
-  const auto command = "TALLYMESH_MESH='" + mesh.directory().string() + "' '"
-                       + (*programs / "tally").string() + "' account " + arguments
-                       + " -o json 2>&1";
-  auto* const output = ::popen(command.c_str(), "r");
-  if (output == nullptr) return make_error(errc::unavailable, "cannot run " + command);
-  std::string text;
-  char part[512];
-  while (std::fgets(part, sizeof part, output) != nullptr)
-    text += part;
-  if (::pclose(output) != 0) return make_error(errc::unavailable, command + ": " + text);
-  return tally::parse_json(text);
+                                           std::vector<std::string> arguments) {
+  arguments.insert(arguments.begin(), "account");
+  arguments.insert(arguments.end(), {"-o", "json"});
+  TALLYMESH_TRY(const auto output, run_tally(mesh.directory(), std::move(arguments)));
+  return tally::parse_json(output);
 }
 
 /// Creates a token at a node, which may not know yet that the account is admitted.
@@ -34,7 +25,7 @@ result<std::string> token_at(const real_mesh& mesh, const std::string& account,
                              const std::string& node) {
   result<tally::json::value> answer = make_error(errc::unavailable, "not asked");
   tally::poll_until(known_within, ask_again, [&] {
-    answer = account_command(mesh, "token " + account + " --node " + node);
+    answer = account_command(mesh, {"token", account, "--node", node});
     return answer.has_value();
   });
   if (!answer) return answer.error();
@@ -46,8 +37,8 @@ result<account_gateways> add_shared_account(const real_mesh& mesh, const std::st
                                             const std::vector<std::uint16_t>& nodes) {
   const auto key = (mesh.directory() / (name + ".key")).string();
   const auto home_name = real_mesh::name_of(home), account = name + "@" + home_name;
-  TALLYMESH_CHECK(account_command(mesh, "key '" + key + "'"));
-  TALLYMESH_CHECK(account_command(mesh, "add " + account + " --key '" + key + ".pub'"));
+  TALLYMESH_CHECK(account_command(mesh, {"key", key}));
+  TALLYMESH_CHECK(account_command(mesh, {"add", account, "--key", key + ".pub"}));
   account_gateways gateways;
   for (const auto node : nodes) {
     tally::place where;
@@ -56,7 +47,7 @@ result<account_gateways> add_shared_account(const real_mesh& mesh, const std::st
     where.node = real_mesh::name_of(node);
     where.key_file = key;
     if (node != home)
-      TALLYMESH_CHECK(account_command(mesh, "admit " + account + " --node " + where.node));
+      TALLYMESH_CHECK(account_command(mesh, {"admit", account, "--node", where.node}));
     TALLYMESH_TRY(where.token, token_at(mesh, account, where.node));
     TALLYMESH_TRY(auto found, tally::find_gateway(where));
     gateways.emplace(node, std::move(found.target));

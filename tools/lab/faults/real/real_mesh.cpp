@@ -2,6 +2,7 @@
 
 #include "configs/document.hpp"
 #include "configs/node_config.hpp"
+#include "messages/base/child_process.hpp"
 #include "messages/base/file_descriptor.hpp"
 #include "tools/common/mesh.hpp"
 #include "tools/lab/faults/real/sockets.hpp"
@@ -11,7 +12,6 @@
 #include <cstring>
 #include <fcntl.h>
 #include <fstream>
-#include <spawn.h>
 #include <sys/file.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
@@ -66,29 +66,6 @@ result<void> write_text(const fs::path& file, const std::string& text) {
 
 result<std::string> read_text(const fs::path& file) { return configs::read_bounded(file); }
 
-/// Runs `tally init` and waits for it.
-result<void> run_init(const fs::path& program, const fs::path& directory,
-                      const std::string& nodes, const fs::path& contract) {
-  const auto log = directory.string() + ".init";
-  posix_spawn_file_actions_t files;
-  posix_spawn_file_actions_init(&files);
-  posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, log.c_str(),
-                                   O_WRONLY | O_CREAT | O_TRUNC, 0600);
-  posix_spawn_file_actions_adddup2(&files, STDOUT_FILENO, STDERR_FILENO);
-  const char* arguments[] = {
-      program.c_str(), "init",           directory.c_str(),    "--nodes", nodes.c_str(),
-      "--contract",    contract.c_str(), "--operator-may-act", nullptr};
-  pid_t pid = 0;
-  const int failed = ::posix_spawn(&pid, program.c_str(), &files, nullptr,
-                                   const_cast<char* const*>(arguments), environ);
-  posix_spawn_file_actions_destroy(&files);
-  int status = 0;
-  if (failed != 0 || ::waitpid(pid, &status, 0) != pid || status != 0)
-    return make_error(errc::unavailable, "tally init failed: " + tally::last_lines(log, 1));
-  fs::remove(log);
-  return {};
-}
-
 /// The text in quotes after the next `key = `. Empty if there is none.
 std::string quoted_after(const std::string& text, const std::string& key, std::size_t at = 0) {
   const auto found = text.find(key + " = \"", at);
@@ -104,11 +81,14 @@ std::uint16_t port_of(const std::string& address) {
 
 } // namespace
 
-result<fs::path> program_directory() {
-  std::error_code code;
-  const auto path = fs::read_symlink("/proc/self/exe", code).parent_path();
-  if (code) return make_error(errc::unavailable, "/proc/self/exe: " + code.message());
-  return path;
+result<std::string> run_tally(const fs::path& mesh, std::vector<std::string> arguments) {
+  arguments.insert(arguments.begin(), program_directory() / "tally");
+  auto ended =
+      child_process(arguments, inherited_environment({"TALLYMESH_MESH=" + mesh.string()}),
+                    {std::chrono::minutes(10), 1 << 20})
+          .wait_for_end();
+  if (ended.ending == child_end::way::exited && ended.code == 0) return std::move(ended.output);
+  return make_error(errc::unavailable, "tally " + arguments[1] + " failed: " + ended.errors);
 }
 
 std::uint16_t link_port_in(const std::string& genesis, const std::string& node) {
@@ -156,15 +136,14 @@ real_mesh::~real_mesh() {
 }
 
 result<void> real_mesh::set_up(std::uint16_t nodes) {
-  const auto programs = program_directory();
-  if (!programs) return programs.error();
+
   std::string list;
   for (std::uint16_t i = 0; i < nodes; ++i)
     list += (i ? "," : "") + name_of(i) + ":" + tiers[i % 4];
   const fs::path contract = directory_.string() + ".lua";
   if (auto done = write_text(contract, contract_text); !done) return done.error();
-  if (auto done = run_init(*programs / "tally", directory_, list, contract); !done)
-    return done.error();
+  TALLYMESH_CHECK(run_tally(directory_, {"init", directory_, "--nodes", list, "--contract",
+                                         contract, "--operator-may-act"}));
   fs::remove(contract);
   auto genesis = read_text(directory_ / "genesis.toml");
   if (!genesis) return genesis.error();
@@ -336,15 +315,14 @@ result<void> real_mesh::make_byzantine(std::uint16_t node, byzantine_habit habit
 result<void> real_mesh::start_twin(twin& copy) {
   const auto directory = directory_ / (name_of(copy.node) + "-twin");
   if (auto copied = copy_disk(copy.node, directory / "data"); !copied) return copied;
-  const auto programs = program_directory();
-  if (!programs) return programs.error();
+
   for (std::uint16_t peer = 0; peer < size(); peer += 2) {
     if (peer == copy.node) continue;
     lines_.lead_to(nodes_[copy.node].line_ports[peer], 0);
     lines_.lead_to(copy.line_ports[peer], nodes_[peer].link_port);
     lines_.lead_to(nodes_[peer].line_ports[copy.node], copy.link_port);
   }
-  const auto library = "LD_PRELOAD=" + (*programs / preload_library).string();
+  const auto library = "LD_PRELOAD=" + (program_directory() / preload_library).string();
   auto started =
       tally::node_process::start(directory, {library, std::string(leash_variable) + "=1"});
   if (!started) return started.error();
@@ -393,10 +371,9 @@ std::vector<std::string> real_mesh::environment_of(std::uint16_t node,
 result<void> real_mesh::start(std::uint16_t node) {
   auto& x = nodes_[node];
   if (running(node)) return {};
-  const auto programs = program_directory();
-  if (!programs) return programs.error();
+
   auto started =
-      tally::node_process::start(directory_of(node), environment_of(node, *programs));
+      tally::node_process::start(directory_of(node), environment_of(node, program_directory()));
   if (!started) return started.error();
   x.process.emplace(std::move(*started));
   x.stopped = false;

@@ -127,8 +127,9 @@ private:
   std::uint64_t kills_ = 0;
 };
 
-/// The folder with this program, tallyd and the preloaded library.
-result<std::filesystem::path> program_directory();
+/// Returns its output. Errors: unavailable.
+result<std::string> run_tally(const std::filesystem::path& mesh,
+                              std::vector<std::string> arguments);
 
 /// `genesis`: the text that `tally init` wrote. 0 if it has no such node.
 std::uint16_t link_port_in(const std::string& genesis, const std::string& node);
