@@ -15,6 +15,6 @@ add_library(tallymesh_job STATIC
 )
 tallymesh_target(tallymesh_job)
 target_link_libraries(tallymesh_job
-  PUBLIC tallymesh_tables PRIVATE tallymesh_sql PkgConfig::seccomp PkgConfig::xlsxwriter)
+  PUBLIC tallymesh_tables PRIVATE tallymesh_sql PkgConfig::seccomp)
 
 tallymesh_subprogram(job SOURCES main.cpp LINK tallymesh_job)

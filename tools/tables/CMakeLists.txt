@@ -14,6 +14,7 @@ add_library(tallymesh_tables STATIC
   reconcile/table_snapshot.cpp
   reconcile/tolerance.cpp
   reconcile/workbook.cpp
+  workbook_writer.cpp
   source/cells.cpp
   source/column_form.cpp
   source/json_rows.cpp

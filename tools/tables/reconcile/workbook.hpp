@@ -5,9 +5,6 @@
 
 namespace tallymesh::tally {
 
-/// The text as libxlsxwriter must get it, without control characters.
-std::string workbook_text(std::string_view text);
-
 /// The texts of a workbook in one language.
 struct report_wording {
   /// Translates the title of a sheet or column, a `cause`, or a kind of difference.
