@@ -30,7 +30,7 @@ std::string_view without_whitespace(std::string_view text) {
 result<std::string> read_time(const field_rule& rule, std::string_view text) {
   TALLYMESH_TRY(const auto time, parse_time(text, rule.order));
   if (rule.as == reading_as::date) {
-    if (!time.civil.is_midnight()) return make_error(errc::malformed, "is not a date");
+    if (!time.civil.is_midnight()) return error{errc::malformed, "is not a date", "not_a_date"};
     return time.civil.date_text();
   }
   TALLYMESH_TRY(const auto utc, to_utc(time, rule.zone));
@@ -80,20 +80,22 @@ result<std::string> convert_text(const field_rule& rule, std::string_view text) 
   if (rule.values) {
     const auto found = rule.values->find(text);
     if (found == rule.values->end())
-      return make_error(errc::malformed, "is not in the table of its values");
+      return error{errc::malformed, "is not in the table of its values", "unknown_choice"};
     text = found->second;
   }
   switch (rule.as) {
   case reading_as::automatic:
     if (is_rounded_number(text))
-      return make_error(errc::malformed, "was rounded by a spreadsheet; format the column as "
-                                         "text there and enter it again");
+      return error{errc::malformed,
+                   "was rounded by a spreadsheet; format the column as "
+                   "text there and enter it again",
+                   "rounded"};
     break;
   case reading_as::text:
     break;
   case reading_as::number:
     if (auto number = read_number(rule, text)) return std::move(*number);
-    return make_error(errc::malformed, "is not a number");
+    return error{errc::malformed, "is not a number", "not_a_number"};
   case reading_as::date:
   case reading_as::datetime:
     return read_time(rule, text);
@@ -146,7 +148,8 @@ bool is_rounded_number(std::string_view text) {
 result<std::string> read_value(const field_rule& rule, std::string_view text) {
   auto value = convert_text(rule, text);
   if (value) return value;
-  return make_error(errc::malformed, in_quotes(text) + " " + value.error().context);
+  return error{errc::malformed, in_quotes(text) + " " + value.error().context,
+               value.error().reason};
 }
 
 } // namespace tallymesh::configs

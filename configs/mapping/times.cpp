@@ -155,7 +155,7 @@ std::string civil_time::text() const {
 }
 
 result<written_time> parse_time(std::string_view text, day_order order) {
-  const auto fault = [](const char* why) { return make_error(errc::malformed, why); };
+  const auto fault = [](const char* why) { return error{errc::malformed, why, "not_a_date"}; };
   time_scanner in(text);
   written_time out;
   std::string_view fraction;
@@ -193,11 +193,12 @@ result<civil_time> to_utc(const written_time& time, const std::string& zone) {
                                        R"(as = "datetime", zone = "Asia/Shanghai")");
   const auto found = rules->lookup(local);
   if (found.kind == found.SKIPPED)
-    return make_error(errc::malformed,
-                      "does not exist in " + zone + ": the clocks were put forward");
+    return error{errc::malformed, "does not exist in " + zone + ": the clocks were put forward",
+                 "unclear_time"};
   if (found.kind == found.REPEATED)
-    return make_error(errc::malformed, "occurs twice in " + zone
-                                           + ": the clocks were put back; add its UTC offset");
+    return error{errc::malformed,
+                 "occurs twice in " + zone + ": the clocks were put back; add its UTC offset",
+                 "unclear_time"};
   return from_cctz(cctz::convert(found.pre, cctz::utc_time_zone()), time.civil.millisecond);
 }
 

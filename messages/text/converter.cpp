@@ -10,8 +10,10 @@ void converter::closer::operator()(void* descriptor) const { ::iconv_close(descr
 result<converter> converter::from(const std::string& encoding) {
   auto* const descriptor = ::iconv_open("UTF-8", encoding.c_str());
   if (descriptor == reinterpret_cast<void*>(-1)) // NOLINT: iconv's own way to report an error
-    return make_error(errc::bad_config, "unknown encoding " + encoding.substr(0, 40)
-                                            + "; `iconv --list` prints all names");
+    return error{errc::bad_config,
+                 "unknown encoding " + encoding.substr(0, 40)
+                     + "; `iconv --list` prints all names",
+                 "unclear_encoding"};
   return converter(descriptor);
 }
 

@@ -105,10 +105,12 @@ result<void> csv_reader::read_columns() {
   TALLYMESH_TRY(const bool found, next(names));
   if (!found)
     return text_.failure(errc::malformed, 1,
-                         "the file is empty, expected a first line with field names");
-  if (!names.problem.empty()) return text_.failure(errc::malformed, names.line, names.problem);
+                         "the file is empty, expected a first line with field names",
+                         "empty_file");
+  if (!names.problem.empty())
+    return text_.failure(errc::malformed, names.line, names.problem, "no_header");
   if (const auto fault = column_fault(names); !fault.empty())
-    return text_.failure(errc::malformed, names.line, fault);
+    return text_.failure(errc::malformed, names.line, fault, "no_header");
   columns_.assign(names.cells.begin(), names.cells.end());
   return {};
 }
@@ -118,11 +120,13 @@ result<bool> csv_reader::next(text_row& out) {
     out.line = line_;
     out.cells.clear();
     out.problem.clear();
+    out.problem_code = {};
     unescaped_.clear();
     const auto size = parse_row(text_.ahead(), out);
     if ((size == incomplete ? text_.ahead().size() : size) > row_limits::max_row_bytes)
       return text_.failure(errc::too_large, line_,
-                           "the row is larger than 256 KiB; is a closing quote missing?");
+                           "the row is larger than 256 KiB; is a closing quote missing?",
+                           "open_quote");
     if (size == incomplete) {
       TALLYMESH_TRY(const bool more, text_.more());
       at_end_ = !more;
@@ -148,11 +152,14 @@ void csv_reader::check(text_row& row) const {
   while (row.cells.size() > std::max<std::size_t>(1, columns_.size())
          && row.cells.back().empty())
     row.cells.pop_back();
-  if (!columns_.empty() && row.cells.size() != columns_.size())
+  if (!columns_.empty() && row.cells.size() != columns_.size()) {
+    row.problem_code = "cell_count";
     row.problem = std::to_string(row.cells.size()) + " fields, expected "
                   + std::to_string(columns_.size()) + " as in the first line";
-  else if (!text_.is_checked() && !std::all_of(row.cells.begin(), row.cells.end(), is_utf8))
+  } else if (!text_.is_checked() && !std::all_of(row.cells.begin(), row.cells.end(), is_utf8)) {
+    row.problem_code = "bad_characters";
     row.problem = "invalid " + text_.encoding();
+  }
 }
 
 /// Returns the size of the row with its line end.

@@ -34,7 +34,9 @@ enum class cell_type : std::uint8_t {
   local_datetime, ///< 2026-11-05T08:30:00, perhaps with a fraction; its time zone is unknown
   datetime,       ///< the same in UTC, with a Z at the end
   unreadable,     ///< the text says why. It refuses the row unless its column is ignored
+  rounded,        ///< the same, for a number of which a spreadsheet may have lost digits
 };
+constexpr bool is_unreadable(cell_type type) { return type >= cell_type::unreadable; }
 
 /// A row of a table whose cells are text.
 struct text_row {
@@ -42,6 +44,7 @@ struct text_row {
   std::vector<std::string_view> cells; ///< as the columns; valid until the next row is read
   std::string problem;                 ///< why the row is invalid
   std::vector<cell_type> types;        ///< as the cells; empty if all are untyped
+  std::string_view problem_code{};     ///< for programs; it can be empty
 
   cell_type type(std::size_t column) const {
     return types.empty() ? cell_type::untyped : types[column];

@@ -186,9 +186,10 @@ std::string read_as(const std::string& encoding, std::string_view sample) {
 }
 
 error unclear(std::string_view sample, const std::string& one, const std::string& other) {
-  return make_error(errc::malformed, "the encoding is unclear: " + read_as(one, sample) + " or "
-                                         + read_as(other, sample)
-                                         + "? Choose one with --encoding");
+  return error{errc::malformed,
+               "the encoding is unclear: " + read_as(one, sample) + " or "
+                   + read_as(other, sample) + "? Choose one with --encoding",
+               "unclear_encoding"};
 }
 
 std::optional<recognised_encoding> marked_encoding(std::string_view text) {
@@ -235,13 +236,13 @@ result<recognised_encoding> recognise_encoding(const byte_source& file) {
   if (maybe_big5 && !found.has_high_pair) return unclear(found.sample, "BIG5", "WINDOWS-1252");
   if (maybe_big5) return recognised_encoding{"BIG5", 0};
   if (found.has_zero)
-    return make_error(errc::malformed,
-                      "this is not a text file; if it is one, name its --encoding");
-  return make_error(
-      errc::malformed,
-      "the text is neither UTF-8 nor UTF-16, GB18030 or Big5 as a whole. Name its "
-      "encoding with --encoding; then only the rows with invalid characters are "
-      "refused");
+    return error{errc::malformed, "this is not a text file; if it is one, name its --encoding",
+                 "not_a_table"};
+  return error{errc::malformed,
+               "the text is neither UTF-8 nor UTF-16, GB18030 or Big5 as a whole. Name its "
+               "encoding with --encoding; then only the rows with invalid characters are "
+               "refused",
+               "unclear_encoding"};
 }
 
 result<recognised_encoding> named_encoding(std::string_view name,
@@ -262,7 +263,8 @@ result<std::string> encoded(std::string_view text, const std::string& encoding) 
   if (encoding == utf8) return std::string(text);
   auto* const descriptor = ::iconv_open(encoding.c_str(), "UTF-8");
   if (descriptor == reinterpret_cast<void*>(-1)) // NOLINT: iconv's own way to report an error
-    return make_error(errc::bad_config, "unknown encoding " + encoding.substr(0, 40));
+    return error{errc::bad_config, "unknown encoding " + encoding.substr(0, 40),
+                 "unclear_encoding"};
   const std::unique_ptr<void, int (*)(void*)> held(descriptor, ::iconv_close);
   std::string out(4 * text.size() + 16, '\0');
   char *from = const_cast<char*>(text.data()), *to = out.data();
@@ -272,8 +274,9 @@ result<std::string> encoded(std::string_view text, const std::string& encoding) 
     const auto end = std::find_if(rest.begin() + 1, rest.end(), [](char c) {
       return (static_cast<unsigned char>(c) & 0xC0) != 0x80;
     });
-    return make_error(errc::malformed,
-                      encoding + " has no character " + std::string(rest.begin(), end));
+    return error{errc::malformed,
+                 encoding + " has no character " + std::string(rest.begin(), end),
+                 "no_corrections"};
   }
   out.resize(out.size() - room);
   return out;

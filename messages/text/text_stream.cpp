@@ -99,7 +99,8 @@ result<text_stream> text_stream::open(std::string name, byte_source file,
   out.name_ = std::move(name);
   out.file_ = std::move(file);
   if (auto started = out.start(encoding); !started)
-    return make_error(started.error().code, out.name_ + ": " + started.error().context);
+    return error{started.error().code, out.name_ + ": " + started.error().context,
+                 started.error().reason};
   return out;
 }
 
@@ -126,8 +127,10 @@ result<void> text_stream::start(const std::string& encoding) {
   return {};
 }
 
-error text_stream::failure(errc code, std::size_t line, std::string_view message) const {
-  return make_error(code, name_ + ":" + std::to_string(line) + ": " + std::string(message));
+error text_stream::failure(errc code, std::size_t line, std::string_view message,
+                           std::string reason) const {
+  return error{code, name_ + ":" + std::to_string(line) + ": " + std::string(message),
+               std::move(reason)};
 }
 
 result<bool> text_stream::more() {
@@ -137,7 +140,8 @@ result<bool> text_stream::more() {
   to.resize(before + stream_block_bytes);
   auto got = file_(offset_, std::span(to.data() + before, stream_block_bytes));
   to.resize(before + (got ? *got : 0));
-  if (!got) return make_error(got.error().code, name_ + ": " + got.error().context);
+  if (!got)
+    return error{got.error().code, name_ + ": " + got.error().context, got.error().reason};
   offset_ += *got;
   if (!to_utf8_) return *got > 0;
   const bool had_rest = !raw_.empty();

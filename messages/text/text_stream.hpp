@@ -31,7 +31,8 @@ public:
   result<bool> more();
 
   /// "NAME:LINE: WHAT"
-  error failure(errc code, std::size_t line, std::string_view message) const;
+  error failure(errc code, std::size_t line, std::string_view message,
+                std::string reason = {}) const;
   const std::string& encoding() const { return encoding_.name; }
   /// Whether the file begins with a byte order mark.
   bool is_marked() const { return encoding_.mark_bytes > 0; }

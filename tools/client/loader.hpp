@@ -15,6 +15,12 @@
 
 namespace tallymesh::client {
 
+/// For programs that word the problem of a row themselves. Both can be empty.
+struct row_fault {
+  std::string code; ///< such as "not_a_number"
+  std::string field;
+};
+
 struct input_row {
   std::size_t line = 0; ///< first line of the row, or its place in an array; from 1
   std::string object;  ///< the row as a JSON object; with a problem, its readable part or empty
@@ -23,6 +29,7 @@ struct input_row {
   std::uint64_t key_hash = 0;
   std::string expect{}; ///< the condition of its store, as JSON; empty: none
   bool is_line = false; ///< it belongs to load_settings::lines_table
+  row_fault fault{};
 };
 
 struct refused_row {

@@ -37,7 +37,7 @@ json::value row_json(const json::value& request, const row_difference& row) {
           {"key", key_json(row)},
           {"line", row.line},
           {"fields", std::move(fields)},
-          {"column", column_of_problem(request, row.problem)},
+          {"column", row.problem.empty() ? "" : column_at_fault(request, row)},
           {"detail", valid_utf8(row.problem)},
           {"may_be_hidden", row.may_be_hidden},
           {"is_explained", row.is_explained},

@@ -1,18 +1,18 @@
-// Gives codes to the English messages of the readers, so that the console and the report can
-// say them in the reader's language. Pure functions; any thread.
+// The codes by which the console and the report word a fault in the reader's language. The
+// readers of files set them. Pure functions; any thread.
 #pragma once
 
 #include "tools/job/compare/request.hpp"
 
 namespace tallymesh::tally::job {
 
-/// A known error of a file or a comparison gets a `reason`.
+/// An error of the file that has no `reason` gets a general one.
 error with_code(error failure);
 
-/// Why a row or a cell cannot be read, such as "not_a_number"; "unreadable" if it is not known.
-std::string_view code_of_problem(std::string_view problem);
-/// The column that a problem is about; empty if it is about the row.
-std::string column_of_problem(const json::value& request, std::string_view problem);
+/// The code of a reader, such as "not_a_number"; "unreadable" for an empty one.
+std::string_view row_code(const std::string& code);
+/// Empty if the fault is about the whole row.
+std::string column_at_fault(const json::value& request, const row_difference& row);
 
 /// The code of a difference without fields: its kind, "lost_zeros", or that of its problem.
 std::string_view code_of(const row_difference& row);

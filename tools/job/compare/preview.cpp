@@ -41,7 +41,8 @@ json::array sheet_names() {
 /// Adds the form of the file and its first rows to `out`.
 result<std::vector<column_sample>> read_sample(const json::value& request, json::object& out) {
   TALLYMESH_TRY(auto reader, row_reader::open(source_of(request)));
-  if (!reader.has_columns()) return make_error(errc::unsupported, "expected a table, not JSON");
+  if (!reader.has_columns())
+    return error{errc::unsupported, "expected a table, not JSON", "not_a_table"};
   std::vector<column_sample> columns;
   for (const auto& name : reader.columns())
     columns.push_back({{name, {}}, {}});
@@ -54,7 +55,7 @@ result<std::vector<column_sample>> read_sample(const json::value& request, json:
     json::array cells;
     for (std::size_t i = 0; i < std::min(row.cells.size(), columns.size()); ++i) {
       const auto text = row.cells[i];
-      const bool is_unreadable = row.type(i) == text::cell_type::unreadable;
+      const bool is_unreadable = text::is_unreadable(row.type(i));
       if (count < shown_rows) cells.emplace_back(shortened(is_unreadable ? "#" : text));
       if (!row.problem.empty() || configs::is_blank(text)) continue;
       auto& [sample, texts] = columns[i];
@@ -74,7 +75,7 @@ result<std::vector<column_sample>> read_sample(const json::value& request, json:
 /// Without cells that fit no field, so that one of them does not spoil the guess.
 sampled_column readable(sampled_column column) {
   std::erase_if(column.values, [](const named_cell& cell) {
-    return cell.type == text::cell_type::unreadable || configs::is_rounded_number(cell.text);
+    return text::is_unreadable(cell.type) || configs::is_rounded_number(cell.text);
   });
   return column;
 }
@@ -157,9 +158,9 @@ json::object try_rule(const configs::field_rule& rule, const contracts::field& f
                                       : json::value(shortened(read->to_text()));
     } else if (unfit++ == 0) {
       const auto text = read_cell({rule, 0}, field.kind, {0, {cell.text}, {}, {cell.type}});
-      const bool is_unreadable = cell.type == text::cell_type::unreadable;
+      const bool is_unreadable = text::is_unreadable(cell.type);
       out["unfit_text"] = is_unreadable ? "#" : shortened(cell.text);
-      out["unfit_code"] = text ? "does_not_fit" : code_of_problem(text.error().context);
+      out["unfit_code"] = text ? "does_not_fit" : row_code(text.error().reason);
     }
   }
   out["unfit"] = unfit;

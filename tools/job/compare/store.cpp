@@ -154,7 +154,7 @@ json::value row_json(const json::value& request, const planned_row& row) {
           {"before", std::move(before)},
           {"after", row.values},
           {"code", row.code},
-          {"column", column_of_problem(request, row.detail)},
+          {"column", row.detail.empty() ? "" : column_at_fault(request, difference)},
           {"detail", valid_utf8(row.detail)}};
 }
 

@@ -100,7 +100,8 @@ public:
     if (const auto& since = row.outdated_since)
       return "文件中的值在 " + time_text(since->time_ms) + " 之前与链上一致，之后由 "
              + since->author + (since->action == "delete" ? " 删除" : " 修改");
-    if (const auto column = column_of_problem(request_, row.problem); !column.empty())
+    if (const auto column = column_at_fault(request_, row);
+        !column.empty() && !row.problem.empty())
       return column + "：" + phrase(code_of(row));
     if (!row.problem.empty() || row.type == row_difference::kind::repeated)
       return phrase(code_of(row));

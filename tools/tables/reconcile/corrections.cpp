@@ -43,9 +43,11 @@ result<void> check_same_row(const reconcile_result& x, const contracts::table& t
   if (contracts::read_fields(table, json::serialize(key_fields), false, typed))
     if (const auto key = contracts::key_of(table, typed); key && *key == row.encoded_key)
       return {};
-  return make_error(errc::conflict, "no corrections: the rows of " + x.file
-                                        + " or their order have changed; use ORDER BY in a "
-                                          "query, or compare an export");
+  return error{errc::conflict,
+               "no corrections: the rows of " + x.file
+                   + " or their order have changed; use ORDER BY in a "
+                     "query, or compare an export",
+               "no_corrections"};
 }
 
 /// A single sign, which many exports have for "none", stays a text.
@@ -118,7 +120,7 @@ private:
       if (kept != own_.end()) kept->second.object = reader_.read(row).object;
       for (std::size_t i = 0; i < cells.size(); ++i) {
         const bool is_null = row.type(i) == cell_type::null;
-        if (reader_.is_query() && !is_null && row.type(i) != cell_type::unreadable)
+        if (reader_.is_query() && !is_null && !text::is_unreadable(row.type(i)))
           types_[i] = row.type(i);
         if (kept != own_.end())
           kept->second.cells.push_back(is_null ? std::nullopt : std::optional(cells[i]));
@@ -161,11 +163,11 @@ private:
     for (std::size_t i = 0; reader_.is_query() && i < cells.size(); ++i) {
       if (types_[i] != cell_type::bytes || !cells[i]) continue;
       if (!source_.query.connection.starts_with("postgres"))
-        return make_error(errc::unsupported,
-                          "no corrections: this database cannot load the bytes "
-                          "of column "
-                              + reader_.columns()[i]
-                              + " from CSV; select hex(...) of it instead");
+        return error{errc::unsupported,
+                     "no corrections: this database cannot load the bytes "
+                     "of column "
+                         + reader_.columns()[i] + " from CSV; select hex(...) of it instead",
+                     "no_corrections"};
       cells[i]->insert(0, "\\x");
     }
     return {};
@@ -206,11 +208,12 @@ private:
       if (each.form.rule().field == field)
         place = each.form.rule().column.empty() ? field + ", which is a constant,"
                                                 : "column " + each.form.rule().column;
-    return make_error(errc::bad_config,
-                      "no corrections: " + place + " cannot be written for row " + key
-                          + ", where the chain has "
-                          + (held.is_null() ? "no value" : configs::in_quotes(held.to_text()))
-                          + ": " + why);
+    return error{errc::bad_config,
+                 "no corrections: " + place + " cannot be written for row " + key
+                     + ", where the chain has "
+                     + (held.is_null() ? "no value" : configs::in_quotes(held.to_text())) + ": "
+                     + why,
+                 "no_corrections"};
   }
 
   void begin() {
@@ -282,9 +285,10 @@ result<corrections> corrections_of(const reconcile_result& x, const row_source& 
   for (const auto& row : x.differences)
     if (row.type == row_difference::kind::unreadable && row.encoded_key.empty()
         && x.count(row_difference::kind::only_chain) > 0)
-      return make_error(errc::malformed,
-                        "no corrections: the key in line " + std::to_string(row.line)
-                            + " cannot be read, so it is not known which rows you lack");
+      return error{errc::malformed,
+                   "no corrections: the key in line " + std::to_string(row.line)
+                       + " cannot be read, so it is not known which rows you lack",
+                   "no_corrections"};
   auto source = original;
   source.fields = table.fields;
   TALLYMESH_TRY(auto reader, row_reader::open(source));

@@ -188,7 +188,8 @@ result<opened_discrepancies> open_discrepancies(const gateway& own_node,
                                           ? perform(client, open)
                                           : perform_once(client, open, options.secret));
     if (!receipt.ok)
-      return make_error(errc::conflict, each.node + " is not asked: " + receipt.explanation());
+      return error{errc::conflict, each.node + " is not asked: " + receipt.explanation(),
+                   receipt.detail == "too_many" ? "too_many_discrepancies" : ""};
     const auto id = receipt.event_text("discrepancy");
     std::cerr << "asked " << printable(each.node) << ", discrepancy " << printable(id) << ": "
               << printable(each.cause) << " (" << rows_text(each.rows.size()) << ")\n";

@@ -99,11 +99,12 @@ private:
       if (wanted.is_null())
         return make_error(errc::bad_config, "--where needs a value for " + name);
       if (field->is_encrypted) // rows with an unreadable value would be skipped silently
-        return make_error(errc::bad_config,
-                          "cannot select by " + name + ", because it is encrypted");
+        return error{errc::bad_config, "cannot select by " + name + ", because it is encrypted",
+                     "bad_selection"};
       if (!hidden_.is_always_visible(name))
-        return make_error(errc::forbidden, "cannot select by " + name
-                                               + ", because you may not read it in all rows");
+        return error{errc::forbidden,
+                     "cannot select by " + name + ", because you may not read it in all rows",
+                     "bad_selection"};
       if (const auto* other = find(where_, name); other != nullptr && *other != wanted)
         return make_error(errc::bad_config, "no row can have two values of " + name
                                                 + "; compare once for each value");
@@ -159,11 +160,11 @@ private:
       if (names.erase(name) > 0) out_.hidden.push_back(name);
     for (const auto& [name, wanted] : where_)
       if (!names.contains(name))
-        return make_error(
-            errc::bad_config,
-            "cannot select by " + name + ", because " + request_.source.name()
-                + " lacks it; if all its rows have one value, add it to a mapping: " + name
-                + " = { value = \"...\" }");
+        return error{errc::bad_config,
+                     "cannot select by " + name + ", because " + request_.source.name()
+                         + " lacks it; if all its rows have one value, add it to a mapping: "
+                         + name + " = { value = \"...\" }",
+                     "bad_selection"};
     out_.ignored = reader.unused_columns();
     for (const auto& field : table_->fields)
       if (names.contains(field.name))
@@ -172,9 +173,10 @@ private:
         out_.not_in_file.push_back(field.name);
     for (const auto number : table_->key)
       if (!names.contains(table_->fields[number].name))
-        return make_error(errc::bad_config,
-                          request_.source.name() + " lacks " + table_->fields[number].name
-                              + ", which is part of the key of " + request_.table);
+        return error{errc::bad_config,
+                     request_.source.name() + " lacks " + table_->fields[number].name
+                         + ", which is part of the key of " + request_.table,
+                     "missing_key"};
     return std::vector<std::string>(names.begin(), names.end());
   }
 
@@ -215,11 +217,13 @@ private:
     }
   }
 
-  row_difference& add_unreadable(std::size_t line, std::string problem) {
+  row_difference& add_unreadable(std::size_t line, std::string problem,
+                                 client::row_fault fault) {
     auto& x = out_.differences.emplace_back();
     x.type = kind::unreadable;
     x.line = line;
     x.problem = std::move(problem);
+    x.fault = std::move(fault);
     return x;
   }
 
@@ -228,13 +232,19 @@ private:
   void add_unreadable(const input_row& row, std::string problem, bool blank_is_missing) {
     value_map fields;
     bool is_complete = row.problem.empty();
+    auto fault = row.fault;
     auto parsed = parse_json(row.object);
     for (const auto& [name, given] :
          parsed && parsed->is_object() ? std::move(parsed->get_object()) : json::object()) {
       const auto* field = table_->find_field(name);
       value_map one;
-      if (contracts::read_fields(*table_, json::serialize(json::object{{name, given}}),
-                                 blank_is_missing, one))
+      const auto fits = contracts::read_fields(
+          *table_, json::serialize(json::object{{name, given}}), blank_is_missing, one);
+      if (!fits && field != nullptr && fits.error().context == problem)
+        fault = {field->kind == contracts::field_kind::one_of ? "unknown_choice"
+                                                              : "does_not_fit",
+                 field->name};
+      if (fits)
         put(fields, name, std::move(one[0].second));
       else if (field != nullptr && is_number_field(*field) && given.is_string()
                && is_decimal_text(given.get_string()))
@@ -243,7 +253,7 @@ private:
         is_complete = false;
     }
     if (!is_wanted(fields, is_complete)) return;
-    auto& difference = add_unreadable(row.line, std::move(problem));
+    auto& difference = add_unreadable(row.line, std::move(problem), std::move(fault));
     auto key = contracts::key_of(*table_, fields);
     if (!key) return;
     difference.key = key_of(fields);
@@ -376,8 +386,10 @@ private:
         [&](std::size_t line, const value_map& row) {
           if (is_sampled()) sample.push_back(row);
           if (const auto added = into.add(line, row); !added)
-            add_unreadable(line, std::string(describe(added.error().why)) + " ("
-                                     + added.error().detail + ")");
+            add_unreadable(
+                line,
+                std::string(describe(added.error().why)) + " (" + added.error().detail + ")",
+                {added.error().why == outcome::missing_field ? "no_key" : "does_not_fit"});
         },
         [&](const input_row& row, const std::string& problem) {
           add_unreadable(row, problem, reader.has_blank_cells());

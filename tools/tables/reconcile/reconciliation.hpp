@@ -60,6 +60,7 @@ struct row_difference {
   value_map chain; ///< the row, if it is only on the chain, or with `keeps_rows`
   value_map yours; ///< only with `keeps_rows`
   std::string problem;
+  client::row_fault fault;          ///< stays if a number that does not fit is compared
   bool is_explained = false;        ///< its history was read
   bool may_be_hidden = false;       ///< only in yours, but the account does not see all rows
   std::optional<chain_change> last; ///< at the compared height

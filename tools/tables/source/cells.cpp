@@ -68,7 +68,9 @@ result<std::string> read_time_cell(const field_rule& rule, std::optional<field_k
 
 result<std::string> read_present_cell(const field_rule& rule, std::optional<field_kind> target,
                                       std::string_view text, cell_type type) {
-  if (type == cell_type::unreadable) return cell_fault(std::string(text));
+  if (text::is_unreadable(type))
+    return error{errc::malformed, std::string(text),
+                 type == cell_type::rounded ? "rounded" : "bad_cell"};
   if (type == cell_type::untyped && text == unreadable_mark)
     return cell_fault("the original cell could not be read; enter its value");
   if (rule.values) return configs::read_value(rule, text);
@@ -115,7 +117,7 @@ std::vector<std::string> untyped_cells(const std::vector<configs::bound_rule>& r
   std::vector<std::string> cells(row.cells.begin(), row.cells.end());
   if (row.types.size() != cells.size()) return cells;
   for (std::size_t i = 0; i < cells.size(); ++i)
-    if (row.types[i] == cell_type::unreadable) cells[i] = unreadable_mark;
+    if (text::is_unreadable(row.types[i])) cells[i] = unreadable_mark;
   for (const auto& [rule, column] : rules) {
     if (rule.column.empty() || rule.values || rule.as <= reading_as::text) continue;
     const std::string text(row.cells[column]);

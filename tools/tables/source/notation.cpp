@@ -63,7 +63,7 @@ sample_rows(const row_source& source, std::size_t max_rows,
     bool is_valid = !cells->empty();
     for (auto& each : *cells) {
       const bool is_unreadable =
-          each.type == text::cell_type::unreadable || configs::is_rounded_number(each.text);
+          text::is_unreadable(each.type) || configs::is_rounded_number(each.text);
       if (is_unreadable || configs::is_blank(each.text)) each.text.clear();
       is_valid &= !is_unreadable;
     }

@@ -26,7 +26,8 @@ static result<row_format> format_of(const row_source& source, const text::text_s
   if (start.ends_with('<')) // many programs export a web page and call it .xls
     return text.failure(errc::unsupported, 1,
                         "this is HTML or XML; open it in a spreadsheet and save it as .xlsx or "
-                        "as CSV");
+                        "as CSV",
+                        "not_a_table");
   if (start.ends_with('{')) return row_format::ndjson;
   return start.ends_with('[') ? row_format::json : row_format::csv;
 }
@@ -48,22 +49,23 @@ static result<bool> is_workbook(const row_source& source) {
   std::array<char, 8> first{};
   TALLYMESH_TRY(const auto size, file(0, first));
   const std::string_view start(first.data(), size);
-  constexpr std::pair<std::string_view, std::string_view> others[] = {
-      {"\xD0\xCF\x11\xE0\xA1\xB1",
-       "this is an old workbook (.xls), or one with a password; save it "
-       "as .xlsx without a password, or as CSV"},
-      {"\x1F\x8B", "this file is compressed with gzip; unpack it first"},
-      {"%PDF-", "this is a PDF document; export the table as .xlsx or as CSV"}};
-  for (const auto& [signature, advice] : others)
+  constexpr std::array<const char*, 3> others[] = {
+      {"\xD0\xCF\x11\xE0\xA1\xB1", "old_workbook",
+       "this is an old workbook (.xls), or one with a password; save it as .xlsx without a "
+       "password, or as CSV"},
+      {"\x1F\x8B", "not_a_table", "this file is compressed with gzip; unpack it first"},
+      {"%PDF-", "not_a_table", "this is a PDF document; export the table as .xlsx or as CSV"}};
+  for (const auto& [signature, reason, advice] : others)
     if (start.starts_with(signature))
-      return make_error(errc::unsupported, file_name(source) + ": " + std::string(advice));
+      return error{errc::unsupported, file_name(source) + ": " + advice, reason};
   return source.format == "xlsx" || start.starts_with("PK\x03\x04");
 }
 
 static result<text::text_stream> open_text(const row_source& source) {
   if (!source.sheet.empty())
-    return make_error(errc::bad_config, "--sheet needs a workbook, and " + file_name(source)
-                                            + " is read as text");
+    return error{errc::bad_config,
+                 "--sheet needs a workbook, and " + file_name(source) + " is read as text",
+                 "no_sheet"};
   auto file = text::byte_source();
   if (is_streamed(source)) {
     file = text::standard_input();
@@ -77,7 +79,8 @@ static result<text::text_stream> open_text(const row_source& source) {
   if (text.ahead().starts_with("PK\x03\x04"))
     return text.failure(errc::unsupported, 1,
                         "this is a workbook or an archive, which cannot be read as text; "
-                        "leave out --encoding");
+                        "leave out --encoding",
+                        "unclear_encoding");
   return text;
 }
 
@@ -108,7 +111,7 @@ static result<table_reader> open_table(const row_source& source) {
   TALLYMESH_TRY(auto text, open_text(source));
   TALLYMESH_TRY(const auto format, format_of(source, text));
   if (format != row_format::csv && source.header_row > 0)
-    return make_error(errc::bad_config, "--header-row needs a workbook or a CSV file");
+    return error{errc::bad_config, "--header-row needs a workbook or a CSV file", "no_header"};
   return open_table(std::move(text), format, source.header_row);
 }
 
@@ -173,7 +176,8 @@ result<row_reader> row_reader::open(table_reader rows, std::optional<mapping> ma
       },
       out.rows_);
   if (map && !out.has_columns())
-    return make_error(errc::unsupported, "--map needs a table with columns, not JSON");
+    return error{errc::unsupported, "--map needs a table with columns, not JSON",
+                 "not_a_table"};
   out.is_mapped_ = map.has_value();
   if (map) {
     TALLYMESH_CHECK(map->bind(out.columns_));
@@ -235,7 +239,8 @@ text::csv_form row_reader::form() const {
 }
 
 input_row row_reader::read(const text::text_row& cells) const {
-  input_row row{cells.line, {}, cells.problem};
+  input_row row{.line = cells.line, .problem = cells.problem};
+  if (!cells.problem.empty()) row.fault.code = cells.problem_code;
   for (std::size_t i = 0; i < rules_.size(); ++i) {
     const auto& [rule, column] = rules_[i];
     // A separator too many or too few moves all cells but the first.
@@ -247,8 +252,10 @@ input_row row_reader::read(const text::text_row& cells) const {
                            ? std::optional<std::string>(cells.cells[column])
                            : read_cell(rules_[i], targets_[i], cells);
     if (!value) {
-      if (row.problem.empty())
+      if (row.problem.empty()) {
         row.problem = "column " + rule.column + ": " + value.error().context;
+        row.fault = {value.error().reason, rule.field};
+      }
       continue;
     }
     row.object += row.object.empty() ? '{' : ',';

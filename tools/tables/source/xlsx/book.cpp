@@ -25,13 +25,15 @@ result<std::string> find_main_part(const package& parts) {
   TALLYMESH_TRY(const auto links, parts.relationships(""));
   auto part = find_part(parts, links, "officeDocument", "xl/workbook.xml");
   const auto other_format = [](const std::string& format) {
-    return make_error(errc::unsupported, "this is " + format + "; save it as .xlsx or as CSV");
+    return error{errc::unsupported, "this is " + format + "; save it as .xlsx or as CSV",
+                 "not_a_table"};
   };
   if (part.ends_with(".bin")) return other_format("a binary workbook (.xlsb)");
   if (!part.empty()) return part;
   if (parts.has("content.xml")) return other_format("an OpenDocument file (.ods)");
-  return make_error(errc::malformed,
-                    "this is a ZIP archive, but not an XLSX workbook; unpack it first");
+  return error{errc::malformed,
+               "this is a ZIP archive, but not an XLSX workbook; unpack it first",
+               "not_a_table"};
 }
 
 cell_value string_value(std::string text) {
@@ -113,7 +115,8 @@ result<void> book::read_strings(xml_part& xml) {
     strings_ += string.take();
     string_ends_.push_back(static_cast<std::uint32_t>(strings_.size()));
     if (strings_.size() + string_ends_.size() * sizeof(std::uint32_t) > max_shared_bytes)
-      xml.stop(errc::too_large, "the workbook has more than 256 MiB of texts");
+      xml.stop(errc::too_large, "the workbook has more than 256 MiB of texts",
+               "unpacks_too_large");
   };
   return xml.parse_all();
 }
@@ -134,9 +137,10 @@ result<void> book::read_styles(xml_part& xml) {
 result<sheet_entry> book::find_sheet(const std::string& name) const {
   for (const auto& each : sheets_)
     if (!each.part.empty() && (name.empty() ? !each.is_hidden : each.name == name)) return each;
-  return make_error(errc::not_found,
-                    "there is no " + (name.empty() ? "visible sheet" : "sheet " + name)
-                        + " with cells; choose one with --sheet: " + sheet_names());
+  return error{errc::not_found,
+               "there is no " + (name.empty() ? "visible sheet" : "sheet " + name)
+                   + " with cells; choose one with --sheet: " + sheet_names(),
+               "no_sheet"};
 }
 
 std::string book::sheet_names() const {

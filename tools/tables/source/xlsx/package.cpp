@@ -49,8 +49,8 @@ xml_part::xml_part(std::string name, zip_file* file, std::uint64_t max_bytes)
            .on_doctype = [this] { stop(errc::malformed, "a workbook must not have a DTD"); }}),
       bytes_left_(max_bytes) {}
 
-void xml_part::stop(errc code, std::string_view reason) {
-  if (state_) state_ = make_error(code, name_ + ": " + std::string(reason));
+void xml_part::stop(errc code, std::string_view problem, std::string reason) {
+  if (state_) state_ = error{code, name_ + ": " + std::string(problem), std::move(reason)};
   parser_.stop();
 }
 
@@ -94,7 +94,8 @@ result<bool> xml_part::parse_block() {
   const auto size = static_cast<std::uint64_t>(got);
   token_bytes_ += size;
   if (size > bytes_left_ || token_bytes_ > max_token_bytes)
-    return make_error(errc::too_large, name_ + " is too large when it is unpacked");
+    return error{errc::too_large, name_ + " is too large when it is unpacked",
+                 "unpacks_too_large"};
   bytes_left_ -= size;
   if (!parser_.feed({block, size}, size == 0)) stop(errc::malformed, parser_.problem());
   TALLYMESH_CHECK(state_);

@@ -40,7 +40,7 @@ public:
   result<bool> parse_block();
   result<void> parse_all();
   /// For the functions below: parsing ends with this error.
-  void stop(errc code, std::string_view reason);
+  void stop(errc code, std::string_view problem, std::string reason = {});
 
   std::function<void(const element&)> on_start = [](const element&) {};
   std::function<void(std::string_view name)> on_end = [](std::string_view) {};

@@ -28,11 +28,13 @@ struct table_reader::state {
     return "sheet " + sheet.name + ", cell " + cell_place{row, column}.name() + ": ";
   }
   error header_error(const std::string& reason) const {
-    return make_error(errc::malformed,
-                      reason + "; name the row with the field names with --header-row");
+    return error{errc::malformed,
+                 reason + "; name the row with the field names with --header-row", "no_header"};
   }
   error in_file(const error& why) const {
-    return make_error(why.code, name + ": " + why.context);
+    return error{why.code, name + ": " + why.context,
+                 why.reason.empty() && why.code != errc::storage ? "damaged_workbook"
+                                                                 : why.reason};
   }
 };
 
@@ -77,9 +79,10 @@ table_reader::state::find_header(const std::vector<sheet_row>& first) const {
   }
   if (width < 2) width = widest;
   if (first.empty())
-    return make_error(errc::malformed,
-                      "the sheet " + sheet.name
-                          + " is empty; choose one with --sheet: " + book.sheet_names());
+    return error{errc::malformed,
+                 "the sheet " + sheet.name
+                     + " is empty; choose one with --sheet: " + book.sheet_names(),
+                 "no_sheet"};
   const auto header = std::ranges::find_if(
       first, [&](const auto& row) { return 2 * row.cells.size() > width || width == 0; });
   if (header == first.begin()) return header->number;
@@ -115,12 +118,13 @@ result<void> table_reader::state::name_columns(sheet_row header,
     for (const auto& [column, cell] : row.cells)
       if (2 * ++filled[column] > below.size()) header.cells.try_emplace(column);
   if (header.cells.size() > text::row_limits::max_fields)
-    return make_error(errc::too_large, "sheet " + sheet.name + ": more than 1024 fields");
+    return error{errc::too_large, "sheet " + sheet.name + ": more than 1024 fields",
+                 "unreadable_file"};
   std::map<std::string, std::size_t> uses;
   for (const auto& [column, cell] : header.cells)
     ++uses[cell.text];
   for (const auto& [column, cell] : header.cells) {
-    if (cell.type == text::cell_type::unreadable)
+    if (text::is_unreadable(cell.type))
       return header_error(place(header.number, column) + cell.text);
     auto& named = columns.emplace_back(cell.text);
     if (named.empty() || uses[named] > 1)
@@ -143,8 +147,7 @@ cell_value table_reader::state::take_cell(sheet_row& row, std::uint32_t column) 
     value = span->is_formula ? span->value
                              : unreadable("the cell is merged with " + span->range.first.name()
                                           + "; unmerge them and give each cell its own value");
-  if (value.type == text::cell_type::unreadable)
-    value.text.insert(0, place(row.number, column));
+  if (text::is_unreadable(value.type)) value.text.insert(0, place(row.number, column));
   return value;
 }
 
@@ -181,6 +184,7 @@ result<bool> table_reader::next(text::text_row& out) {
     out.types.push_back(each.type);
   }
   out.problem.clear();
+  out.problem_code = row.problem.empty() ? "bad_cell" : "";
   if (!row.problem.empty())
     out.problem = "sheet " + state_->sheet.name + ": " + row.problem;
   else if (!row.cells.empty())

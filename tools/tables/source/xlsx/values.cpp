@@ -68,9 +68,10 @@ cell_value plain_value(std::string_view stored, double value, std::size_t code_d
   // number from 2^53 on.
   const auto size = std::abs(value);
   if (size >= 0x1p53 || (size >= 1e15 && std::fmod(size, 10) == 0))
-    return unreadable("the number " + std::string(stored.substr(0, 40))
-                      + " may have been rounded by a spreadsheet, which keeps 15 digits; "
-                        "format the column as text there and enter it again");
+    return {cell_type::rounded,
+            "the number " + std::string(stored.substr(0, 40))
+                + " may have been rounded by a spreadsheet, which keeps 15 digits; "
+                  "format the column as text there and enter it again"};
   auto text = plain_text(shortest_digits(stored, value));
   if (value < 0) return {cell_type::number, "-" + text};
   if (code_digits == 0 || text.find('.') != text.npos) return {cell_type::number, text};
@@ -160,7 +161,7 @@ std::optional<cell_value> parse_iso_time(std::string_view text) {
       text.substr(10).starts_with('T') ? parse_clock(text.substr(11)) : std::nullopt;
   if (!ms) return std::nullopt;
   auto out = calendar_value(date, *ms);
-  if (!is_utc || out.type == cell_type::unreadable) return out;
+  if (!is_utc || text::is_unreadable(out.type)) return out;
   return cell_value{cell_type::datetime,
                     out.text + (out.type == cell_type::date ? "T00:00:00Z" : "Z")};
 }
