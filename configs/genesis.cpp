@@ -91,21 +91,21 @@ void read_vm(section section, vm_id& out) {
 void read_nodes(const section& root, genesis& out) {
   std::set<std::string> names;
   std::set<public_key> keys;
-  for (auto& each : root.tables("node", limits::max_nodes,
-                                {"name", "tier", "address", "link_key", "vote_key"})) {
+  for (auto& entry : root.tables("node", limits::max_nodes,
+                                 {"name", "tier", "address", "link_key", "vote_key"})) {
     genesis_node node;
-    each.name("name", node.name);
-    each.choice("tier", node.tier, presence::required, tiers);
-    each.address("address", node.address, presence::required);
-    read_key(each, "link_key", node.link_key);
-    read_key(each, "vote_key", node.vote_key);
+    entry.name("name", node.name);
+    entry.choice("tier", node.tier, presence::required, tiers);
+    entry.address("address", node.address, presence::required);
+    read_key(entry, "link_key", node.link_key);
+    read_key(entry, "vote_key", node.vote_key);
     if (root.state().failure) return;
     if (!names.insert(node.name).second)
-      each.fail("name", in_quotes(node.name) + " is named twice, expected names that differ");
+      entry.fail("name", in_quotes(node.name) + " is named twice, expected names that differ");
     for (const auto& [name, key] :
          {std::pair{"link_key", node.link_key}, {"vote_key", node.vote_key}})
       if (!keys.insert(key).second)
-        each.fail(name, "is used twice, expected keys of one node and one purpose each");
+        entry.fail(name, "is used twice, expected keys of one node and one purpose each");
     out.nodes.push_back(std::move(node));
   }
   if (root.state().failure) return;
@@ -117,20 +117,21 @@ void read_nodes(const section& root, genesis& out) {
 
 void read_accounts(const section& root, genesis& out) {
   std::set<std::string> names, administered;
-  for (auto& each : root.tables("account", max_accounts, {"name", "node", "role", "key"})) {
+  for (auto& account_section :
+       root.tables("account", max_accounts, {"name", "node", "role", "key"})) {
     genesis_account account;
-    each.name("name", account.name);
-    each.name("node", account.node);
-    each.choice("role", account.role, presence::optional,
-                {{"user", account_role::user}, {"admin", account_role::admin}});
-    if (each.has("key")) read_key(each, "key", account.key.emplace());
+    account_section.name("name", account.name);
+    account_section.name("node", account.node);
+    account_section.choice("role", account.role, presence::optional,
+                           {{"user", account_role::user}, {"admin", account_role::admin}});
+    if (account_section.has("key")) read_key(account_section, "key", account.key.emplace());
     if (root.state().failure) return;
     if (!out.index_of(account.node))
-      return each.fail("node",
-                       "is " + in_quotes(account.node) + ", expected the name of a [[node]]");
+      return account_section.fail("node", "is " + in_quotes(account.node)
+                                              + ", expected the name of a [[node]]");
     if (!names.insert(account.full_name()).second)
-      return each.fail("name",
-                       account.full_name() + " is named twice, expected accounts that differ");
+      return account_section.fail(
+          "name", account.full_name() + " is named twice, expected accounts that differ");
     if (account.role == account_role::admin) administered.insert(account.node);
     out.accounts.push_back(std::move(account));
   }
@@ -179,19 +180,22 @@ void read_contracts(const section& root, genesis& out, const file_source& read) 
 /// A plan replaces those that are not on its chain.
 void read_recoveries(const section& root, genesis& out) {
   constexpr std::size_t max_recoveries = 256;
-  for (auto& each : root.tables("recovery", max_recoveries, {"block"})) {
+  for (auto& recovery_section : root.tables("recovery", max_recoveries, {"block"})) {
     std::string text;
-    each.text("block", text, presence::required, 2 * limits::max_block_bytes);
+    recovery_section.text("block", text, presence::required, 2 * limits::max_block_bytes);
     if (root.state().failure) return;
     const auto body = from_hex(text);
     auto plan = recovery_plan::open(body ? *body : bytes());
-    if (!plan) return each.fail("block", "is not what `tally node recover accept` has written");
+    if (!plan)
+      return recovery_section.fail("block",
+                                   "is not what `tally node recover accept` has written");
     auto& chain = out.recoveries;
     while (!chain.empty() && chain.back().block->id != plan->terms.previous)
       chain.pop_back();
     if (chain.empty() && !plan->terms.previous.is_zero())
-      return each.fail("block", "follows the recovery " + plan->terms.previous.fingerprint()
-                                    + ", which is missing; copy genesis.toml from a node");
+      return recovery_section.fail("block",
+                                   "follows the recovery " + plan->terms.previous.fingerprint()
+                                       + ", which is missing; copy genesis.toml from a node");
     out.accepted_plans.push_back(plan->block->id);
     chain.push_back(std::move(*plan));
   }

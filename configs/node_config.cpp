@@ -47,19 +47,19 @@ void read_webhook_targets(section& section, webhook_targets& out) {
   constexpr std::size_t max_targets = 256;
   std::vector<std::string> all;
   section.texts("webhook_targets", all, max_targets);
-  for (auto& each : all) {
-    (out.text += out.text.empty() ? "" : ", ") += each;
-    if (const auto read = network::from_text(each)) {
+  for (auto& target : all) {
+    (out.text += out.text.empty() ? "" : ", ") += target;
+    if (const auto read = network::from_text(target)) {
       out.networks.push_back(*read);
       continue;
     }
-    each = to_lower(each);
-    if (each.find(':') != each.npos || !endpoint::from_text(each + ":443"))
+    target = to_lower(target);
+    if (target.find(':') != target.npos || !endpoint::from_text(target + ":443"))
       return section.fail("webhook_targets",
-                          "has " + in_quotes(each)
+                          "has " + in_quotes(target)
                               + ", expected host names, addresses and networks such as "
                                 "10.20.0.0/16");
-    out.hosts.push_back(std::move(each));
+    out.hosts.push_back(std::move(target));
   }
 }
 
@@ -126,25 +126,27 @@ const std::vector<std::pair<std::string_view, introspection::role>> roles = {
 /// An operator must not use the key of a node, so that it can never pass for that node.
 void read_operators(const section& root, node_config& out) {
   constexpr std::size_t max_count = 64;
-  for (auto& each : root.tables("operator", max_count, {"name", "key", "role"})) {
+  for (auto& operator_section : root.tables("operator", max_count, {"name", "key", "role"})) {
     node_operator entry;
     std::string key;
-    each.name("name", entry.name);
-    each.text("key", key, presence::required, 64);
-    each.choice("role", entry.role, presence::required, roles);
+    operator_section.name("name", entry.name);
+    operator_section.text("key", key, presence::required, 64);
+    operator_section.choice("role", entry.role, presence::required, roles);
     if (root.state().failure) return;
     const auto read = public_key::from_hex(key);
     if (!read)
-      return each.fail("key", "is " + in_quotes(key) + ", expected 64 hexadecimal characters");
+      return operator_section.fail("key", "is " + in_quotes(key)
+                                              + ", expected 64 hexadecimal characters");
     entry.key = *read;
     for (const auto& node : out.mesh.nodes)
       if (node.link_key == entry.key || node.vote_key == entry.key)
-        return each.fail("key", "is a key of the node " + node.name
-                                    + ", expected a key that no node has");
+        return operator_section.fail("key", "is a key of the node " + node.name
+                                                + ", expected a key that no node has");
     for (const auto& other : out.operators)
       if (other.key == entry.key || other.name == entry.name)
-        return each.fail(other.key == entry.key ? "key" : "name",
-                         "is that of another operator, expected names and keys that differ");
+        return operator_section.fail(
+            other.key == entry.key ? "key" : "name",
+            "is that of another operator, expected names and keys that differ");
     out.operators.push_back(std::move(entry));
   }
 }

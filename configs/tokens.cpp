@@ -212,13 +212,14 @@ std::vector<std::pair<token_day, std::string>> token_list::last_days() const {
   return out;
 }
 
-result<std::string> renew_token(const std::filesystem::path& given, std::string_view account,
-                                std::optional<token_day> last_day, renewed_by renewer) {
+result<std::string> renew_token(const std::filesystem::path& tokens_file,
+                                std::string_view account, std::optional<token_day> last_day,
+                                renewed_by renewer) {
   TALLYMESH_CHECK(check_account(account));
   // Resolved, so that a symbolic link stays.
   std::error_code ignored;
   const auto file =
-      std::filesystem::weakly_canonical(std::filesystem::absolute(given), ignored);
+      std::filesystem::weakly_canonical(std::filesystem::absolute(tokens_file), ignored);
   const auto lock = lock_folder_of(file);
   const auto valid = token_list::load(file); // the node would not accept a file with errors
   if (!valid && valid.error().code != errc::not_found) return valid.error();

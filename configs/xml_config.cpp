@@ -17,18 +17,18 @@ static bool is_path(std::string_view text) {
 std::vector<xml_config> read_xml(const section& root, const file_source& read) {
   constexpr std::size_t max_count = 32;
   std::vector<xml_config> all;
-  for (auto& each : root.tables("xml", max_count, {"path", "map"})) {
+  for (auto& xml_section : root.tables("xml", max_count, {"path", "map"})) {
     xml_config config;
-    each.text("path", config.path, presence::required);
-    each.path("map", config.map, presence::required);
+    xml_section.text("path", config.path, presence::required);
+    xml_section.path("map", config.map, presence::required);
     if (root.state().failure) return all;
     if (!is_path(config.path) || std::any_of(all.begin(), all.end(), [&](const auto& y) {
           return y.path == config.path;
         }))
-      each.fail("path", "is " + in_quotes(config.path)
-                            + ", expected a path of its own such as /v1/messages");
+      xml_section.fail("path", "is " + in_quotes(config.path)
+                                   + ", expected a path of its own such as /v1/messages");
     auto text = read(config.map);
-    if (!text) return each.fail("map", text.error().context), all;
+    if (!text) return xml_section.fail("map", text.error().context), all;
     auto parsed = mapping::parse(*text, config.map.string(), read);
     if (!parsed) { // this error already names the line in the mapping
       if (!root.state().failure) root.state().failure = parsed.error();
@@ -36,7 +36,7 @@ std::vector<xml_config> read_xml(const section& root, const file_source& read) {
     }
     config.messages = parsed->messages();
     if (!config.messages || config.messages->transactions.empty())
-      each.fail("map", config.map.string() + " has no [message] or no [[transaction]]");
+      xml_section.fail("map", config.map.string() + " has no [message] or no [[transaction]]");
     all.push_back(std::move(config));
   }
   return all;

@@ -145,15 +145,15 @@ result<void> batch_store::put(std::span<const batch_ptr> added) {
   journaled::record_map values;
   std::vector<bytes> forked;
   TALLYMESH_CHECK(records_->read([&](const journaled::snapshot& now) {
-    for (const auto& each : added) {
-      const auto key = key_of(each->tip());
+    for (const auto& added_batch : added) {
+      const auto key = key_of(added_batch->tip());
       if (now.get(key) || values.contains(key)) continue;
-      if (auto place = key_of(batch_place(each->content.lane, each->content.seq));
+      if (auto place = key_of(batch_place(added_batch->content.lane, added_batch->content.seq));
           has_prefix(now.committed, place) || has_prefix(now.newest, place)
           || has_prefix(values, place))
         forked.push_back(std::move(place));
-      values.emplace(key, to_value(key, *each));
-      fresh.push_back(each);
+      values.emplace(key, to_value(key, *added_batch));
+      fresh.push_back(added_batch);
     }
   }));
   const auto put_with_forks = [&](write_transaction& t) {
@@ -232,7 +232,7 @@ result<batch_ptr> batch_store::get(const lane_tip& tip) const {
 
 result<std::vector<batch_ptr>>
 batch_store::descend(const lane_tip& newest, std::uint64_t after_seq, std::size_t max_bytes,
-                     std::size_t max_count, contents wanted) const {
+                     std::size_t max_count, contents selection) const {
   return environment::guarded([&] {
     std::vector<batch_ptr> found;
     std::size_t taken = 0;
@@ -241,7 +241,7 @@ batch_store::descend(const lane_tip& newest, std::uint64_t after_seq, std::size_
       const auto value = copy_of(*records_, key);
       if (!value && found.empty()) fail_missing(tip);
       if (!value || (!found.empty() && found.size() >= max_count)) break;
-      auto next = wanted == contents::sealed ? undecoded(key, *value) : take_recent(tip);
+      auto next = selection == contents::sealed ? undecoded(key, *value) : take_recent(tip);
       if (!next) next = open_stored(key, *value);
       taken += content_bytes + next->body.size();
       if (!found.empty() && taken > max_bytes) break;

@@ -43,7 +43,7 @@ public:
   enum class contents { decoded, sealed };
   result<std::vector<batch_ptr>> descend(const lane_tip& newest, std::uint64_t after_seq,
                                          std::size_t max_bytes, std::size_t max_count,
-                                         contents wanted = contents::decoded) const;
+                                         contents selection = contents::decoded) const;
 
   /// All stored batches above `cut`, by lane and seq. Lanes that are not in `cut` start at 0.
   /// They are synced, even if the process that wrote them was killed.

@@ -15,11 +15,11 @@ static contracts::contract_set_ptr rules_after(const execution& execution,
   std::vector<change> rows;
   for (const auto name : contracts::rules_tables) {
     const auto walked = context.ledger->walk_rows(
-        name, {}, [&](bytes_view key, const storage::stored_row& held) {
+        name, {}, [&](bytes_view key, const storage::stored_row& stored) {
           change row;
           row.table = name;
           row.key.assign(key.begin(), key.end());
-          row.after = held.row;
+          row.after = stored.row;
           rows.push_back(std::move(row));
           return true;
         });

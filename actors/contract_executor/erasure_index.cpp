@@ -86,18 +86,18 @@ private:
   std::size_t next_ = 0;       ///< the next receipt
 };
 
-/// `given`: an encoded row, or the list of a key's values. Decodes nothing else, because no gas
-/// pays for this.
-std::optional<bytes> key_in(const contracts::table& table, bytes_view given) {
+/// `encoded_key`: an encoded row, or the list of a key's values. Decodes nothing else, because
+/// no gas pays for this.
+std::optional<bytes> key_in(const contracts::table& table, bytes_view encoded_key) {
   using contracts::given_value;
   std::vector<contracts::given_field> fields;
-  if (holds<value_map>(given)) {
-    for (map_view::cursor each{map_view(entries_of(given))}; each.at(); each.next())
+  if (holds<value_map>(encoded_key)) {
+    for (map_view::cursor each{map_view(entries_of(encoded_key))}; each.at(); each.next())
       for (const auto number : table.key)
         if (each.at()->name == table.fields[number].name)
           fields.push_back({each.at()->name, given_value::from_encoding(each.at()->encoded)});
-  } else if (length_of(given) == table.key.size()) {
-    auto rest = content_of(given);
+  } else if (length_of(encoded_key) == table.key.size()) {
+    auto rest = content_of(encoded_key);
     for (const auto number : table.key)
       fields.push_back(
           {table.fields[number].name, given_value::from_encoding(take_value(rest))});
@@ -122,11 +122,11 @@ std::optional<named_row> row_named_by(const operation_step& step,
   }
   const bool expects = step.action == "delete" && arguments.has("expect");
   if (!expects && step.action != "store") return std::nullopt;
-  const auto given = arguments.find(expects ? "key" : "row");
-  if (!holds<value_map>(given) && !holds<value_list>(given)) return std::nullopt;
+  const auto argument = arguments.find(expects ? "key" : "row");
+  if (!holds<value_map>(argument) && !holds<value_list>(argument)) return std::nullopt;
   auto name = std::string(step.contract) + "." + text_named("table");
   const auto* table = rules.find_table(name);
-  return named_row{std::move(name), table ? key_in(*table, given) : std::nullopt};
+  return named_row{std::move(name), table ? key_in(*table, argument) : std::nullopt};
 }
 
 void add_erasure_records(storage::ledger_commit& commit, const std::vector<batch_ptr>& batches,

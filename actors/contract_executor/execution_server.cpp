@@ -19,17 +19,18 @@ std::optional<execution_server::answer> execution_server::next(const storage::le
   const auto request = requests_.next(clock_us());
   if (!request) return std::nullopt;
   const auto began_us = node::processor_us();
-  const auto& [requester, wanted] = *request;
+  const auto& [requester, asked_heights] = *request;
   // The first request of a peer is for the digest. More may have been erased since the last
   // read.
-  if (wanted.height != height_ || wanted.offset == digest_only) {
+  if (asked_heights.height != height_ || asked_heights.offset == digest_only) {
     height_ = 0;
     execution_ = {};
     erased_ = 0;
     encoded_.clear();
-    if (wanted.height > 0 && wanted.height <= stored) read(ledger, wanted.height);
+    if (asked_heights.height > 0 && asked_heights.height <= stored)
+      read(ledger, asked_heights.height);
   }
-  answer out{requester, answer_of(wanted, execution_, erased_, encoded_)};
+  answer out{requester, answer_of(asked_heights, execution_, erased_, encoded_)};
   requests_.spent(node::processor_us() - began_us, clock_us());
   return out;
 }

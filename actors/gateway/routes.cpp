@@ -244,16 +244,16 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
     if (each.access.is_read)
       each.query.insert(each.query.end(), freshness_keys.begin(), freshness_keys.end());
   description->describe(routes);
-  for (const auto& each : messages)
+  for (const auto& exchange : messages)
     routes.push_back({"POST",
-                      each.path,
+                      exchange.path,
                       {},
                       systems,
                       by_body_length,
-                      bind_front(xml::take_message, each.messages),
+                      bind_front(xml::take_message, exchange.messages),
                       {},
                       {},
-                      {bind_front(xml::refuse, each.messages)}});
+                      {bind_front(xml::refuse, exchange.messages)}});
   return routes;
 }
 

@@ -107,20 +107,20 @@ static value_map describe_trace(const node::context& context,
   const auto wall_less_steady_us = node::now().wall_ms * 1000 - steady_ns() / 1000;
   std::map<std::uint64_t, std::string> names;
   trace_report out;
-  for (auto& each : messages) {
-    auto name = std::move(each.peer);
+  for (auto& message : messages) {
+    auto name = std::move(message.peer);
     if (name.empty()) {
-      auto& known = names[each.other];
-      if (known.empty()) known = name_of_actor(context, each.other);
+      auto& known = names[message.other];
+      if (known.empty()) known = name_of_actor(context, message.other);
       name = known;
     }
     auto& one = out.messages.emplace_back();
-    one.time_us = each.at_ns / 1000 + wall_less_steady_us;
-    one.way = each.out ? "out" : "in";
+    one.time_us = message.at_ns / 1000 + wall_less_steady_us;
+    one.way = message.out ? "out" : "in";
     one.other = std::move(name);
-    one.kind = std::move(each.kind);
-    one.bytes = each.bytes;
-    one.took_us = each.took_ns < 0 ? -1 : each.took_ns / 1000;
+    one.kind = std::move(message.kind);
+    one.bytes = message.bytes;
+    one.took_us = message.took_ns < 0 ? -1 : message.took_ns / 1000;
   }
   return to_map(out);
 }

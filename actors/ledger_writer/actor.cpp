@@ -71,20 +71,20 @@ void flush(self_ptr self) {
   // Before the receipts, so that the next operation of a client finds the lane idle.
   self->send(wired.core.mempool, std::move(finalized));
   for (std::size_t i = 0; i < commits.size(); ++i) {
-    const auto& each = commits[i];
-    const auto height = each.result->height;
-    state.context->registry.executed(height, each.result->time_ms, each.result->receipts);
-    if (!each.handover) {
+    const auto& commit = commits[i];
+    const auto height = commit.result->height;
+    state.context->registry.executed(height, commit.result->time_ms, commit.result->receipts);
+    if (!commit.handover) {
       const auto root = node::value_or_end(state.context->ledger->log_root(height), "ledger");
       self->send(wired.core.consensus,
-                 consensus::executed{height, root, sealed[i], each.result->resume_after_ms,
-                                     each.result->receipts.size()});
+                 consensus::executed{height, root, sealed[i], commit.result->resume_after_ms,
+                                     commit.result->receipts.size()});
     }
-    const auto size_bytes = estimated_bytes(*each.result);
+    const auto size_bytes = estimated_bytes(*commit.result);
     for (const auto& feed : state.feeds)
-      feed->offer(each.result, size_bytes);
-    spdlog::debug("height {}: {} operations, {} changes", height, each.result->receipts.size(),
-                  each.result->changes.size());
+      feed->offer(commit.result, size_bytes);
+    spdlog::debug("height {}: {} operations, {} changes", height,
+                  commit.result->receipts.size(), commit.result->changes.size());
   }
   self->send(wired.core.contract_executor, node::stored_atom::value,
              commits.back().result->height);

@@ -121,11 +121,11 @@ std::optional<contracts::mesh_facts::node> own_entry(const node::context& contex
   const auto rules = context.in_force.look();
   const auto& all = rules->mesh().nodes;
   if (context.self() >= all.size()) return std::nullopt;
-  const auto& own = all[context.self()];
-  if (own.role == contracts::node_role::retired
-      || own.link_key != context.link_key.public_part())
+  const auto& local_member = all[context.self()];
+  if (local_member.role == contracts::node_role::retired
+      || local_member.link_key != context.link_key.public_part())
     return std::nullopt;
-  return own;
+  return local_member;
 }
 
 void continue_unfinished(self_ptr self) {
@@ -154,19 +154,20 @@ void look(self_ptr self) {
   state.flush_due = false;
   const auto& context = *state.context;
   const auto began_ms = node::now().monotonic_ms;
-  auto own = own_entry(context);
-  if (own && is_behind(context)) { // old tables would cause operations that are no longer due
-    own.reset();
+  auto local_member = own_entry(context);
+  if (local_member
+      && is_behind(context)) { // old tables would cause operations that are no longer due
+    local_member.reset();
     continue_after(self, behind_retry_ms);
   }
-  const auto role = own ? std::optional(own->role) : std::nullopt;
+  const auto role = local_member ? std::optional(local_member->role) : std::nullopt;
   if (std::exchange(state.acts_as, role) != role) state.due.assign(state.due.size(), true);
   const bool all_look = std::find(state.due.begin(), state.due.end(), false) == state.due.end()
                         && std::ranges::count(state.resting, true) == 0;
   for (std::size_t i = 0; i < state.duties.size(); ++i) {
     if (!state.due[i] || state.resting[i]) continue;
     state.due[i] = false;
-    const bool submits = own && state.duties[i].is_for(*own);
+    const bool submits = local_member && state.duties[i].is_for(*local_member);
     if (!submits && !state.duties[i].has_local_work) continue;
     const auto duty_began_ms = node::now().monotonic_ms;
     const auto owed = state.duties[i].look(context, submits ? looked_at_once : 0);
@@ -182,7 +183,7 @@ void look(self_ptr self) {
                   describe(why.result));
   set_alarm(self);
   // Rests as long as it has worked, so that a long duty takes at most half a core.
-  if (own && std::ranges::any_of(state.duties, [](const duty& x) {
+  if (local_member && std::ranges::any_of(state.duties, [](const duty& x) {
         return !x.rests && x.is_unfinished();
       }))
     continue_after(self, node::now().monotonic_ms - began_ms + 1);

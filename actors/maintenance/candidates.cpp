@@ -8,15 +8,15 @@ static constexpr std::size_t findings_bytes = 3'900; // the table takes 4000 cha
 
 static owed verdict_of(const std::string& proposal, const findings& x) {
   owed verdict{.contract = "mesh", .action = "verdict", .arguments = {}, .purpose = proposal};
-  auto& given = verdict.arguments;
-  put(given, "differing", static_cast<std::int64_t>(x.differing));
-  if (!x.lines.empty()) put(given, "findings", x.text(findings_bytes));
-  put(given, "good", x.good);
-  put(given, "proposal", proposal);
-  put(given, "replayed", static_cast<std::int64_t>(x.replayed));
-  put(given, "rows", static_cast<std::int64_t>(x.rows));
-  if (x.seconds) put(given, "seconds", static_cast<std::int64_t>(*x.seconds));
-  put(given, "tests", static_cast<std::int64_t>(x.tests));
+  auto& arguments = verdict.arguments;
+  put(arguments, "differing", static_cast<std::int64_t>(x.differing));
+  if (!x.lines.empty()) put(arguments, "findings", x.text(findings_bytes));
+  put(arguments, "good", x.good);
+  put(arguments, "proposal", proposal);
+  put(arguments, "replayed", static_cast<std::int64_t>(x.replayed));
+  put(arguments, "rows", static_cast<std::int64_t>(x.rows));
+  if (x.seconds) put(arguments, "seconds", static_cast<std::int64_t>(*x.seconds));
+  put(arguments, "tests", static_cast<std::int64_t>(x.tests));
   return verdict;
 }
 

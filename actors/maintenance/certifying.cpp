@@ -176,9 +176,9 @@ private:
                                         }));
     std::size_t found = 0;
     for (const auto& key : keys) {
-      TALLYMESH_TRY(const auto held, ledger.row(orders->full_name, key));
-      TALLYMESH_INVARIANT(held.row.has_value()); // orders are never deleted
-      const auto row = contracts::stored_row(*held.row);
+      TALLYMESH_TRY(const auto stored_order, ledger.row(orders->full_name, key));
+      TALLYMESH_INVARIANT(stored_order.row.has_value()); // orders are never deleted
+      const auto row = contracts::stored_row(*stored_order.row);
       const auto& id = contracts::text_in(row, "id");
       // All older ones are signed, so the next search starts here.
       if (found == 0) from_ms = contracts::number_in(row, "ordered_ms");
@@ -189,7 +189,7 @@ private:
                       node,
                       contracts::text_in(row, "subject"),
                       static_cast<block_height>(contracts::number_in(row, "height")),
-                      held.created.height,
+                      stored_order.created.height,
                       *find(row, "salt")->as<bytes>(),
                       signer_for(context, row),
                       {},

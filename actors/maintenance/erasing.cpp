@@ -283,18 +283,18 @@ public:
       return std::pair(*each.node_turn, each.progress->last_turn);
     });
     std::vector<bytes> page;
-    for (const auto& each : accounts) {
+    for (const auto& account : accounts) {
       if (page.size() == limit) break;
-      const auto start = each.progress->next_key;
+      const auto start = account.progress->next_key;
       const auto take = [&](bytes_view index_key, bytes_view key) {
         page.emplace_back(key.begin(), key.end());
-        each.progress->next_key.assign(index_key.begin(), index_key.end());
-        each.progress->next_key.push_back(0);
-        *each.node_turn = each.progress->last_turn = ++turn_;
+        account.progress->next_key.assign(index_key.begin(), index_key.end());
+        account.progress->next_key.push_back(0);
+        *account.node_turn = account.progress->last_turn = ++turn_;
         return page.size() < limit;
       };
       TALLYMESH_CHECK(context.ledger->walk_entries(chain::orders_table, chain::by_state,
-                                                   {start, each.end_key}, take));
+                                                   {start, account.end_key}, take));
     }
     return page;
   }

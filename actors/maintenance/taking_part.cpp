@@ -41,10 +41,11 @@ private:
     const auto& mesh = rules.mesh();
     const auto& self = mesh.nodes[context_.self()];
     const auto& members = *rules.find_table(contracts::members_table);
-    TALLYMESH_TRY(const auto held,
+    TALLYMESH_TRY(const auto stored_member,
                   context_.ledger->row(members.full_name,
                                        *contracts::key_of(members, value_list{self.name})));
-    const auto row = held.row ? contracts::stored_row(*held.row) : value_map();
+    const auto row =
+        stored_member.row ? contracts::stored_row(*stored_member.row) : value_map();
     const bool is_due =
         mesh.needs_epoch() || self.role == role::candidate || find(row, "rekeyed");
     if ((!is_due && has_key) || (mesh.next_vm && !carries(*mesh.next_vm))) return {};
@@ -59,7 +60,7 @@ private:
          contracts::membership::offer(mesh, self.name, context_.registry.look().height, key,
                                       context_.link_key),
          fmt::format("key {} of epoch {} after height {}", key.public_part().hex(), epoch,
-                     held.last.height),
+                     stored_member.last.height),
          is_due ? 0 : contracts::membership::may_ask_at_ms(row)});
     return {};
   }

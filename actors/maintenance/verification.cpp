@@ -389,15 +389,15 @@ void replay(findings& into, const candidate& candidate, const contracts::contrac
   contract_executor::tables tables{over, below, executed, code, tried.rules, &gas_left};
   comparison compared(into, declared.name,
                       candidate.reads_public_rows ? described_differences : 0);
-  for (const auto& each : blocks) {
+  for (const auto& block : blocks) {
     const auto would =
-        at.executor.execute(*each.block, each.batches, each.result.previous, tables);
+        at.executor.execute(*block.block, block.batches, block.result.previous, tables);
     if (gas_left == 0) {
-      into.note("not replayed from height " + std::to_string(each.result.height)
+      into.note("not replayed from height " + std::to_string(block.result.height)
                 + " on, because it needs too much gas");
       break;
     }
-    compared.add(each, would.result);
+    compared.add(block, would.result);
     tables.rules = would.rules;
   }
   compared.finish();

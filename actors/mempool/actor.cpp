@@ -35,12 +35,12 @@ introspection::mempool_report describe(const actor_state& state) {
 }
 using self_ptr = introspector::inspected_actor<actor_state>*;
 
-recovered load(const actor_state& state, const settings& chosen) {
+recovered load(const actor_state& state, const settings& configuration) {
   const auto& context = *state.context;
   auto& store = *context.batches;
   recovered recovered{
       with_all_lanes(node::value_or_end(context.ledger->head(), "mempool").full_cut,
-                     chosen.nodes.lanes),
+                     configuration.nodes.lanes),
       {},
       !state.epoch->has_key              ? lane_trust::lost
       : state.lasting->own_lane_in_doubt ? lane_trust::unsure
@@ -48,15 +48,16 @@ recovered load(const actor_state& state, const settings& chosen) {
   recovered.usage = node::value_or_end(context.ledger->usage(), "mempool");
   recovered.mesh = context.mesh();
   recovered.stored = node::value_or_end(store.headers_after(recovered.final_cut), "mempool");
-  const auto old = replace_void_batches(recovered, chosen, [&](const lane_tip& x) {
+  const auto old = replace_void_batches(recovered, configuration, [&](const lane_tip& x) {
     return node::value_or_end(store.get(x), "batch store");
   });
   if (old.removed.empty()) return recovered;
-  if (const auto own = std::ranges::count(old.removed, context.self(), &lane_tip::lane);
-      own > 0 && (!state.epoch->has_key || chosen.first_own_epoch >= chosen.nodes.epoch))
+  if (const auto is_removed = std::ranges::count(old.removed, context.self(), &lane_tip::lane);
+      is_removed > 0
+      && (!state.epoch->has_key || configuration.first_own_epoch >= configuration.nodes.epoch))
     spdlog::warn("{} batches of this node were not ordered before it lost its lane; clients "
                  "without a receipt must send their operations again",
-                 own);
+                 is_removed);
   if (const auto done = store.replace(old.removed, old.resealed); !done)
     node::end_process(done.error(), "batch store");
   return recovered;
@@ -101,7 +102,7 @@ void flush(self_ptr self) {
 }
 
 settings machine_settings(const node::context& context, const node::epoch_state& epoch) {
-  const auto& chosen = context.config.mempool;
+  const auto& mempool_config = context.config.mempool;
   const auto& limits = context.genesis().limits;
   settings settings;
   settings.nodes = epoch.nodes;
@@ -115,8 +116,8 @@ settings machine_settings(const node::context& context, const node::epoch_state&
   settings.link_key = context.link_key.public_part();
   settings.forwarded_batch_bytes = limits.batch_bytes;
   settings.batch_bytes = limits.batch_bytes;
-  settings.queue_bytes = chosen.queue_bytes;
-  settings.queue_operations = chosen.queue_operations;
+  settings.queue_bytes = mempool_config.queue_bytes;
+  settings.queue_operations = mempool_config.queue_operations;
   settings.block_batches = limits.block_batches;
   settings.block_payload_bytes = limits.block_payload_bytes;
   return settings;

@@ -95,22 +95,22 @@ void supervision::publish(const family& group) {
 
 void supervision::start_family(family& group) {
   group.state = phase::running;
-  for (auto* each : group.members) {
-    auto& status = each->status;
+  for (auto* child : group.members) {
+    auto& status = child->status;
     try {
-      each->handle = each->spec.spawn(self_->system());
+      child->handle = child->spec.spawn(self_->system());
     } catch (const std::exception& raised) {
       status.last_exit = raised.what();
-      return fail(group, *each);
+      return fail(group, *child);
     }
-    self_->monitor(each->handle);
+    self_->monitor(child->handle);
     if (status.id != 0) ++status.restarts;
-    status.address = each->handle.address();
-    status.id = each->handle.id();
-    status.meter = introspector::meter_of(each->handle);
+    status.address = child->handle.address();
+    status.id = child->handle.id();
+    status.meter = introspector::meter_of(child->handle);
     status.alive = true;
     status.since_ms = wall_clock_ms();
-    each->stalled = {};
+    child->stalled = {};
     publish(group);
   }
 }

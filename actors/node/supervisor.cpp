@@ -42,19 +42,19 @@ std::vector<peer_link::peer_identity> peers_of(const context& context) {
 }
 
 peer_link::link_settings settings_of_links(const context& context) {
-  const auto& chosen = context.config.link;
+  const auto& link_config = context.config.link;
   peer_link::link_settings link_settings{context.self(),
                                          context.link_key,
                                          context.genesis().chain,
-                                         chosen.listen.host,
-                                         chosen.listen.port,
+                                         link_config.listen.host,
+                                         link_config.listen.port,
                                          {},
                                          {},
                                          {}};
   link_settings.peers = peers_of(context);
   link_settings.plans = context.genesis().accepted_plans;
-  link_settings.timing.silence = chosen.peer_timeout;
-  link_settings.limits.queue.queue_bytes = chosen.queue_bytes;
+  link_settings.timing.silence = link_config.peer_timeout;
+  link_settings.limits.queue.queue_bytes = link_config.queue_bytes;
   link_settings.operators = identities(*context.admitted.all());
   link_settings.resolver = context.children.find("resolver");
   link_settings.registry = context.links;

@@ -220,22 +220,23 @@ void hub::replace_peers(const std::vector<peer_identity>& all) {
     remove_peer(each.first);
   const session_limits bounds{settings_.limits.queue, limits::max_frame_bytes,
                               settings_.limits.receive_bytes, true};
-  for (const auto& each : all) {
-    auto& peer = peers_[each.index];
+  for (const auto& description : all) {
+    auto& peer = peers_[description.index];
     if (!peer) {
-      peer = std::make_shared<peer_session>(each, bounds, sink_);
+      peer = std::make_shared<peer_session>(description, bounds, sink_);
       peer->backoff = settings_.timing.backoff_first;
       peer->totals.since_ms = wall_clock_ms();
       peer->next_probe = now_ + probe_interval();
-      if (is_dialed_by_us(*peer)) send(this, dial_atom::value, each.index);
-    } else if (peer->identity.host != each.host || peer->identity.port != each.port) {
+      if (is_dialed_by_us(*peer)) send(this, dial_atom::value, description.index);
+    } else if (peer->identity.host != description.host
+               || peer->identity.port != description.port) {
       // A link that is up stays: the node may not have moved yet.
       peer->resolved.clear();
       peer->untried.clear();
       peer->backoff = settings_.timing.backoff_first;
-      peer->totals.address = each.host + ":" + std::to_string(each.port);
+      peer->totals.address = description.host + ":" + std::to_string(description.port);
     }
-    peer->identity = each;
+    peer->identity = description;
   }
 }
 

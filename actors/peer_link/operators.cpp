@@ -60,18 +60,19 @@ std::string hub::make_room_for_operator(const public_key& key) {
   for (const auto& [connection, session] : operator_links())
     if (connection->at == connection::stage::up)
       by_key[session->key].push_back(connection), ++count;
-  const auto own = by_key.find(key);
-  if (own != by_key.end() && own->second.size() >= settings_.limits.operator_connections_a_key)
+  const auto same_key = by_key.find(key);
+  if (same_key != by_key.end()
+      && same_key->second.size() >= settings_.limits.operator_connections_a_key)
     return fmt::format(
         "this key has {} connections, which is the maximum; close one of its shells, "
         "or use another key",
-        own->second.size());
+        same_key->second.size());
   if (count < settings_.limits.operator_connections) return "";
   const auto busiest =
       std::max_element(by_key.begin(), by_key.end(), [](const auto& a, const auto& b) {
         return a.second.size() < b.second.size();
       });
-  if (own != by_key.end() || busiest->second.size() < 2)
+  if (same_key != by_key.end() || busiest->second.size() < 2)
     return fmt::format(
         "{} operators are connected, which is the maximum; close a shell, or try "
         "again later",

@@ -151,15 +151,15 @@ node_status context::status() const {
   const auto current = epoch();
   const auto& nodes = current->nodes;
   const auto rules = in_force.look();
-  const auto* own =
+  const auto* local_member =
       self() < rules->mesh().nodes.size() ? &rules->mesh().nodes[self()] : nullptr;
   auto reported = registry.look();
   const auto at = now();
   node_status status;
   status.node = config.node;
   status.operations_by_outcome = reported.operations_by_outcome;
-  if (own) status.tier = to_string(static_cast<configs::tier>(own->at));
-  status.role = to_string(own ? own->role : contracts::node_role::invited);
+  if (local_member) status.tier = to_string(static_cast<configs::tier>(local_member->at));
+  status.role = to_string(local_member ? local_member->role : contracts::node_role::invited);
   status.epoch = nodes.epoch;
   status.version = TALLYMESH_VERSION;
   status.chain = genesis().chain;
@@ -189,7 +189,8 @@ node_status context::status() const {
   status.clock = reported.clock;
   status.uptime_ms = at.monotonic_ms - started.monotonic_ms;
   status.ready =
-      !c.halted && !c.catching_up && !is_bootstrapping && own && own->is_present()
+      !c.halted && !c.catching_up && !is_bootstrapping && local_member
+      && local_member->is_present()
       && nodes.has_quorum([&](node_index i) { return i == self() || reported.peers[i].first; });
   const auto actors = children.all();
   const auto count_actors = [&](bool child::*flag) {

@@ -33,10 +33,11 @@ static result<void> take_key(epoch_state& state, context& node) {
     spdlog::warn("waits for the blocks up to height {} of the recovery {}; their source is {}",
                  recoveries.back().base_height(), recoveries.back().fingerprint(),
                  recoveries.back().source_name());
-  const auto* own = is_ended ? nullptr : state.members.find(node.self());
-  TALLYMESH_TRY(const auto key,
-                node.keys.keep_only(own ? std::optional(own->vote_key) : std::nullopt,
-                                    state.members.epoch));
+  const auto* local_member = is_ended ? nullptr : state.members.find(node.self());
+  TALLYMESH_TRY(
+      const auto key,
+      node.keys.keep_only(local_member ? std::optional(local_member->vote_key) : std::nullopt,
+                          state.members.epoch));
   state.has_key = key.has_value();
   if (key) TALLYMESH_CHECK(forget_statement(node));
   if (key)
@@ -44,13 +45,15 @@ static result<void> take_key(epoch_state& state, context& node) {
   const auto& config = node.config;
   const auto& founders = config.mesh.nodes;
   std::error_code failed;
-  if (config.self < founders.size() && (!own || own->vote_key != founders[config.self].vote_key)
+  if (config.self < founders.size()
+      && (!local_member || local_member->vote_key != founders[config.self].vote_key)
       && exists(config.starts_file(), failed))
     std::filesystem::remove(config.vote_key_file, failed);
   if (failed)
     spdlog::warn("cannot remove {}, which is no longer used: {}", config.vote_key_file.string(),
                  failed.message());
-  node.registry.observes(own && !key ? "its vote key was lost together with its votes" : "");
+  node.registry.observes(local_member && !key ? "its vote key was lost together with its votes"
+                                              : "");
   return {};
 }
 
@@ -149,17 +152,17 @@ std::vector<linked_node> linked_nodes(const context& node) {
     return out;
   }
   for (node_index i = 0; i < mesh.nodes.size(); ++i) {
-    const auto& each = mesh.nodes[i];
-    const bool votes = each.votes() || epoch->nodes.votes(i);
-    if (!votes && each.role == node_role::retired
-        && (each.last_epoch == 0
-            || each.last_epoch + retired_link_epochs < epoch->members.epoch))
+    const auto& member = mesh.nodes[i];
+    const bool votes = member.votes() || epoch->nodes.votes(i);
+    if (!votes && member.role == node_role::retired
+        && (member.last_epoch == 0
+            || member.last_epoch + retired_link_epochs < epoch->members.epoch))
       continue;
     // A candidate is linked like a voter, so that its links are up when it begins to vote.
     const auto own = node.role_of(node.self());
-    if (votes || each.role == node_role::candidate || own == node_role::candidate
+    if (votes || member.role == node_role::candidate || own == node_role::candidate
         || own == node_role::voter || epoch->nodes.votes(node.self()))
-      add(i, each, each.role);
+      add(i, member, member.role);
   }
   return out;
 }

@@ -17,12 +17,12 @@ std::vector<bound_rule> bound(const std::vector<field_rule>& rules) {
 
 std::vector<std::string> read_names(section& section, std::string_view key) {
   std::vector<std::string> out;
-  const auto* held = section.find(key);
-  const auto* names = held == nullptr ? nullptr : std::get_if<toml_array>(&held->data);
+  const auto* content = section.find(key);
+  const auto* names = content == nullptr ? nullptr : std::get_if<toml_array>(&content->data);
   if (names != nullptr)
     for (const auto& each : *names)
       if (const auto* name = std::get_if<std::string>(&each.data)) out.push_back(*name);
-  if (held != nullptr && (names == nullptr || out.size() != names->size()))
+  if (content != nullptr && (names == nullptr || out.size() != names->size()))
     section.fail(key, "expected a list of names");
   return out;
 }

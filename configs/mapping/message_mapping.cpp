@@ -67,12 +67,12 @@ void read_senders(section& section, message_mapping& out) {
 
 /// All codes must set the same names. Otherwise an answer could repeat a text of the request.
 void read_codes(section& section, message_mapping& out) {
-  const auto* held = section.find("codes");
-  const auto* codes = held == nullptr ? nullptr : std::get_if<toml_table>(&held->data);
+  const auto* content = section.find("codes");
+  const auto* codes = content == nullptr ? nullptr : std::get_if<toml_table>(&content->data);
   if (codes == nullptr)
     return section.fail("codes", "expected a table [message.codes] with a line per result");
   std::array<std::size_t, answer_codes.size()> lines;
-  lines.fill(held->line);
+  lines.fill(content->line);
   for (const auto& [key, texts] : *codes) {
     const auto at = std::find(answer_codes.begin(), answer_codes.end(), key);
     if (at == answer_codes.end())

@@ -88,11 +88,11 @@ field_rule read_rule(reading& state, const std::string& name, const std::string&
   rule.text("unit", unit, presence::optional);
   read_number_form(rule, unit, out);
   rule.text("table", table, presence::optional);
-  for (const auto& [key, held] : *parts) {
+  for (const auto& [key, content] : *parts) {
     if (key == "values")
-      out.values = std::make_shared<translation>(read_texts(state, name + ".values", held));
+      out.values = std::make_shared<translation>(read_texts(state, name + ".values", content));
     if (key != "trim") continue;
-    if (const auto* flag = std::get_if<bool>(&held.data))
+    if (const auto* flag = std::get_if<bool>(&content.data))
       out.trim = *flag;
     else
       rule.fail("trim", "expected true or false");
@@ -138,11 +138,11 @@ translations read_translations(reading& state, const toml_value& node,
     state.fail(node.line, "tables", "expected a table [tables]");
     return out;
   }
-  for (const auto& [name, held] : *tables)
-    if (const auto* file = std::get_if<std::string>(&held.data))
-      out[name] = translation_file(state, "tables." + name, *file, held.line, read);
+  for (const auto& [name, content] : *tables)
+    if (const auto* file = std::get_if<std::string>(&content.data))
+      out[name] = translation_file(state, "tables." + name, *file, content.line, read);
     else
-      out[name] = std::make_shared<translation>(read_texts(state, "tables." + name, held));
+      out[name] = std::make_shared<translation>(read_texts(state, "tables." + name, content));
   return out;
 }
 

@@ -47,14 +47,14 @@ public:
       : out_(out), mapping_(*out.mapping_), sender_(sender) {}
 
   void read(std::string_view content_type, std::string_view body) {
-    const auto given = read_documents(content_type, body);
-    for (const auto& root : given.roots)
+    const auto documents = read_documents(content_type, body);
+    for (const auto& root : documents.roots)
       head_.add(root);
     keep_values();
-    if (given.problem && given.roots.empty())
-      return refuse(answer_code::bad_head, given.problem->context);
+    if (documents.problem && documents.roots.empty())
+      return refuse(answer_code::bad_head, documents.problem->context);
     check_head();
-    if (given.problem) refuse(answer_code::bad_body, given.problem->context);
+    if (documents.problem) refuse(answer_code::bad_body, documents.problem->context);
     if (!out_.refused_) find_transaction();
     if (!out_.refused_) read_content();
   }
@@ -104,11 +104,11 @@ private:
   }
 
   void check_head() {
-    const auto own = mapping_.senders.find(sender_);
-    if (!mapping_.senders.empty() && own == mapping_.senders.end())
+    const auto known_sender = mapping_.senders.find(sender_);
+    if (!mapping_.senders.empty() && known_sender == mapping_.senders.end())
       return refuse(answer_code::bad_head,
                     "the mapping does not list the account " + std::string(sender_));
-    if (own != mapping_.senders.end()) expect(own->second);
+    if (known_sender != mapping_.senders.end()) expect(known_sender->second);
     expect(mapping_.expect);
     value_map parts;
     for (const auto& name : mapping_.id) {

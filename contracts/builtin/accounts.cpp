@@ -24,19 +24,19 @@ result<node_index, refusal> own_node(const transaction& tx) {
   return *home;
 }
 
-std::optional<bool> flag_in(const value_map& given, std::string_view name) {
-  const auto* found = find(given, name);
+std::optional<bool> flag_in(const value_map& arguments, std::string_view name) {
+  const auto* found = find(arguments, name);
   if (found == nullptr || found->is_null()) return std::nullopt;
   return *found->as<bool>();
 }
 
-std::optional<public_key> key_in(const value_map& given) {
-  if (find(given, "key") == nullptr) return std::nullopt;
-  return raw_in<public_key>(given, "key");
+std::optional<public_key> key_in(const value_map& arguments) {
+  if (find(arguments, "key") == nullptr) return std::nullopt;
+  return raw_in<public_key>(arguments, "key");
 }
 
-std::span<const value> list_in(const value_map& given, std::string_view name) {
-  const auto* found = find(given, name);
+std::span<const value> list_in(const value_map& arguments, std::string_view name) {
+  const auto* found = find(arguments, name);
   return found == nullptr ? std::span<const value>() : *found->as<value_list>();
 }
 
@@ -98,43 +98,43 @@ result<void, refusal> add_first(transaction& tx, node_index home) {
   return store(tx, home, "admin", std::move(first));
 }
 
-result<void, refusal> add(transaction& tx, const value_map& given) {
+result<void, refusal> add(transaction& tx, const value_map& arguments) {
   TALLYMESH_TRY(const auto home, own_node(tx));
   const auto& mesh = tx.rules().mesh();
-  const auto& name = text_in(given, "name");
+  const auto& name = text_in(arguments, "name");
   if (!is_name(name)) return refused("bad_name");
   if (mesh.find_account(home, name) != nullptr) return refused("name_taken");
   if (mesh.nodes[home].accounts->size() >= max_per_node) return refused("too_many_accounts");
   account account;
-  account.key = key_in(given);
-  account.is_admin = flag_in(given, "admin").value_or(false);
-  TALLYMESH_CHECK(grant(account, list_in(given, "roles")));
+  account.key = key_in(arguments);
+  account.is_admin = flag_in(arguments, "admin").value_or(false);
+  TALLYMESH_CHECK(grant(account, list_in(arguments, "roles")));
   return store(tx, home, name, std::move(account));
 }
 
-result<void, refusal> change(transaction& tx, const value_map& given) {
+result<void, refusal> change(transaction& tx, const value_map& arguments) {
   TALLYMESH_TRY(const auto home, own_node(tx));
   const auto& mesh = tx.rules().mesh();
-  const auto& name = text_in(given, "name");
+  const auto& name = text_in(arguments, "name");
   const auto at = mesh.nodes[home].accounts->find(name);
   if (at == mesh.nodes[home].accounts->end()) return refuse(outcome::not_found, name);
   auto next = at->second;
-  next.is_admin = flag_in(given, "admin").value_or(next.is_admin);
-  next.is_active = flag_in(given, "active").value_or(next.is_active);
-  if (const auto key = key_in(given)) next.key = key;
-  if (const auto& node = text_in(given, "admit"); !node.empty()) {
+  next.is_admin = flag_in(arguments, "admin").value_or(next.is_admin);
+  next.is_active = flag_in(arguments, "active").value_or(next.is_active);
+  if (const auto key = key_in(arguments)) next.key = key;
+  if (const auto& node = text_in(arguments, "admit"); !node.empty()) {
     const auto other = mesh.index_of(node);
     if (!is_present(mesh, node) || other == home) return refused("unknown_node");
     if (!next.key) return refused("no_key");
     next.admitted.insert(node);
   }
-  next.admitted.erase(text_in(given, "dismiss"));
-  for (const auto& each : list_in(given, "revoke"))
+  next.admitted.erase(text_in(arguments, "dismiss"));
+  for (const auto& each : list_in(arguments, "revoke"))
     if (next.roles.erase(each.to_text()) == 0) return refused("no_such_role");
-  TALLYMESH_CHECK(grant(next, list_in(given, "grant")));
+  TALLYMESH_CHECK(grant(next, list_in(arguments, "grant")));
   for (const auto& [field, limit] : limit_fields) {
-    if (find(given, field) == nullptr) continue;
-    next.limits.*limit = number_in(given, field);
+    if (find(arguments, field) == nullptr) continue;
+    next.limits.*limit = number_in(arguments, field);
     if (next.limits.*limit == 0u) (next.limits.*limit).reset();
   }
   return store(tx, home, name, std::move(next));

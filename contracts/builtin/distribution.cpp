@@ -13,7 +13,7 @@ namespace tallymesh::contracts::distribution {
 
 static constexpr std::size_t max_names = 64;
 /// Adds a text, or a list of texts.
-static result<void, refusal> add_names(const value& given, std::string_view field,
+static result<void, refusal> add_names(const value& names, std::string_view field,
                                        std::vector<std::string>& to) {
   const auto add = [&](const value& each) -> result<void, refusal> {
     const auto* name = each.as<std::string>();
@@ -27,8 +27,8 @@ static result<void, refusal> add_names(const value& given, std::string_view fiel
     to.push_back(field == "node" && is_tier ? '@' + *name : *name);
     return {};
   };
-  const auto* list = given.as<value_list>();
-  if (list == nullptr) return add(given);
+  const auto* list = names.as<value_list>();
+  if (list == nullptr) return add(names);
   for (const auto& each : *list)
     TALLYMESH_CHECK(add(each));
   return {};
@@ -199,15 +199,15 @@ result<void, refusal> distribute_for(transaction& tx, const table& table, const 
 
 result<void, refusal> distribute_by_operation(transaction& tx,
                                               const contracts::contract& contract,
-                                              const value_map& given) {
-  if (given.size() != 3 || given[0].first != "key" || given[1].first != "table"
-      || given[2].first != "to")
+                                              const value_map& arguments) {
+  if (arguments.size() != 3 || arguments[0].first != "key" || arguments[1].first != "table"
+      || arguments[2].first != "to")
     return refuse(outcome::malformed_arguments, "");
-  const auto* key = given[0].second.as<value_list>();
+  const auto* key = arguments[0].second.as<value_list>();
   if (key == nullptr) return refuse(outcome::malformed_arguments, "key");
-  const auto* name = given[1].second.as<std::string>();
+  const auto* name = arguments[1].second.as<std::string>();
   if (name == nullptr) return refuse(outcome::malformed_arguments, "table");
-  const auto* to = given[2].second.as<value_map>();
+  const auto* to = arguments[2].second.as<value_map>();
   if (to == nullptr) return refuse(outcome::malformed_arguments, "to");
   const auto* table = contract.find_table(*name);
   if (table == nullptr) return refuse(outcome::unknown_table, *name);
@@ -222,8 +222,8 @@ result<void, refusal> distribute_by_operation(transaction& tx,
 /// Calls `change` for each open delivery of `node` with a number from `first` to `last`.
 template <class F>
 static result<void, refusal> for_each_open(transaction& tx, const std::string& node,
-                                           const value_map& given, F change) {
-  const auto first = number_in(given, "first"), last = number_in(given, "last");
+                                           const value_map& arguments, F change) {
+  const auto first = number_in(arguments, "first"), last = number_in(arguments, "last");
   if (last < first || last - first >= max_at_once) return refuse(outcome::out_of_range, "last");
   for (std::int64_t i = 0; i <= last - first; ++i) { // `last` + 1 could overflow
     TALLYMESH_TRY(const auto row, tx.get("distribution.deliveries", {node, first + i}));
@@ -246,12 +246,12 @@ static value_map reached(transaction& tx, const value_map& delivery, std::string
   return row;
 }
 
-static result<void, refusal> confirm(transaction& tx, const value_map& given) {
+static result<void, refusal> confirm(transaction& tx, const value_map& arguments) {
   const auto& author = tx.facts().author;
   if (author.account != node_account || !tx.facts().caller.empty())
     return refuse(outcome::forbidden, "confirm");
-  const auto& step = text_in(given, "state");
-  return for_each_open(tx, std::string(author.node), given,
+  const auto& step = text_in(arguments, "state");
+  return for_each_open(tx, std::string(author.node), arguments,
                        [&](const value_map& row) -> result<void, refusal> {
                          const auto& state = text_in(row, "state");
                          if (state == "applied" || state == step) return {};
@@ -267,14 +267,14 @@ static bool is_selected(const value* only, std::int64_t place) {
   return at < bits.size() && (bits[at] >> (place % 8) & 1) != 0;
 }
 
-static result<void, refusal> hand_over(transaction& tx, const value_map& given) {
+static result<void, refusal> hand_over(transaction& tx, const value_map& arguments) {
   if (!tx.facts().caller.empty()) return refuse(outcome::forbidden, "hand_over");
   const auto& author = tx.facts().author;
-  const auto& of_table = text_in(given, "table");
-  const auto* only = find(given, "only");
-  const auto first = number_in(given, "first");
+  const auto& of_table = text_in(arguments, "table");
+  const auto* only = find(arguments, "only");
+  const auto first = number_in(arguments, "first");
   return for_each_open(
-      tx, std::string(author.node), given,
+      tx, std::string(author.node), arguments,
       [&](const value_map& delivery) -> result<void, refusal> {
         const auto& table = text_in(delivery, "table");
         const auto* declared = tx.rules().find_table(table);
@@ -303,9 +303,9 @@ bool may_take(const table* table, const value_map& delivery, const actor& actor)
 }
 
 static result<void, refusal> perform(transaction& tx, std::string_view action,
-                                     const value_map& given) {
-  if (action == "confirm") return confirm(tx, given);
-  if (action == "hand_over") return hand_over(tx, given);
+                                     const value_map& arguments) {
+  if (action == "confirm") return confirm(tx, arguments);
+  if (action == "hand_over") return hand_over(tx, arguments);
   return refuse(outcome::unknown_action, action);
 }
 

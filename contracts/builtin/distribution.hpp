@@ -36,7 +36,7 @@ result<void, refusal> distribute_for(transaction& tx, const table& table, const 
 /// malformed_arguments, unknown_table, forbidden, and those above.
 result<void, refusal> distribute_by_operation(transaction& tx,
                                               const contracts::contract& contract,
-                                              const value_map& given);
+                                              const value_map& arguments);
 
 /// After a recovery, subscribers may know numbers that the chain has lost. So each inbox
 /// continues at its time in microseconds, which no earlier recovery can have reached.

@@ -32,12 +32,12 @@ result<value_map, refusal> published_by(transaction& tx, const std::string& node
 
 /// The signature locks out a thief who can still write to the node's lane after `rekey_node`.
 result<void, refusal> publish(transaction& tx, const mesh_facts::node& self,
-                              const value_map& given) {
-  const auto& keys = bytes_in(given, "keys");
+                              const value_map& arguments) {
+  const auto& keys = bytes_in(arguments, "keys");
   if (keys.size() % sizeof(public_key) != 0) return refuse(outcome::out_of_range, "keys");
   TALLYMESH_CHECK(tx.charge(prices.signature + prices.byte * 4 * keys.size()));
   if (!verify(self.link_key, publication_digest(self.name, keys).raw,
-              raw_in<signature>(given, "link_proof")))
+              raw_in<signature>(arguments, "link_proof")))
     return refuse(outcome::refused_by_contract, "bad_proof");
   TALLYMESH_TRY(const auto row, published_by(tx, self.name));
   if (is_current(row, self) && bytes_in(row, "keys") == keys)
@@ -56,17 +56,17 @@ result<void, refusal> publish(transaction& tx, const mesh_facts::node& self,
 
 /// A wrap cannot be checked here. Its reader checks it against the id.
 result<void, refusal> share(transaction& tx, const mesh_facts::node& self,
-                            const value_map& given) {
+                            const value_map& arguments) {
   const auto& mesh = tx.rules().mesh();
-  const auto* table = tx.rules().find_table(text_in(given, "table"));
-  if (table == nullptr) return refuse(outcome::unknown_table, text_in(given, "table"));
-  const auto* column = table->find_encrypted(text_in(given, "field"));
-  if (column == nullptr) return refuse(outcome::unknown_field, text_in(given, "field"));
-  const auto owners = owners_of_scope(*table, bytes_in(given, "scope"));
-  auto common = given;
+  const auto* table = tx.rules().find_table(text_in(arguments, "table"));
+  if (table == nullptr) return refuse(outcome::unknown_table, text_in(arguments, "table"));
+  const auto* column = table->find_encrypted(text_in(arguments, "field"));
+  if (column == nullptr) return refuse(outcome::unknown_field, text_in(arguments, "field"));
+  const auto owners = owners_of_scope(*table, bytes_in(arguments, "scope"));
+  auto common = arguments;
   std::erase_if(common, [](const auto& each) { return each.first == "wraps"; });
   put(common, "sender", self.name);
-  for (const auto& each : *find(given, "wraps")->as<value_list>()) {
+  for (const auto& each : *find(arguments, "wraps")->as<value_list>()) {
     const auto& wrapped = *each.as<value_map>();
     const auto& reader = text_in(wrapped, "reader");
     TALLYMESH_CHECK(tx.charge_node_searches(1));
@@ -79,7 +79,7 @@ result<void, refusal> share(transaction& tx, const mesh_facts::node& self,
     const auto keys = valid_keys(published, mesh.nodes[*number]);
     if (keys.empty() || keys.front() != raw_in<public_key>(wrapped, "reader_key"))
       return refuse(outcome::wrong_state, "reader_key");
-    TALLYMESH_TRY(const auto earlier, tx.get(keys_table, {*find(given, "id"), reader,
+    TALLYMESH_TRY(const auto earlier, tx.get(keys_table, {*find(arguments, "id"), reader,
                                                           raw_value(keys.front()), self.name}));
     if (earlier) continue;
     auto row = common;
@@ -91,14 +91,14 @@ result<void, refusal> share(transaction& tx, const mesh_facts::node& self,
 }
 
 result<void, refusal> perform(transaction& tx, std::string_view action,
-                              const value_map& given) {
+                              const value_map& arguments) {
   const auto& facts = tx.facts();
   const auto& mesh = tx.rules().mesh();
   const auto self = mesh.index_of(facts.author.node);
   const bool may =
       facts.author.account == node_account || (action == "share" && facts.author.is_admin);
   if (!self || !may || !facts.caller.empty()) return refuse(outcome::forbidden, action);
-  return (action == "share" ? share : publish)(tx, mesh.nodes[*self], given);
+  return (action == "share" ? share : publish)(tx, mesh.nodes[*self], arguments);
 }
 
 } // namespace

@@ -93,15 +93,15 @@ result<void, refusal> erase(transaction& tx, const table& table, const value_lis
 }
 
 result<void, refusal> perform(transaction& tx, const contracts::contract& contract,
-                              const value_map& given) {
-  if (given.size() != 3 || given[0].first != "key" || given[1].first != "reason"
-      || given[2].first != "table")
+                              const value_map& arguments) {
+  if (arguments.size() != 3 || arguments[0].first != "key" || arguments[1].first != "reason"
+      || arguments[2].first != "table")
     return refuse(outcome::malformed_arguments, "");
-  const auto* key = given[0].second.as<value_list>();
+  const auto* key = arguments[0].second.as<value_list>();
   if (key == nullptr) return refuse(outcome::malformed_arguments, "key");
-  const auto* reason = given[1].second.as<std::string>();
+  const auto* reason = arguments[1].second.as<std::string>();
   if (reason == nullptr) return refuse(outcome::malformed_arguments, "reason");
-  const auto* name = given[2].second.as<std::string>();
+  const auto* name = arguments[2].second.as<std::string>();
   if (name == nullptr) return refuse(outcome::malformed_arguments, "table");
   const auto* table = contract.find_table(*name);
   if (table == nullptr) return refuse(outcome::unknown_table, *name);
@@ -146,15 +146,16 @@ static result<bool, refusal> finish_if_all(transaction& tx, const value_list& ke
 /// `attest` and `finish`. A signature is not verified here, but by whoever checks the erasure
 /// certificate.
 static result<void, refusal> act(transaction& tx, std::string_view action,
-                                 const value_map& given) {
+                                 const value_map& arguments) {
   const auto& facts = tx.facts();
   if (facts.author.account != node_account || !facts.caller.empty())
     return refuse(outcome::forbidden, action);
-  const value_list key{*find(given, "id"), *find(given, "node"), *find(given, "number")};
+  const value_list key{*find(arguments, "id"), *find(arguments, "node"),
+                       *find(arguments, "number")};
   TALLYMESH_TRY(const auto ordered, tx.get(orders_table, key));
   if (!ordered) return refuse(outcome::not_found, "erasures");
   if (action == "attest") {
-    auto row = given;
+    auto row = arguments;
     put(row, "by", std::string(facts.author.node));
     put(row, "attested_ms", facts.time_ms);
     TALLYMESH_CHECK(tx.put(attestations_table, row));

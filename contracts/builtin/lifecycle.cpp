@@ -177,7 +177,7 @@ result<value, refusal> base_proposal_of(transaction& tx, std::string_view kind,
 
 result<void, refusal> open_proposal(transaction& tx, std::string_view kind,
                                     std::string_view contract, value_map row,
-                                    const value_map& given) {
+                                    const value_map& arguments) {
   TALLYMESH_CHECK(refuse_if_too_many(tx, kind, contract));
   constexpr std::int64_t day_ms = 86'400'000;
   const auto& facts = tx.facts();
@@ -201,7 +201,8 @@ result<void, refusal> open_proposal(transaction& tx, std::string_view kind,
   put(row, "node", std::string(facts.author.node));
   put(row, "position", std::int64_t{facts.position});
   put(row, "proposer", full_name(facts.author));
-  if (auto why = or_null(given, "reason"); !why.is_null()) put(row, "reason", std::move(why));
+  if (auto why = or_null(arguments, "reason"); !why.is_null())
+    put(row, "reason", std::move(why));
   put(row, "state", verified ? "verifying" : "voting");
   put(row, "time_ms", facts.time_ms);
   put(row, "until_ms", facts.time_ms + proposal_days * day_ms);
@@ -219,44 +220,46 @@ result<void, refusal> store_source(transaction& tx, const digest& source_digest,
 
 /// The source is not parsed here: gas cannot bound the time of Lua's compiler on hostile input.
 /// Verification and activation check that it declares this name and version.
-result<void, refusal> propose(transaction& tx, const value_map& given) {
-  const auto &name = text_in(given, "contract"), &source = text_in(given, "source");
+result<void, refusal> propose(transaction& tx, const value_map& arguments) {
+  const auto &name = text_in(arguments, "contract"), &source = text_in(arguments, "source");
   TALLYMESH_CHECK(check_proposer(tx, name));
   TALLYMESH_CHECK(tx.charge(6 * prices.comparison * source.size())); // for check_source
   if (find_builtin(name) != nullptr || !check_source(source, name))
     return refused("not_parsed");
   const auto id = hash(digest_kind::contract, as_bytes(source));
-  const auto version = number_in(given, "version");
+  const auto version = number_in(arguments, "version");
   const auto* active = tx.rules().find_contract(name);
   if (active != nullptr && active->source == id) return refused("same_source");
   if (active != nullptr && version <= active->version) return refused("old_version");
   TALLYMESH_CHECK(store_source(tx, id, source));
   return open_proposal(tx, "install", name,
-                       make_row({{"digest", digest_value(id)}, {"version", version}}), given);
+                       make_row({{"digest", digest_value(id)}, {"version", version}}),
+                       arguments);
 }
 
-result<void, refusal> roll_back(transaction& tx, const value_map& given) {
-  const auto& name = text_in(given, "contract");
+result<void, refusal> roll_back(transaction& tx, const value_map& arguments) {
+  const auto& name = text_in(arguments, "contract");
   TALLYMESH_CHECK(check_proposer(tx, name));
   const auto* active = tx.rules().find_contract(name);
   if (active == nullptr || find_builtin(name) != nullptr) return refused("unknown_contract");
-  const auto wanted = or_null(given, "digest");
-  if (wanted == digest_value(active->source)) return refused("same_source");
-  TALLYMESH_TRY(const auto kept, tx.get("mesh.versions", value_list{name, wanted}));
+  const auto target_digest = or_null(arguments, "digest");
+  if (target_digest == digest_value(active->source)) return refused("same_source");
+  TALLYMESH_TRY(const auto kept, tx.get("mesh.versions", value_list{name, target_digest}));
   if (!kept) return refused("never_active");
-  return open_proposal(tx, "rollback", name,
-                       make_row({{"digest", wanted}, {"version", number_in(*kept, "version")}}),
-                       given);
+  return open_proposal(
+      tx, "rollback", name,
+      make_row({{"digest", target_digest}, {"version", number_in(*kept, "version")}}),
+      arguments);
 }
 
 result<void, refusal> propose_state(transaction& tx, std::string_view kind,
-                                    const value_map& given) {
-  const auto& name = text_in(given, "contract");
+                                    const value_map& arguments) {
+  const auto& name = text_in(arguments, "contract");
   TALLYMESH_CHECK(check_proposer(tx, name));
   if (tx.rules().find_contract(name) == nullptr || find_builtin(name) != nullptr)
     return refused("unknown_contract");
   if (tx.rules().is_frozen(name) == (kind == "freeze")) return refused("same_state");
-  return open_proposal(tx, kind, name, {}, given);
+  return open_proposal(tx, kind, name, {}, arguments);
 }
 
 /// Whether these nodes can propose and decide under the rule. The account `node` does not
@@ -282,19 +285,19 @@ result<bool, refusal> will_meet(transaction& tx, const value_map& rule) {
   return true;
 }
 
-result<void, refusal> propose_rules(transaction& tx, const value_map& given) {
+result<void, refusal> propose_rules(transaction& tx, const value_map& arguments) {
   const auto& mesh = tx.rules().mesh();
-  const auto& name = text_in(given, "contract");
+  const auto& name = text_in(arguments, "contract");
   TALLYMESH_CHECK(check_proposer(tx, name));
   value_map row;
   for (const std::string_view list : {"propose", "approve"}) {
-    const auto& grantees = text_in(given, list);
+    const auto& grantees = text_in(arguments, list);
     TALLYMESH_TRY(const auto unknown, unknown_name(tx, grantees));
     if (unknown) return refused("unknown_party");
     put(row, std::string(list), grantees);
   }
   for (const std::string_view number : {"approvals", "verdicts"}) {
-    const auto asked = number_in(given, number);
+    const auto asked = number_in(arguments, number);
     if (asked != 0 && asked <= static_cast<std::int64_t>(mesh.faulty()))
       return refused("bad_threshold");
     put(row, std::string(number), asked);
@@ -302,14 +305,14 @@ result<void, refusal> propose_rules(transaction& tx, const value_map& given) {
   // Rules that cannot be satisfied could never be changed again.
   TALLYMESH_TRY(const auto met, will_meet(tx, row));
   if (!met) return refused("bad_threshold");
-  return open_proposal(tx, "rules", name, std::move(row), given);
+  return open_proposal(tx, "rules", name, std::move(row), arguments);
 }
 
 // --- deciding
 
 /// Also one whose steps can still be cancelled.
-result<value_map, refusal> open_proposal_of(transaction& tx, const value_map& given) {
-  TALLYMESH_TRY(auto found, row_of(tx, "mesh.proposals", text_in(given, "proposal")));
+result<value_map, refusal> open_proposal_of(transaction& tx, const value_map& arguments) {
+  TALLYMESH_TRY(auto found, row_of(tx, "mesh.proposals", text_in(arguments, "proposal")));
   if (!found) return refuse(outcome::not_found, "proposal");
   if (!is_activating(*found) && (!is_open(*found) || has_expired(tx, *found)))
     return refused("not_open");
@@ -652,25 +655,25 @@ result<void, refusal> decide(transaction& tx, value_map proposal) {
 }
 
 /// A node submits its verdict even if the proposal is already decided.
-result<void, refusal> verdict(transaction& tx, const value_map& given) {
+result<void, refusal> verdict(transaction& tx, const value_map& arguments) {
   const auto& facts = tx.facts();
   if (facts.author.account != node_account) return refuse(outcome::forbidden, "verdict");
-  const auto& id = text_in(given, "proposal");
+  const auto& id = text_in(arguments, "proposal");
   const std::string node(facts.author.node);
   TALLYMESH_TRY(const auto proposal, row_of(tx, "mesh.proposals", id));
   if (!proposal) return refuse(outcome::not_found, "proposal");
   if (has_expired(tx, *proposal)) return refused("not_open");
   TALLYMESH_TRY(const auto verdict, tx.get("mesh.verdicts", value_list{id, node}));
   if (verdict) return refused("has_verdict");
-  auto row = given;
+  auto row = arguments;
   put(row, "node", node);
   put(row, "time_ms", facts.time_ms);
   TALLYMESH_CHECK(tx.put("mesh.verdicts", row));
   return is_open(*proposal) ? decide(tx, *proposal) : result<void, refusal>();
 }
 
-result<void, refusal> vote(transaction& tx, bool approve, const value_map& given) {
-  TALLYMESH_TRY(auto proposal, open_proposal_of(tx, given));
+result<void, refusal> vote(transaction& tx, bool approve, const value_map& arguments) {
+  TALLYMESH_TRY(auto proposal, open_proposal_of(tx, arguments));
   TALLYMESH_TRY(const auto rules, rules_for(tx, text_in(proposal, "contract")));
   TALLYMESH_CHECK(check_party(tx, rules.approve));
   const auto& facts = tx.facts();
@@ -680,15 +683,15 @@ result<void, refusal> vote(transaction& tx, bool approve, const value_map& given
   auto row = make_row({{"account", full_name(facts.author)},
                        {"approve", approve},
                        {"node", std::string(facts.author.node)},
-                       {"proposal", text_in(given, "proposal")},
+                       {"proposal", text_in(arguments, "proposal")},
                        {"time_ms", facts.time_ms}});
-  put(row, "reason", or_null(given, "reason"));
+  put(row, "reason", or_null(arguments, "reason"));
   TALLYMESH_CHECK(tx.put("mesh.approvals", row));
   return decide(tx, std::move(proposal));
 }
 
-result<void, refusal> withdraw(transaction& tx, const value_map& given) {
-  TALLYMESH_TRY(auto proposal, open_proposal_of(tx, given));
+result<void, refusal> withdraw(transaction& tx, const value_map& arguments) {
+  TALLYMESH_TRY(auto proposal, open_proposal_of(tx, arguments));
   if (text_in(proposal, "proposer") != full_name(tx.facts().author))
     return refused("not_proposer");
   if (is_activating(proposal)) return refused("not_open"); // only votes can cancel it
@@ -697,19 +700,19 @@ result<void, refusal> withdraw(transaction& tx, const value_map& given) {
 
 /// A step runs when a quorum has asked for it. An honest voter asks when it has stored the
 /// previous one, so steps never pile up before other operations, whatever faulty nodes do.
-result<void, refusal> advance(transaction& tx, const value_map& given) {
+result<void, refusal> advance(transaction& tx, const value_map& arguments) {
   const auto& author = tx.facts().author;
   const auto& mesh = tx.rules().mesh();
   if (author.account != node_account || !is_voter(mesh, author.node))
     return refuse(outcome::forbidden, "advance");
-  const auto& id = text_in(given, "proposal");
+  const auto& id = text_in(arguments, "proposal");
   TALLYMESH_TRY(const auto progress, row_of(tx, progress_table, id));
   if (!progress) return refuse(outcome::not_found, "proposal");
   // The voters beyond the quorum come late.
   if (text_in(*progress, "phase") == "done"
-      || number_in(given, "step") < number_in(*progress, "step"))
+      || number_in(arguments, "step") < number_in(*progress, "step"))
     return {};
-  if (number_in(given, "step") > number_in(*progress, "step")
+  if (number_in(arguments, "step") > number_in(*progress, "step")
       || number_in(*progress, "height") == signed_height(tx))
     return refuse(outcome::wrong_state, "step");
   const auto names = names_in(text_in(*progress, "ready"));
@@ -730,22 +733,22 @@ result<void, refusal> advance(transaction& tx, const value_map& given) {
 }
 
 result<void, refusal> perform(transaction& tx, std::string_view action,
-                              const value_map& given) {
+                              const value_map& arguments) {
   // Contracts cannot propose or vote on behalf of their caller.
   if (!tx.facts().caller.empty()) return refuse(outcome::forbidden, action);
-  if (action == "add_account") return accounts::add(tx, given);
-  if (action == "change_account") return accounts::change(tx, given);
-  if (action == "propose") return propose(tx, given);
-  if (action == "roll_back") return roll_back(tx, given);
-  if (action == "propose_freeze") return propose_state(tx, "freeze", given);
-  if (action == "propose_unfreeze") return propose_state(tx, "unfreeze", given);
-  if (action == "propose_rules") return propose_rules(tx, given);
-  if (action == "verdict") return verdict(tx, given);
-  if (action == "advance") return advance(tx, given);
-  if (action == "approve") return vote(tx, true, given);
-  if (action == "reject") return vote(tx, false, given);
-  if (action == "withdraw") return withdraw(tx, given);
-  return membership::perform(tx, action, given);
+  if (action == "add_account") return accounts::add(tx, arguments);
+  if (action == "change_account") return accounts::change(tx, arguments);
+  if (action == "propose") return propose(tx, arguments);
+  if (action == "roll_back") return roll_back(tx, arguments);
+  if (action == "propose_freeze") return propose_state(tx, "freeze", arguments);
+  if (action == "propose_unfreeze") return propose_state(tx, "unfreeze", arguments);
+  if (action == "propose_rules") return propose_rules(tx, arguments);
+  if (action == "verdict") return verdict(tx, arguments);
+  if (action == "advance") return advance(tx, arguments);
+  if (action == "approve") return vote(tx, true, arguments);
+  if (action == "reject") return vote(tx, false, arguments);
+  if (action == "withdraw") return withdraw(tx, arguments);
+  return membership::perform(tx, action, arguments);
 }
 
 } // namespace

@@ -54,9 +54,9 @@ result<void, refusal> seal(transaction& tx) {
 
 // --- checks
 
-result<public_key, refusal> unused_key(const mesh_facts& mesh, const value_map& given,
+result<public_key, refusal> unused_key(const mesh_facts& mesh, const value_map& arguments,
                                        std::string_view field) {
-  const auto key = raw_in<public_key>(given, field);
+  const auto key = raw_in<public_key>(arguments, field);
   for (const auto& each : mesh.nodes)
     if (each.link_key == key || each.offered == key) return refused("key_taken");
   for (const auto& each : mesh.newest.voters)
@@ -64,8 +64,8 @@ result<public_key, refusal> unused_key(const mesh_facts& mesh, const value_map& 
   return key;
 }
 
-result<member*, refusal> subject_of(mesh_facts& mesh, const value_map& given) {
-  const auto number = mesh.index_of(text_in(given, "name"));
+result<member*, refusal> subject_of(mesh_facts& mesh, const value_map& arguments) {
+  const auto number = mesh.index_of(text_in(arguments, "name"));
   if (!number) return refused("unknown_node");
   if (mesh.nodes[*number].role == node_role::retired) return refused("retired");
   return &mesh.nodes[*number];
@@ -119,20 +119,20 @@ result<void, refusal> clear_needless_offers(transaction& tx, mesh_facts& mesh) {
   return {};
 }
 
-result<void, refusal> add_node(transaction& tx, mesh_facts mesh, const value_map& given) {
-  const auto& name = text_in(given, "name");
+result<void, refusal> add_node(transaction& tx, mesh_facts mesh, const value_map& arguments) {
+  const auto& name = text_in(arguments, "name");
   if (mesh.index_of(name)) return refused("name_taken"); // S19.1
   // In lists of rights, a node with the name of a tier would get the rights of that tier.
   if (!is_name(name) || tier_named(name) || name == "anyone" || name == "admins"
       || name == "author")
     return refused("bad_name");
-  TALLYMESH_TRY(const auto key, unused_key(mesh, given, "link_key"));
+  TALLYMESH_TRY(const auto key, unused_key(mesh, arguments, "link_key"));
   const auto number = static_cast<node_index>(mesh.nodes.size());
   mesh.nodes.push_back(
       {.name = name,
-       .at = *tier_named(text_in(given, "tier")),
-       .role = find(given, "observer") ? node_role::invited : node_role::candidate,
-       .address = text_in(given, "address"),
+       .at = *tier_named(text_in(arguments, "tier")),
+       .role = find(arguments, "observer") ? node_role::invited : node_role::candidate,
+       .address = text_in(arguments, "address"),
        .link_key = key});
   if (mesh.nodes.size() > limits::max_members
       || mesh.voters() + count(mesh, node_role::candidate) > limits::max_nodes
@@ -143,8 +143,9 @@ result<void, refusal> add_node(transaction& tx, mesh_facts mesh, const value_map
   return accounts::add_first(tx, number);
 }
 
-result<void, refusal> remove_node(transaction& tx, mesh_facts mesh, const value_map& given) {
-  TALLYMESH_TRY(const auto x, subject_of(mesh, given));
+result<void, refusal> remove_node(transaction& tx, mesh_facts mesh,
+                                  const value_map& arguments) {
+  TALLYMESH_TRY(const auto x, subject_of(mesh, arguments));
   if (x->role == node_role::leaving) return refused("already_leaving");
   const bool in_next_voter_set = x->votes() || x->offered;
   x->role = x->votes() ? node_role::leaving : node_role::retired;
@@ -154,58 +155,58 @@ result<void, refusal> remove_node(transaction& tx, mesh_facts mesh, const value_
       return refused("too_few_voters"); // S19.3
     TALLYMESH_CHECK(clear_needless_offers(tx, mesh));
   }
-  if (!find(given, "force")) TALLYMESH_CHECK(check_money(tx, x->name));
+  if (!find(arguments, "force")) TALLYMESH_CHECK(check_money(tx, x->name));
   return set_mesh(tx, std::move(mesh));
 }
 
-result<void, refusal> keep_node(transaction& tx, mesh_facts mesh, const value_map& given) {
-  TALLYMESH_TRY(const auto x, subject_of(mesh, given));
+result<void, refusal> keep_node(transaction& tx, mesh_facts mesh, const value_map& arguments) {
+  TALLYMESH_TRY(const auto x, subject_of(mesh, arguments));
   if (x->role != node_role::leaving) return refused("not_leaving");
   x->role = node_role::voter;
   TALLYMESH_CHECK(clear_needless_offers(tx, mesh));
   return set_mesh(tx, std::move(mesh));
 }
 
-result<void, refusal> rekey_node(transaction& tx, mesh_facts mesh, const value_map& given) {
-  TALLYMESH_TRY(const auto x, subject_of(mesh, given));
-  TALLYMESH_TRY(x->link_key, unused_key(mesh, given, "link_key"));
-  if (find(given, "address")) x->address = text_in(given, "address");
+result<void, refusal> rekey_node(transaction& tx, mesh_facts mesh, const value_map& arguments) {
+  TALLYMESH_TRY(const auto x, subject_of(mesh, arguments));
+  TALLYMESH_TRY(x->link_key, unused_key(mesh, arguments, "link_key"));
+  if (find(arguments, "address")) x->address = text_in(arguments, "address");
   x->offered.reset(); // it may be a thief's
   const bool has_vote_key = x->votes();
   x->rekeyed_epoch = mesh.newest.epoch;
   TALLYMESH_CHECK(set_mesh(tx, std::move(mesh)));
-  const auto& name = text_in(given, "name");
+  const auto& name = text_in(arguments, "name");
   if (!has_vote_key) return {};
   return tx.put(
       members_table,
       make_row({{"name", name}, {"rekeyed", true}, {"rekeyed_ms", tx.facts().time_ms}}));
 }
 
-result<void, refusal> move_node(transaction& tx, mesh_facts mesh, const value_map& given) {
-  TALLYMESH_TRY(const auto x, subject_of(mesh, given));
-  if (x->address == text_in(given, "address")) return refused("same_address");
-  x->address = text_in(given, "address");
+result<void, refusal> move_node(transaction& tx, mesh_facts mesh, const value_map& arguments) {
+  TALLYMESH_TRY(const auto x, subject_of(mesh, arguments));
+  if (x->address == text_in(arguments, "address")) return refused("same_address");
+  x->address = text_in(arguments, "address");
   return set_mesh(tx, std::move(mesh));
 }
 
-result<void, refusal> set_budget(transaction& tx, mesh_facts mesh, const value_map& given) {
-  const auto wanted = static_cast<std::uint64_t>(number_in(given, "bytes_per_day"));
+result<void, refusal> set_budget(transaction& tx, mesh_facts mesh, const value_map& arguments) {
+  const auto bytes_per_day = static_cast<std::uint64_t>(number_in(arguments, "bytes_per_day"));
   std::span<member> subjects = mesh.nodes;
-  if (text_in(given, "name") != "*") {
-    TALLYMESH_TRY(const auto subject, subject_of(mesh, given));
+  if (text_in(arguments, "name") != "*") {
+    TALLYMESH_TRY(const auto subject, subject_of(mesh, arguments));
     subjects = {subject, 1};
   }
   bool changed = false;
   for (auto& each : subjects)
     if (each.role != node_role::retired)
-      changed = std::exchange(each.bytes_per_day, wanted) != wanted || changed;
+      changed = std::exchange(each.bytes_per_day, bytes_per_day) != bytes_per_day || changed;
   if (!changed) return refused("same_budget");
   return set_mesh(tx, std::move(mesh));
 }
 
 /// The result must not depend on whether this program carries the VM.
-result<void, refusal> upgrade_vm(transaction& tx, mesh_facts mesh, const value_map& given) {
-  const vm_id wanted{text_in(given, "version"), raw_in<digest>(given, "prices")};
+result<void, refusal> upgrade_vm(transaction& tx, mesh_facts mesh, const value_map& arguments) {
+  const vm_id wanted{text_in(arguments, "version"), raw_in<digest>(arguments, "prices")};
   if (wanted == mesh.next_vm.value_or(mesh.newest.vm)) return refused("same_vm");
   mesh.next_vm = wanted;
   if (wanted == mesh.newest.vm) mesh.next_vm.reset();
@@ -258,19 +259,19 @@ result<void, refusal> check_not_rekeyed(transaction& tx) {
 }
 
 result<void, refusal> cast_vote(transaction& tx, const std::string& action, decision decide,
-                                value_map given) {
+                                value_map arguments) {
   const auto& mesh = tx.rules().mesh();
   const auto& account = tx.facts().author;
-  const std::string subject = decide == upgrade_vm ? "vm" : text_in(given, "name");
+  const std::string subject = decide == upgrade_vm ? "vm" : text_in(arguments, "name");
   const bool alone = decide == move_node && subject == account.node; // S20.2
   const auto* author = mesh.find_account(full_name(account));
   if (author == nullptr || !author->is_admin || !(alone || is_voter(mesh, account.node)))
     return refuse(outcome::forbidden, action);
   TALLYMESH_CHECK(tx.without_gas([&] { return check_not_rekeyed(tx); }));
-  if (find(given, "address") && !is_address(text_in(given, "address")))
+  if (find(arguments, "address") && !is_address(text_in(arguments, "address")))
     return refused("bad_address");
-  remove_false_flags(given);
-  const auto motion = motion_of(given);
+  remove_false_flags(arguments);
+  const auto motion = motion_of(arguments);
   TALLYMESH_TRY(const auto rows, tx.range(votes_table, {action, subject}, limits::max_members));
   TALLYMESH_TRY(auto counted, count_votes(tx, rows, motion));
   if (alone) counted = {1, 1};
@@ -279,7 +280,7 @@ result<void, refusal> cast_vote(transaction& tx, const std::string& action, deci
   const auto before = tx.mark();
   if (!decided) tx.limit_activation(dry_run_gas);
   TALLYMESH_CHECK(tx.charge(copying_gas(mesh)));
-  TALLYMESH_CHECK(decide(tx, mesh, given));
+  TALLYMESH_CHECK(decide(tx, mesh, arguments));
   if (decide == add_node || decide == remove_node || decide == keep_node)
     TALLYMESH_CHECK(check_rules(tx, mesh));
   if (decided) {
@@ -308,37 +309,38 @@ digest offer_digest(const mesh_facts& mesh, std::string_view node, const public_
               {as_bytes("offer"), mesh.newest.id().raw, key.raw, as_bytes(node)});
 }
 
-result<void, refusal> check_offer(transaction& tx, const member& self, const value_map& given) {
+result<void, refusal> check_offer(transaction& tx, const member& self,
+                                  const value_map& arguments) {
   const auto& mesh = tx.rules().mesh();
-  if (!is_newest_epoch(tx) || number_in(given, "epoch") - 1 != tx.facts().epoch // S21.1
-      || self.offered == raw_in<public_key>(given, "vote_key"))
+  if (!is_newest_epoch(tx) || number_in(arguments, "epoch") - 1 != tx.facts().epoch // S21.1
+      || self.offered == raw_in<public_key>(arguments, "vote_key"))
     return refuse(outcome::no_change, "");
   if (self.role != node_role::voter && self.role != node_role::candidate)
     return refuse(outcome::wrong_state, "role");
-  if (raw_in<digest>(given, "vm") != mesh.next_vm.value_or(mesh.newest.vm).prices)
+  if (raw_in<digest>(arguments, "vm") != mesh.next_vm.value_or(mesh.newest.vm).prices)
     return refuse(outcome::wrong_state, "vm");
-  if (number_in(given, "height")
+  if (number_in(arguments, "height")
       < static_cast<std::int64_t>(tx.facts().height) - max_blocks_behind)
     return refuse(outcome::wrong_state, "height"); // S21.2
-  TALLYMESH_TRY(const auto key, unused_key(mesh, given, "vote_key"));
+  TALLYMESH_TRY(const auto key, unused_key(mesh, arguments, "vote_key"));
   TALLYMESH_CHECK(tx.charge(2 * prices.signature));
   const auto offer = offer_digest(mesh, self.name, key);
-  if (!verify(key, offer.raw, raw_in<signature>(given, "vote_proof"))
-      || !verify(self.link_key, offer.raw, raw_in<signature>(given, "link_proof")))
+  if (!verify(key, offer.raw, raw_in<signature>(arguments, "vote_proof"))
+      || !verify(self.link_key, offer.raw, raw_in<signature>(arguments, "link_proof")))
     return refused("bad_proof");
   return {};
 }
 
-result<void, refusal> ready(transaction& tx, node_index number, const value_map& given) {
+result<void, refusal> ready(transaction& tx, node_index number, const value_map& arguments) {
   const auto& mesh = tx.rules().mesh();
   const auto& self = mesh.nodes[number];
-  TALLYMESH_CHECK(check_offer(tx, self, given));
+  TALLYMESH_CHECK(check_offer(tx, self, arguments));
   TALLYMESH_TRY(const auto row, row_of(tx, self.name));
   const bool alone = self.votes() && !mesh.needs_epoch() && !find(row, "rekeyed");
   if (alone && tx.facts().time_ms < may_ask_at_ms(row))
     return refuse(outcome::wrong_state, "too_soon"); // S21.4
   auto next = mesh;
-  next.nodes[number].offered = raw_in<public_key>(given, "vote_key");
+  next.nodes[number].offered = raw_in<public_key>(arguments, "vote_key");
   TALLYMESH_CHECK(set_mesh(tx, std::move(next)));
   if (alone) TALLYMESH_CHECK(set_field(tx, self.name, "asked_ms", tx.facts().time_ms));
   return seal(tx);
@@ -355,15 +357,15 @@ result<void, refusal> started(transaction& tx, node_index number) {
 } // namespace
 
 result<void, refusal> perform(transaction& tx, std::string_view action,
-                              const value_map& given) {
+                              const value_map& arguments) {
   const auto& mesh = tx.rules().mesh();
   const auto self = mesh.index_of(tx.facts().author.node);
   // A contract's own tests have no voter set.
   if (!self || mesh.newest.voters.empty()) return refuse(outcome::forbidden, action);
   for (const auto& [name, decide] : decisions)
-    if (name == action) return cast_vote(tx, std::string(action), decide, given);
+    if (name == action) return cast_vote(tx, std::string(action), decide, arguments);
   if (tx.facts().author.account != node_account) return refuse(outcome::forbidden, action);
-  if (action == "ready") return ready(tx, *self, given);
+  if (action == "ready") return ready(tx, *self, arguments);
   if (action == "started") return started(tx, *self);
   return refuse(outcome::unknown_action, action);
 }

@@ -13,7 +13,8 @@ constexpr std::int64_t epoch_pause_ms = 3'600'000;
 /// S21.2: a node that is further behind cannot offer a key.
 constexpr std::int64_t max_blocks_behind = 1000;
 
-result<void, refusal> perform(transaction& tx, std::string_view action, const value_map& given);
+result<void, refusal> perform(transaction& tx, std::string_view action,
+                              const value_map& arguments);
 
 /// The field `motion` of mesh.node_votes, for a vote with these arguments.
 digest motion_of(value_map arguments);

@@ -81,11 +81,12 @@ void clear_exactly(const positions& open, payments& into) {
   }
   positions group;
   for (auto set = sets - 1; set != 0;) {
-    const auto wanted = static_cast<std::uint8_t>(max_groups[set] - (sum[set] == 0 ? 1 : 0));
+    const auto remaining_groups =
+        static_cast<std::uint8_t>(max_groups[set] - (sum[set] == 0 ? 1 : 0));
     if (sum[set] == 0) clear_group(std::exchange(group, {}), into);
     for (std::size_t i = 0; i < count; ++i) {
       const auto rest = set ^ (std::size_t{1} << i);
-      if ((set >> i & 1) == 0 || max_groups[rest] != wanted) continue;
+      if ((set >> i & 1) == 0 || max_groups[rest] != remaining_groups) continue;
       group.push_back(open[i]);
       set = rest;
       break;

@@ -18,19 +18,20 @@ result<void, refusal> store(transaction& tx, value_map row) {
   return tx.put(discrepancies_table, row);
 }
 
-result<void, refusal> open(transaction& tx, const value_map& given) {
+result<void, refusal> open(transaction& tx, const value_map& arguments) {
   const auto& facts = tx.facts();
   const std::string from(facts.author.node),
       id = row_id(full_name(facts.author), facts.operation);
-  if (text_in(given, "to") == from || !is_present(tx.rules().mesh(), text_in(given, "to")))
+  if (text_in(arguments, "to") == from
+      || !is_present(tx.rules().mesh(), text_in(arguments, "to")))
     return refused("unknown_node");
-  if (static_cast<block_height>(number_in(given, "height")) > facts.height)
+  if (static_cast<block_height>(number_in(arguments, "height")) > facts.height)
     return refuse(outcome::out_of_range, "height");
   TALLYMESH_TRY(const auto others, tx.find(discrepancies_table, 0, {from, "open"}, max_open));
   if (others.size() == max_open) return refused("too_many");
   TALLYMESH_TRY(const auto same, tx.get(discrepancies_table, {id}));
   if (same) return refused("id_taken");
-  auto row = given;
+  auto row = arguments;
   put(row, "from", from);
   put(row, "id", id);
   put(row, "opened_by", full_name(facts.author));
@@ -42,30 +43,30 @@ result<void, refusal> open(transaction& tx, const value_map& given) {
 }
 
 /// The discrepancy, if the author's node is one of its two nodes and it has not ended.
-result<value_map, refusal> held_by(transaction& tx, const value_map& given) {
-  TALLYMESH_TRY(const auto held, tx.get(discrepancies_table, {text_in(given, "id")}));
+result<value_map, refusal> held_by(transaction& tx, const value_map& arguments) {
+  TALLYMESH_TRY(const auto stored, tx.get(discrepancies_table, {text_in(arguments, "id")}));
   const auto node = tx.facts().author.node;
   // To others, it does not exist.
-  if (!held || (text_in(*held, "from") != node && text_in(*held, "to") != node))
+  if (!stored || (text_in(*stored, "from") != node && text_in(*stored, "to") != node))
     return refuse(outcome::not_found, "discrepancies");
-  const auto& state = text_in(*held, "state");
+  const auto& state = text_in(*stored, "state");
   if (state == "closed" || state == "withdrawn")
     return refuse(outcome::wrong_state, "discrepancies");
-  return *held;
+  return *stored;
 }
 
 /// Only for rows that are on the chain, because only their erasure reaches the values.
 result<void, refusal> attach(transaction& tx, const value_map& discrepancy,
-                             const value_map& given) {
+                             const value_map& arguments) {
   const auto& author = tx.facts().author;
-  const auto& name = text_in(given, "subject");
+  const auto& name = text_in(arguments, "subject");
   if (text_in(discrepancy, "from") != author.node)
     return refuse(outcome::forbidden, "discrepancies");
   const auto* subject = tx.rules().find_table(name);
   if (subject == nullptr || name != text_in(discrepancy, "subject"))
     return refuse(outcome::unknown_table, name);
   // The outcome says whether the row exists. A store would say that, too.
-  const auto& key = *find(given, "row_key")->as<bytes>();
+  const auto& key = *find(arguments, "row_key")->as<bytes>();
   const auto owners = owners_in(*subject, key);
   TALLYMESH_CHECK(tx.charge_rights(subject->readers));
   TALLYMESH_CHECK(tx.charge_rights(subject->storers));
@@ -78,8 +79,8 @@ result<void, refusal> attach(transaction& tx, const value_map& discrepancy,
   return tx.put(attachments_table, make_row({{"subject", name},
                                              {"row", attached_row(key)},
                                              {"node", std::string(author.node)},
-                                             {"discrepancy", text_in(given, "id")},
-                                             {"values", text_in(given, "values")}}));
+                                             {"discrepancy", text_in(arguments, "id")},
+                                             {"values", text_in(arguments, "values")}}));
 }
 
 /// Older lines remain in the history of the row.
@@ -95,8 +96,8 @@ result<void, refusal> add_corrections(value_map& row, bytes_view ids, const acto
 }
 
 /// After each answer or correction of the asked node, the opener must agree again.
-result<void, refusal> advance(value_map& row, std::string_view action, const value_map& given,
-                              const actor& actor) {
+result<void, refusal> advance(value_map& row, std::string_view action,
+                              const value_map& arguments, const actor& actor) {
   const bool is_asked = text_in(row, "to") == actor.node;
   if (is_asked ? action == "withdraw" : action == "take" || action == "answer")
     return refuse(outcome::forbidden, "discrepancies");
@@ -105,11 +106,11 @@ result<void, refusal> advance(value_map& row, std::string_view action, const val
   if (action == "take") {
     put(row, "owner", full_name(actor));
   } else if (action == "answer") {
-    put(row, "answer", text_in(given, "answer"));
+    put(row, "answer", text_in(arguments, "answer"));
     put(row, "state", "answered");
-    put(row, "agreed", text_in(given, "answer") == "ours_is_wrong" ? "nobody" : "to");
+    put(row, "agreed", text_in(arguments, "answer") == "ours_is_wrong" ? "nobody" : "to");
   } else if (action == "link") {
-    TALLYMESH_CHECK(add_corrections(row, *find(given, "operations")->as<bytes>(), actor));
+    TALLYMESH_CHECK(add_corrections(row, *find(arguments, "operations")->as<bytes>(), actor));
     put(row, "state", "corrected");
     if (is_asked) put(row, "agreed", "to");
   } else if (action == "close") {
@@ -160,23 +161,23 @@ result<bytes, refusal> certified_prefix(transaction& tx, const table& table,
   return encode_key(table, table.key, values);
 }
 
-result<void, refusal> certify(transaction& tx, const value_map& given) {
+result<void, refusal> certify(transaction& tx, const value_map& arguments) {
   const auto& facts = tx.facts();
-  const auto& name = text_in(given, "table");
+  const auto& name = text_in(arguments, "table");
   if (!facts.caller.empty()) return refuse(outcome::forbidden, name);
-  const auto& prefix = text_in(given, "prefix");
+  const auto& prefix = text_in(arguments, "prefix");
   bytes key_prefix;
   if (name == all_tables) {
     if (!prefix.empty()) return refuse(outcome::out_of_range, "prefix");
     // Anyone may: the nodes salt these digests with a secret of the newest block.
-    if (find(given, "height")) return refuse(outcome::out_of_range, "height");
+    if (find(arguments, "height")) return refuse(outcome::out_of_range, "height");
   } else {
     const auto* table = tx.rules().find_table(name);
     if (table == nullptr) return refuse(outcome::unknown_table, name);
     TALLYMESH_TRY(key_prefix, certified_prefix(tx, *table, prefix));
   }
   const auto now = static_cast<std::int64_t>(facts.height);
-  const auto height = find(given, "height") ? number_in(given, "height") : now;
+  const auto height = find(arguments, "height") ? number_in(arguments, "height") : now;
   if (height > now) return refuse(outcome::out_of_range, "height");
   TALLYMESH_TRY(const auto busy, is_busy(tx));
   if (busy) return refused("busy");
@@ -198,7 +199,7 @@ result<void, refusal> certify(transaction& tx, const value_map& given) {
                           {"prefix", prefix.empty() ? value() : prefix},
                           {"key_prefix", prefix.empty() ? value() : key_prefix},
                           {"height", height},
-                          {"salt", *find(given, "salt")},
+                          {"salt", *find(arguments, "salt")},
                           {"node", std::string(facts.author.node)},
                           {"ordered_by", full_name(facts.author)},
                           {"ordered_ms", facts.time_ms}}));
@@ -217,14 +218,14 @@ result<void, refusal> attest(transaction& tx, value_map row) {
 }
 
 result<void, refusal> perform(transaction& tx, std::string_view action,
-                              const value_map& given) {
-  if (action == "open") return open(tx, given);
-  if (action == "certify") return certify(tx, given);
-  if (action == "attest") return attest(tx, given);
-  TALLYMESH_TRY(auto row, held_by(tx, given));
-  if (action == "attach") return attach(tx, row, given);
-  if (const auto* note = find(given, "note")) put(row, "note", *note);
-  TALLYMESH_CHECK(advance(row, action, given, tx.facts().author));
+                              const value_map& arguments) {
+  if (action == "open") return open(tx, arguments);
+  if (action == "certify") return certify(tx, arguments);
+  if (action == "attest") return attest(tx, arguments);
+  TALLYMESH_TRY(auto row, held_by(tx, arguments));
+  if (action == "attach") return attach(tx, row, arguments);
+  if (const auto* note = find(arguments, "note")) put(row, "note", *note);
+  TALLYMESH_CHECK(advance(row, action, arguments, tx.facts().author));
   return store(tx, std::move(row));
 }
 

@@ -18,10 +18,10 @@ static const field& amount_field() {
   return x;
 }
 
-result<transfer, refusal> transfer_from(const value_map& given,
+result<transfer, refusal> transfer_from(const value_map& params,
                                         std::string_view calling_contract) {
   transfer transfer;
-  for (const auto& [name, field_value] : given) {
+  for (const auto& [name, field_value] : params) {
     if (field_value.is_null()) continue;
     if (name == "amount") {
       TALLYMESH_TRY(const auto exact, convert(amount_field(), field_value));
@@ -314,16 +314,16 @@ static result<void, refusal> may_correct(const value_map& disputed,
   return {};
 }
 
-static result<void, refusal> transfer_by_party(transaction& tx, arguments given) {
+static result<void, refusal> transfer_by_party(transaction& tx, arguments params) {
   TALLYMESH_CHECK(require_right(tx, "transfers"));
   transfer transfer{.from = std::string(tx.facts().author.node),
-                    .to = text_in(given, "to"),
-                    .amount = {units_in(given, "amount"), amount_scale},
-                    .currency = text_in(given, "currency"),
-                    .period = text_in(given, "period"),
-                    .reference = text_in(given, "reference"),
-                    .table = text_in(given, "table")};
-  if (const auto& key = text_in(given, "key"); transfer.table.empty() != key.empty())
+                    .to = text_in(params, "to"),
+                    .amount = {units_in(params, "amount"), amount_scale},
+                    .currency = text_in(params, "currency"),
+                    .period = text_in(params, "period"),
+                    .reference = text_in(params, "reference"),
+                    .table = text_in(params, "table")};
+  if (const auto& key = text_in(params, "key"); transfer.table.empty() != key.empty())
     return refuse(outcome::malformed_arguments, "key");
   else if (!key.empty()) {
     const auto* where = tx.rules().find_table(transfer.table);
@@ -333,11 +333,11 @@ static result<void, refusal> transfer_by_party(transaction& tx, arguments given)
   }
   TALLYMESH_TRY(const auto in, read_currency(tx, transfer.currency));
   TALLYMESH_TRY(auto row, row_to_settle(tx, transfer, in));
-  const auto* corrects = find(given, "corrects");
+  const auto* corrects = find(params, "corrects");
   if (corrects != nullptr && !corrects->is_null()) {
     if (!row.record.empty()) return refuse(outcome::malformed_arguments, "corrects");
     TALLYMESH_TRY(auto entry,
-                  entry_named(tx, in.name, transfer.from, number_in(given, "corrects")));
+                  entry_named(tx, in.name, transfer.from, number_in(params, "corrects")));
     if (text_in(entry, "state") != "disputed" || find(entry, "record") != nullptr)
       return refuse(outcome::wrong_state, "corrects");
     row.disputed = std::move(entry);
@@ -348,50 +348,52 @@ static result<void, refusal> transfer_by_party(transaction& tx, arguments given)
 
 // --- actions that need a right by settlement.rules
 
-static result<void, refusal> set_rule(transaction& tx, arguments given) {
+static result<void, refusal> set_rule(transaction& tx, arguments params) {
   TALLYMESH_CHECK(require_right(tx, "rules"));
-  const auto& may = text_in(given, "may");
+  const auto& may = text_in(params, "may");
   TALLYMESH_TRY(const auto unknown, unknown_name(tx, may));
   if (unknown) return refuse(outcome::not_found, *unknown);
-  return tx.put("settlement.rules", make_row({{"rule", text_in(given, "rule")}, {"may", may}}));
+  return tx.put("settlement.rules",
+                make_row({{"rule", text_in(params, "rule")}, {"may", may}}));
 }
 
-static result<void, refusal> define_currency(transaction& tx, arguments given) {
+static result<void, refusal> define_currency(transaction& tx, arguments params) {
   TALLYMESH_CHECK(require_right(tx, "currencies"));
-  const auto& name = text_in(given, "currency");
-  TALLYMESH_TRY(const auto held, tx.get("settlement.currencies", {name}));
+  const auto& name = text_in(params, "currency");
+  TALLYMESH_TRY(const auto existing, tx.get("settlement.currencies", {name}));
   // Existing amounts could have too many decimals.
-  if (held && number_in(*held, "decimals") != number_in(given, "decimals"))
+  if (existing && number_in(*existing, "decimals") != number_in(params, "decimals"))
     return refuse(outcome::wrong_state, "decimals");
   TALLYMESH_TRY(const auto all, tx.range("settlement.currencies", {}, max_currencies));
-  if (!held && all.size() == max_currencies) return refuse(outcome::out_of_range, "currency");
+  if (!existing && all.size() == max_currencies)
+    return refuse(outcome::out_of_range, "currency");
   TALLYMESH_TRY(const auto open, tx.find("settlement.periods", 0, {"open"}, 1, true));
   auto row = make_row({{"currency", name},
-                       {"decimals", number_in(given, "decimals")},
-                       {"limit", amount(units_in(given, "limit"))}});
-  if (!held && !open.empty()) put(row, "period", text_in(open.front(), "period"));
+                       {"decimals", number_in(params, "decimals")},
+                       {"limit", amount(units_in(params, "limit"))}});
+  if (!existing && !open.empty()) put(row, "period", text_in(open.front(), "period"));
   TALLYMESH_CHECK(tx.put("settlement.currencies", row));
   if (!all.empty()) return {};
   return tx.put("settlement.book", make_row({{"book", "main"}, {"currency", name}}));
 }
 
-static result<void, refusal> set_limit(transaction& tx, arguments given) {
+static result<void, refusal> set_limit(transaction& tx, arguments params) {
   TALLYMESH_CHECK(require_right(tx, "limits"));
-  TALLYMESH_TRY(const auto in, read_currency(tx, text_in(given, "currency")));
-  const auto& node = text_in(given, "node");
+  TALLYMESH_TRY(const auto in, read_currency(tx, text_in(params, "currency")));
+  const auto& node = text_in(params, "node");
   if (!is_staying(tx.rules().mesh(), node)) return refuse(outcome::not_found, node);
-  TALLYMESH_TRY(const auto held, tx.get("settlement.accounts", {in.name, node}));
+  TALLYMESH_TRY(const auto existing, tx.get("settlement.accounts", {in.name, node}));
   auto row = make_row(
-      {{"currency", in.name}, {"node", node}, {"limit", amount(units_in(given, "limit"))}});
-  if (!held) put(row, "balance", amount(0));
-  if (!held) put(row, "entries", std::int64_t{0});
+      {{"currency", in.name}, {"node", node}, {"limit", amount(units_in(params, "limit"))}});
+  if (!existing) put(row, "balance", amount(0));
+  if (!existing) put(row, "entries", std::int64_t{0});
   return tx.put("settlement.accounts", row);
 }
 
 // --- registration
 
 static result<void, refusal> perform(transaction& tx, std::string_view action,
-                                     const value_map& given) {
+                                     const value_map& params) {
   using act = result<void, refusal> (*)(transaction&, arguments);
   static const std::map<std::string_view, act> acts = {{"set_rule", set_rule},
                                                        {"define_currency", define_currency},
@@ -406,7 +408,7 @@ static result<void, refusal> perform(transaction& tx, std::string_view action,
                                                        {"paid", paid}};
   const auto found = acts.find(action);
   if (found == acts.end()) return refuse(outcome::unknown_action, action);
-  return found->second(tx, given);
+  return found->second(tx, params);
 }
 
 builtin contract() {

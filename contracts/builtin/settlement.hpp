@@ -23,7 +23,7 @@ struct transfer {
 
 /// Reads the argument of ctx.settle: {from, to, amount} and optionally currency, reference,
 /// period, and table with key. Refusals: malformed_arguments, wrong_type.
-result<transfer, refusal> transfer_from(const value_map& given,
+result<transfer, refusal> transfer_from(const value_map& params,
                                         std::string_view calling_contract);
 
 /// Makes an entry. The caller checks whether `from` agreed. A row can be settled only by its

@@ -128,10 +128,10 @@ result<void, refusal> change_statement(transaction& tx, const statement_change& 
   const bool in_order = change.payer < change.payee;
   const auto& a = in_order ? change.payer : change.payee;
   const auto& b = in_order ? change.payee : change.payer;
-  TALLYMESH_TRY(auto held,
+  TALLYMESH_TRY(auto stored,
                 tx.open("settlement.statements", {change.period, change.currency, a, b}));
   // row_reader needs the fields in alphabetical order.
-  row_reader row(held.row());
+  row_reader row(stored.row());
   const auto a_owes = row.units("a_owes");
   const auto a_said = row.text("a_says");
   const auto b_owes = row.units("b_owes");
@@ -145,17 +145,17 @@ result<void, refusal> change_statement(transaction& tx, const statement_change& 
     return node == change.disputed_by || (disputed > 0 && verdict == "disputed") ? "disputed"
                                                                                  : "open";
   };
-  TALLYMESH_CHECK(tx.put(std::move(held), {{"a", a},
-                                           {"a_owes", exact(in_order ? owed : a_owes)},
-                                           {"a_says", with_status(a_said, a)},
-                                           {"b", b},
-                                           {"b_owes", exact(in_order ? b_owes : owed)},
-                                           {"b_says", with_status(b_said, b)},
-                                           {"currency", change.currency},
-                                           {"disputed", disputed},
-                                           {"entries", entries},
-                                           {"period", change.period},
-                                           {"revision", revision}}));
+  TALLYMESH_CHECK(tx.put(std::move(stored), {{"a", a},
+                                             {"a_owes", exact(in_order ? owed : a_owes)},
+                                             {"a_says", with_status(a_said, a)},
+                                             {"b", b},
+                                             {"b_owes", exact(in_order ? b_owes : owed)},
+                                             {"b_says", with_status(b_said, b)},
+                                             {"currency", change.currency},
+                                             {"disputed", disputed},
+                                             {"entries", entries},
+                                             {"period", change.period},
+                                             {"revision", revision}}));
   if (change.in_open_period) return {};
   TALLYMESH_TRY(const auto closed, is_closed(tx, change.period));
   if (!closed) return {};
@@ -202,15 +202,16 @@ result<void, refusal> renew_payments(transaction& tx, const std::string& period,
                                                                   {"due", amount(0)}})));
   }
   for (const auto& [pair, units] : due) {
-    TALLYMESH_TRY(const auto held,
+    TALLYMESH_TRY(const auto stored,
                   tx.get("settlement.payments", {period, currency, pair.first, pair.second}));
-    TALLYMESH_CHECK(tx.put("settlement.payments",
-                           make_row({{"period", period},
-                                     {"currency", currency},
-                                     {"from", pair.first},
-                                     {"to", pair.second},
-                                     {"due", amount(units)},
-                                     {"paid", amount(held ? units_in(*held, "paid") : 0)}})));
+    TALLYMESH_CHECK(
+        tx.put("settlement.payments",
+               make_row({{"period", period},
+                         {"currency", currency},
+                         {"from", pair.first},
+                         {"to", pair.second},
+                         {"due", amount(units)},
+                         {"paid", amount(stored ? units_in(*stored, "paid") : 0)}})));
   }
   return {};
 }

@@ -83,13 +83,13 @@ constexpr std::size_t max_currencies = 64;
 
 // settlement_periods.cpp
 using arguments = const value_map&;
-result<void, refusal> open_period(transaction& tx, arguments given);
-result<void, refusal> close_period(transaction& tx, arguments given);
-result<void, refusal> confirm(transaction& tx, arguments given);
-result<void, refusal> dispute(transaction& tx, arguments given);
-result<void, refusal> withdraw(transaction& tx, arguments given);
-result<void, refusal> cancel(transaction& tx, arguments given);
-result<void, refusal> paid(transaction& tx, arguments given);
+result<void, refusal> open_period(transaction& tx, arguments params);
+result<void, refusal> close_period(transaction& tx, arguments params);
+result<void, refusal> confirm(transaction& tx, arguments arguments);
+result<void, refusal> dispute(transaction& tx, arguments params);
+result<void, refusal> withdraw(transaction& tx, arguments arguments);
+result<void, refusal> cancel(transaction& tx, arguments params);
+result<void, refusal> paid(transaction& tx, arguments params);
 
 /// S20.4. Refusals: refused_by_contract with unsettled_money or settlement_rules.
 result<void, refusal> check_removal(transaction& tx, const std::string& node);

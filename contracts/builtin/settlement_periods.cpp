@@ -43,9 +43,9 @@ static result<void, refusal> set_current(transaction& tx, const std::string& cur
   return tx.put("settlement.currencies", row);
 }
 
-result<void, refusal> open_period(transaction& tx, arguments given) {
+result<void, refusal> open_period(transaction& tx, arguments params) {
   TALLYMESH_CHECK(require_right(tx, "periods"));
-  const auto& period = text_in(given, "period");
+  const auto& period = text_in(params, "period");
   TALLYMESH_TRY(const auto held, tx.get("settlement.periods", {period}));
   if (held) return refuse(outcome::wrong_state, "period");
   TALLYMESH_CHECK(tx.put(
@@ -105,9 +105,9 @@ static result<void, refusal> close_for(transaction& tx, const std::string& perio
   return set_current(tx, currency, next);
 }
 
-result<void, refusal> close_period(transaction& tx, arguments given) {
+result<void, refusal> close_period(transaction& tx, arguments params) {
   TALLYMESH_CHECK(require_right(tx, "periods"));
-  const auto& period = text_in(given, "period");
+  const auto& period = text_in(params, "period");
   TALLYMESH_TRY(const auto row, required(tx, "settlement.periods", {period}, "period"));
   if (text_in(row, "state") == "closed") return refuse(outcome::period_closed, period);
   TALLYMESH_CHECK(tx.put(
@@ -131,19 +131,19 @@ static bool is_agreed(const value_map& statement) {
          && text_in(statement, "b_says") == "confirmed";
 }
 
-result<void, refusal> confirm(transaction& tx, arguments given) {
+result<void, refusal> confirm(transaction& tx, arguments params) {
   TALLYMESH_CHECK(require_right(tx, "statements"));
   const std::string me(tx.facts().author.node);
-  const auto& other = text_in(given, "with");
-  TALLYMESH_TRY(const auto in, read_currency(tx, text_in(given, "currency")));
-  const auto& period = text_in(given, "period");
+  const auto& other = text_in(params, "with");
+  TALLYMESH_TRY(const auto in, read_currency(tx, text_in(params, "currency")));
+  const auto& period = text_in(params, "period");
   TALLYMESH_TRY(const auto when, required(tx, "settlement.periods", {period}, "period"));
   if (text_in(when, "state") != "closed") return refuse(outcome::wrong_state, "period");
   const value_list key{period, in.name, std::min(me, other), std::max(me, other)};
   TALLYMESH_TRY(const auto row, required(tx, "settlement.statements", key, "statement"));
   if (number_in(row, "disputed") > 0) return refuse(outcome::wrong_state, "disputed");
   // The statement may have changed since the node read it.
-  if (number_in(given, "revision") != number_in(row, "revision"))
+  if (number_in(params, "revision") != number_in(row, "revision"))
     return refuse(outcome::wrong_state, "revision");
   return tx.put("settlement.statements",
                 make_row({{"period", period},
@@ -156,10 +156,10 @@ result<void, refusal> confirm(transaction& tx, arguments given) {
 // --- disputes
 
 /// The entry that the arguments name.
-static result<value_map, refusal> entry_of(transaction& tx, arguments given) {
-  TALLYMESH_TRY(const auto in, read_currency(tx, text_in(given, "currency")));
+static result<value_map, refusal> entry_of(transaction& tx, arguments params) {
+  TALLYMESH_TRY(const auto in, read_currency(tx, text_in(params, "currency")));
   return required(tx, "settlement.entries",
-                  {in.name, text_in(given, "payer"), number_in(given, "number")}, "entry");
+                  {in.name, text_in(params, "payer"), number_in(params, "number")}, "entry");
 }
 
 static result<void, refusal> set_state(transaction& tx, const value_map& entry,
@@ -196,9 +196,9 @@ static statement_change change_by(const value_map& entry) {
           text_in(entry, "payee")};
 }
 
-result<void, refusal> dispute(transaction& tx, arguments given) {
+result<void, refusal> dispute(transaction& tx, arguments params) {
   TALLYMESH_CHECK(require_right(tx, "statements"));
-  TALLYMESH_TRY(const auto entry, entry_of(tx, given));
+  TALLYMESH_TRY(const auto entry, entry_of(tx, params));
   const std::string me(tx.facts().author.node);
   if (me != text_in(entry, "payer") && me != text_in(entry, "payee"))
     return refuse(outcome::forbidden, "entry");
@@ -217,24 +217,24 @@ result<void, refusal> dispute(transaction& tx, arguments given) {
   change.entries = -1;
   change.disputed = 1;
   change.disputed_by = me;
-  TALLYMESH_CHECK(set_state(tx, entry, "disputed", me, text_in(given, "reason")));
+  TALLYMESH_CHECK(set_state(tx, entry, "disputed", me, text_in(params, "reason")));
   TALLYMESH_CHECK(open_row(tx, entry));
   return change_statement(tx, change);
 }
 
 /// The disputed entry, if the author may end the dispute: as the node in field `party`, or as
 /// an arbiter named by the rule "disputes".
-static result<value_map, refusal> disputed_entry(transaction& tx, arguments given,
+static result<value_map, refusal> disputed_entry(transaction& tx, arguments params,
                                                  std::string_view party) {
-  TALLYMESH_TRY(auto entry, entry_of(tx, given));
+  TALLYMESH_TRY(auto entry, entry_of(tx, params));
   const bool own = text_in(entry, party) == tx.facts().author.node;
   TALLYMESH_CHECK(own ? require_right(tx, "statements") : require_right(tx, "disputes"));
   if (text_in(entry, "state") != "disputed") return refuse(outcome::wrong_state, "entry");
   return entry;
 }
 
-result<void, refusal> withdraw(transaction& tx, arguments given) {
-  TALLYMESH_TRY(const auto entry, disputed_entry(tx, given, "disputed_by"));
+result<void, refusal> withdraw(transaction& tx, arguments params) {
+  TALLYMESH_TRY(const auto entry, disputed_entry(tx, params, "disputed_by"));
   auto change = change_by(entry);
   change.units = units_in(entry, "amount");
   change.entries = 1;
@@ -244,9 +244,9 @@ result<void, refusal> withdraw(transaction& tx, arguments given) {
   return change_statement(tx, change);
 }
 
-result<void, refusal> cancel(transaction& tx, arguments given) {
+result<void, refusal> cancel(transaction& tx, arguments params) {
   // Only the payee can give up its claim.
-  TALLYMESH_TRY(const auto entry, disputed_entry(tx, given, "payee"));
+  TALLYMESH_TRY(const auto entry, disputed_entry(tx, params, "payee"));
   auto change = change_by(entry);
   change.disputed = -1;
   TALLYMESH_TRY(const auto in, read_currency(tx, change.currency));
@@ -275,9 +275,10 @@ static result<void, refusal> add_paid(transaction& tx, const std::string& period
 }
 
 /// A payment is entered in the opposite direction: it reduces what the payer owes.
-static result<void, refusal> enter_payment(transaction& tx, const currency& in, arguments given,
-                                           const std::string& payer, const std::string& payee) {
-  const auto units = units_in(given, "amount");
+static result<void, refusal> enter_payment(transaction& tx, const currency& in,
+                                           arguments params, const std::string& payer,
+                                           const std::string& payee) {
+  const auto units = units_in(params, "amount");
   postings books(tx, in);
   books.allow_former_nodes();
   TALLYMESH_CHECK(books.move(payee, payer, units));
@@ -288,7 +289,7 @@ static result<void, refusal> enter_payment(transaction& tx, const currency& in, 
                                                 {"number", number},
                                                 {"payee", payer},
                                                 {"amount", amount(units)},
-                                                {"period", text_in(given, "period")},
+                                                {"period", text_in(params, "period")},
                                                 {"kind", "payment"},
                                                 {"state", "settled"},
                                                 {"author", full_name(tx.facts().author)},
@@ -296,12 +297,12 @@ static result<void, refusal> enter_payment(transaction& tx, const currency& in, 
                                                 {"time_ms", tx.facts().time_ms}}));
 }
 
-result<void, refusal> paid(transaction& tx, arguments given) {
+result<void, refusal> paid(transaction& tx, arguments params) {
   TALLYMESH_CHECK(require_right(tx, "statements"));
-  TALLYMESH_TRY(const auto in, read_currency(tx, text_in(given, "currency")));
-  const auto units = units_in(given, "amount");
+  TALLYMESH_TRY(const auto in, read_currency(tx, text_in(params, "currency")));
+  const auto units = units_in(params, "amount");
   TALLYMESH_CHECK(check_amount(in, units));
-  const auto &period = text_in(given, "period"), &payer = text_in(given, "from");
+  const auto &period = text_in(params, "period"), &payer = text_in(params, "from");
   const std::string me(tx.facts().author.node);
   TALLYMESH_TRY(const auto row,
                 required(tx, "settlement.payments", {period, in.name, payer, me}, "payment"));
@@ -316,7 +317,7 @@ result<void, refusal> paid(transaction& tx, arguments given) {
                                                           {"paid", amount(paid_so_far)}})));
   TALLYMESH_CHECK(add_paid(tx, period, in.name, payer, units));
   TALLYMESH_CHECK(add_paid(tx, period, in.name, me, -units));
-  return enter_payment(tx, in, given, payer, me);
+  return enter_payment(tx, in, params, payer, me);
 }
 
 // --- removing a node

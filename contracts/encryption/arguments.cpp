@@ -29,12 +29,17 @@ struct argument_finder {
     const auto* action = declared->find_action(action_name);
     if (action == nullptr) return;
     for (const auto& each : action->encrypted) {
-      auto* given = member_of(arguments, each.param);
-      if (given == nullptr || given->is_null()) continue;
+      auto* argument = member_of(arguments, each.param);
+      if (argument == nullptr || argument->is_null()) continue;
       const auto& to = *declared->find_table(each.table);
       if (auto key = key_of(to, arguments))
-        found.push_back(
-            {&to, to.find_encrypted(each.field), std::move(*key), given, {}, each.param, step});
+        found.push_back({&to,
+                         to.find_encrypted(each.field),
+                         std::move(*key),
+                         argument,
+                         {},
+                         each.param,
+                         step});
     }
   }
 

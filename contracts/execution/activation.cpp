@@ -205,12 +205,12 @@ private:
     for (;;) {
       const auto page = scan(table, rest, page_rows);
       if (!page) return too_much_work(page.error());
-      for (const auto& [key, held] : *page) {
-        const outcome_of_row done = visit(key, held);
+      for (const auto& [key, stored] : *page) {
+        const outcome_of_row done = visit(key, stored);
         if (done) continue;
         if (tx_.gas_used() == tx_.gas_limit() || done.error().why == outcome::block_full)
           return too_much_work(done.error());
-        return misfit(plan, key, *held.row, done.error());
+        return misfit(plan, key, *stored.row, done.error());
       }
       if (page->size() < page_rows) return std::nullopt;
       rest.from = page->back().key;
@@ -226,13 +226,13 @@ private:
 
   fault update_indexes(const table_plan& plan) {
     if (plan.added.empty() && plan.dropped.empty()) return std::nullopt;
-    return for_each_row(plan, [&](const bytes& key, const held_row& held) -> outcome_of_row {
-      TALLYMESH_CHECK(check_key_lengths(*plan.after, *held.row));
+    return for_each_row(plan, [&](const bytes& key, const held_row& stored) -> outcome_of_row {
+      TALLYMESH_CHECK(check_key_lengths(*plan.after, *stored.row));
       std::vector<index_change> moved;
-      append_entries(*plan.before, plan.dropped, key, *held.row, false, moved);
-      append_entries(*plan.after, plan.added, key, *held.row, true, moved);
+      append_entries(*plan.before, plan.dropped, key, *stored.row, false, moved);
+      append_entries(*plan.after, plan.added, key, *stored.row, true, moved);
       // The change tells nodes that do not execute this block which rows have new entries.
-      return tx_.write(*plan.after, key, held, *held.row, moved);
+      return tx_.write(*plan.after, key, stored, *stored.row, moved);
     });
   }
 
@@ -240,20 +240,20 @@ private:
   fault convert_rows(const table_plan& plan, const contract_entry& version, bool migrates) {
     const auto &indexed = migrates ? *plan.before : *plan.after, &table = *plan.after;
     const auto old_indexes = all_indexes(indexed), new_indexes = all_indexes(table);
-    return for_each_row(plan, [&](const bytes& key, const held_row& held) -> outcome_of_row {
-      TALLYMESH_TRY(auto row, tx_.converted(version, table, migrates, key, *held.row,
+    return for_each_row(plan, [&](const bytes& key, const held_row& stored) -> outcome_of_row {
+      TALLYMESH_TRY(auto row, tx_.converted(version, table, migrates, key, *stored.row,
                                             max_migrated_row_gas));
-      if (row == *held.row && !migrates) return {};
+      if (row == *stored.row && !migrates) return {};
       std::vector<index_change> moved;
-      append_entries(indexed, old_indexes, key, *held.row, false, moved);
+      append_entries(indexed, old_indexes, key, *stored.row, false, moved);
       append_entries(table, new_indexes, key, row, true, moved);
-      return tx_.write(table, key, held, std::move(row), moved);
+      return tx_.write(table, key, stored, std::move(row), moved);
     });
   }
 
   fault check_rows(const table_plan& plan) {
-    return for_each_row(plan, [&](const bytes& key, const held_row& held) {
-      return tx_.check_constraints(*plan.after, key, *held.row);
+    return for_each_row(plan, [&](const bytes& key, const held_row& stored) {
+      return tx_.check_constraints(*plan.after, key, *stored.row);
     });
   }
 

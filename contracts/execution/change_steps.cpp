@@ -21,17 +21,17 @@ result<step_result, refusal> run_step(transaction& tx, const table& table,
     TALLYMESH_TRY(
         const auto page,
         tx.stored_rows(table, step.cursor ? key_after(*step.cursor) : bytes(), page_rows));
-    for (const auto& [key, held] : page) {
+    for (const auto& [key, stored] : page) {
       if (const auto done =
-              held.row ? tx.follow_change(table, key, held) : result<void, refusal>();
+              stored.row ? tx.follow_change(table, key, stored) : result<void, refusal>();
           !done) {
         if (done.error().why == outcome::block_full) return done.error();
         TALLYMESH_INVARIANT(table.change->phase == change_phase::building);
-        step.misfit = misfit(table.change->plan, key, *held.row, done.error());
+        step.misfit = misfit(table.change->plan, key, *stored.row, done.error());
         return step;
       }
       step.cursor = key;
-      step.rows += held.row.has_value();
+      step.rows += stored.row.has_value();
       if (tx.gas_used() >= end_gas) return step;
     }
     step.is_last = page.size() < page_rows;

@@ -66,8 +66,8 @@ using touched_rows = std::map<std::pair<std::string, bytes>, touched_row>;
 void add_visited_rows(const change& progress, const table_source& tables, touched_rows& rows) {
   const auto step = recorded_step(progress);
   if (!step) return;
-  tables.rows(step->table, step->keys, [&](bytes_view key, const held_row& held) {
-    rows.try_emplace({step->table, to_bytes(key)}, touched_row{held, held})
+  tables.rows(step->table, step->keys, [&](bytes_view key, const held_row& stored) {
+    rows.try_emplace({step->table, to_bytes(key)}, touched_row{stored, stored})
         .first->second.is_visited |= step->is_building;
     return true;
   });
@@ -75,11 +75,11 @@ void add_visited_rows(const change& progress, const table_source& tables, touche
 
 /// The entries of the version in force.
 void append_own_entries(code_runner& runner, const contract_set& rules, const table& table,
-                        const bytes& key, const held_row& held, bool add,
+                        const bytes& key, const held_row& stored, bool add,
                         std::vector<index_change>& to) {
   std::uint64_t gas = 0;
   auto row =
-      present_row(runner, rules, table, key, *held.row, held.last_change, UINT64_MAX, gas);
+      present_row(runner, rules, table, key, *stored.row, stored.last_change, UINT64_MAX, gas);
   TALLYMESH_INVARIANT(row.has_value());
   change moved{.table = table.full_name, .key = key};
   (add ? moved.after : moved.before) = std::move(*row);

@@ -216,14 +216,14 @@ result<value, refusal> delete_row(transaction& tx, const contract& contract, map
 }
 
 /// For checking the elements and members of a parameter, before that work is done.
-result<void, refusal> charge_nested(transaction& tx, const field& type, const value* given) {
-  if (given == nullptr || !type.is_nested()) return {};
-  if (const auto* list = given->as<value_list>(); list && type.kind == field_kind::list)
+result<void, refusal> charge_nested(transaction& tx, const field& type, const value* argument) {
+  if (argument == nullptr || !type.is_nested()) return {};
+  if (const auto* list = argument->as<value_list>(); list && type.kind == field_kind::list)
     for (const auto& each : *list) {
       TALLYMESH_CHECK(tx.charge_validation(type.members));
       TALLYMESH_CHECK(charge_nested(tx, type.members.front(), &each));
     }
-  if (const auto* map = given->as<value_map>(); map && type.kind == field_kind::record) {
+  if (const auto* map = argument->as<value_map>(); map && type.kind == field_kind::record) {
     TALLYMESH_CHECK(tx.charge_validation(type.members));
     TALLYMESH_CHECK(tx.charge(2 * prices.visited * map->size())); // its members are copied
     for (const auto& member : type.members)

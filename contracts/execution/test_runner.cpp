@@ -196,18 +196,18 @@ private:
     const auto find_contract = [&](std::string_view name) {
       return rules_->find_contract(name);
     };
-    for (const auto& each :
+    for (const auto& argument :
          encryption::find_arguments(find_contract, contract, action, arguments)) {
-      auto clear = convert(each.type(), *each.content);
-      if (each.member == "expect"
-          && !each.column->has_reader(author.node, author.at,
-                                      owners_in(*each.table, each.row_key)))
-        clear = refuse(outcome::forbidden, each.name);
+      auto clear = convert(argument.type(), *argument.content);
+      if (argument.member == "expect"
+          && !argument.column->has_reader(author.node, author.at,
+                                          owners_in(*argument.table, argument.row_key)))
+        clear = refuse(outcome::forbidden, argument.name);
       if (!clear)
-        return refusal{clear.error().why, std::string(each.name),
-                       static_cast<std::uint16_t>(each.step)};
-      *each.content = encryption::encrypt({}, each.place_on({}), *clear, {});
-      used_ += cipher_gas(*each.content->as<bytes>());
+        return refusal{clear.error().why, std::string(argument.name),
+                       static_cast<std::uint16_t>(argument.step)};
+      *argument.content = encryption::encrypt({}, argument.place_on({}), *clear, {});
+      used_ += cipher_gas(*argument.content->as<bytes>());
     }
     return {};
   }

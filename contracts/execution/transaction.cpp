@@ -169,11 +169,11 @@ result<bytes, refusal> transaction::encode_prefix(const table& table,
 }
 
 result<std::vector<transaction::keyed_row>, refusal>
-transaction::scan(const table& table, const key_range& wanted, std::size_t limit) {
+transaction::scan(const table& table, const key_range& range, std::size_t limit) {
   std::vector<keyed_row> found;
   if (limit == 0) return found;
   result<void, refusal> paid;
-  over_.rows(table.full_name, wanted, below_, [&](bytes_view key, const held_row& held) {
+  over_.rows(table.full_name, range, below_, [&](bytes_view key, const held_row& held) {
     const auto size = held.row ? held.row->size() : 0;
     if (paid = charge(prices.visited + prices.byte * size); !paid) return false;
     if (held.row) found.push_back({to_bytes(key), held});
@@ -195,9 +195,9 @@ result<std::vector<value_map>, refusal> transaction::range(std::string_view tabl
 }
 
 result<std::vector<value_map>, refusal>
-transaction::range(const table& table, const key_range& wanted, std::size_t limit) {
+transaction::range(const table& table, const key_range& range, std::size_t limit) {
   TALLYMESH_CHECK(charge(prices.walk));
-  TALLYMESH_TRY(const auto found, scan(table, wanted, limit));
+  TALLYMESH_TRY(const auto found, scan(table, range, limit));
   std::vector<value_map> rows;
   rows.reserve(found.size());
   for (const auto& each : found) {
@@ -208,11 +208,11 @@ transaction::range(const table& table, const key_range& wanted, std::size_t limi
 }
 
 result<void, refusal> transaction::walk_index(const table& table, std::uint8_t index,
-                                              const key_range& wanted,
+                                              const key_range& range,
                                               const table_source::entry_visitor& visit) {
   TALLYMESH_CHECK(charge(prices.walk));
   result<void, refusal> paid;
-  over_.entries(table.full_name, table.slot(index), wanted, below_, visit,
+  over_.entries(table.full_name, table.slot(index), range, below_, visit,
                 [&](std::size_t skipped) {
                   paid = charge(prices.visited * skipped);
                   return paid.has_value();

@@ -105,7 +105,7 @@ public:
   result<std::vector<value_map>, refusal> range(std::string_view table,
                                                 const value_list& prefix, std::size_t limit,
                                                 bool descending = false);
-  result<std::vector<value_map>, refusal> range(const table& table, const key_range& wanted,
+  result<std::vector<value_map>, refusal> range(const table& table, const key_range& range,
                                                 std::size_t limit);
   /// Rows whose values in this index begin with `prefix`, in index order.
   result<std::vector<value_map>, refusal> find(std::string_view table, std::uint8_t index,
@@ -116,7 +116,7 @@ public:
     held_row held;
   };
   /// Rows of a range, encoded. Gas is charged for each row visited, deleted ones included.
-  result<std::vector<keyed_row>, refusal> scan(const table& table, const key_range& wanted,
+  result<std::vector<keyed_row>, refusal> scan(const table& table, const key_range& range,
                                                std::size_t limit);
   /// The row, or what is left of a deleted one: the place of its last change.
   result<held_row, refusal> held(const table& table, const bytes& key);
@@ -182,7 +182,7 @@ public:
   /// Does the work of the present phase for a row from `stored_rows` that exists. Refusals:
   /// block_full; while building, why the row does not fit.
   result<void, refusal> follow_change(const table& table, const bytes& key,
-                                      const held_row& held);
+                                      const held_row& stored);
   /// See convert_row. The function in `migrate` gets at most `max_gas`.
   result<shared_bytes, refusal> converted(const contract_entry& version, const table& to,
                                           bool migrates, bytes_view key, bytes_view row,
@@ -266,7 +266,7 @@ private:
   result<const table*, refusal> table_named(std::string_view full_name) const;
   /// Index entries that this block removed cost as much as others.
   result<void, refusal> walk_index(const table& table, std::uint8_t index,
-                                   const key_range& wanted,
+                                   const key_range& range,
                                    const table_source::entry_visitor& visit);
   /// Asks the guards of the built-in contracts. Refusal: settled.
   result<void, refusal> may_change(const table& table, const bytes& key);
@@ -275,13 +275,13 @@ private:
   result<void, refusal> check_referrers(const table& table, const row_view& row);
 
   /// Converts a row that still has the form of the previous version.
-  result<void, refusal> make_present(const table& table, bytes_view key, held_row& held);
+  result<void, refusal> make_present(const table& table, bytes_view key, held_row& stored);
   /// Checks the row against the next version, and appends its entries in the new indexes.
   result<void, refusal> add_new_entries(const table_change& change, const bytes& key,
                                         shared_bytes row, std::vector<index_change>& to);
   /// For the entries that a stored row can have in the version that is not in force.
   result<void, refusal> remove_other_entries(const table_change& change, const bytes& key,
-                                             const held_row& held,
+                                             const held_row& stored,
                                              std::vector<index_change>& to);
   result<std::vector<index_change>, refusal>
   other_entries_moved(const table_change& change, const bytes& key, const held_row& before,

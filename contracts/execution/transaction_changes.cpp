@@ -19,12 +19,13 @@ result<shared_bytes, refusal> transaction::converted(const contract_entry& versi
 }
 
 result<void, refusal> transaction::make_present(const table& table, bytes_view key,
-                                                held_row& held) {
-  if (!table.conversion || !held.row
-      || !table.conversion->applies_to(held.last_change, UINT64_MAX))
+                                                held_row& stored) {
+  if (!table.conversion || !stored.row
+      || !table.conversion->applies_to(stored.last_change, UINT64_MAX))
     return {};
-  TALLYMESH_TRY(held.row, converted(rules().owner_of(table), table, table.conversion->migrates,
-                                    key, *held.row, max_converted_row_gas));
+  TALLYMESH_TRY(stored.row,
+                converted(rules().owner_of(table), table, table.conversion->migrates, key,
+                          *stored.row, max_converted_row_gas));
   return {};
 }
 
@@ -33,9 +34,9 @@ transaction::stored_rows(const table& table, bytes from, std::size_t limit) {
   std::vector<keyed_row> found;
   std::uint64_t gas = prices.walk;
   over_.rows(table.full_name, {std::move(from), {}}, below_,
-             [&](bytes_view key, const held_row& held) {
-               gas += prices.visited + prices.byte * (held.row ? held.row->size() : 0);
-               found.push_back({to_bytes(key), held});
+             [&](bytes_view key, const held_row& stored) {
+               gas += prices.visited + prices.byte * (stored.row ? stored.row->size() : 0);
+               found.push_back({to_bytes(key), stored});
                return found.size() < limit;
              });
   TALLYMESH_CHECK(charge(gas));
@@ -62,18 +63,19 @@ result<void, refusal> transaction::add_new_entries(const table_change& change, c
 }
 
 result<void, refusal> transaction::remove_other_entries(const table_change& change,
-                                                        const bytes& key, const held_row& held,
+                                                        const bytes& key,
+                                                        const held_row& stored,
                                                         std::vector<index_change>& to) {
   const auto& plan = change.plan;
-  if (!held.row || !change.has_other_entries(key, held.last_change)) return {};
+  if (!stored.row || !change.has_other_entries(key, stored.last_change)) return {};
   if (change.phase == change_phase::finishing) {
-    append_entries(*plan.before, plan.dropped, key, *held.row, false, to);
+    append_entries(*plan.before, plan.dropped, key, *stored.row, false, to);
     return {};
   }
   if (plan.added.empty()) return {};
   const auto row = plan.checks_values ? converted(*change.after, *plan.after, plan.migrates,
-                                                  key, *held.row, max_converted_row_gas)
-                                      : *held.row;
+                                                  key, *stored.row, max_converted_row_gas)
+                                      : *stored.row;
   if (row) append_entries(*plan.after, plan.added, key, *row, false, to);
   // A row that does not fit has no such entries.
   return row || gas_used_ < gas_limit_ ? result<void, refusal>() : charge(UINT64_MAX);
@@ -97,18 +99,18 @@ transaction::other_entries_moved(const table_change& change, const bytes& key,
 }
 
 result<void, refusal> transaction::follow_change(const table& table, const bytes& key,
-                                                 const held_row& held) {
+                                                 const held_row& stored) {
   const auto& change = *table.change;
   std::vector<index_change> moved;
   if (change.phase == change_phase::building) {
-    TALLYMESH_CHECK(add_new_entries(change, key, *held.row, moved));
+    TALLYMESH_CHECK(add_new_entries(change, key, *stored.row, moved));
   } else {
-    TALLYMESH_CHECK(remove_other_entries(change, key, held, moved));
+    TALLYMESH_CHECK(remove_other_entries(change, key, stored, moved));
   }
   TALLYMESH_CHECK(charge(step_entry_gas * moved.size()));
-  auto present = held;
+  auto present = stored;
   TALLYMESH_CHECK(make_present(table, key, present));
-  if (present.row != held.row) return write(table, key, held, std::move(present.row), {});
+  if (present.row != stored.row) return write(table, key, stored, std::move(present.row), {});
   over_.change_entries(moved);
   return {};
 }

@@ -66,28 +66,28 @@ result<std::optional<shared_bytes>, refusal> transaction_host::get(std::string_v
 }
 
 result<std::vector<value_map>, refusal>
-transaction_host::find(std::string_view table, const value_map& where, page wanted) {
+transaction_host::find(std::string_view table, const value_map& where, page requested) {
   TALLYMESH_TRY(const auto definition, readable(table));
   const auto actor = reading();
   TALLYMESH_TRY(const auto choice,
                 index_for(*definition, where, is_own(*definition) ? nullptr : &actor));
   TALLYMESH_TRY(auto rows, choice.index
                                ? tx_.find(definition->full_name, *choice.index, choice.prefix,
-                                          wanted.limit, wanted.descending)
-                               : tx_.range(definition->full_name, choice.prefix, wanted.limit,
-                                           wanted.descending));
+                                          requested.limit, requested.descending)
+                               : tx_.range(definition->full_name, choice.prefix,
+                                           requested.limit, requested.descending));
   return visible(*definition, std::move(rows));
 }
 
 result<std::vector<value_map>, refusal> transaction_host::range(std::string_view table,
                                                                 const value_list& from,
                                                                 const value_list& to,
-                                                                page wanted) {
+                                                                page requested) {
   TALLYMESH_TRY(const auto definition, readable(table));
   TALLYMESH_TRY(auto first, transaction::encode_prefix(*definition, definition->key, from));
   TALLYMESH_TRY(auto last, transaction::encode_prefix(*definition, definition->key, to));
-  const key_range run{std::move(first), keys_with(std::move(last)).to, wanted.descending};
-  TALLYMESH_TRY(auto rows, tx_.range(*definition, run, wanted.limit));
+  const key_range run{std::move(first), keys_with(std::move(last)).to, requested.descending};
+  TALLYMESH_TRY(auto rows, tx_.range(*definition, run, requested.limit));
   return visible(*definition, std::move(rows));
 }
 
@@ -111,17 +111,17 @@ result<value_map, refusal> transaction_host::with_ciphertexts(const table& to, v
   TALLYMESH_TRY(const auto key, key_of(to, row));
   TALLYMESH_TRY(const auto held, tx_.held(to, key));
   const auto stored = held.row ? row_view(*held.row) : row_view();
-  for (auto& [name, given] : row) {
+  for (auto& [name, cell] : row) {
     const auto* declared = to.find_field(name);
-    if (declared == nullptr || !declared->is_encrypted || given.is_null()) continue;
+    if (declared == nullptr || !declared->is_encrypted || cell.is_null()) continue;
     TALLYMESH_CHECK(
         tx_.charge(prices.value + prices.comparison * (ciphertexts_.size() + stored.size())));
     // Lua cannot tell bytes from text.
-    if (const auto* text = given.as<std::string>()) given = to_bytes(as_bytes(*text));
-    const auto is_given = [&, &content = given](const encryption::argument& each) {
+    if (const auto* text = cell.as<std::string>()) cell = to_bytes(as_bytes(*text));
+    const auto is_given = [&, &content = cell](const encryption::argument& each) {
       return &each.type() == declared && each.row_key == key && *each.content == content;
     };
-    if (std::ranges::none_of(ciphertexts_, is_given) && stored.value_of(name) != given)
+    if (std::ranges::none_of(ciphertexts_, is_given) && stored.value_of(name) != cell)
       return refuse(outcome::wrong_type, name);
   }
   return row;

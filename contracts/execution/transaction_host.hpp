@@ -30,9 +30,9 @@ public:
   result<std::optional<shared_bytes>, refusal> get(std::string_view table,
                                                    const value_list& key) override;
   result<std::vector<value_map>, refusal> find(std::string_view table, const value_map& where,
-                                               page wanted) override;
+                                               page requested) override;
   result<std::vector<value_map>, refusal> range(std::string_view table, const value_list& from,
-                                                const value_list& to, page wanted) override;
+                                                const value_list& to, page range) override;
 
   result<void, refusal> store(std::string_view table, const value_map& row) override;
   result<void, refusal> remove(std::string_view table, const value_list& key) override;

@@ -39,8 +39,8 @@ std::string in_quotes(std::string_view name) {
   return "'" + std::string(name.substr(0, 64)) + "'";
 }
 
-std::string_view kind_of(const json::value& given) {
-  switch (given.kind()) {
+std::string_view kind_of(const json::value& input) {
+  switch (input.kind()) {
   case json::kind::null:
     return "null";
   case json::kind::bool_:
@@ -148,37 +148,37 @@ result<void> read_ciphertext(const contracts::field& field, const json::object& 
   return {};
 }
 
-result<void> typed_json(const contracts::field& field, const json::value& given,
+result<void> typed_json(const contracts::field& field, const json::value& input,
                         bool blank_is_missing, value& out) {
   constexpr double beyond_int64 = 9223372036854775808.0;
-  if (field.is_encrypted && given.is_object())
-    return read_ciphertext(field, given.get_object(), out);
-  switch (given.kind()) {
+  if (field.is_encrypted && input.is_object())
+    return read_ciphertext(field, input.get_object(), out);
+  switch (input.kind()) {
   case json::kind::string: {
-    TALLYMESH_CHECK(spelled(field, given.get_string(), blank_is_missing, out));
+    TALLYMESH_CHECK(spelled(field, input.get_string(), blank_is_missing, out));
     break;
   }
   case json::kind::int64:
-    out.data = given.get_int64();
+    out.data = input.get_int64();
     break;
   case json::kind::bool_:
-    out.data = given.get_bool();
+    out.data = input.get_bool();
     break;
   case json::kind::null:
     out.data = std::monostate();
     break;
   case json::kind::double_:
   case json::kind::uint64: {
-    const auto number = given.to_number<double>();
+    const auto number = input.to_number<double>();
     if (field.kind == contracts::field_kind::int64 && std::abs(number) >= beyond_int64)
       return beyond_range(field, number < 0);
-    auto refused = wrong(field, kind_of(given));
+    auto refused = wrong(field, kind_of(input));
     if (field.kind == contracts::field_kind::decimal)
       refused.context += "; write decimals as strings: \"12.50\"";
     return refused;
   }
   default:
-    return wrong(field, kind_of(given));
+    return wrong(field, kind_of(input));
   }
   if (out.is_null() && field.optional) return {}; // removes the field
   const auto fitting = contracts::convert_in_place(field, out);
@@ -217,14 +217,14 @@ result<void> typed_members(const std::vector<contracts::field>& members,
                            const std::string& owner, const json::object& given,
                            bool blank_is_missing, value_map& out);
 
-result<void> typed_param(const contracts::field& type, const json::value& given,
+result<void> typed_param(const contracts::field& type, const json::value& input,
                          bool blank_is_missing, value& out) {
-  if (type.kind == contracts::field_kind::record && given.is_object())
+  if (type.kind == contracts::field_kind::record && input.is_object())
     return typed_members(type.members, type.name.empty() ? "the record" : type.name,
-                         given.get_object(), blank_is_missing, out.data.emplace<value_map>());
-  if (type.kind != contracts::field_kind::list || !given.is_array())
-    return typed_json(type, given, blank_is_missing, out);
-  const auto& elements = given.get_array();
+                         input.get_object(), blank_is_missing, out.data.emplace<value_map>());
+  if (type.kind != contracts::field_kind::list || !input.is_array())
+    return typed_json(type, input, blank_is_missing, out);
+  const auto& elements = input.get_array();
   if (std::ssize(elements) < type.min || std::ssize(elements) > type.max)
     return make_refusal(outcome::out_of_range,
                         in_quotes(type.name) + " must have " + std::to_string(type.min) + " to "
@@ -264,16 +264,16 @@ public:
   step_reader(const reading_rules& rules, operation& out) : rules_(rules), out_(out) {}
 
   /// False if a step has no such member.
-  result<bool> read_member(std::string_view name, const json::value& given) {
+  result<bool> read_member(std::string_view name, const json::value& input) {
     if (name == "contract" || name == "action") {
-      TALLYMESH_CHECK(read_name(name, given, name == "action" ? out_.action : out_.contract));
+      TALLYMESH_CHECK(read_name(name, input, name == "action" ? out_.action : out_.contract));
       return true;
     }
     if (name != "arguments") return false;
-    arguments_ = given.if_object();
+    arguments_ = input.if_object();
     if (arguments_) return true;
     return make_error(errc::malformed,
-                      "\"arguments\" must be an object, not " + std::string(kind_of(given)));
+                      "\"arguments\" must be an object, not " + std::string(kind_of(input)));
   }
 
   bool is_empty() const { return out_.contract.empty() && out_.action.empty() && !arguments_; }
@@ -432,13 +432,13 @@ private:
   }
 
   result<void> read_store() {
-    const json::value* given = nullptr;
-    TALLYMESH_CHECK(read_table({{"row", &given}}));
+    const json::value* input = nullptr;
+    TALLYMESH_CHECK(read_table({{"row", &input}}));
     TALLYMESH_CHECK(check_right(table_->storers, "store into", table_->name, nullptr));
-    const auto* fields = given->if_object();
+    const auto* fields = input->if_object();
     if (!fields)
       return make_refusal(outcome::malformed_arguments,
-                          "\"row\" must be an object, not " + std::string(kind_of(*given)));
+                          "\"row\" must be an object, not " + std::string(kind_of(*input)));
     value_map row;
     TALLYMESH_CHECK(typed_fields(*table_, *fields, rules_.blank_is_missing, row));
     if (auto key = contracts::key_of(*table_, row); !key) return bad_key(key.error());
@@ -488,12 +488,12 @@ private:
   }
 
   /// Reads a string, an integer, or a list of strings.
-  static result<void> read_plain(std::string_view name, const json::value& given, value& out) {
-    if (const auto* text = given.if_string()) {
+  static result<void> read_plain(std::string_view name, const json::value& input, value& out) {
+    if (const auto* text = input.if_string()) {
       out.data = std::string(std::string_view(*text));
-    } else if (const auto number = integer_of(given)) {
+    } else if (const auto number = integer_of(input)) {
       out.data = *number;
-    } else if (const auto* list = given.if_array()) {
+    } else if (const auto* list = input.if_array()) {
       value_list all;
       for (const auto& each : *list) {
         const auto* one = each.if_string();
@@ -508,15 +508,15 @@ private:
                           in_quotes(name)
                               + " must be a string, a list of strings or an "
                                 "integer, not "
-                              + std::string(kind_of(given)));
+                              + std::string(kind_of(input)));
     }
     return {};
   }
 
-  result<void> read_key(const json::value& given, const std::vector<grantee>& entitled,
+  result<void> read_key(const json::value& input, const std::vector<grantee>& entitled,
                         std::string_view verb) {
     TALLYMESH_CHECK(check_right(entitled, verb, table_->name, nullptr));
-    const auto* parts = given.if_array();
+    const auto* parts = input.if_array();
     if (!parts || parts->size() != table_->key.size())
       return make_refusal(outcome::malformed_arguments, "\"key\" must be an array with the "
                                                             + std::to_string(table_->key.size())
@@ -581,16 +581,16 @@ private:
     return {};
   }
 
-  result<void> read_member(std::string_view name, const json::value& given) {
+  result<void> read_member(std::string_view name, const json::value& input) {
     if (name == "id") return {};
-    TALLYMESH_TRY(const bool is_of_step, only_step_.read_member(name, given));
+    TALLYMESH_TRY(const bool is_of_step, only_step_.read_member(name, input));
     if (is_of_step) return {};
     if (name == "steps") {
-      steps_ = &given;
+      steps_ = &input;
       return {};
     }
     if (name == "valid_until") {
-      const auto number = integer_of(given);
+      const auto number = integer_of(input);
       if (!number)
         return make_error(errc::malformed,
                           "\"valid_until\" must be an integer: milliseconds since 1970");
@@ -599,7 +599,7 @@ private:
       return {};
     }
     if (name == "signature") {
-      const auto* text = given.if_string();
+      const auto* text = input.if_string();
       const auto raw = text ? from_hex(std::string_view(*text)) : std::nullopt;
       if (!raw || raw->size() != sizeof(signature::raw))
         return make_error(errc::malformed,
@@ -631,11 +631,11 @@ private:
     return {};
   }
 
-  result<void> read_step(const json::value& given, value_list& steps) {
-    const auto* members = given.if_object();
+  result<void> read_step(const json::value& input, value_list& steps) {
+    const auto* members = input.if_object();
     if (members == nullptr)
       return make_error(errc::malformed,
-                        "a step must be an object, not " + std::string(kind_of(given)));
+                        "a step must be an object, not " + std::string(kind_of(input)));
     operation step;
     step_reader reader(rules_, step);
     for (const auto& member : *members) {
@@ -656,14 +656,14 @@ private:
   }
 
   result<void> read_steps() {
-    const auto* given = steps_->if_array();
-    if (!given || given->empty() || given->size() > limits::max_transaction_steps)
+    const auto* step_list = steps_->if_array();
+    if (!step_list || step_list->empty() || step_list->size() > limits::max_transaction_steps)
       return make_error(errc::malformed, "\"steps\" must be an array of 1 to 1000 steps");
     if (!only_step_.is_empty())
       return make_error(errc::malformed,
                         "an operation has either \"steps\", or contract, action and arguments");
     value_list steps;
-    for (const auto& each : *given)
+    for (const auto& each : *step_list)
       if (const auto read = read_step(each, steps); !read)
         return within("step " + std::to_string(steps.size() + 1), read.error());
     out_.action = transaction_action;
@@ -680,16 +680,16 @@ private:
 
   result<void> check_encrypted_values() {
     const auto& author = rules_.author;
-    for (const auto& each : encryption::find_arguments(rules_.find_contract, out_.contract,
-                                                       out_.action, only_step_.arguments())) {
-      const auto name = [&] { return each.table->full_name + "." + each.type().name; };
-      if (each.member == "expect"
-          && !each.column->has_reader(author.node, author.tier,
-                                      owners_in(*each.table, each.row_key)))
+    for (const auto& argument : encryption::find_arguments(
+             rules_.find_contract, out_.contract, out_.action, only_step_.arguments())) {
+      const auto name = [&] { return argument.table->full_name + "." + argument.type().name; };
+      if (argument.member == "expect"
+          && !argument.column->has_reader(author.node, author.tier,
+                                          owners_in(*argument.table, argument.row_key)))
         return make_refusal(outcome::forbidden,
                             author.full_name() + " may not expect a value of " + name()
                                 + ", because " + author.node + " cannot decrypt it");
-      auto* ciphertext = each.content->as<value_list>();
+      auto* ciphertext = argument.content->as<value_list>();
       if ((ciphertext != nullptr) != out_.author_signature.has_value())
         return make_refusal(outcome::wrong_type,
                             name()
@@ -697,7 +697,7 @@ private:
                                        ? " needs a clear value, unless the operation is signed"
                                        : " needs a ciphertext, because the signature must "
                                          "cover it; get one with prepare=true"));
-      if (ciphertext != nullptr) *each.content = value(std::move(ciphertext->front()));
+      if (ciphertext != nullptr) *argument.content = value(std::move(ciphertext->front()));
       ++encrypted_values_;
     }
     return {};
@@ -758,16 +758,16 @@ checked_operation check_members(const reading_rules& rules, const json::object& 
   return checked;
 }
 
-json::value json_of(const value& given) {
-  if (given.is_null()) return nullptr;
-  if (const auto* list = given.as<value_list>()) {
+json::value json_of(const value& content) {
+  if (content.is_null()) return nullptr;
+  if (const auto* list = content.as<value_list>()) {
     json::array elements;
     for (const auto& each : *list)
       elements.push_back(json_of(each));
     return elements;
   }
-  const auto* map = given.as<value_map>();
-  if (map == nullptr) return json::string(given.to_text());
+  const auto* map = content.as<value_map>();
+  if (map == nullptr) return json::string(content.to_text());
   json::object members;
   for (const auto& [name, each] : *map)
     members[name] = json_of(each);
@@ -814,20 +814,20 @@ checked_operation operation_reader::check(const json::object& members) const {
   return check_members(rules_, members, true);
 }
 
-checked_operation operation_reader::check(const unchecked_operation& given) const {
-  return check(to_json(given));
+checked_operation operation_reader::check(const unchecked_operation& unchecked) const {
+  return check(to_json(unchecked));
 }
 
-json::object to_json(const unchecked_operation& given) {
+json::object to_json(const unchecked_operation& unchecked) {
   json::object members;
-  if (given.id) members["id"] = given.id->hex();
-  if (given.contract.empty()) {
-    members["steps"] = json_of(*find(given.arguments, "steps"));
+  if (unchecked.id) members["id"] = unchecked.id->hex();
+  if (unchecked.contract.empty()) {
+    members["steps"] = json_of(*find(unchecked.arguments, "steps"));
     return members;
   }
-  members["contract"] = given.contract;
-  members["action"] = given.action;
-  members["arguments"] = json_of(given.arguments);
+  members["contract"] = unchecked.contract;
+  members["action"] = unchecked.action;
+  members["arguments"] = json_of(unchecked.arguments);
   return members;
 }
 

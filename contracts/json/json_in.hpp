@@ -62,7 +62,7 @@ public:
 
   checked_operation read_json(std::string_view text);
   checked_operation check(const boost::json::object& members) const;
-  checked_operation check(const unchecked_operation& given) const;
+  checked_operation check(const unchecked_operation& unchecked) const;
 
 private:
   struct scratch;
@@ -71,7 +71,7 @@ private:
 };
 
 /// As POST /v1/operations takes it.
-boost::json::object to_json(const unchecked_operation& given);
+boost::json::object to_json(const unchecked_operation& unchecked);
 
 /// Reads the fields of a row from a JSON object and converts them to the declared types. Fields
 /// may be missing. `out` becomes sorted by name.

@@ -502,7 +502,7 @@ static int string_gsub(lua_State* lua) {
   lua_settop(lua, 3);
   const bool anchored = rules.starts_with('^');
   std::string out;
-  held_text held(lua);
+  held_text output(lua);
   std::size_t copied = 0, at = 0;
   std::optional<std::size_t> last_end;
   std::int64_t count = 0;
@@ -520,7 +520,7 @@ static int string_gsub(lua_State* lua) {
     append_replacement(lua, out, text, *found);
     spend_bytes(lua, 8 + out.size() - size_before);
     check_size(lua, out.size());
-    held.grown_to(out.size());
+    output.grown_to(out.size());
     ++count;
     copied = at = found->end;
     last_end = found->end;

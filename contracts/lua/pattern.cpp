@@ -80,24 +80,24 @@ std::size_t pattern::end_of_class(std::size_t rule) {
 
 /// `rule` is the position of the opening bracket, `end` of the closing one.
 bool pattern::in_set(unsigned char c, std::size_t rule, std::size_t end) {
-  bool wanted = true;
+  bool is_positive = true;
   if (rules_[++rule] == '^') {
-    wanted = false;
+    is_positive = false;
     ++rule;
   }
   for (; rule < end; ++rule) {
     step();
     const auto first = static_cast<unsigned char>(rules_[rule]);
     if (first == '%') {
-      if (class_fits(c, static_cast<unsigned char>(rules_[++rule]))) return wanted;
+      if (class_fits(c, static_cast<unsigned char>(rules_[++rule]))) return is_positive;
     } else if (rule + 2 < end && rules_[rule + 1] == '-') {
-      if (first <= c && c <= static_cast<unsigned char>(rules_[rule + 2])) return wanted;
+      if (first <= c && c <= static_cast<unsigned char>(rules_[rule + 2])) return is_positive;
       rule += 2;
     } else if (first == c) {
-      return wanted;
+      return is_positive;
     }
   }
-  return !wanted;
+  return !is_positive;
 }
 
 bool pattern::one_fits(std::size_t at, std::size_t rule, std::size_t after) {

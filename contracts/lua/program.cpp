@@ -289,23 +289,23 @@ run_outcome compiled_program::run_test(std::string_view test_name, test_host& ba
 // --- parameters
 
 static result<value_map, refusal> convert_members(const std::vector<field>& members,
-                                                  const value_map& given);
+                                                  const value_map& arguments);
 
 /// The detail of a refusal is the path below the parameter, such as "[3].quantity".
-static result<value, refusal> convert_param(const field& type, const value& given) {
-  const auto* map = given.as<value_map>();
+static result<value, refusal> convert_param(const field& type, const value& argument) {
+  const auto* map = argument.as<value_map>();
   if (type.kind == field_kind::record && map != nullptr) {
     auto members = convert_members(type.members, *map);
     if (!members) return refuse(members.error().why, "." + members.error().detail);
     return value(std::move(*members));
   }
   if (type.kind != field_kind::list) {
-    auto converted = convert_stored(type, given);
+    auto converted = convert_stored(type, argument);
     return converted ? converted : refuse(converted.error().why, "");
   }
   // Lua cannot tell an empty list from an empty map.
   static const value_list none;
-  const auto* list = map != nullptr && map->empty() ? &none : given.as<value_list>();
+  const auto* list = map != nullptr && map->empty() ? &none : argument.as<value_list>();
   if (list == nullptr) return refuse(outcome::wrong_type, "");
   if (std::ssize(*list) < type.min || std::ssize(*list) > type.max)
     return refuse(outcome::out_of_range, "");
@@ -321,28 +321,30 @@ static result<value, refusal> convert_param(const field& type, const value& give
 }
 
 static result<value_map, refusal> convert_members(const std::vector<field>& members,
-                                                  const value_map& given) {
-  for (std::size_t i = 0; i < given.size(); ++i) {
-    const auto& name = given[i].first;
-    if (i > 0 && given[i - 1].first >= name) return refuse(outcome::malformed_arguments, name);
+                                                  const value_map& arguments) {
+  for (std::size_t i = 0; i < arguments.size(); ++i) {
+    const auto& name = arguments[i].first;
+    if (i > 0 && arguments[i - 1].first >= name)
+      return refuse(outcome::malformed_arguments, name);
     if (find_field(members, name) == nullptr) return refuse(outcome::unknown_field, name);
   }
   value_map params;
-  for (const auto& each : members) {
-    const auto* found = find(given, each.name);
+  for (const auto& member : members) {
+    const auto* found = find(arguments, member.name);
     if (found == nullptr || found->is_null()) {
-      if (!each.optional) return refuse(outcome::missing_field, each.name);
+      if (!member.optional) return refuse(outcome::missing_field, member.name);
       continue;
     }
-    auto converted = convert_param(each, *found);
-    if (!converted) return refuse(converted.error().why, each.name + converted.error().detail);
-    params.emplace_back(each.name, std::move(*converted));
+    auto converted = convert_param(member, *found);
+    if (!converted)
+      return refuse(converted.error().why, member.name + converted.error().detail);
+    params.emplace_back(member.name, std::move(*converted));
   }
   return params;
 }
 
-result<value_map, refusal> convert_params(const action& action, const value_map& given) {
-  return convert_members(action.params, given);
+result<value_map, refusal> convert_params(const action& action, const value_map& arguments) {
+  return convert_members(action.params, arguments);
 }
 
 } // namespace tallymesh::contracts

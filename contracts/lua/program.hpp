@@ -63,7 +63,7 @@ public:
 
 /// Converts arguments to the declared types. Refusals: missing_field, unknown_field,
 /// wrong_type, out_of_range, malformed_arguments (unsorted).
-result<value_map, refusal> convert_params(const action& action, const value_map& given);
+result<value_map, refusal> convert_params(const action& action, const value_map& arguments);
 
 /// For example "Lua 5.4.4, gas table 1, x86_64". Genesis contains it together with vm_digest,
 /// since contracts can have different results on another VM.

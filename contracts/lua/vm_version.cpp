@@ -37,34 +37,35 @@ static std::string numbers_of(std::initializer_list<std::uint64_t> numbers) {
 
 static digest digest_with(std::uint64_t table_number, const vm_limits& limits) {
   const auto version = version_with(table_number);
-  const auto own = numbers_of({table_number,
-                               vm_prices.instruction,
-                               vm_prices.library,
-                               vm_prices.byte,
-                               vm_prices.match_step,
-                               vm_prices.entry,
-                               vm_prices.caught_error,
-                               vm_prices.unwound_call,
-                               vm_prices.allocation,
-                               vm_prices.exported_value,
-                               vm_prices.formatted,
-                               vm_prices.host,
-                               vm_prices.free_text_bytes,
-                               vm_prices.text_bytes_a_gas,
-                               vm_prices.free_entries,
-                               vm_prices.entries_a_gas,
-                               vm_prices.free_collisions,
-                               vm_prices.collision,
-                               vm_prices.free_stack_bytes,
-                               vm_prices.stack_bytes_a_gas,
-                               vm_prices.moved_bytes_a_gas,
-                               vm_prices.zero_bytes_a_gas,
-                               vm_prices.kept_bytes_a_gas,
-                               vm_prices.load,
-                               vm_prices.source_byte,
-                               vm_prices.load_allocation,
-                               vm_prices.declaration,
-                               static_cast<std::uint64_t>(instructions_between_counts)});
+  const auto local_numbers =
+      numbers_of({table_number,
+                  vm_prices.instruction,
+                  vm_prices.library,
+                  vm_prices.byte,
+                  vm_prices.match_step,
+                  vm_prices.entry,
+                  vm_prices.caught_error,
+                  vm_prices.unwound_call,
+                  vm_prices.allocation,
+                  vm_prices.exported_value,
+                  vm_prices.formatted,
+                  vm_prices.host,
+                  vm_prices.free_text_bytes,
+                  vm_prices.text_bytes_a_gas,
+                  vm_prices.free_entries,
+                  vm_prices.entries_a_gas,
+                  vm_prices.free_collisions,
+                  vm_prices.collision,
+                  vm_prices.free_stack_bytes,
+                  vm_prices.stack_bytes_a_gas,
+                  vm_prices.moved_bytes_a_gas,
+                  vm_prices.zero_bytes_a_gas,
+                  vm_prices.kept_bytes_a_gas,
+                  vm_prices.load,
+                  vm_prices.source_byte,
+                  vm_prices.load_allocation,
+                  vm_prices.declaration,
+                  static_cast<std::uint64_t>(instructions_between_counts)});
   const auto host =
       numbers_of({prices.operation, prices.look_up, prices.walk, prices.visited, prices.write,
                   prices.index, prices.byte, prices.event, prices.call, prices.value,
@@ -74,8 +75,9 @@ static digest digest_with(std::uint64_t table_number, const vm_limits& limits) {
       numbers_of({limits.file.source_bytes, limits.file.memory_bytes, limits.file.churn_bytes,
                   limits.file.piece_bytes, limits.file.jump_words, limits.file.steps,
                   limits.run_bytes, limits.piece_bytes, limits.stack_bytes, limits.test_gas});
-  return hash(digest_kind::contract, {as_bytes("vm"), as_bytes(version), as_bytes(own),
-                                      as_bytes(host), as_bytes(bounds)});
+  return hash(digest_kind::contract,
+              {as_bytes("vm"), as_bytes(version), as_bytes(local_numbers), as_bytes(host),
+               as_bytes(bounds)});
 }
 
 std::string vm_version() { return version_with(newest_table); }

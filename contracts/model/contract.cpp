@@ -18,11 +18,11 @@ std::optional<tier> tier_named(std::string_view name) {
 }
 
 template <class T>
-static const T* find_named(const std::vector<T>& sorted, std::string_view wanted) {
+static const T* find_named(const std::vector<T>& sorted, std::string_view sought) {
   const auto at =
-      std::lower_bound(sorted.begin(), sorted.end(), wanted,
+      std::lower_bound(sorted.begin(), sorted.end(), sought,
                        [](const T& x, std::string_view name) { return x.name < name; });
-  return at != sorted.end() && at->name == wanted ? &*at : nullptr;
+  return at != sorted.end() && at->name == sought ? &*at : nullptr;
 }
 
 const field* find_field(const std::vector<field>& fields, std::string_view name) {
@@ -37,16 +37,16 @@ std::vector<const field*> in_declared_order(const std::vector<field>& fields) {
   return ordered;
 }
 
-const field* table::find_field(std::string_view wanted) const {
-  return find_named(fields, wanted);
+const field* table::find_field(std::string_view sought) const {
+  return find_named(fields, sought);
 }
-const encrypted_field* table::find_encrypted(std::string_view wanted) const {
+const encrypted_field* table::find_encrypted(std::string_view sought) const {
   const auto found = std::ranges::find_if(
-      encrypted, [&](const auto& each) { return fields[each.number].name == wanted; });
+      encrypted, [&](const auto& each) { return fields[each.number].name == sought; });
   return found == encrypted.end() ? nullptr : &*found;
 }
-const table* contract::find_table(std::string_view wanted) const {
-  return find_named(tables, wanted);
+const table* contract::find_table(std::string_view sought) const {
+  return find_named(tables, sought);
 }
 
 static bool has_needed_role(const grantee& grantee, const actor& actor) {
@@ -54,15 +54,15 @@ static bool has_needed_role(const grantee& grantee, const actor& actor) {
 }
 
 static bool names_node(const grantee& grantee, const value_map& row, std::string_view node) {
-  const auto* given = find(row, grantee.name);
-  if (given == nullptr) return false;
+  const auto* cell = find(row, grantee.name);
+  if (cell == nullptr) return false;
   const auto is_node = [&](std::string_view text) {
     if (!grantee.nodes) return text == node;
     const auto mapped = grantee.nodes->find(text);
     return mapped != grantee.nodes->end() && mapped->second == node;
   };
-  if (const auto* text = given->as<std::string>()) return is_node(*text);
-  return given->as<std::int64_t>() != nullptr && is_node(given->to_text());
+  if (const auto* text = cell->as<std::string>()) return is_node(*text);
+  return cell->as<std::int64_t>() != nullptr && is_node(cell->to_text());
 }
 
 bool covers(const grantee& grantee, const actor& actor, const value_map& row) {
@@ -195,8 +195,8 @@ void for_each_rights(
     visit("action " + action.name, action.may);
 }
 
-const action* contract::find_action(std::string_view wanted) const {
-  return find_named(actions, wanted);
+const action* contract::find_action(std::string_view sought) const {
+  return find_named(actions, sought);
 }
 bool contract::has_code() const {
   return !actions.empty() || has_migrate || !tests.empty()

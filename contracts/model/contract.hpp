@@ -177,9 +177,9 @@ struct table {
   std::uint8_t slot(std::size_t index) const {
     return slots.empty() ? static_cast<std::uint8_t>(index) : slots[index];
   }
-  const field* find_field(std::string_view wanted) const;
+  const field* find_field(std::string_view name) const;
   /// Null unless the table has this field, and it is encrypted.
-  const encrypted_field* find_encrypted(std::string_view wanted) const;
+  const encrypted_field* find_encrypted(std::string_view name) const;
 };
 
 /// It is encrypted for a field of the row whose key is in the parameters of the same names.
@@ -208,8 +208,8 @@ struct contract {
   std::vector<std::string> tests; ///< names, ascending
   digest source;                  ///< of the file's bytes
 
-  const table* find_table(std::string_view wanted) const;
-  const action* find_action(std::string_view wanted) const;
+  const table* find_table(std::string_view name) const;
+  const action* find_action(std::string_view name) const;
   /// Whether it has functions: actions, checks, a migration or tests.
   bool has_code() const;
   bool has_encrypted_fields() const;

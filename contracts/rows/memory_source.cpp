@@ -55,35 +55,35 @@ static void walk(Iterator first, Iterator last, bool descending, Visit visit) {
   }
 }
 
-void memory_source::rows(std::string_view table, const key_range& wanted,
+void memory_source::rows(std::string_view table, const key_range& range,
                          const row_visitor& visit) const {
   const auto rows_of_table = tables_.find(table);
   if (rows_of_table == tables_.end()) return;
   const auto& all = rows_of_table->second;
-  const auto end = wanted.to.empty() ? all.end() : all.lower_bound(wanted.to);
-  if (!wanted.to.empty() && order_of(wanted.to, wanted.from) <= 0) return;
-  walk(all.lower_bound(wanted.from), end, wanted.descending,
+  const auto end = range.to.empty() ? all.end() : all.lower_bound(range.to);
+  if (!range.to.empty() && order_of(range.to, range.from) <= 0) return;
+  walk(all.lower_bound(range.from), end, range.descending,
        [&](const auto& each) { return visit(each.first, each.second); });
 }
 
-void memory_source::entries(std::string_view table, std::uint8_t index, const key_range& wanted,
+void memory_source::entries(std::string_view table, std::uint8_t index, const key_range& range,
                             const entry_visitor& visit) const {
   const auto entries = indexes_.find({std::string(table), index});
   if (entries == indexes_.end()) return;
-  if (!wanted.to.empty() && order_of(wanted.to, wanted.from) <= 0) return;
+  if (!range.to.empty() && order_of(range.to, range.from) <= 0) return;
   const auto& all = entries->second;
-  const auto first = all.lower_bound({to_bytes(ordered_part(wanted.from)), {}});
+  const auto first = all.lower_bound({to_bytes(ordered_part(range.from)), {}});
   // Entries with the same ordered part as `to` can be inside or outside the range.
   auto last = all.end();
-  if (!wanted.to.empty()) {
-    last = all.lower_bound({to_bytes(ordered_part(wanted.to)), {}});
-    while (last != all.end() && order_of(last->first.ordered, ordered_part(wanted.to)) == 0)
+  if (!range.to.empty()) {
+    last = all.lower_bound({to_bytes(ordered_part(range.to)), {}});
+    while (last != all.end() && order_of(last->first.ordered, ordered_part(range.to)) == 0)
       ++last;
   }
-  walk(first, last, wanted.descending, [&](const auto& each) {
+  walk(first, last, range.descending, [&](const auto& each) {
     const auto& [place, index_key] = each;
-    if (order_of(index_key, wanted.from) < 0
-        || (!wanted.to.empty() && order_of(index_key, wanted.to) >= 0))
+    if (order_of(index_key, range.from) < 0
+        || (!range.to.empty() && order_of(index_key, range.to) >= 0))
       return true;
     return visit(index_key, place.row_key);
   });

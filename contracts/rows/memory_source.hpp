@@ -16,9 +16,9 @@ public:
              std::span<const index_change> indexes);
 
   held_row row(std::string_view table, bytes_view key) const override;
-  void rows(std::string_view table, const key_range& wanted,
+  void rows(std::string_view table, const key_range& range,
             const row_visitor& visit) const override;
-  void entries(std::string_view table, std::uint8_t index, const key_range& wanted,
+  void entries(std::string_view table, std::uint8_t index, const key_range& range,
                const entry_visitor& visit) const override;
 
   /// Approximate memory use.

@@ -115,16 +115,15 @@ private:
 
 } // namespace
 
-void overlay::rows(std::string_view table, const key_range& wanted, const table_source& below,
+void overlay::rows(std::string_view table, const key_range& range, const table_source& below,
                    const table_source::row_visitor& visit) const {
-  if (!wanted.to.empty() && order_of(wanted.to, wanted.from) <= 0) return;
+  if (!range.to.empty() && order_of(range.to, range.from) <= 0) return;
   const auto* changed = find(table);
-  if (changed == nullptr || changed->rows.empty()) return below.rows(table, wanted, visit);
-  const auto end =
-      wanted.to.empty() ? changed->rows.end() : changed->rows.lower_bound(wanted.to);
-  merge_cursor here(changed->rows.lower_bound(wanted.from), end, wanted.descending);
+  if (changed == nullptr || changed->rows.empty()) return below.rows(table, range, visit);
+  const auto end = range.to.empty() ? changed->rows.end() : changed->rows.lower_bound(range.to);
+  merge_cursor here(changed->rows.lower_bound(range.from), end, range.descending);
   bool more = true;
-  below.rows(table, wanted, [&](bytes_view key, const held_row& held) {
+  below.rows(table, range, [&](bytes_view key, const held_row& stored) {
     while (more && !here.ended()) {
       const auto order = order_of(here.at()->first, key);
       if (order != 0 && !here.is_before(order)) break;
@@ -132,30 +131,30 @@ void overlay::rows(std::string_view table, const key_range& wanted, const table_
       here.next();
       if (order == 0) return more; // the overlay's row is newer
     }
-    return more = more && visit(key, held);
+    return more = more && visit(key, stored);
   });
   for (; more && !here.ended(); here.next())
     more = visit(here.at()->first, here.at()->second);
 }
 
-void overlay::entries(std::string_view table, std::uint8_t slot, const key_range& wanted,
+void overlay::entries(std::string_view table, std::uint8_t slot, const key_range& range,
                       const table_source& below, const table_source::entry_visitor& visit,
                       const skip_visitor& skipped) {
-  if (!wanted.to.empty() && order_of(wanted.to, wanted.from) <= 0) return;
+  if (!range.to.empty() && order_of(range.to, range.from) <= 0) return;
   const auto& entries = index_of(table, slot);
   const auto in_range = [&](bytes_view index_key) {
-    return order_of(wanted.from, index_key) <= 0
-           && (wanted.to.empty() || order_of(index_key, wanted.to) < 0);
+    return order_of(range.from, index_key) <= 0
+           && (range.to.empty() || order_of(index_key, range.to) < 0);
   };
-  const auto first = entries.lower_bound({to_bytes(ordered_part(wanted.from)), {}});
+  const auto first = entries.lower_bound({to_bytes(ordered_part(range.from)), {}});
   // Entries with the same ordered part as `to` can be inside or outside the range.
   auto last = entries.end();
-  if (!wanted.to.empty()) {
-    last = entries.lower_bound({to_bytes(ordered_part(wanted.to)), {}});
-    while (last != entries.end() && order_of(last->first.ordered, ordered_part(wanted.to)) == 0)
+  if (!range.to.empty()) {
+    last = entries.lower_bound({to_bytes(ordered_part(range.to)), {}});
+    while (last != entries.end() && order_of(last->first.ordered, ordered_part(range.to)) == 0)
       ++last;
   }
-  merge_cursor here(first, last, wanted.descending);
+  merge_cursor here(first, last, range.descending);
   bool more = true;
   const auto visit_here = [&] {
     const auto& [position, states] = *here.at();
@@ -165,7 +164,7 @@ void overlay::entries(std::string_view table, std::uint8_t slot, const key_range
                             : newest.height != height_ || skipped(1);
     here.next();
   };
-  below.entries(table, slot, wanted, [&](bytes_view index_key, bytes_view row_key) {
+  below.entries(table, slot, range, [&](bytes_view index_key, bytes_view row_key) {
     while (more && !here.ended()) {
       const auto& [ordered, key] = here.at()->first;
       auto order = order_of(ordered, ordered_part(index_key));

@@ -53,13 +53,13 @@ public:
   class spot;
   held_row look(std::string_view table, const bytes& key, const table_source& below, spot& at);
   /// In key order, including deleted rows.
-  void rows(std::string_view table, const key_range& wanted, const table_source& below,
+  void rows(std::string_view table, const key_range& range, const table_source& below,
             const table_source::row_visitor& visit) const;
   /// Called with the number of skipped entries; false stops.
   using skip_visitor = std::function<bool(std::size_t count)>;
   /// Visits live entries in order. `skipped` hears of entries that this block removed, so that
   /// every node charges the same gas, regardless of what is already stored.
-  void entries(std::string_view table, std::uint8_t slot, const key_range& wanted,
+  void entries(std::string_view table, std::uint8_t slot, const key_range& range,
                const table_source& below, const table_source::entry_visitor& visit,
                const skip_visitor& skipped);
 

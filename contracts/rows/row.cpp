@@ -71,13 +71,13 @@ static std::optional<decimal> rescale(decimal x, std::uint8_t scale) {
 }
 
 /// Returns units of the field's scale.
-static result<std::int64_t, refusal> convert_decimal(const field& x, const given_value& given) {
+static result<std::int64_t, refusal> convert_decimal(const field& x, const given_value& input) {
   std::optional<decimal> number;
-  if (const auto* exact = given.as<decimal>())
+  if (const auto* exact = input.as<decimal>())
     number = rescale(*exact, x.scale);
-  else if (const auto* whole = given.as<std::int64_t>())
+  else if (const auto* whole = input.as<std::int64_t>())
     number = rescale({*whole, 0}, x.scale);
-  else if (const auto* text = given.as<std::string_view>(); text && looks_like_number(*text))
+  else if (const auto* text = input.as<std::string_view>(); text && looks_like_number(*text))
     number = decimal::from_text(*text, x.scale);
   else
     return refuse(outcome::wrong_type, x.name);
@@ -87,8 +87,8 @@ static result<std::int64_t, refusal> convert_decimal(const field& x, const given
 
 /// Returns milliseconds since 1970.
 static result<std::int64_t, refusal> convert_datetime(const field& x,
-                                                      const given_value& given) {
-  const auto* text = given.as<std::string_view>();
+                                                      const given_value& input) {
+  const auto* text = input.as<std::string_view>();
   const auto ms = text ? datetime_from_text(*text) : std::nullopt;
   if (!ms) return refuse(outcome::wrong_type, x.name);
   return *ms;
@@ -100,9 +100,9 @@ static bool is_converted(const field& x) {
 }
 
 static result<std::int64_t, refusal> convert_to_units(const field& x,
-                                                      const given_value& given) {
-  return x.kind == field_kind::datetime ? convert_datetime(x, given)
-                                        : convert_decimal(x, given);
+                                                      const given_value& input) {
+  return x.kind == field_kind::datetime ? convert_datetime(x, input)
+                                        : convert_decimal(x, input);
 }
 
 static value value_of_units(const field& x, std::int64_t units) {
@@ -112,37 +112,37 @@ static value value_of_units(const field& x, std::int64_t units) {
 
 /// Refuses a value that does not fit the field. Not for fields that convert their
 /// values.
-static result<void, refusal> check_fit(const field& field, const given_value& given) {
+static result<void, refusal> check_fit(const field& field, const given_value& input) {
   const auto unless = [&](bool good) -> result<void, refusal> {
     if (good) return {};
     return refuse(outcome::out_of_range, field.name);
   };
   switch (field.kind) {
   case field_kind::text:
-    if (const auto* text = given.as<std::string_view>())
+    if (const auto* text = input.as<std::string_view>())
       return unless(is_utf8(*text) && has_valid_length(field, *text));
     break;
   case field_kind::int64:
-    if (const auto* number = given.as<std::int64_t>()) return unless(in_range(field, *number));
+    if (const auto* number = input.as<std::int64_t>()) return unless(in_range(field, *number));
     break;
   case field_kind::decimal:
   case field_kind::datetime:
     TALLYMESH_INVARIANT(!"this value is converted");
     break;
   case field_kind::boolean:
-    if (given.as<bool>()) return {};
+    if (input.as<bool>()) return {};
     break;
   case field_kind::bytes:
-    if (const auto* raw = given.as<bytes_view>())
+    if (const auto* raw = input.as<bytes_view>())
       return unless(in_range(field, static_cast<std::int64_t>(raw->size())));
     break;
   case field_kind::one_of:
-    if (const auto* text = given.as<std::string_view>())
+    if (const auto* text = input.as<std::string_view>())
       return unless(std::find(field.choices.begin(), field.choices.end(), *text)
                     != field.choices.end());
     break;
   case field_kind::date:
-    if (const auto* text = given.as<std::string_view>(); text && is_date(*text)) return {};
+    if (const auto* text = input.as<std::string_view>(); text && is_date(*text)) return {};
     break;
   case field_kind::list:
   case field_kind::record:
@@ -175,8 +175,8 @@ bool is_ciphertext_size(const field& x, std::size_t size_bytes) {
 }
 
 /// All nodes must get the same result without keys, so only the length can be checked.
-static result<void, refusal> check_ciphertext(const field& x, const given_value& given) {
-  const auto* raw = given.as<bytes_view>();
+static result<void, refusal> check_ciphertext(const field& x, const given_value& input) {
+  const auto* raw = input.as<bytes_view>();
   if (raw != nullptr && is_ciphertext_size(x, raw->size())) return {};
   return refuse(outcome::wrong_type, x.name);
 }
@@ -342,40 +342,40 @@ void row_merge::count(const field& declared, const forms& form) {
 }
 
 /// Takes one pass, since declared, given and stored fields are all sorted by name.
-result<void, refusal> row_merge::gather(given_row given,
+result<void, refusal> row_merge::gather(given_row input,
                                         const std::optional<shared_bytes>& before) {
-  auto next = given.begin();
-  row_view::cursor held(before ? row_view(*before) : row_view());
+  auto next = input.begin();
+  row_view::cursor stored(before ? row_view(*before) : row_view());
   same_places_ = before.has_value();
   forms_.resize(table_.fields.size());
   for (std::size_t i = 0; i < table_.fields.size(); ++i) {
     const auto& declared = table_.fields[i];
     const std::string_view name = declared.name;
     auto& form = forms_[i];
-    for (const auto* at = held.at(); at != nullptr; at = held.at()) {
+    for (const auto* at = stored.at(); at != nullptr; at = stored.at()) {
       const bool met = at->name == name;
       if (!met && at->name > name) break;
       if (met)
         form.before = at->encoded;
       else
         same_places_ = false; // the field is no longer declared, so it is dropped
-      held.next();
+      stored.next();
       if (met) break;
     }
-    const bool is_given = next != given.end() && next->name == name;
+    const bool is_given = next != input.end() && next->name == name;
     if (is_given) form.given = &(next++)->content;
     if (!is_given && !form.before.empty()) {
       form.origin = source::kept;
     } else if (auto taken = take_given(declared, form); !taken) {
       // An unknown field that sorts earlier is reported first.
-      if (next != given.end() && next->name < name)
+      if (next != input.end() && next->name < name)
         return refuse(outcome::unknown_field, next->name);
       return taken;
     }
     count(declared, form);
   }
-  if (held.at() != nullptr) same_places_ = false;
-  if (next != given.end()) return refuse(outcome::unknown_field, next->name);
+  if (stored.at() != nullptr) same_places_ = false;
+  if (next != input.end()) return refuse(outcome::unknown_field, next->name);
   return {};
 }
 
@@ -408,10 +408,10 @@ void row_merge::write_over(bytes_view before, std::uint8_t* to) {
   }
 }
 
-result<void, refusal> row_merge::apply(given_row given,
+result<void, refusal> row_merge::apply(given_row input,
                                        const std::optional<shared_bytes>& before) {
   replaces_ = before.has_value();
-  TALLYMESH_CHECK(gather(given, before));
+  TALLYMESH_CHECK(gather(input, before));
   after_ = shared_bytes::filled(same_places_ ? before->size() : size_, [&](std::uint8_t* to) {
     if (same_places_)
       write_over(*before, to);
@@ -482,22 +482,22 @@ static void put_ordered(key_in_making& out, bytes_view raw) {
   out.push_back(terminator);
 }
 
-static void put_value(key_in_making& out, const field& field, const given_value& given) {
-  if (field.optional) out.push_back(given.is_null() ? absent_mark : present_mark);
-  if (given.is_null()) {
+static void put_value(key_in_making& out, const field& field, const given_value& input) {
+  if (field.optional) out.push_back(input.is_null() ? absent_mark : present_mark);
+  if (input.is_null()) {
     // A required value can be missing only while rows are converted to a new version.
     if (!field.optional) out.push_back(absent_mark);
     return;
   }
-  if (const auto* flag = given.as<bool>())
+  if (const auto* flag = input.as<bool>())
     out.push_back(*flag ? 1 : 0);
-  else if (const auto* number = given.as<std::int64_t>())
+  else if (const auto* number = input.as<std::int64_t>())
     put_ordered(out, *number);
-  else if (const auto* exact = given.as<decimal>())
+  else if (const auto* exact = input.as<decimal>())
     put_ordered(out, exact->units);
-  else if (const auto* text = given.as<std::string_view>())
+  else if (const auto* text = input.as<std::string_view>())
     put_ordered(out, as_bytes(*text));
-  else if (const auto* raw = given.as<bytes_view>())
+  else if (const auto* raw = input.as<bytes_view>())
     put_ordered(out, *raw);
   else
     TALLYMESH_INVARIANT(!"a list or map in a key");
@@ -513,15 +513,15 @@ bytes encode_key(const table& x, std::span<const field_number> fields,
 }
 
 static result<void, refusal> put_converted(key_in_making& out, const field& x,
-                                           const given_value& given) {
-  if (given.is_null()) return refuse(outcome::missing_field, x.name);
+                                           const given_value& input) {
+  if (input.is_null()) return refuse(outcome::missing_field, x.name);
   if (is_converted(x)) {
-    TALLYMESH_TRY(const auto units, convert_to_units(x, given));
+    TALLYMESH_TRY(const auto units, convert_to_units(x, input));
     put_value(out, x, value_of_units(x, units));
     return {};
   }
-  TALLYMESH_CHECK(check_fit(x, given));
-  put_value(out, x, given);
+  TALLYMESH_CHECK(check_fit(x, input));
+  put_value(out, x, input);
   return {};
 }
 

@@ -56,7 +56,7 @@ public:
   /// Null removes an optional field. Without `before`, all required fields must be given.
   /// Called once; the arguments must outlive this object. Refusals: unknown_field,
   /// missing_field, wrong_type, out_of_range, key_too_long (of an index).
-  result<void, refusal> apply(given_row given, const std::optional<shared_bytes>& before);
+  result<void, refusal> apply(given_row input, const std::optional<shared_bytes>& before);
 
   const shared_bytes& after() const { return after_; }
   /// The index entries to remove and add, as `index_changes` returns them.
@@ -76,7 +76,7 @@ public:
   };
 
 private:
-  result<void, refusal> gather(given_row given, const std::optional<shared_bytes>& before);
+  result<void, refusal> gather(given_row input, const std::optional<shared_bytes>& before);
   result<void, refusal> take_given(const field& declared, forms& form) const;
   void count(const field& declared, const forms& form);
   void write_whole(std::uint8_t* to);

@@ -57,10 +57,10 @@ public:
   virtual held_row row(std::string_view table, bytes_view key) const = 0;
   /// In key order, including deleted rows, so that the gas does not depend on what is already
   /// stored.
-  virtual void rows(std::string_view table, const key_range& wanted,
+  virtual void rows(std::string_view table, const key_range& range,
                     const row_visitor& visit) const = 0;
   /// In the order of (index key, row key). The range applies to index keys.
-  virtual void entries(std::string_view table, std::uint8_t index, const key_range& wanted,
+  virtual void entries(std::string_view table, std::uint8_t index, const key_range& range,
                        const entry_visitor& visit) const = 0;
 };
 

@@ -70,29 +70,29 @@ static digest sha256(std::uint8_t letter, std::initializer_list<bytes_view> part
                      bool with_lengths) {
   SHA256_CTX state;
   SHA256_Init(&state);
-  std::array<std::uint8_t, 512> held; // one call for many short parts is faster
-  held[0] = letter;
-  held[1] = with_lengths;
+  std::array<std::uint8_t, 512> buffer; // one call for many short parts is faster
+  buffer[0] = letter;
+  buffer[1] = with_lengths;
   std::size_t used = 2;
   bool is_short = true;
   for (const auto part : parts) {
     if (with_lengths) {
       TALLYMESH_INVARIANT(part.size() <= UINT32_MAX);
-      write_little_endian(held.data() + used, static_cast<std::uint32_t>(part.size()));
+      write_little_endian(buffer.data() + used, static_cast<std::uint32_t>(part.size()));
       used += 4;
     }
-    if (used + part.size() + 4 <= held.size()) {
+    if (used + part.size() + 4 <= buffer.size()) {
       std::copy_n(part.data(), part.size(),
-                  held.data() + used); // ranges::copy goes byte by byte
+                  buffer.data() + used); // ranges::copy goes byte by byte
       used += part.size();
     } else {
       is_short = false;
-      SHA256_Update(&state, held.data(), std::exchange(used, 0));
+      SHA256_Update(&state, buffer.data(), std::exchange(used, 0));
       SHA256_Update(&state, part.data(), part.size());
     }
   }
-  if (is_short) return plain_sha256({held.data(), used});
-  SHA256_Update(&state, held.data(), used);
+  if (is_short) return plain_sha256({buffer.data(), used});
+  SHA256_Update(&state, buffer.data(), used);
   digest out;
   SHA256_Final(out.raw.data(), &state);
   return out;

@@ -63,11 +63,11 @@ public:
 
 private:
   [[gnu::noinline]] void grow(std::size_t more) {
-    const auto wanted = 2 * size_ + more + short_.size();
-    auto larger = std::make_unique_for_overwrite<std::uint8_t[]>(wanted);
+    const auto new_capacity = 2 * size_ + more + short_.size();
+    auto larger = std::make_unique_for_overwrite<std::uint8_t[]>(new_capacity);
     std::memcpy(larger.get(), room_.data(), size_);
     long_ = std::move(larger);
-    room_ = {long_.get(), wanted};
+    room_ = {long_.get(), new_capacity};
   }
 
   // Not a vector, because appending a few bytes to one is not inlined.

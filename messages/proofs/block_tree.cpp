@@ -180,20 +180,20 @@ part_salt block_tree::salt_of(salt_use use, std::uint32_t index) const {
   return salt;
 }
 
-operation_proof block_tree::prove_operation(disclosure wanted) const {
-  const auto index = wanted.receipt;
+operation_proof block_tree::prove_operation(disclosure disclosed) const {
+  const auto index = disclosed.receipt;
   const auto& x = executed_.receipts.at(index);
   const auto [first, end] = changes_of(index);
   operation_proof proof{
       index, {x.id, x.position, x.author, x.author_node, x.author_key, x.result, end - first}};
   part_hasher hasher;
-  if (const auto salt = salt_of(salt_use::request, index); wanted.request) {
-    wanted.request->salt = salt;
-    proof.request = std::move(*wanted.request);
+  if (const auto salt = salt_of(salt_use::request, index); disclosed.request) {
+    disclosed.request->salt = salt;
+    proof.request = std::move(*disclosed.request);
   } else {
     proof.request = hasher.request(salt, x.request);
   }
-  if (const auto salt = salt_of(salt_use::details, index); wanted.has_details) {
+  if (const auto salt = salt_of(salt_use::details, index); disclosed.has_details) {
     TALLYMESH_INVARIANT(!x.events_erased);
     auto events = x.events.empty() ? std::nullopt : std::optional(encode_all(x.events));
     proof.details = shown_details{salt, x.detail, x.step, x.gas, x.effects, std::move(events)};
@@ -201,7 +201,7 @@ operation_proof block_tree::prove_operation(disclosure wanted) const {
     proof.details = hasher.details(salt, x, digest_of_events(x));
   }
   std::vector<known_leaf> shown;
-  for (const auto place : wanted.changes) {
+  for (const auto place : disclosed.changes) {
     const auto& each = executed_.changes.at(place);
     TALLYMESH_INVARIANT(place >= first && place < end && !each.after_erased);
     proof.changes.push_back({place - first, salt_of(salt_use::change, place), each.table,

@@ -137,7 +137,7 @@ public:
 private:
   enum class salt_use : std::uint8_t { request, details, change };
   part_salt salt_of(salt_use use, std::uint32_t index) const;
-  operation_proof prove_operation(disclosure wanted) const;
+  operation_proof prove_operation(disclosure disclosed) const;
 
   const execution& executed_;
   std::array<bytes, 3> salts_; ///< by salt_use

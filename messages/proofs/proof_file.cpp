@@ -130,15 +130,15 @@ private:
 /// The voters are proven without these signatures, but no byte of a proof may be unchecked.
 bool is_signed_by_leaders(const proof& content, const trust_root& mesh) {
   const auto* before = &mesh.first;
-  for (const auto& each : content.handovers) {
+  for (const auto& handover : content.handovers) {
     const auto nodes = before->validators(mesh.chain);
     const auto keys = before->verifier(mesh.chain);
-    for (const auto& block : each.proof.blocks)
+    for (const auto& block : handover.proof.blocks)
       if (!block->content.is_recovery()
           && (block->leader != nodes.leader(block->content.view)
               || !keys.check(block->as_item())))
         return false;
-    before = &each.next;
+    before = &handover.next;
   }
   return true;
 }

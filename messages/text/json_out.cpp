@@ -36,19 +36,19 @@ static void append_quoted(std::string& out, std::string_view text) {
 /// Short texts are put together first, because each append has a fixed cost.
 static void append_text(std::string& out, bool after_comma, std::string_view text,
                         bool is_key) {
-  std::array<char, 128> held;
-  if (text.size() + 4 > held.size() || needs_escapes(text)) {
+  std::array<char, 128> buffer;
+  if (text.size() + 4 > buffer.size() || needs_escapes(text)) {
     if (after_comma) out += ',';
     append_quoted(out, text);
     if (is_key) out += ':';
     return;
   }
-  held[0] = ',';
-  held[1] = '"';
-  auto* const end = std::copy_n(text.data(), text.size(), &held[2]);
+  buffer[0] = ',';
+  buffer[1] = '"';
+  auto* const end = std::copy_n(text.data(), text.size(), &buffer[2]);
   end[0] = '"';
   end[1] = ':';
-  out.append(&held[after_comma ? 0 : 1], text.size() + 2 + after_comma + is_key);
+  out.append(&buffer[after_comma ? 0 : 1], text.size() + 2 + after_comma + is_key);
 }
 
 json_out& json_out::key(std::string_view name) {

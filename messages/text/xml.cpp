@@ -54,9 +54,9 @@ std::string_view encoding_of(std::string_view& document, std::string_view charse
   return declared.empty() ? "UTF-8" : declared;
 }
 
-/// `held` keeps the text if it had to be converted.
+/// `converted` keeps the text if it had to be converted.
 result<std::string_view> to_utf8(std::string_view document, std::string_view charset,
-                                 std::string& held) {
+                                 std::string& converted) {
   std::string name(encoding_of(document, charset).substr(0, 40));
   for (auto& c : name)
     if (c >= 'a' && c <= 'z') c = static_cast<char>(c - 32);
@@ -69,11 +69,11 @@ result<std::string_view> to_utf8(std::string_view document, std::string_view cha
   // In blocks, because the converter is slow if much of its input is invalid.
   for (std::size_t at = 0; at < document.size();) {
     const auto block = document.substr(at, block_bytes);
-    at += to.convert(block, at + block.size() == document.size(), held);
+    at += to.convert(block, at + block.size() == document.size(), converted);
     if (to.invalid_bytes() > 0)
       return make_error(errc::malformed, "the text is not valid " + name);
   }
-  return std::string_view(held);
+  return std::string_view(converted);
 }
 
 class tree_builder {

@@ -153,10 +153,10 @@ public:
   result<bool> executed(const account_id& author, const operation_id& id) const;
   result<std::uint64_t> records(std::string_view table) const; ///< rows that exist
   result<void>
-  walk_rows(std::string_view table, const walk_range& wanted,
+  walk_rows(std::string_view table, const walk_range& range,
             const std::function<bool(bytes_view key, const stored_row&)>& visit) const;
   result<void> walk_entries(
-      std::string_view table, std::uint8_t index, const walk_range& wanted,
+      std::string_view table, std::uint8_t index, const walk_range& range,
       const std::function<bool(bytes_view index_key, bytes_view row_key)>& visit) const;
 
 private:
@@ -230,12 +230,12 @@ public:
   /// Visits all rows in key order, including deleted ones, until `visit` returns false. `visit`
   /// must be quick and must not read from a ledger.
   result<void>
-  walk_rows(std::string_view table, const walk_range& wanted,
+  walk_rows(std::string_view table, const walk_range& range,
             const std::function<bool(bytes_view key, const stored_row&)>& visit) const;
   /// Visits index entries in the same way, in the order of the first
   /// limits::max_ordered_index_key_bytes bytes of the index key, then of the row key.
   result<void> walk_entries(
-      std::string_view table, std::uint8_t index, const walk_range& wanted,
+      std::string_view table, std::uint8_t index, const walk_range& range,
       const std::function<bool(bytes_view index_key, bytes_view row_key)>& visit) const;
   /// Ends after `limit` entries, or after the entry that exceeds `max_bytes` of keys and rows.
   result<index_page> index_scan(std::string_view table, std::uint8_t index, bytes_view prefix,

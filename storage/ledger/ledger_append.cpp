@@ -172,17 +172,18 @@ void appender::collect(const ledger_commit& commit) {
   const table_record* last_changed = nullptr;
   for (std::size_t i = 0; i < commit.result->changes.size(); ++i) {
     prefetch_after(commit.result->changes, i);
-    const auto& each = commit.result->changes[i];
-    auto& record = table(each.table);
-    if (each.key.size() > limits::max_row_key_bytes)
+    const auto& changed = commit.result->changes[i];
+    auto& record = table(changed.table);
+    if (changed.key.size() > limits::max_row_key_bytes)
       refuse(commit, "changes a row whose key is too long");
-    const bool was = each.before || each.before_erased, is = each.after || each.after_erased;
+    const bool was = changed.before || changed.before_erased,
+               is = changed.after || changed.after_erased;
     if (is && !was) ++record.records;
     if (was && !is) --record.records;
     if (std::exchange(last_changed, &record) != &record)
       changed_.insert({record.number, height});
-    rows_.add({&each, {height, static_cast<std::uint32_t>(i)}, &record},
-              [&](bytes& key) { put_row_key(key, record.number, each.key); });
+    rows_.add({&changed, {height, static_cast<std::uint32_t>(i)}, &record},
+              [&](bytes& key) { put_row_key(key, record.number, changed.key); });
   }
   for (const auto& each : commit.indexes) {
     if (each.row_key.size() > limits::max_row_key_bytes)
@@ -245,21 +246,21 @@ void appender::put_rows() {
   bytes content, value;
   unsigned count = 0;   // of the current row
   bool is_first = true; // of its writes
-  rows_.visit([&](bytes_view key, const row_write& each, bool is_last) {
-    if (each.row_change->previous.height == 0) {
+  rows_.visit([&](bytes_view key, const row_write& write, bool is_last) {
+    if (write.row_change->previous.height == 0) {
       count = 0;
     } else {
       if (is_first) count = at.find(key) ? change_count_of(key, at.value()) : 0;
       count = (count + 1) % version_interval;
-      if (count == 0u) put_version(key, each.place);
+      if (count == 0u) put_version(key, write.place);
     }
     is_first = is_last;
     if (!is_last) return;
-    write_row(content, each, count);
+    write_row(content, write, count);
     value.clear();
     put_sealed(value, row_kind, key, content);
     at.put(key, value);
-    if (each.row_change->after_erased)
+    if (write.row_change->after_erased)
       t_.put(hidden, key, {});
     else if (some_hidden)
       t_.erase(hidden, key);

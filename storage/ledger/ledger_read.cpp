@@ -298,20 +298,20 @@ stored_row one_row(const transaction& t, std::string_view table, bytes_view key)
   return value ? to_row(*record, whole, *value) : stored_row{};
 }
 
-void walk_rows_of(const transaction& t, std::string_view table, const walk_range& wanted,
+void walk_rows_of(const transaction& t, std::string_view table, const walk_range& range,
                   const std::function<bool(bytes_view key, const stored_row&)>& visit) {
   const auto record = find_table(t, table);
   if (!record) return;
   const auto start = row_key(record->number, {});
-  const auto end = wanted.to.empty() ? above(start) : row_key(record->number, wanted.to);
-  walk(t, ledger_records::rows, row_key(record->number, wanted.from), end, wanted.descending,
+  const auto end = range.to.empty() ? above(start) : row_key(record->number, range.to);
+  walk(t, ledger_records::rows, row_key(record->number, range.from), end, range.descending,
        [&](const cursor& at) {
          return visit(at.key().subspan(start.size()), to_row(*record, at.key(), at.value()));
        });
 }
 
 void walk_entries_of(
-    const transaction& t, std::string_view table, std::uint8_t index, const walk_range& wanted,
+    const transaction& t, std::string_view table, std::uint8_t index, const walk_range& range,
     const std::function<bool(bytes_view index_key, bytes_view row_key)>& visit) {
   const auto record = find_table(t, table);
   if (!record) return;
@@ -320,14 +320,14 @@ void walk_entries_of(
   };
   // If an index key continues in the value, the key alone does not show on which side of `to`
   // it is. So the walk includes all keys that start like `to`, and checks each.
-  auto end = index_start(record->number, index, wanted.to);
-  if (wanted.to.empty() || wanted.to.size() > max_stored_index_key_bytes)
+  auto end = index_start(record->number, index, range.to);
+  if (range.to.empty() || range.to.size() > max_stored_index_key_bytes)
     end = above(std::move(end));
-  walk(t, indexes, index_start(record->number, index, wanted.from), end, wanted.descending,
+  walk(t, indexes, index_start(record->number, index, range.from), end, range.descending,
        [&](const cursor& at) {
          const auto entry = to_index_entry(at.key(), at.value());
-         if (is_below(entry.index_key, wanted.from)
-             || (!wanted.to.empty() && !is_below(entry.index_key, wanted.to)))
+         if (is_below(entry.index_key, range.from)
+             || (!range.to.empty() && !is_below(entry.index_key, range.to)))
            return true;
          return visit(entry.index_key, entry.row_key);
        });
@@ -379,15 +379,15 @@ result<change_page> ledger::changes_of(block_height height, std::uint32_t positi
   return env_->read([&](const read_transaction& t) {
     const auto all = view_execution(t, height);
     change_page page;
-    std::size_t held = 0;
+    std::size_t page_bytes = 0;
     for (auto i = from; i < all.count(part_kind::change); ++i) {
       if (all.position_of(part_kind::change, i) != position) continue;
-      if (held > max_bytes) {
+      if (page_bytes > max_bytes) {
         page.next = i;
         break;
       }
       page.changes.push_back(all.change_at(i));
-      held += bytes_of(page.changes.back());
+      page_bytes += bytes_of(page.changes.back());
     }
     return page;
   });
@@ -513,13 +513,13 @@ result<row_page> ledger::rows_at(std::string_view table, block_height height,
   return env_->read([&](const read_transaction& t) {
     row_page page;
     past_reader past(t, table, height);
-    std::size_t held = 0;
+    std::size_t page_bytes = 0;
     bytes last;
     walk_rows_of(t, table,
                  {.from = after_key.empty() ? within.from : after_key, .to = within.to},
                  [&](bytes_view key, const stored_row& now) {
                    if (!after_key.empty() && std::ranges::equal(key, after_key)) return true;
-                   const bool is_full = held + past.steps * bytes_of_step > max_bytes;
+                   const bool is_full = page_bytes + past.steps * bytes_of_step > max_bytes;
                    auto then = is_full ? stored_row{} : past.row(key, now);
                    if (is_full || (then.row && page.rows.size() == limit)) {
                      page.next = last;
@@ -527,10 +527,10 @@ result<row_page> ledger::rows_at(std::string_view table, block_height height,
                    }
                    last.assign(key.begin(), key.end());
                    if (!then.row) {
-                     held += bytes_of_step;
+                     page_bytes += bytes_of_step;
                      return true;
                    }
-                   held += key.size() + then.row->size();
+                   page_bytes += key.size() + then.row->size();
                    page.rows.push_back({last, std::move(*then.row), then.last, then.created});
                    return true;
                  });
@@ -539,16 +539,16 @@ result<row_page> ledger::rows_at(std::string_view table, block_height height,
 }
 
 result<void>
-ledger::walk_rows(std::string_view table, const walk_range& wanted,
+ledger::walk_rows(std::string_view table, const walk_range& range,
                   const std::function<bool(bytes_view key, const stored_row&)>& visit) const {
-  return env_->read([&](const read_transaction& t) { walk_rows_of(t, table, wanted, visit); });
+  return env_->read([&](const read_transaction& t) { walk_rows_of(t, table, range, visit); });
 }
 
 result<void> ledger::walk_entries(
-    std::string_view table, std::uint8_t index, const walk_range& wanted,
+    std::string_view table, std::uint8_t index, const walk_range& range,
     const std::function<bool(bytes_view index_key, bytes_view row_key)>& visit) const {
   return env_->read(
-      [&](const read_transaction& t) { walk_entries_of(t, table, index, wanted, visit); });
+      [&](const read_transaction& t) { walk_entries_of(t, table, index, range, visit); });
 }
 
 result<void> ledger::look(const std::function<void(const ledger_view&)>& use) const {
@@ -572,11 +572,11 @@ result<index_page> ledger::index_scan(std::string_view table, std::uint8_t index
     if (more && !after.empty() && at.key().size() == resume_key.size()
         && starts_with(at.key(), resume_key))
       more = at.next();
-    std::size_t held = 0;
+    std::size_t page_bytes = 0;
     for (; more && starts_with(at.key(), start); more = at.next()) {
       auto entry = to_index_entry(at.key(), at.value());
       if (!starts_with(entry.index_key, prefix)) continue;
-      if (page.entries.size() == limit || held > max_bytes) {
+      if (page.entries.size() == limit || page_bytes > max_bytes) {
         page.next = page.entries.back().place;
         break;
       }
@@ -585,7 +585,7 @@ result<index_page> ledger::index_scan(std::string_view table, std::uint8_t index
       entry.last = row.last;
       entry.created = row.created;
       put_bytes(entry.place, at.key().subspan(index_prefix_bytes));
-      held += entry.place.size() + entry.row.size();
+      page_bytes += entry.place.size() + entry.row.size();
       page.entries.push_back(std::move(entry));
     }
     return page;
@@ -607,8 +607,8 @@ result<history_page> ledger::history(std::string_view table, bytes_view key, cha
       start = to_row(*record, whole, *value).last;
     }
     history_page page;
-    std::size_t held = 0;
-    for (; start.height != 0 && page.entries.size() < limit && held <= max_bytes;
+    std::size_t page_bytes = 0;
+    for (; start.height != 0 && page.entries.size() < limit && page_bytes <= max_bytes;
          start = page.entries.back().change.previous) {
       auto entry = read_history(t, start);
       if (entry.change.table != table
@@ -617,7 +617,7 @@ result<history_page> ledger::history(std::string_view table, bytes_view key, cha
         never();
       if (!(entry.change.previous < start))
         fail_damaged(execution_kind, height_key(start.height), "a change that follows itself");
-      held += bytes_of(entry.change);
+      page_bytes += bytes_of(entry.change);
       page.entries.push_back(std::move(entry));
     }
     page.next = start;
@@ -632,7 +632,7 @@ result<history_page> ledger::table_history(std::string_view table, change_place 
     history_page page;
     const auto record = find_table(t, table);
     if (!record) return page;
-    std::size_t held = 0;
+    std::size_t page_bytes = 0;
     const auto visit = [&](const cursor& at) {
       field_reader in{at.key().subspan(sizeof record->number)};
       const auto height = in.integer<std::uint64_t>();
@@ -642,9 +642,9 @@ result<history_page> ledger::table_history(std::string_view table, change_place 
       if (height == before.height) index = std::min(index, before.index);
       for (; index > 0; --index) {
         page.next = {height, index};
-        if (held > max_bytes) return false;
+        if (page_bytes > max_bytes) return false;
         auto change = all.change_at(index - 1);
-        held += bytes_of_step + bytes_of(change);
+        page_bytes += bytes_of_step + bytes_of(change);
         if (change.table != table) continue;
         if (page.entries.size() == limit) return false;
         auto receipt = all.receipt_of(change.position);
@@ -676,16 +676,17 @@ result<void> ledger::add_rows_at(std::string_view table, block_height height, ta
   return env_->read([&](const read_transaction& t) {
     if (sum.last.empty()) sum.content = hash(digest_kind::table, as_bytes(table));
     past_reader past(t, table, height);
-    std::size_t held = 0;
+    std::size_t page_bytes = 0;
     const auto after = sum.last;
     sum.done = true;
     walk_rows_of(t, table, {.from = after.empty() ? within.from : after, .to = within.to},
                  [&](bytes_view key, const stored_row& now) {
                    if (!after.empty() && std::ranges::equal(key, after)) return true;
-                   if (held + past.steps * bytes_of_step > max_bytes) return sum.done = false;
+                   if (page_bytes + past.steps * bytes_of_step > max_bytes)
+                     return sum.done = false;
                    sum.last.assign(key.begin(), key.end());
                    const auto row = past.digest_of(key, now);
-                   held += key.size() + (now.row ? now.row->size() : bytes_of_step);
+                   page_bytes += key.size() + (now.row ? now.row->size() : bytes_of_step);
                    if (!row) return true;
                    sum.content = hash(digest_kind::table, {sum.content.raw, key, row->raw});
                    ++sum.records;
@@ -748,15 +749,15 @@ result<std::uint64_t> ledger_view::records(std::string_view table) const {
 }
 
 result<void> ledger_view::walk_rows(
-    std::string_view table, const walk_range& wanted,
+    std::string_view table, const walk_range& range,
     const std::function<bool(bytes_view key, const stored_row&)>& visit) const {
-  return environment::guarded([&] { walk_rows_of(at_, table, wanted, visit); });
+  return environment::guarded([&] { walk_rows_of(at_, table, range, visit); });
 }
 
 result<void> ledger_view::walk_entries(
-    std::string_view table, std::uint8_t index, const walk_range& wanted,
+    std::string_view table, std::uint8_t index, const walk_range& range,
     const std::function<bool(bytes_view index_key, bytes_view row_key)>& visit) const {
-  return environment::guarded([&] { walk_entries_of(at_, table, index, wanted, visit); });
+  return environment::guarded([&] { walk_entries_of(at_, table, index, range, visit); });
 }
 
 } // namespace tallymesh::storage

@@ -119,8 +119,8 @@ void command::optional_arguments(std::string name, std::vector<std::string>& out
 void command::option(std::string name, std::string& out, std::string help,
                      std::string environment) {
   // CLI11 reads the environment for all commands, and some of them share `out`.
-  const auto assign = [&out, app = state_->app](const std::string& given) {
-    if (app->parsed()) out = given;
+  const auto assign = [&out, app = state_->app](const std::string& input) {
+    if (app->parsed()) out = input;
   };
   auto* added = state_->app->add_option_function<std::string>(name, assign, help)
                     ->option_text(with_default("TEXT", out));
@@ -130,7 +130,7 @@ void command::option(std::string name, std::string& out, std::string help,
 }
 
 void command::option(std::string name, std::optional<std::string>& out, std::string help) {
-  const auto assign = [&out](const std::string& given) { out = given; };
+  const auto assign = [&out](const std::string& input) { out = input; };
   state_->app->add_option_function<std::string>(name, assign, help)
       ->expected(0, 1)
       ->option_text("[TEXT]");
@@ -169,13 +169,13 @@ void command::timeout_option(std::uint64_t& out_s, std::string help, std::uint64
 }
 
 void command::zone_option() {
-  const auto assign = [app = state_->app](const std::string& given) {
+  const auto assign = [app = state_->app](const std::string& input) {
     if (!app->parsed()) return;
-    if (!configs::is_time_zone(given))
+    if (!configs::is_time_zone(input))
       throw CLI::ValidationError("--zone",
                                  "expected a name such as Asia/Shanghai or UTC, or an "
                                  "offset such as +08:00");
-    set_zone(given);
+    set_zone(input);
   };
   state_->app
       ->add_option_function<std::string>("--zone", assign,

@@ -248,13 +248,13 @@ std::string grouped(std::uint64_t number) {
 /// By its name if possible, because an offset is wrong for a part of the year.
 static std::string zone_of_machine() {
   std::error_code ignored;
-  const char* const chosen = std::getenv("TZ");
+  const char* const variable = std::getenv("TZ");
   std::string name =
-      chosen ? chosen : std::filesystem::read_symlink("/etc/localtime", ignored).string();
+      variable ? variable : std::filesystem::read_symlink("/etc/localtime", ignored).string();
   constexpr std::string_view folder = "zoneinfo/";
   if (const auto at = name.find(folder); at != name.npos) name.erase(0, at + folder.size());
   if (name.starts_with(':')) name.erase(0, 1);
-  if (name.empty() && !chosen) std::ifstream("/etc/timezone") >> name;
+  if (name.empty() && !variable) std::ifstream("/etc/timezone") >> name;
   if (!name.empty() && configs::is_time_zone(name)) return name;
   const std::time_t now = wall_clock_ms() / 1000;
   std::tm parts{};

@@ -56,16 +56,16 @@ result<bool> read_stream(http_client& gateway, const std::string& path, event_fi
   std::size_t ids = 0; // each stream begins with one
   const auto read_piece = [&](std::string_view piece) -> result<bool> {
     TALLYMESH_TRY(const auto events, parser.feed(piece));
-    for (const auto& each : events) {
-      if (each.kind == "error") {
-        TALLYMESH_TRY(const auto failure, api::from_json<api::error_event>(each.data.json));
+    for (const auto& event : events) {
+      if (event.kind == "error") {
+        TALLYMESH_TRY(const auto failure, api::from_json<api::error_event>(event.data.json));
         const auto& code = failure.code;
         const bool is_final = code == "forbidden" || code == "unauthenticated";
         return error{is_final ? errc::forbidden : errc::unavailable, failure.detail, code};
       }
-      if (!each.kind.empty() && !visit(each)) return false;
-      if (each.id.empty()) continue;
-      filter.after = each.id;
+      if (!event.kind.empty() && !visit(event)) return false;
+      if (event.id.empty()) continue;
+      filter.after = event.id;
       ++ids;
     }
     return true;

@@ -59,19 +59,19 @@ result<void> take_ciphertexts(const std::vector<encryption::argument>& arguments
   const auto& values = std::get<api::prepared_line>(answer).values;
   if (values.size() != arguments.size()) return substituted;
   for (std::size_t i = 0; i < values.size(); ++i) {
-    const auto& each = arguments[i];
+    const auto& argument = arguments[i];
     auto ciphertext = from_hex(values[i].ciphertext);
     const auto raw_key = from_hex(values[i].value_key);
     encryption::secret key;
-    if (!ciphertext || !is_ciphertext_size(each.type(), ciphertext->size()) || !raw_key
+    if (!ciphertext || !is_ciphertext_size(argument.type(), ciphertext->size()) || !raw_key
         || raw_key->size() != key.size())
       return substituted;
     std::ranges::copy(*raw_key, key.begin());
-    if (encryption::decrypt(key, each.place_on(chain), each.type(), *ciphertext)
-        != *each.content)
+    if (encryption::decrypt(key, argument.place_on(chain), argument.type(), *ciphertext)
+        != *argument.content)
       return substituted;
-    request.at_pointer(each.pointer()) = json::object{{"ciphertext", to_hex(*ciphertext)}};
-    *each.content = std::move(*ciphertext);
+    request.at_pointer(argument.pointer()) = json::object{{"ciphertext", to_hex(*ciphertext)}};
+    *argument.content = std::move(*ciphertext);
   }
   return {};
 }
@@ -128,12 +128,12 @@ result<void> request_signer::learn(connection& node, const std::string& contract
 result<request_signer::draft> request_signer::read(connection& node, std::string_view line,
                                                    bool blank_is_missing) {
   draft out{std::string(line)};
-  const auto given = text::parse_json(line);
-  if (!given) return out;
+  const auto request = text::parse_json(line);
+  if (!request) return out;
   const std::lock_guard guard(mutex_);
-  const auto& steps = text::list_at(*given, "steps");
+  const auto& steps = text::list_at(*request, "steps");
   for (const auto& step :
-       steps.empty() ? std::span(&*given, 1) : std::span(steps.data(), steps.size())) {
+       steps.empty() ? std::span(&*request, 1) : std::span(steps.data(), steps.size())) {
     const auto name = text::text_at(step, "contract");
     const auto learnt = learn(node, name);
     if (!learnt && learnt.error().code != errc::not_found) return learnt.error();

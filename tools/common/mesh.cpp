@@ -169,12 +169,12 @@ result<gateway> find_gateway(const place& where) {
     std::error_code ignored;
     return std::filesystem::exists(token_file(mesh / node, where.account), ignored);
   };
-  auto chosen = std::find(names.begin(), names.end(), where.node);
-  if (!where.node.empty() && chosen == names.end())
+  auto selected = std::find(names.begin(), names.end(), where.node);
+  if (!where.node.empty() && selected == names.end())
     return make_error(errc::not_found,
                       "there is no node " + where.node + "; known nodes: " + joined(names));
-  if (where.node.empty()) chosen = std::find_if(names.begin(), names.end(), has_token);
-  return gateway_of(mesh / (chosen == names.end() ? names.front() : *chosen), where);
+  if (where.node.empty()) selected = std::find_if(names.begin(), names.end(), has_token);
+  return gateway_of(mesh / (selected == names.end() ? names.front() : *selected), where);
 }
 
 std::filesystem::path token_file(const std::filesystem::path& node_directory,

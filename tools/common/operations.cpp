@@ -18,15 +18,15 @@ result<client::receipt> perform(client::connection& client, const client::operat
 }
 
 result<void> add_assignments(json::object& arguments, const std::vector<std::string>& texts) {
-  for (const auto& each : texts) {
-    const auto equals = each.find('=');
+  for (const auto& text : texts) {
+    const auto equals = text.find('=');
     if (equals == std::string::npos || equals == 0)
-      return make_error(errc::bad_config, "'" + printable(each.substr(0, 60))
+      return make_error(errc::bad_config, "'" + printable(text.substr(0, 60))
                                               + "' is not a parameter, expected NAME=VALUE");
-    const auto name = each.substr(0, equals);
+    const auto name = text.substr(0, equals);
     if (arguments.contains(name))
       return make_error(errc::bad_config, printable(name) + " is given twice");
-    arguments[name] = each.substr(equals + 1);
+    arguments[name] = text.substr(equals + 1);
   }
   return {};
 }

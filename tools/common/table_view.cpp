@@ -80,17 +80,18 @@ static result<void> add_time_condition(client::parameters& out, const std::strin
 
 result<client::parameters> table_view::conditions(const std::vector<std::string>& texts) const {
   client::parameters out;
-  for (const auto& each : texts) {
-    const auto at = each.find_first_of("=<>");
-    if (at == each.npos || at == 0)
-      return make_error(errc::bad_config, "--where is " + each
+  for (const auto& assignment : texts) {
+    const auto at = assignment.find_first_of("=<>");
+    if (at == assignment.npos || at == 0)
+      return make_error(errc::bad_config, "--where is " + assignment
                                               + ", expected FIELD=VALUE of an indexed field, "
                                                 "or a range such as 'FIELD>=VALUE'");
-    const bool or_equal = each[at] != '=' && each[at + 1] == '=';
-    const auto field = each.substr(0, at), text = each.substr(at + (or_equal ? 2 : 1));
-    const auto relation = std::string(each[at] == '='   ? "eq"
-                                      : each[at] == '<' ? "lt"
-                                                        : "gt")
+    const bool or_equal = assignment[at] != '=' && assignment[at + 1] == '=';
+    const auto field = assignment.substr(0, at),
+               text = assignment.substr(at + (or_equal ? 2 : 1));
+    const auto relation = std::string(assignment[at] == '='   ? "eq"
+                                      : assignment[at] == '<' ? "lt"
+                                                              : "gt")
                           + (or_equal ? "e" : "");
     if (text.empty() || std::ranges::count(times_, field) == 0)
       out.emplace_back(field + "." + relation, text);

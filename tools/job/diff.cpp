@@ -5,12 +5,12 @@
 
 namespace tallymesh::tally::job {
 
-result<json::value> diff(const input& given) {
+result<json::value> diff(const input& task) {
   contracts::contract before;
-  if (const auto source = text_at(given.request, "before"); !source.empty()) {
+  if (const auto source = text_at(task.request, "before"); !source.empty()) {
     TALLYMESH_TRY(before, check_contract(source, "before.lua"));
   }
-  TALLYMESH_TRY(const auto after, check_contract(text_at(given.request, "after"), "after.lua"));
+  TALLYMESH_TRY(const auto after, check_contract(text_at(task.request, "after"), "after.lua"));
   json::array all;
   for (const auto& each : declared_differences(before, after)) {
     json::object shown{{"subject", each.subject}, {"aspect", each.aspect}, {"name", each.name}};

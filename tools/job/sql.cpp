@@ -36,15 +36,15 @@ result<query_result> run_select(const place& where, std::string_view text,
 /// As `tally sql -o json` prints them.
 json::array values_of(const std::vector<sql::datum>& row) {
   json::array values;
-  for (const auto& each : row) {
-    const auto type = kind_of(each);
+  for (const auto& datum : row) {
+    const auto type = kind_of(datum);
     if (type == kind::null)
       values.emplace_back(nullptr);
     else if (type == kind::boolean)
-      values.emplace_back(sql::number_of(each).units != 0);
+      values.emplace_back(sql::number_of(datum).units != 0);
     else
-      values.emplace_back(is_number(type) ? sql::to_text(each)
-                                          : valid_utf8(sql::content_of(each)));
+      values.emplace_back(is_number(type) ? sql::to_text(datum)
+                                          : valid_utf8(sql::content_of(datum)));
   }
   return values;
 }
@@ -94,12 +94,12 @@ result<json::array> tables_of(std::string_view text) {
 
 } // namespace
 
-result<json::value> run_sql(const input& given) {
-  const auto& request = given.request;
+result<json::value> run_sql(const input& task) {
+  const auto& request = task.request;
   const auto query = text_at(request, "query");
   std::optional<std::uint64_t> height;
   if (const auto wanted = number_at(request, "height"); wanted > 0) height = wanted;
-  TALLYMESH_TRY(const auto answer, run_select(given.where, query, height));
+  TALLYMESH_TRY(const auto answer, run_select(task.where, query, height));
 
   if (const auto* layout = member(request, "xlsx")) {
     constexpr const char* file = "result.xlsx";
@@ -111,7 +111,7 @@ result<json::value> run_sql(const input& given) {
   TALLYMESH_TRY(shown["tables"], tables_of(query));
   if (member(request, "total") != nullptr) {
     TALLYMESH_TRY(const auto total,
-                  run_select(given.where, text_at(request, "total"), answer.height));
+                  run_select(task.where, text_at(request, "total"), answer.height));
     if (total.rows.size() == 1) shown["total"] = values_of(total.rows.front());
   }
   return json::value(std::move(shown));

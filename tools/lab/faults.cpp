@@ -35,17 +35,17 @@ result<faults::script> read_script(const std::string& file) {
 /// Replaces folders by the scripts in them.
 result<std::vector<std::string>> script_files(const std::vector<std::string>& given) {
   std::vector<std::string> found;
-  for (const auto& each : given) {
+  for (const auto& path : given) {
     std::error_code code;
-    if (!std::filesystem::is_directory(each, code)) {
-      found.push_back(each);
+    if (!std::filesystem::is_directory(path, code)) {
+      found.push_back(path);
       continue;
     }
     const auto before = found.size();
-    for (const auto& entry : std::filesystem::directory_iterator(each, code))
+    for (const auto& entry : std::filesystem::directory_iterator(path, code))
       if (entry.path().extension() == ".fault") found.push_back(entry.path().string());
     if (found.size() == before)
-      return make_error(errc::not_found, each + ": no *.fault file in this folder");
+      return make_error(errc::not_found, path + ": no *.fault file in this folder");
   }
   std::sort(found.begin(), found.end());
   return found;
@@ -54,8 +54,8 @@ result<std::vector<std::string>> script_files(const std::vector<std::string>& gi
 using each_script = std::function<exit_code(const faults::script&)>;
 
 /// Runs all scripts, also after an invalid one, and returns the highest exit code.
-exit_code for_each(const faults_options& chosen, const each_script& visit) {
-  const auto files = script_files(chosen.files);
+exit_code for_each(const faults_options& parameters, const each_script& visit) {
+  const auto files = script_files(parameters.files);
   if (!files) return report(files.error());
   auto worst = exit_code::ok;
   for (const auto& file : *files) {
@@ -98,12 +98,12 @@ void print_summary(const invocation& args, const faults::script& script,
     std::cout << "        " << each << '\n';
 }
 
-exit_code keep_failure(const faults_options& chosen, const faults::script& script,
+exit_code keep_failure(const faults_options& parameters, const faults::script& script,
                        const faults::simulated_outcome& failed) {
   std::cerr << printable(script.file) << ": seed " << failed.seed << ": "
             << printable(verdict_line(failed)) << "\nreducing the script...\n";
   const auto found = faults::reduce_failure(script, failed, true);
-  const auto folder = std::filesystem::path(chosen.keep)
+  const auto folder = std::filesystem::path(parameters.keep)
                       / (std::filesystem::path(script.file).stem().string() + "-"
                          + std::to_string(failed.seed));
   if (const auto written = faults::write_failure(folder, script, failed, found, true); !written)
@@ -113,13 +113,13 @@ exit_code keep_failure(const faults_options& chosen, const faults::script& scrip
   return exit_code::differs;
 }
 
-exit_code run_in_simulation(const invocation& args, const faults_options& chosen,
+exit_code run_in_simulation(const invocation& args, const faults_options& parameters,
                             const faults::script& script) {
   faults::simulated_campaign campaign;
-  campaign.first_seed = chosen.first_seed > 0 ? chosen.first_seed : script.seed;
-  campaign.seeds = chosen.seeds > 0 ? chosen.seeds : 1;
-  campaign.jobs = chosen.jobs > 0 ? static_cast<unsigned>(chosen.jobs)
-                                  : std::max(1u, std::thread::hardware_concurrency());
+  campaign.first_seed = parameters.first_seed > 0 ? parameters.first_seed : script.seed;
+  campaign.seeds = parameters.seeds > 0 ? parameters.seeds : 1;
+  campaign.jobs = parameters.jobs > 0 ? static_cast<unsigned>(parameters.jobs)
+                                      : std::max(1u, std::thread::hardware_concurrency());
   progress shown(script.name, campaign.seeds);
   campaign.progress = [&](std::uint64_t done) { shown.update(done); };
   const auto began = std::chrono::steady_clock::now();
@@ -127,7 +127,8 @@ exit_code run_in_simulation(const invocation& args, const faults_options& chosen
   const std::chrono::duration<double> took = std::chrono::steady_clock::now() - began;
   shown.finish();
   print_summary(args, script, all, took.count());
-  return all.first_failure ? keep_failure(chosen, script, *all.first_failure) : exit_code::ok;
+  return all.first_failure ? keep_failure(parameters, script, *all.first_failure)
+                           : exit_code::ok;
 }
 
 // On a signal, stop the run and its processes cleanly.
@@ -174,20 +175,21 @@ exit_code refuse_on_processes(const faults::script& script) {
   return why.empty() ? exit_code::ok : exit_code::failed;
 }
 
-exit_code run_on_processes(const invocation& args, const faults_options& chosen,
+exit_code run_on_processes(const invocation& args, const faults_options& parameters,
                            const faults::script& script) {
   if (const auto refused = refuse_on_processes(script); refused != exit_code::ok)
     return refused;
   std::signal(SIGINT, interrupt);
   std::signal(SIGTERM, interrupt);
-  const auto first = chosen.first_seed > 0 ? chosen.first_seed : script.seed;
-  for (std::uint64_t i = 0; i < std::max<std::uint64_t>(chosen.seeds, 1) && !interrupted; ++i) {
+  const auto first = parameters.first_seed > 0 ? parameters.first_seed : script.seed;
+  for (std::uint64_t i = 0; i < std::max<std::uint64_t>(parameters.seeds, 1) && !interrupted;
+       ++i) {
     faults::real_options options;
     options.seed = first + i;
-    options.keep = chosen.keep;
+    options.keep = parameters.keep;
     options.stop = [] { return interrupted != 0; };
-    options.reduce_for = std::chrono::seconds(chosen.reduce_s);
-    if (chosen.verbose)
+    options.reduce_for = std::chrono::seconds(parameters.reduce_s);
+    if (parameters.verbose)
       options.tell = [](const std::string& line) { std::cerr << printable(line) << std::endl; };
     const auto done = faults::run_real(script, options);
     if (!done) return report(done.error());
@@ -201,9 +203,9 @@ exit_code run_on_processes(const invocation& args, const faults_options& chosen,
   return interrupted ? exit_code::failed : exit_code::ok;
 }
 
-exit_code print_list(const invocation& args, const faults_options& chosen) {
+exit_code print_list(const invocation& args, const faults_options& parameters) {
   std::vector<std::vector<cell>> rows;
-  const auto code = for_each(chosen, [&](const faults::script& script) {
+  const auto code = for_each(parameters, [&](const faults::script& script) {
     const auto file = std::filesystem::path(script.file).filename().string();
     if (args.json())
       print_json({{"script", file}, {"nodes", script.nodes}, {"seed", script.seed}});
@@ -224,17 +226,17 @@ void add_faults(command& program) {
   auto& group = program.add("faults", "Check and run fault scripts.",
                             {"tally faults list tests/faults", "tally faults check my.fault",
                              "tally faults run tests/faults --seeds 100"});
-  const auto chosen = std::make_shared<faults_options>();
+  const auto parameters = std::make_shared<faults_options>();
 
   auto& check = group.add("check", "Check scripts for errors.",
                           {"tally faults check tests/faults/torn_write.fault",
                            "tally faults check --real tests/faults"});
-  check.arguments("FILE", chosen->files, "Scripts, or folders with scripts");
-  check.flag("--real", chosen->real, "Also check that they can run on real processes");
-  check.on_run([chosen](const invocation& args) {
+  check.arguments("FILE", parameters->files, "Scripts, or folders with scripts");
+  check.flag("--real", parameters->real, "Also check that they can run on real processes");
+  check.on_run([parameters](const invocation& args) {
     std::size_t good = 0;
-    const auto code = for_each(*chosen, [&](const faults::script& script) {
-      const auto found = chosen->real ? refuse_on_processes(script) : exit_code::ok;
+    const auto code = for_each(*parameters, [&](const faults::script& script) {
+      const auto found = parameters->real ? refuse_on_processes(script) : exit_code::ok;
       good += found == exit_code::ok;
       return found;
     });
@@ -247,14 +249,14 @@ void add_faults(command& program) {
 
   auto& list = group.add("list", "List scripts with a short description.",
                          {"tally faults list tests/faults"});
-  list.arguments("FILE", chosen->files, "Scripts, or folders with scripts");
-  list.on_run([chosen](const invocation& args) { return print_list(args, *chosen); });
+  list.arguments("FILE", parameters->files, "Scripts, or folders with scripts");
+  list.on_run([parameters](const invocation& args) { return print_list(args, *parameters); });
 
   auto& explain = group.add("explain", "Explain what a script does.",
                             {"tally faults explain tests/faults/torn_write.fault"});
-  explain.arguments("FILE", chosen->files, "Scripts, or folders with scripts");
-  explain.on_run([chosen](const invocation&) {
-    return for_each(*chosen, [](const faults::script& script) {
+  explain.arguments("FILE", parameters->files, "Scripts, or folders with scripts");
+  explain.on_run([parameters](const invocation&) {
+    return for_each(*parameters, [](const faults::script& script) {
       std::cout << printable(script.file) << ": ";
       std::string line;
       for (const auto each : faults::explain(script))
@@ -272,20 +274,20 @@ void add_faults(command& program) {
                         {"tally faults run tests/faults/dead_leader_is_skipped.fault",
                          "tally faults run tests/faults --seeds 1000 --from 1",
                          "tally faults run tests/faults/torn_write.fault --real --verbose"});
-  run.arguments("FILE", chosen->files, "Scripts, or folders with scripts");
-  run.option("--seeds", chosen->seeds, "Number of seeds; 0 for one", 0, 1'000'000'000);
-  run.option("--from", chosen->first_seed, "First seed; 0 for the seed in the script", 0,
+  run.arguments("FILE", parameters->files, "Scripts, or folders with scripts");
+  run.option("--seeds", parameters->seeds, "Number of seeds; 0 for one", 0, 1'000'000'000);
+  run.option("--from", parameters->first_seed, "First seed; 0 for the seed in the script", 0,
              UINT64_MAX / 2);
-  run.option("--jobs", chosen->jobs, "Threads; 0 for one per core", 0, 1024);
-  run.option("--keep", chosen->keep, "Folder for failed runs");
-  run.flag("--real", chosen->real, "Run on real processes");
-  run.option("--reduce-for", chosen->reduce_s,
+  run.option("--jobs", parameters->jobs, "Threads; 0 for one per core", 0, 1024);
+  run.option("--keep", parameters->keep, "Folder for failed runs");
+  run.flag("--real", parameters->real, "Run on real processes");
+  run.option("--reduce-for", parameters->reduce_s,
              "With --real: seconds to spend on reducing a failed script", 0, 86'400);
-  run.flag("--verbose", chosen->verbose, "With --real: print events as they happen");
-  run.on_run([chosen](const invocation& args) {
-    return for_each(*chosen, [&](const faults::script& script) {
-      if (chosen->real) return run_on_processes(args, *chosen, script);
-      return run_in_simulation(args, *chosen, script);
+  run.flag("--verbose", parameters->verbose, "With --real: print events as they happen");
+  run.on_run([parameters](const invocation& args) {
+    return for_each(*parameters, [&](const faults::script& script) {
+      if (parameters->real) return run_on_processes(args, *parameters, script);
+      return run_in_simulation(args, *parameters, script);
     });
   });
 }

@@ -73,13 +73,13 @@ std::vector<network_case> network_cases(const std::string& names_with_commas) {
   std::vector<std::string> known;
   for (const auto& each : cases)
     known.push_back(each.name);
-  std::set<std::string> wanted;
+  std::set<std::string> names;
   std::istringstream list(names_with_commas);
-  for (std::string name; std::getline(list, name, ','); wanted.insert(name))
+  for (std::string name; std::getline(list, name, ','); names.insert(name))
     if (std::ranges::count(known, name) == 0)
       throw std::runtime_error("--cases " + name + ": expected some of " + cli::joined(known));
-  if (!wanted.empty())
-    std::erase_if(cases, [&](const network_case& each) { return !wanted.contains(each.name); });
+  if (!names.empty())
+    std::erase_if(cases, [&](const network_case& each) { return !names.contains(each.name); });
   return cases;
 }
 
@@ -88,17 +88,17 @@ network_table::network_table(std::ostream& out) : out_(out) {
                             "ratio", "compared with", "system"});
 }
 
-void network_table::add(const network_case& chosen, std::size_t nodes,
+void network_table::add(const network_case& conditions, std::size_t nodes,
                         const std::string& system, std::map<std::string, double>& measured) {
-  const auto baseline = results_.find({chosen.baseline, nodes, system});
+  const auto baseline = results_.find({conditions.baseline, nodes, system});
   const bool has_ratio = baseline != results_.end();
-  const auto& figure = chosen.compared_figure;
+  const auto& figure = conditions.compared_figure;
   if (has_ratio) measured["ratio"] = measured.at(figure) / baseline->second.at(figure);
-  results_[{chosen.name, nodes, system}] = measured;
-  std::vector<std::string> cells{chosen.name, std::to_string(nodes)};
+  results_[{conditions.name, nodes, system}] = measured;
+  std::vector<std::string> cells{conditions.name, std::to_string(nodes)};
   for (const auto* name : {"operations_per_s", "p50_ms", "p90_ms", "p99_ms", "ratio"})
     cells.push_back(measured.contains(name) ? rounded(measured.at(name)) : "-");
-  cells.push_back(has_ratio ? figure + " of " + chosen.baseline : "-");
+  cells.push_back(has_ratio ? figure + " of " + conditions.baseline : "-");
   cells.push_back(system);
   print_network_line(out_, cells);
 }

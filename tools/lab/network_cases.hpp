@@ -50,7 +50,7 @@ class network_table {
 public:
   explicit network_table(std::ostream& out);
   /// Adds "ratio" to `measured` if the baseline was added for the same nodes and system.
-  void add(const network_case& chosen, std::size_t nodes, const std::string& system,
+  void add(const network_case& conditions, std::size_t nodes, const std::string& system,
            std::map<std::string, double>& measured);
 
 private:

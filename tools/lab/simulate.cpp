@@ -16,11 +16,11 @@ struct simulate_options {
   bool trace = false;
 };
 
-std::optional<simulation::options> options_of(const simulate_options& chosen) {
+std::optional<simulation::options> options_of(const simulate_options& parameters) {
   simulation::options options;
-  options.nodes = static_cast<std::uint16_t>(chosen.nodes);
-  options.seed = chosen.first_seed;
-  const auto named = simulation::strategy::named(chosen.strategies);
+  options.nodes = static_cast<std::uint16_t>(parameters.nodes);
+  options.seed = parameters.first_seed;
+  const auto named = simulation::strategy::named(parameters.strategies);
   if (!named) return std::nullopt;
   options.strategies = *named;
   return options;
@@ -33,7 +33,7 @@ void print_violation(const simulation::outcome& x) {
               << each.rule << "] " << each.text << '\n';
 }
 
-exit_code summarise(const invocation& args, const simulate_options& chosen,
+exit_code summarise(const invocation& args, const simulate_options& parameters,
                     const simulation::campaign_outcome& all) {
   const auto hours = static_cast<double>(all.virtual_ms) / 3'600'000;
   const auto first =
@@ -41,36 +41,36 @@ exit_code summarise(const invocation& args, const simulate_options& chosen,
   char hours_text[32];
   std::snprintf(hours_text, sizeof hours_text, "%.1f", hours);
   if (args.json())
-    std::cout << "{\"nodes\":" << chosen.nodes << ",\"seeds\":" << all.seeds
+    std::cout << "{\"nodes\":" << parameters.nodes << ",\"seeds\":" << all.seeds
               << ",\"simulated_hours\":" << hours_text << ",\"faults\":" << all.faults
               << ",\"violations\":" << all.violations
               << ",\"first_failing_seed\":" << (all.first_failure ? first : "null") << "}\n";
   else
-    std::cout << "nodes " << chosen.nodes << "  seeds " << grouped(all.seeds)
+    std::cout << "nodes " << parameters.nodes << "  seeds " << grouped(all.seeds)
               << "  simulated hours " << hours_text << "  injected faults "
               << grouped(all.faults) << "  violations " << all.violations
               << "  first failing seed " << first << '\n';
   return all.violations == 0 ? exit_code::ok : exit_code::differs;
 }
 
-exit_code simulate_one(const invocation& args, const simulate_options& chosen,
+exit_code simulate_one(const invocation& args, const simulate_options& parameters,
                        simulation::options options) {
   options.trace = [](std::string_view line) { std::cout << line << '\n'; };
   const auto one = simulation::run(options);
   simulation::campaign_outcome all;
   simulation::add(all, one);
-  return summarise(args, chosen, all);
+  return summarise(args, parameters, all);
 }
 
-exit_code simulate_many(const invocation& args, const simulate_options& chosen,
+exit_code simulate_many(const invocation& args, const simulate_options& parameters,
                         simulation::options base) {
-  progress shown("simulating", chosen.seeds);
+  progress shown("simulating", parameters.seeds);
   simulation::campaign campaign;
   campaign.base = std::move(base);
-  campaign.first_seed = chosen.first_seed;
-  campaign.seeds = chosen.seeds;
-  campaign.jobs = chosen.jobs > 0 ? static_cast<unsigned>(chosen.jobs)
-                                  : std::max(1u, std::thread::hardware_concurrency());
+  campaign.first_seed = parameters.first_seed;
+  campaign.seeds = parameters.seeds;
+  campaign.jobs = parameters.jobs > 0 ? static_cast<unsigned>(parameters.jobs)
+                                      : std::max(1u, std::thread::hardware_concurrency());
   campaign.progress = [&](std::uint64_t done) { shown.update(done); };
   const auto all = simulation::run(campaign);
   shown.finish();
@@ -84,12 +84,13 @@ exit_code simulate_many(const invocation& args, const simulate_options& chosen,
   }
   if (all.first_failure) {
     print_violation(*all.first_failure);
-    std::cerr << "repeat with: tally simulate --nodes " << chosen.nodes << " --from "
+    std::cerr << "repeat with: tally simulate --nodes " << parameters.nodes << " --from "
               << all.first_failure->seed
-              << (chosen.strategies == "all" ? "" : " --strategies " + chosen.strategies)
+              << (parameters.strategies == "all" ? ""
+                                                 : " --strategies " + parameters.strategies)
               << " --trace\n";
   }
-  return summarise(args, chosen, all);
+  return summarise(args, parameters, all);
 }
 
 } // namespace
@@ -101,28 +102,28 @@ void add_simulate(command& program) {
                                {"tally simulate --nodes 4 --seeds 1000",
                                 "tally simulate --nodes 7 --seeds 1 --from 42 --trace",
                                 "tally simulate --strategies all+forge+overreach+flood"});
-  const auto chosen = std::make_shared<simulate_options>();
-  simulate.option("--nodes", chosen->nodes, "Number of nodes", 1, 100);
-  simulate.option("--seeds", chosen->seeds, "Number of seeds", 1, 1'000'000'000);
-  simulate.option("--from", chosen->first_seed, "First seed", 0, UINT64_MAX / 2);
-  simulate.option("--jobs", chosen->jobs, "Threads; 0 for one per core", 0, 1024);
+  const auto parameters = std::make_shared<simulate_options>();
+  simulate.option("--nodes", parameters->nodes, "Number of nodes", 1, 100);
+  simulate.option("--seeds", parameters->seeds, "Number of seeds", 1, 1'000'000'000);
+  simulate.option("--from", parameters->first_seed, "First seed", 0, UINT64_MAX / 2);
+  simulate.option("--jobs", parameters->jobs, "Threads; 0 for one per core", 0, 1024);
   simulate.option(
-      "--strategies", chosen->strategies,
+      "--strategies", parameters->strategies,
       "Behaviour of malicious nodes, joined by +: all, or some of twins, rogue, selective, "
       "equivocate, fork_lane, withhold, lie, garbage, replay, hoard, mute, amnesia. Not in "
       "`all`: forge, overreach, flood, accuse, quotas (backlogs and budgets), treason (f + 1 "
       "nodes), epochs (the voters "
       "change)");
-  simulate.flag("--trace", chosen->trace, "Run one seed and print each event");
-  simulate.on_run([chosen](const invocation& args) {
-    const auto options = options_of(*chosen);
+  simulate.flag("--trace", parameters->trace, "Run one seed and print each event");
+  simulate.on_run([parameters](const invocation& args) {
+    const auto options = options_of(*parameters);
     if (!options) {
-      std::cerr << "tally: error: --strategies " << chosen->strategies
+      std::cerr << "tally: error: --strategies " << parameters->strategies
                 << ": unknown name; see `tally simulate --help`\n";
       return exit_code::usage;
     }
-    return chosen->trace ? simulate_one(args, *chosen, *options)
-                         : simulate_many(args, *chosen, *options);
+    return parameters->trace ? simulate_one(args, *parameters, *options)
+                             : simulate_many(args, *parameters, *options);
   });
 }
 

@@ -334,19 +334,20 @@ result<contract_draft> draft_contract(const std::string& name, const row_source&
     keys += (keys.empty() ? "\"" : ", \"") + each->field + '"';
   const bool can_map = sample.has_columns && source.map.empty();
   bool needs_mapping = false;
-  for (const auto& each : columns) {
-    const auto [type, reading] = draft_field(each, can_map, out.unsure);
-    fields += suggest_encryption(each, type, std::ranges::count(key, &each) > 0, out.unsure);
-    fields += "        " + each.field + " = " + type + ",";
-    if (each.field != each.name) {
-      fields += " -- " + printable(each.name);
+  for (const auto& column : columns) {
+    const auto [type, reading] = draft_field(column, can_map, out.unsure);
+    fields +=
+        suggest_encryption(column, type, std::ranges::count(key, &column) > 0, out.unsure);
+    fields += "        " + column.field + " = " + type + ",";
+    if (column.field != column.name) {
+      fields += " -- " + printable(column.name);
       out.unsure.push_back(
-          each.field + ": column " + printable(each.name)
+          column.field + ": column " + printable(column.name)
           + (can_map ? "; rename the field, also in the mapping" : "; rename it in the rows"));
     }
     fields += '\n';
     needs_mapping |=
-        each.field != each.name || reading.rule.as != configs::reading_as::automatic;
+        column.field != column.name || reading.rule.as != configs::reading_as::automatic;
     rules += reading.toml() + (reading.doubt.empty() ? "" : "  # " + reading.doubt) + '\n';
   }
   if (can_map && needs_mapping)

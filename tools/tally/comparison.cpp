@@ -84,13 +84,14 @@ node_comparison compare(std::vector<node_digest> nodes) {
     const auto usual = most_common<std::optional<table_state>>(
         same_salt, [&](const auto& x) { return state_of(x, table); });
     for (const auto& each : nodes) {
-      auto own = state_of(each, table), expected = usual;
-      const bool is_damaged = own && own->digest == damaged;
-      if (each.salt_digest != salt && own && expected && !is_damaged)
-        own->digest = expected->digest = "";
-      if (own != expected || is_damaged)
-        out.differences.push_back(each.node + " differs in " + table + ": " + records_text(own)
-                                  + ", others " + records_text(expected));
+      auto actual = state_of(each, table), expected = usual;
+      const bool is_damaged = actual && actual->digest == damaged;
+      if (each.salt_digest != salt && actual && expected && !is_damaged)
+        actual->digest = expected->digest = "";
+      if (actual != expected || is_damaged)
+        out.differences.push_back(each.node + " differs in " + table + ": "
+                                  + records_text(actual) + ", others "
+                                  + records_text(expected));
     }
   }
   const auto execution =

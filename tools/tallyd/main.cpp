@@ -101,8 +101,8 @@ void start_logging(const configs::node_config& config) {
   spdlog::set_default_logger(std::move(logger));
 }
 
-result<configs::node_config> read_config(const arguments& given) {
-  auto config = configs::load_node(given.config);
+result<configs::node_config> read_config(const arguments& options) {
+  auto config = configs::load_node(options.config);
   if (!config) return config;
   if (const auto fit = contracts::check_vm(config->mesh.vm.version, config->mesh.vm.prices);
       !fit)
@@ -111,11 +111,11 @@ result<configs::node_config> read_config(const arguments& given) {
   TALLYMESH_CHECK(gateway::check_message_paths(config->xml));
   using setter = result<void> (*)(configs::node_config&, std::string_view);
   const std::pair<const std::string&, setter> overrides[] = {
-      {given.log_level, configs::set_log_level},
-      {given.log_format, configs::set_log_format},
-      {given.data, configs::set_data_directory},
-      {given.link_listen, configs::set_link_listen},
-      {given.gateway_listen, configs::set_gateway_listen}};
+      {options.log_level, configs::set_log_level},
+      {options.log_format, configs::set_log_format},
+      {options.data, configs::set_data_directory},
+      {options.link_listen, configs::set_link_listen},
+      {options.gateway_listen, configs::set_gateway_listen}};
   for (const auto& [text, set] : overrides)
     if (!text.empty()) TALLYMESH_CHECK(set(*config, text));
   return config;
@@ -140,8 +140,8 @@ int check(const configs::node_config& config) {
   return 0;
 }
 
-void reload(const arguments& given, const caf::actor& node) try {
-  const auto config = read_config(given);
+void reload(const arguments& options, const caf::actor& node) try {
+  const auto config = read_config(options);
   if (!config)
     return spdlog::error("reload failed, keeping the old settings: {}", config.error().context);
   introspector::set_log_level(level_of(config->log.level));
@@ -170,11 +170,12 @@ node::host host_of(const node::context& context) {
 }
 
 /// Returns when the node must stop.
-void wait_for_signals(const sigset_t& signals, const arguments& given, const caf::actor& node) {
+void wait_for_signals(const sigset_t& signals, const arguments& options,
+                      const caf::actor& node) {
   for (;;) {
     const int got = sigwaitinfo(&signals, nullptr);
     if (got == SIGTERM || got == SIGINT) return;
-    if (got == SIGHUP) reload(given, node);
+    if (got == SIGHUP) reload(options, node);
   }
 }
 
@@ -190,7 +191,7 @@ public:
   }
 };
 
-int run(configs::node_config config, const arguments& given) {
+int run(configs::node_config config, const arguments& options) {
   // The usual soft limit of 1,024 is too low for the links to many observers.
   if (rlimit files{}; ::getrlimit(RLIMIT_NOFILE, &files) == 0) {
     files.rlim_cur = files.rlim_max;
@@ -226,7 +227,7 @@ int run(configs::node_config config, const arguments& given) {
   caf::actor_system system(caf_config);
   caf::scoped_actor self(system);
   auto node = node::spawn_node(system, *context, node::tcp_links, host_of(**context));
-  wait_for_signals(signals, given, node);
+  wait_for_signals(signals, options, node);
   sd_notify(0, "STOPPING=1");
   spdlog::info("stopping: answering waiting clients first");
   self->monitor(node);
@@ -245,16 +246,16 @@ int run(configs::node_config config, const arguments& given) {
   return 0;
 }
 
-int start(const arguments& given) {
+int start(const arguments& options) {
   initialise_crypto();
-  auto config = read_config(given);
+  auto config = read_config(options);
   if (!config) return config_error(config.error());
   if (const auto known = configs::resolve_listening(*config); !known) {
     config_error(known.error());
     // DNS may work later, so a service manager should try again.
-    return given.check_only ? exit_config : exit_software;
+    return options.check_only ? exit_config : exit_software;
   }
-  return given.check_only ? check(*config) : run(std::move(*config), given);
+  return options.check_only ? check(*config) : run(std::move(*config), options);
 }
 
 } // namespace
@@ -263,19 +264,19 @@ int start(const arguments& given) {
 
 int main(int argc, char** argv) {
   using namespace tallymesh;
-  arguments given;
+  arguments options;
   cli::command program("tallyd", "Run one node of a Tallymesh mesh.",
                        "tallyd " TALLYMESH_VERSION);
-  program.required_option("--config", given.config, "Config file of the node");
-  program.flag("--check-config", given.check_only,
+  program.required_option("--config", options.config, "Config file of the node");
+  program.flag("--check-config", options.check_only,
                "Only check config, genesis, keys, contracts and tokens");
-  program.option("--log-level", given.log_level,
+  program.option("--log-level", options.log_level,
                  "Log level: trace, debug, info, warning, error or critical");
-  program.option("--log-format", given.log_format, "Log format: text or json");
-  program.option("--data", given.data, "Data directory");
-  program.option("--link-listen", given.link_listen,
+  program.option("--log-format", options.log_format, "Log format: text or json");
+  program.option("--data", options.data, "Data directory");
+  program.option("--link-listen", options.link_listen,
                  "Address for connections from other nodes, host:port");
-  program.option("--gateway-listen", given.gateway_listen,
+  program.option("--gateway-listen", options.gateway_listen,
                  "Address of the REST interface, host:port");
   const auto footer = R"(Signals:
   TERM, INT   Answer waiting clients, then stop, within 5 s
@@ -292,7 +293,7 @@ Exit codes:
 Examples:
   tallyd --config mesh/hq/node.toml)";
   program.on_start(footer, [&](const cli::invocation&) {
-    return static_cast<cli::exit_code>(start(given));
+    return static_cast<cli::exit_code>(start(options));
   });
   return program.run(argc, argv);
 }

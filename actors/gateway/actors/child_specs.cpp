@@ -106,44 +106,44 @@ void publish_expiries(node::context& context, const tokens_ptr& tokens,
 }
 
 void log_expiries(const node::context& context) {
-  for (const auto& each : context.expiries.get()()) {
-    if (!each.needs_warning()) continue;
-    const auto day = configs::text_of(each.last_day());
-    if (each.account.empty())
+  for (const auto& expiry : context.expiries.get()()) {
+    if (!expiry.needs_warning()) continue;
+    const auto day = configs::text_of(expiry.last_day());
+    if (expiry.account.empty())
       spdlog::warn("gateway: the TLS certificate {} on {}; replace {} and send HUP to tallyd",
-                   each.has_passed() ? "expired" : "expires", day,
+                   expiry.has_passed() ? "expired" : "expires", day,
                    context.config.gateway.tls_certificate.string());
     else
       spdlog::warn("gateway: the token of {0} expires on {1}; run `tally account token {0}`",
-                   each.account, day);
+                   expiry.account, day);
   }
 }
 
 gateway_settings settings_of(const node::context_ptr& context, const tokens_ptr& tokens) {
   const auto& config = context->config;
-  const auto& chosen = config.gateway;
+  const auto& gateway_config = config.gateway;
   gateway_settings settings;
   auto& front = settings.front;
-  front.host = chosen.listen.host;
-  front.port = chosen.listen.port;
-  front.tls_certificate = chosen.tls_certificate;
-  front.tls_key = chosen.tls_key;
-  front.client_certificates = chosen.client_certificates;
-  front.is_trusted_proxy = [proxies = chosen.trusted_proxies](std::string_view text) {
+  front.host = gateway_config.listen.host;
+  front.port = gateway_config.listen.port;
+  front.tls_certificate = gateway_config.tls_certificate;
+  front.tls_key = gateway_config.tls_key;
+  front.client_certificates = gateway_config.client_certificates;
+  front.is_trusted_proxy = [proxies = gateway_config.trusted_proxies](std::string_view text) {
     const auto address = configs::ip_address_from_text(text);
     return address
            && std::ranges::any_of(proxies, [&](auto& each) { return each.contains(*address); });
   };
-  front.connections = chosen.max_connections;
-  front.request_bytes = chosen.max_request_bytes;
+  front.connections = gateway_config.max_connections;
+  front.request_bytes = gateway_config.max_request_bytes;
   // As many as fit into the mempool's queue, and at least enough for any single request.
   settings.limits.submissions.waiting_operations =
       std::max(config.mempool.queue_operations, min_waiting_operations);
-  settings.limits.max_staleness = chosen.max_staleness;
+  settings.limits.max_staleness = gateway_config.max_staleness;
   settings.webhooks = {config.data_directory / "webhooks", config.mesh.mesh,
-                       chosen.webhook_targets};
-  settings.hosts = chosen.hosts;
-  settings.hosts.push_back(chosen.listen.host);
+                       gateway_config.webhook_targets};
+  settings.hosts = gateway_config.hosts;
+  settings.hosts.push_back(gateway_config.listen.host);
   settings.messages = config.xml;
   settings.before_listening = [tokens] { return tokens->load(); };
   settings.while_listening = [context, tokens](const http_front& listening) {

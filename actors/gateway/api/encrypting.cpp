@@ -87,16 +87,16 @@ void node_api::continue_encrypting(const std::shared_ptr<encryption_job>& job,
 /// Requests that need the same key submit the same operation, so it is executed once.
 void node_api::share_keys(std::vector<operation> sharings, time_point deadline,
                           const callback<void>& done) {
-  encrypted_operations own;
+  encrypted_operations encrypted_sharings;
   for (auto& each : sharings) {
     const auto id = each.id;
-    own.operations.push_back({std::move(each), id});
+    encrypted_sharings.operations.push_back({std::move(each), id});
   }
   const auto left =
       std::chrono::ceil<std::chrono::milliseconds>(deadline - std::chrono::steady_clock::now());
   submit_encrypted(
       {.name = std::string(contracts::node_account), .node = node.name, .home = node.lane},
-      std::move(own), {wait_for::finalized, left},
+      std::move(encrypted_sharings), {wait_for::finalized, left},
       done.after<submission_result>([this](const submission_result& shared) {
         result<void> all;
         for (const auto& each : shared.operations)

@@ -204,23 +204,23 @@ result<void> node_api::check_staleness(consistency level) const {
                "stale"};
 }
 
-result<bool> node_api::is_fresh(const freshness& wanted) const {
-  if (wanted.level == consistency::latest) return false;
-  TALLYMESH_CHECK(check_staleness(wanted.level));
-  return wanted.min_height <= node.height();
+result<bool> node_api::is_fresh(const freshness& required) const {
+  if (required.level == consistency::latest) return false;
+  TALLYMESH_CHECK(check_staleness(required.level));
+  return required.min_height <= node.height();
 }
 
-void node_api::await_tables(const freshness& wanted, const callback<void>& done) {
-  const auto deadline = std::chrono::steady_clock::now() + wanted.timeout;
-  if (wanted.level != consistency::latest)
-    return await_height(wanted.min_height, deadline, done);
+void node_api::await_tables(const freshness& required, const callback<void>& done) {
+  const auto deadline = std::chrono::steady_clock::now() + required.timeout;
+  if (required.level != consistency::latest)
+    return await_height(required.min_height, deadline, done);
   const auto on_wakeup = [=, this](result<wakeup> woken) {
     if (!woken) return done(woken.error());
     if (woken->cause == wakeup::reason::stopping) return done(stopping());
     if (woken->cause == wakeup::reason::block)
-      return await_height(wanted.min_height, deadline, done);
+      return await_height(required.min_height, deadline, done);
     done(error{errc::unavailable,
-               "no quorum has confirmed within " + std::to_string(wanted.timeout.count())
+               "no quorum has confirmed within " + std::to_string(required.timeout.count())
                    + " ms that this node is up to date; use another node, or consistency=local",
                "no_quorum"});
   };

@@ -120,10 +120,10 @@ public:
   // --- queries
 
   /// Whether a query can run now. If not, use `await_tables`. Errors: unavailable ("stale").
-  result<bool> is_fresh(const freshness& wanted) const;
+  result<bool> is_fresh(const freshness& required) const;
   /// Check the reader's account again afterwards (S35.7). Errors: unavailable ("no_quorum",
   /// "behind").
-  void await_tables(const freshness& wanted, const callback<void>& done);
+  void await_tables(const freshness& required, const callback<void>& done);
   /// For the functions of queries/queries.hpp.
   query_context query_as(const principal& reader) const {
     return {node, reader, limits.page_bytes};

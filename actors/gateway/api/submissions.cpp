@@ -208,13 +208,13 @@ void submissions::executed(const execution& block) {
   if (std::exchange(height_, std::max(height_, block.height)) + 1 < block.height)
     read_skipped_blocks();
   std::vector<std::pair<waiting_client_ptr, std::size_t>> waiting;
-  for (const auto& each : block.receipts) {
+  for (const auto& executed : block.receipts) {
     if (by_id_.empty()) break;
     // Removed first, because a client that is finished removes its own entries.
     waiting.clear();
-    const auto [first, last] = by_id_.equal_range(each.id);
+    const auto [first, last] = by_id_.equal_range(executed.id);
     for (auto entry = first; entry != last;) {
-      if (each.author != entry->second.first->author) {
+      if (executed.author != entry->second.first->author) {
         ++entry;
         continue;
       }
@@ -224,7 +224,7 @@ void submissions::executed(const execution& block) {
     }
     for (const auto& [client, index] : waiting) {
       if (!client->is_waiting) continue;
-      settle(*client, index, each);
+      settle(*client, index, executed);
       if (client->open == 0) finish(client);
     }
   }

@@ -13,12 +13,12 @@ subscriptions::subscriptions(subscription_limits limits, block_height height,
 }
 
 bool subscriptions::has_room_for_poll(const std::string& account) const {
-  std::size_t all = 0, own = 0;
+  std::size_t all = 0, of_account = 0;
   for (const auto& [deadline, each] : waiting_) {
     all += each.is_poll ? 1 : 0;
-    own += each.is_poll && each.account == account ? 1 : 0;
+    of_account += each.is_poll && each.account == account ? 1 : 0;
   }
-  return all < limits_.polls && own < limits_.polls_per_account;
+  return all < limits_.polls && of_account < limits_.polls_per_account;
 }
 
 void subscriptions::enter(waiting_subscriber subscriber) {

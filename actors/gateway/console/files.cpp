@@ -22,8 +22,8 @@ const char* media_type(std::string_view name) {
 
 auto prepare_files(const char* encoding) {
   std::map<std::string, response, std::less<>> all;
-  request wanted;
-  wanted.accept_encoding = encoding;
+  request probe;
+  probe.accept_encoding = encoding;
   for (const auto& each : embedded_files()) {
     const std::string name = each.name;
     response file;
@@ -33,7 +33,7 @@ auto prepare_files(const char* encoding) {
                     {"Cross-Origin-Opener-Policy", "same-origin"},
                     {"Referrer-Policy", "same-origin"}};
     auto& prepared = all[name == "index.html" ? "/" : "/console/" + name];
-    negotiated(wanted,
+    negotiated(probe,
                [&](response response) { prepared = std::move(response); })(std::move(file));
   }
   return all;

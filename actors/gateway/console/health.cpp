@@ -163,12 +163,12 @@ private:
 
   std::vector<health::node_facts> facts() const {
     std::vector<health::node_facts> all(partners_.size());
-    auto& own = all[node_.lane];
-    own.tree = tree_;
-    if (report_.consensus) own.consensus = *report_.consensus;
-    own.mempool = report_.mempool;
-    own.ledger = report_.ledger;
-    own.links.twins = report_.twins;
+    auto& local = all[node_.lane];
+    local.tree = tree_;
+    if (report_.consensus) local.consensus = *report_.consensus;
+    local.mempool = report_.mempool;
+    local.ledger = report_.ledger;
+    local.links.twins = report_.twins;
     for (std::size_t i = 0; i < all.size(); ++i) {
       all[i].name = partners_[i].link.node;
       all[i].number = static_cast<std::int64_t>(i);
@@ -188,15 +188,15 @@ private:
   /// The most serious finding. What happens inside this node is for its administrators only.
   std::string_view state_of(const partner& x) const {
     if (x.differs_at) return "differs";
-    for (const auto& each : found_.findings) {
-      if (each.node != x.link.node || each.severity == health::weight::note
-          || each.code == "differs" || each.code == "waiting")
+    for (const auto& finding : found_.findings) {
+      if (finding.node != x.link.node || finding.severity == health::weight::note
+          || finding.code == "differs" || finding.code == "waiting")
         continue;
-      if (each.code == "bootstrapping") return "catching_up";
-      const bool is_public = each.node != node_.name || each.code == "halted"
-                             || each.code == "observing" || each.code == "behind"
-                             || each.code == "catching_up" || each.code == "runs_twice";
-      return is_public ? each.code : "impaired";
+      if (finding.code == "bootstrapping") return "catching_up";
+      const bool is_public = finding.node != node_.name || finding.code == "halted"
+                             || finding.code == "observing" || finding.code == "behind"
+                             || finding.code == "catching_up" || finding.code == "runs_twice";
+      return is_public ? finding.code : "impaired";
     }
     return "ok";
   }
@@ -224,17 +224,18 @@ private:
 
 } // namespace
 
-result<void> health_reports::get(part wanted, const call_ptr& handled,
+result<void> health_reports::get(part selected_part, const call_ptr& handled,
                                  const responder& respond) {
   {
     std::unique_lock lock(mutex_);
     if (std::chrono::steady_clock::now() < valid_until_) {
-      TALLYMESH_TRY(auto recent, last_ ? result<response>((*last_).*wanted) : last_.error());
+      TALLYMESH_TRY(auto recent,
+                    last_ ? result<response>((*last_).*selected_part) : last_.error());
       lock.unlock();
       respond(std::move(recent));
       return {};
     }
-    waiting_.emplace_back(wanted, respond);
+    waiting_.emplace_back(selected_part, respond);
     if (waiting_.size() > 1) return {};
   }
   auto& api = handled->api;

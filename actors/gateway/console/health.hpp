@@ -17,7 +17,7 @@ public:
   using part = response health_responses::*;
 
   /// Answers with the last result if it is recent, and otherwise gets a new one.
-  result<void> get(part wanted, const call_ptr& handled, const responder& respond);
+  result<void> get(part selected_part, const call_ptr& handled, const responder& respond);
 
 private:
   void finish(const result<health_responses>& examined);

@@ -63,12 +63,12 @@ result<void> run_job(const call_ptr& handled, const responder& respond) {
   return {};
 }
 
-bool is_open_to_job(const route& wanted, job_writes writes) {
-  if (wanted.access.open_to != access_rule::audience::accounts) return false;
-  if (wanted.method == "GET")
-    return wanted.access.sessions == access_rule::session_use::allowed;
-  return wanted.operation_id == "compareTable"
-         || (wanted.operation_id == "submitOperation" && writes != job_writes::nothing);
+bool is_open_to_job(const route& requested, job_writes writes) {
+  if (requested.access.open_to != access_rule::audience::accounts) return false;
+  if (requested.method == "GET")
+    return requested.access.sessions == access_rule::session_use::allowed;
+  return requested.operation_id == "compareTable"
+         || (requested.operation_id == "submitOperation" && writes != job_writes::nothing);
 }
 
 result<void> check_job_operation(job_writes writes, const operation& sent) {

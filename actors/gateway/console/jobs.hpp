@@ -11,7 +11,7 @@ sync_handler<api::job_service> get_jobs;
 async_handler<> run_job;
 
 /// Whether a job may use this route: what its account may read, and for some kinds operations.
-bool is_open_to_job(const route& wanted, job_writes writes);
+bool is_open_to_job(const route& requested, job_writes writes);
 /// Errors: forbidden.
 result<void> check_job_operation(job_writes writes, const operation& sent);
 

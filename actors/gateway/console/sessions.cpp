@@ -24,12 +24,13 @@ std::optional<std::string> secrets::add(const std::string& account, std::string 
   auto secret = new_secret();
   const std::lock_guard lock(mutex_);
   std::erase_if(all_, [&](const auto& each) { return has_ended(each.second, now); });
-  std::size_t own = 0;
+  std::size_t of_account = 0;
   auto oldest = all_.end();
   for (auto at = all_.begin(); at != all_.end(); ++at)
-    if (at->second.account == account && (own++ == 0 || at->second.used < oldest->second.used))
+    if (at->second.account == account
+        && (of_account++ == 0 || at->second.used < oldest->second.used))
       oldest = at;
-  if (own >= max_per_account) all_.erase(oldest);
+  if (of_account >= max_per_account) all_.erase(oldest);
   if (all_.size() >= max_secrets) return std::nullopt;
   all_[digest_of_secret(secret)] = {account, std::move(token), now, now};
   return secret;

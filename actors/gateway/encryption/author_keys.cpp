@@ -39,9 +39,10 @@ result<scope_readers> readers_of(const query_context& context, node::key_directo
   };
   add(version);
   scope_readers readers;
-  for (const auto each : directory.named_readers(*value.table, *value.column, scope_key)) {
-    const auto& member = context.mesh().nodes[each];
-    TALLYMESH_TRY(const auto* published, directory.published_by(each));
+  for (const auto reader_node :
+       directory.named_readers(*value.table, *value.column, scope_key)) {
+    const auto& member = context.mesh().nodes[reader_node];
+    TALLYMESH_TRY(const auto* published, directory.published_by(reader_node));
     TALLYMESH_TRY(const auto membership,
                   last_change(context, contracts::members_table, member.name));
     add(membership);
@@ -50,7 +51,7 @@ result<scope_readers> readers_of(const query_context& context, node::key_directo
     if (!published->valid.empty())
       readers.with_key.push_back({member.name, published->valid.front()});
     else if (member.is_staying())
-      readers.without_key.push_back(each);
+      readers.without_key.push_back(reader_node);
   }
   readers.state = hash(digest_kind::record, as_bytes(state));
   return readers;

@@ -74,16 +74,16 @@ result<share_page> plan_sharing(const query_context& context, const share_query&
   TALLYMESH_TRY(auto from, context.position_of(query.cursor, binding));
   TALLYMESH_TRY(const auto keys, directory.read_page(from, shared_keys_per_page));
   share_page page{to.key, {}, {}, context.cursor_at(from, binding)};
-  for (const auto& each : keys) {
-    const bool is_given = std::ranges::any_of(each.wraps, [&](const auto& wrap) {
+  for (const auto& data_key : keys) {
+    const bool is_given = std::ranges::any_of(data_key.wraps, [&](const auto& wrap) {
       return wrap.to.key == to.key && wrap.to.node == to.node && wrap.sender == node.name;
     });
-    const bool is_held = std::ranges::count(each.holders, *reader) > 0;
-    if (std::ranges::count(each.readers, *reader) == 0 || is_given
+    const bool is_held = std::ranges::count(data_key.holders, *reader) > 0;
+    if (std::ranges::count(data_key.readers, *reader) == 0 || is_given
         || (is_held && !query.repeats))
       continue;
-    const auto& first = each.wraps.front();
-    const auto key = own_key(node, each);
+    const auto& first = data_key.wraps.front();
+    const auto key = own_key(node, data_key);
     auto arguments =
         key ? encryption::sharing(*key, first.scope_on(node.chain), {&to, 1}) : std::nullopt;
     if (!arguments && is_held) continue;

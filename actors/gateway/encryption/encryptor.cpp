@@ -24,9 +24,9 @@ std::vector<encryption::argument> arguments_of(const query_context& context,
       request.contract, request.action, decoded);
 }
 
-bool may_know(const query_context& context, const encryption::argument& given) {
-  return context.rights.may_know(*given.table, given.column->number,
-                                 contracts::owners_in(*given.table, given.row_key));
+bool may_know(const query_context& context, const encryption::argument& argument) {
+  return context.rights.may_know(*argument.table, argument.column->number,
+                                 contracts::owners_in(*argument.table, argument.row_key));
 }
 
 } // namespace
@@ -38,15 +38,15 @@ bool has_clear_values(const contracts::checked_operation& checked) {
 digest clear_request_digest(const query_context& context, operation request, bool is_encrypted,
                             bool* lacks_key) {
   auto arguments = request.arguments.decoded();
-  for (const auto& each : arguments_of(context, request, arguments)) {
-    const bool is_known = may_know(context, each);
+  for (const auto& argument : arguments_of(context, request, arguments)) {
+    const bool is_known = may_know(context, argument);
     if (is_known && !is_encrypted) continue;
-    auto shown = is_known
-                     ? context.decrypt(*each.table, each.type(), each.row_key, *each.content)
-                     : encryption::unreadable(encryption::not_a_reader);
+    auto shown = is_known ? context.decrypt(*argument.table, argument.type(), argument.row_key,
+                                            *argument.content)
+                          : encryption::unreadable(encryption::not_a_reader);
     if (lacks_key && encryption::unreadable_cause(shown) == encryption::no_key)
       *lacks_key = true;
-    *each.content = std::move(shown);
+    *argument.content = std::move(shown);
   }
   request.arguments = arguments;
   return request_digest(request);
@@ -73,69 +73,71 @@ result<void> encryptor::add(contracts::checked_operation& checked) {
 }
 
 /// The executor compares only bytes. So an equal value gets the same bytes again.
-result<void> encryptor::add_value(const operation& request, encryption::argument given) {
+result<void> encryptor::add_value(const operation& request, encryption::argument argument) {
   const auto& self = context_.mesh().nodes.at(context_.node.lane);
   if (context_.reader.home != context_.node.lane
-      && !given.column->has_reader(self.name, self.at,
-                                   contracts::owners_in(*given.table, given.row_key)))
-    return make_error(errc::forbidden, self.name + " is no reader of " + given.table->full_name
-                                           + "." + given.type().name
-                                           + ", so it must not see this value; use "
-                                           + context_.reader.node);
+      && !argument.column->has_reader(self.name, self.at,
+                                      contracts::owners_in(*argument.table, argument.row_key)))
+    return make_error(errc::forbidden,
+                      self.name + " is no reader of " + argument.table->full_name + "."
+                          + argument.type().name + ", so it must not see this value; use "
+                          + context_.reader.node);
   // The contract may have changed since the value was checked.
-  if (!contracts::convert(given.type(), *given.content))
-    return contracts::make_refusal(outcome::wrong_type, "field '" + given.type().name
+  if (!contracts::convert(argument.type(), *argument.content))
+    return contracts::make_refusal(outcome::wrong_type, "field '" + argument.type().name
                                                             + "' must be "
-                                                            + given.type().type_text());
-  TALLYMESH_TRY(auto* known, known_at(given));
-  auto equal = std::ranges::find(*known, *given.content, &known_value::clear);
+                                                            + argument.type().type_text());
+  TALLYMESH_TRY(auto* known, known_at(argument));
+  auto equal = std::ranges::find(*known, *argument.content, &known_value::clear);
   if (equal == known->end()) {
-    TALLYMESH_TRY(const auto key, key_for(given));
-    if (given.member == "expect") expects_other_value_ = true;
+    TALLYMESH_TRY(const auto key, key_for(argument));
+    if (argument.member == "expect") expects_other_value_ = true;
     if (known->size() == max_known_values) known->erase(known->begin() + 1);
     known->push_back(
-        {*given.content,
-         encryption::encrypt(key, given.place_on(context_.node.chain), *given.content), key});
+        {*argument.content,
+         encryption::encrypt(key, argument.place_on(context_.node.chain), *argument.content),
+         key});
     equal = known->end() - 1;
   }
-  replacements_.push_back({&request, std::move(given), equal->ciphertext, equal->key});
+  replacements_.push_back({&request, std::move(argument), equal->ciphertext, equal->key});
   return {};
 }
 
-result<encryptor::known_values*> encryptor::known_at(const encryption::argument& given) {
+result<encryptor::known_values*> encryptor::known_at(const encryption::argument& argument) {
   const auto [entry, is_new] =
-      known_.try_emplace({given.column, std::string(as_text(given.row_key))});
+      known_.try_emplace({argument.column, std::string(as_text(argument.row_key))});
   auto* const known = &entry->second;
   if (!is_new) return known;
-  if (last_row_.table != given.table || last_row_.key != given.row_key) {
+  if (last_row_.table != argument.table || last_row_.key != argument.row_key) {
     if (compared_bytes_ > max_compared_bytes) {
       known_.erase(entry);
       return make_error(errc::overloaded, "the request replaces more than 64 MiB of rows with "
                                           "encrypted fields; send this operation again");
     }
-    TALLYMESH_TRY(auto stored, context_.node.ledger.row(given.table->full_name, given.row_key));
-    last_row_ = {given.table, given.row_key, std::move(stored.row)};
+    TALLYMESH_TRY(auto stored,
+                  context_.node.ledger.row(argument.table->full_name, argument.row_key));
+    last_row_ = {argument.table, argument.row_key, std::move(stored.row)};
     if (last_row_.content) compared_bytes_ += last_row_.content->size();
   }
   // Otherwise `no_change` would confirm a guess.
-  if (!last_row_.content || !may_know(context_, given)) return known;
-  const auto stored = contracts::row_view(*last_row_.content).value_of(given.type().name);
+  if (!last_row_.content || !may_know(context_, argument)) return known;
+  const auto stored = contracts::row_view(*last_row_.content).value_of(argument.type().name);
   if (stored.is_null()) return known;
-  auto clear = context_.decrypt(*given.table, given.type(), given.row_key, stored);
+  auto clear = context_.decrypt(*argument.table, argument.type(), argument.row_key, stored);
   if (encryption::unreadable_cause(clear).empty())
     known->push_back(
         {std::move(clear), *stored.as<bytes>(), *context_.data_key_of(*stored.as<bytes>())});
   return known;
 }
 
-result<encryption::data_key> encryptor::key_for(const encryption::argument& given) {
+result<encryption::data_key> encryptor::key_for(const encryption::argument& argument) {
   if (keys_ == nullptr) return encryption::data_key();
-  const auto scope_key = encryption::scope_key_of(*given.table, given.row_key);
+  const auto scope_key = encryption::scope_key_of(*argument.table, argument.row_key);
   const auto [entry, is_new] =
-      keys_by_scope_.try_emplace({given.column, std::string(as_text(scope_key))});
+      keys_by_scope_.try_emplace({argument.column, std::string(as_text(scope_key))});
   auto& key = entry->second;
   if (!is_new) return key;
-  auto found = keys_->key_for(context_, directory_, given, scope_key, skips_readers_);
+  auto found = keys_->key_for(context_, directory_, argument, scope_key, skips_readers_);
   if (!found) return key = found.error();
   if (!*found) {
     awaits_reader_ = true;

@@ -61,8 +61,8 @@ private:
     contracts::encryption::data_key key;
   };
 
-  result<void> add_value(const operation& request, contracts::encryption::argument given);
-  result<known_values*> known_at(const contracts::encryption::argument& given);
+  result<void> add_value(const operation& request, contracts::encryption::argument argument);
+  result<known_values*> known_at(const contracts::encryption::argument& argument);
   result<contracts::encryption::data_key> key_for(const contracts::encryption::argument& given);
 
   const query_context& context_;

@@ -129,14 +129,14 @@ private:
   template <class Value>
   std::function<void(Value)> resume_with(void (connection::*next)(Value)) {
     while_waiting_ = shared_from_this();
-    return [io = parts_->io, weak = weak_from_this(), next](Value given) {
+    return [io = parts_->io, weak = weak_from_this(), next](Value outcome) {
       const auto loop = io.lock();
       if (!loop) return;
-      net::post(*loop, [weak, next, given = std::move(given)]() mutable {
+      net::post(*loop, [weak, next, outcome = std::move(outcome)]() mutable {
         const auto self = weak.lock();
         if (!self) return;
         self->while_waiting_.reset();
-        (self.get()->*next)(std::move(given));
+        (self.get()->*next)(std::move(outcome));
       });
     };
   }

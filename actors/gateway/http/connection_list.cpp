@@ -8,7 +8,7 @@ namespace tallymesh::gateway {
 
 connection_list::room connection_list::make_room() {
   if (open_.size() < limit_) return {true, nullptr};
-  auto chosen = open_.end();
+  auto victim = open_.end();
   // An account may keep as many connections as there are without an account. If it could keep
   // more, new connections would be closed before their first request arrives.
   const auto known = static_cast<std::size_t>(std::count_if(
@@ -19,12 +19,12 @@ connection_list::room connection_list::make_room() {
   };
   for (auto at = open_.begin(); at != open_.end(); ++at)
     if (!at->second.is_busy
-        && (chosen == open_.end() || rank(at->second) > rank(chosen->second)))
-      chosen = at;
-  if (chosen == open_.end()) return {};
-  auto displaced = chosen->second.peer.lock();
-  leave(chosen->second.owner);
-  open_.erase(chosen);
+        && (victim == open_.end() || rank(at->second) > rank(victim->second)))
+      victim = at;
+  if (victim == open_.end()) return {};
+  auto displaced = victim->second.peer.lock();
+  leave(victim->second.owner);
+  open_.erase(victim);
   return {true, std::move(displaced)};
 }
 

@@ -73,14 +73,14 @@ void validate(response& x, const std::string& known) {
 
 } // namespace
 
-bool accepts(std::string_view header, std::string_view wanted) {
+bool accepts(std::string_view header, std::string_view name) {
   while (!header.empty()) {
     const auto end = std::min(header.find(','), header.size());
     std::string item;
     for (const unsigned char c : header.substr(0, end))
       if (!std::isspace(c)) item += to_lower(static_cast<char>(c));
     header.remove_prefix(std::min(end + 1, header.size()));
-    if (item.substr(0, item.find(';')) != wanted) continue;
+    if (item.substr(0, item.find(';')) != name) continue;
     const auto weight = item.find(";q=");
     return weight == item.npos || item.find_first_not_of("0.", weight + 3) != item.npos;
   }

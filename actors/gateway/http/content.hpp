@@ -10,8 +10,8 @@ struct z_stream_s;
 
 namespace tallymesh::gateway {
 
-/// True if a header such as Accept-Encoding lists `wanted`, and not with q=0.
-bool accepts(std::string_view header, std::string_view wanted);
+/// True if a header such as Accept-Encoding lists `name`, and not with q=0.
+bool accepts(std::string_view header, std::string_view name);
 
 /// A weak validator, because it is the same with and without compression.
 std::string etag_of(std::string_view content);

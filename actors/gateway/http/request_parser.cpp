@@ -27,7 +27,7 @@ void request_parser::refuse_size() {
 std::size_t request_parser::take(std::string_view input) {
   constexpr std::size_t shortest_last_chunk = 5; // Beast asserts that there are as many bytes
   constexpr std::size_t plain_chunk_line = 20;   // not counted, so a body may have many chunks
-  const auto given = input.size();
+  const auto input_bytes = input.size();
   const bool had_head = has_head();
   const auto free = had_head ? plain_chunk_line : 0;
   while (!failure_ && !is_done() && !has_part() && has_head() == had_head
@@ -53,7 +53,7 @@ std::size_t request_parser::take(std::string_view input) {
     else if (why && !failure_)
       failure_ = {400, "not a valid HTTP/1.1 request: " + why.message()};
   }
-  return given - input.size();
+  return input_bytes - input.size();
 }
 
 void request_parser::on_request_impl(beast_http::verb, text method, text target, int version,

@@ -205,15 +205,15 @@ result<operation_trace> trace_operation(const query_context& context, const oper
   do {
     TALLYMESH_TRY(const auto read, ledger.changes_of(executed.height, executed.position, next,
                                                      context.page_bytes));
-    for (const auto& each : read.changes) {
-      const auto* table = context.rules->find_table(each.table);
+    for (const auto& changed : read.changes) {
+      const auto* table = context.rules->find_table(changed.table);
       if (!table) continue;
       contracts::visible_rows visible(context.rights, *table);
-      if (!visible.has({each.key, each.created})) continue;
+      if (!visible.has({changed.key, changed.created})) continue;
       if (page_bytes > context.page_bytes)
         ++trace.changes_left_out;
       else
-        page_bytes += json_size(trace.changes.emplace_back(visible_part(visible, each)));
+        page_bytes += json_size(trace.changes.emplace_back(visible_part(visible, changed)));
     }
     next = read.next;
   } while (next != 0);

@@ -102,8 +102,8 @@ result<inbox_page> read_inbox(const query_context& context, const inbox_query& q
   std::size_t page_bytes = 0;
   // One acknowledgement must cover the page, and the numbers have a gap after a recovery.
   std::optional<std::int64_t> first;
-  for (const auto& each : rows) {
-    auto delivery = contracts::stored_row(each.row);
+  for (const auto& stored_delivery : rows) {
+    auto delivery = contracts::stored_row(stored_delivery.row);
     if (text_in(delivery, "node") != context.reader.node
         || page.deliveries.size() == query.limit || page_bytes > context.page_bytes)
       break;
@@ -118,7 +118,7 @@ result<inbox_page> read_inbox(const query_context& context, const inbox_query& q
         || (!query.table.empty() && query.table != text_in(delivery, "table")))
       continue;
     TALLYMESH_TRY(auto open, with_row(context, std::move(delivery)));
-    page_bytes += each.row.size() + (open.row ? text::json_size(*open.row) : 0);
+    page_bytes += stored_delivery.row.size() + (open.row ? text::json_size(*open.row) : 0);
     page.deliveries.push_back(std::move(open));
   }
   // An empty page in the middle of the inbox is news, too: the subscriber continues after it.

@@ -55,28 +55,29 @@ public:
   proofs::disclosure choose(std::uint32_t index) {
     const auto& result = executed_.receipts[index];
     const auto [first, end] = tree_.changes_of(index);
-    proofs::disclosure chosen{index};
+    proofs::disclosure disclosed{index};
     bool is_erased = result.events_erased.has_value();
     for (auto place = first; place < end; ++place) {
       const auto& each = executed_.changes[place];
       is_erased = is_erased || each.before_erased || each.after_erased;
       if (with_changes_ && may_show_change(context_, each)
           && take(each.table.size() + each.key.size() + (each.after ? each.after->size() : 0)))
-        chosen.changes.push_back(place);
+        disclosed.changes.push_back(place);
     }
     // The batch can still have the arguments, and the gas depends on their length.
-    if (is_erased) return chosen;
+    if (is_erased) return disclosed;
     const auto* request = result.seq > 0 ? operations_.find(result) : nullptr; // 0: a recovery
-    if (request == nullptr || request->erased) return chosen;
+    if (request == nullptr || request->erased) return disclosed;
     const auto& rights = context_.rights;
-    if (rights.may_read_arguments(*request, result, chosen.changes.size() == end - first)) {
+    if (rights.may_read_arguments(*request, result, disclosed.changes.size() == end - first)) {
       auto arguments = to_bytes(request->arguments.encoding());
       if (take(arguments.size()))
-        chosen.request = {{}, request->contract, request->action, std::move(arguments)};
+        disclosed.request = {{}, request->contract, request->action, std::move(arguments)};
     }
-    chosen.has_details = rights.may_know_action(*request, result)
-                         && take(result.events.empty() ? 0 : limits::max_operation_event_bytes);
-    return chosen;
+    disclosed.has_details =
+        rights.may_know_action(*request, result)
+        && take(result.events.empty() ? 0 : limits::max_operation_event_bytes);
+    return disclosed;
   }
 
 private:
@@ -108,11 +109,11 @@ result<std::string> prove_positions(const query_context& context, block_height h
   TALLYMESH_TRY(const auto executed, context.node.ledger.execution_of(height));
   const proofs::block_tree tree(executed);
   disclosure_chooser chooser(context, executed, tree, with_changes);
-  std::vector<proofs::disclosure> chosen;
+  std::vector<proofs::disclosure> disclosures;
   for (auto each = positions.rbegin(); each != positions.rend(); ++each)
-    chosen.push_back(chooser.choose(receipt_index(executed, *each)));
-  std::ranges::reverse(chosen);
-  return proof_text(context.node, *head, tree.prove(std::move(chosen)));
+    disclosures.push_back(chooser.choose(receipt_index(executed, *each)));
+  std::ranges::reverse(disclosures);
+  return proof_text(context.node, *head, tree.prove(std::move(disclosures)));
 }
 
 result<void> check_provable(const query_context& context, const contracts::table& table,

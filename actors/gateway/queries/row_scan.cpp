@@ -59,11 +59,11 @@ result<storage::row_page> row_scan::read_stored(bytes_view after, std::size_t ma
   auto start = to_bytes(after.empty() ? within.from : after);
   if (!after.empty()) start.push_back(0);
   storage::row_page page;
-  for (std::size_t held = 0;; held += range_bytes) {
+  for (std::size_t read_bytes = 0;; read_bytes += range_bytes) {
     TALLYMESH_TRY(const auto range, next_range(start, within.to));
     if (!range) return page;
     // One more row shows whether a full page has a successor.
-    TALLYMESH_TRY(auto part, ledger_.rows_at(table_, height_, {}, max_bytes - held,
+    TALLYMESH_TRY(auto part, ledger_.rows_at(table_, height_, {}, max_bytes - read_bytes,
                                              {range->from, range->to},
                                              std::max(limit, limit + 1) - page.rows.size()));
     for (auto& each : part.rows) {
@@ -71,13 +71,13 @@ result<storage::row_page> row_scan::read_stored(bytes_view after, std::size_t ma
         page.next = page.rows.back().key;
         return page;
       }
-      held += each.key.size() + each.row.size();
+      read_bytes += each.key.size() + each.row.size();
       page.rows.push_back(std::move(each));
     }
     page.next = std::move(part.next);
     if (!page.next.empty() || range->to.empty()) return page;
     start = range->to;
-    if (held + range_bytes < max_bytes) continue;
+    if (read_bytes + range_bytes < max_bytes) continue;
     page.next = position_before(start);
     return page;
   }

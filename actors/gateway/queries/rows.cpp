@@ -115,18 +115,18 @@ result<row_page> list_rows(const query_context& context, const row_query& query)
     TALLYMESH_TRY(auto stored,
                   read_selected(context, *table, selected, scan, after,
                                 scan.is_exact() ? query.page.limit : max_page_rows));
-    for (auto& each : stored.entries) {
-      auto fields = visible.fields({each.row_key, each.created}, each.row);
+    for (auto& entry : stored.entries) {
+      auto fields = visible.fields({entry.row_key, entry.created}, entry.row);
       if (!fields) continue;
       if (page.rows.size() == query.page.limit || page_bytes > context.page_bytes)
         return finish();
-      TALLYMESH_TRY(auto key, decoded_key(*table, each.row_key));
-      page_bytes += text::json_size(*fields) + each.row_key.size();
+      TALLYMESH_TRY(auto key, decoded_key(*table, entry.row_key));
+      page_bytes += text::json_size(*fields) + entry.row_key.size();
       page.rows.push_back({std::move(key), std::move(*fields)});
       if (query.with_last_change) {
-        TALLYMESH_TRY(page.rows.back().last_change, attribute(context, each.last));
+        TALLYMESH_TRY(page.rows.back().last_change, attribute(context, entry.last));
       }
-      after = std::move(each.place);
+      after = std::move(entry.place);
     }
     after = std::move(stored.next);
     if (after.empty() || scan.is_exact()) break;

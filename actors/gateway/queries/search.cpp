@@ -79,16 +79,16 @@ private:
     std::optional<conditions> owners;
     for (const auto number : searched_fields(table)) {
       if (!contracts::value_from_text(table.fields[number], text_)) continue;
-      const condition wanted{table.fields[number].name, relation::eq, text_};
-      if (select_rows(context_.rights, table, {table.full_name, {wanted}})) {
-        TALLYMESH_CHECK(add_selected(table, {wanted}, enough));
+      const condition equality{table.fields[number].name, relation::eq, text_};
+      if (select_rows(context_.rights, table, {table.full_name, {equality}})) {
+        TALLYMESH_CHECK(add_selected(table, {equality}, enough));
         continue;
       }
       if (!owners) { // the index may need one
         TALLYMESH_TRY(owners, visible_owners(table));
       }
       for (const auto& owner : *owners)
-        TALLYMESH_CHECK(add_selected(table, {owner, wanted}, enough));
+        TALLYMESH_CHECK(add_selected(table, {owner, equality}, enough));
     }
     return {};
   }

@@ -54,28 +54,28 @@ result<void> add_condition(typed_conditions& out, const contracts::table& table,
   const auto number = static_cast<contracts::field_number>(field - table.fields.data());
   const bool is_bound = added.is != relation::eq;
   // A bound can be shorter than a valid text: code.gte=43.
-  auto given = is_bound && field->kind == contracts::field_kind::text
-                   ? result<value>(value(added.text))
-                   : contracts::value_from_text(*field, added.text);
-  if (!given) return unanswerable(given.error().code, given.error().context);
+  auto bound_text = is_bound && field->kind == contracts::field_kind::text
+                        ? result<value>(value(added.text))
+                        : contracts::value_from_text(*field, added.text);
+  if (!bound_text) return unanswerable(bound_text.error().code, bound_text.error().context);
   if (!is_bound) {
-    if (out.equal.emplace(number, std::move(*given)).second) return {};
+    if (out.equal.emplace(number, std::move(*bound_text)).second) return {};
     return make_error(errc::malformed, field->name + " is given twice");
   }
   if (out.ranged.value_or(number) != number)
     return unanswerable(errc::unsupported, "only one field can have a range");
   out.ranged = number;
-  out.bounds.emplace_back(added.is, std::move(*given));
+  out.bounds.emplace_back(added.is, std::move(*bound_text));
   return {};
 }
 
 /// True if `fields` begin with those that must be equal, in any order, and then the ranged one.
-bool can_answer(const contracts::field_numbers& fields, const typed_conditions& wanted) {
-  const auto count = wanted.equal.size();
-  return count + (wanted.ranged ? 1 : 0) <= fields.size()
+bool can_answer(const contracts::field_numbers& fields, const typed_conditions& conditions) {
+  const auto count = conditions.equal.size();
+  return count + (conditions.ranged ? 1 : 0) <= fields.size()
          && std::ranges::all_of(std::span(fields).first(count),
-                                [&](auto field) { return wanted.equal.contains(field); })
-         && (!wanted.ranged || fields[count] == *wanted.ranged);
+                                [&](auto field) { return conditions.equal.contains(field); })
+         && (!conditions.ranged || fields[count] == *conditions.ranged);
 }
 
 /// The first key after all that start with `prefix`.
@@ -87,17 +87,17 @@ bytes successor(bytes prefix) {
   return prefix;
 }
 
-result<selection> select_by(const contracts::table& table, const typed_conditions& wanted,
+result<selection> select_by(const contracts::table& table, const typed_conditions& conditions,
                             std::optional<std::uint8_t> index) {
   const auto& fields = index ? table.indexes[*index] : table.key;
   value_list values;
-  for (const auto each : std::span(fields).first(wanted.equal.size()))
-    values.push_back(wanted.equal.at(each));
+  for (const auto each : std::span(fields).first(conditions.equal.size()))
+    values.push_back(conditions.equal.at(each));
   const auto prefix = contracts::encode_key(table, fields, values);
   selection out{index, prefix, prefix, successor(prefix)};
-  auto bounds = wanted.bounds;
+  auto bounds = conditions.bounds;
   // As in SQL, a missing value is in no range.
-  if (wanted.ranged && table.fields[*wanted.ranged].optional)
+  if (conditions.ranged && table.fields[*conditions.ranged].optional)
     bounds.emplace_back(relation::gt, value());
   values.emplace_back();
   for (const auto& [is, bound] : bounds) {
@@ -117,11 +117,11 @@ result<selection> select_by(const contracts::table& table, const typed_condition
 /// Rows that are skipped decide whether a page has a successor, and how long it takes. So
 /// bounds and indexes could be used to search for their values.
 result<selection> select_visible(const contracts::read_rights& rights,
-                                 const contracts::table& table, const typed_conditions& wanted,
-                                 bool is_in_past) {
-  const auto row = wanted.equal_values(table);
-  auto named = wanted.equal;
-  if (wanted.ranged) named[*wanted.ranged];
+                                 const contracts::table& table,
+                                 const typed_conditions& conditions, bool is_in_past) {
+  const auto row = conditions.equal_values(table);
+  auto named = conditions.equal;
+  if (conditions.ranged) named[*conditions.ranged];
   for (const auto& [number, ignored] : named)
     if (!rights.may_select_by(table, number, row))
       return make_error(errc::forbidden, rights.reader.full_name() + " may not see "
@@ -129,10 +129,10 @@ result<selection> select_visible(const contracts::read_rights& rights,
                                              + table.full_name);
   const bool skips_nothing = rights.may_read_all(table, row);
   const bool by_author = rights.depends_on_author(table);
-  if (wanted.ranged && by_author && !skips_nothing)
+  if (conditions.ranged && by_author && !skips_nothing)
     return make_error(errc::forbidden,
                       "a range needs the right to read all rows of " + table.full_name);
-  if (can_answer(table.key, wanted)) return select_by(table, wanted, std::nullopt);
+  if (can_answer(table.key, conditions)) return select_by(table, conditions, std::nullopt);
   if (is_in_past)
     return unanswerable(errc::unsupported, "with `at`, rows can be selected only by their key, "
                                            "because indexes hold only the present");
@@ -142,9 +142,9 @@ result<selection> select_visible(const contracts::read_rights& rights,
                           + " only with the condition that "
                           + own_values_text(table.readers, rights.reader.actor()));
   for (std::size_t i = 0; i < table.indexes.size(); ++i)
-    if (can_answer(table.indexes[i], wanted)
+    if (can_answer(table.indexes[i], conditions)
         && rights.may_use_index(table, table.indexes[i], row))
-      return select_by(table, wanted, static_cast<std::uint8_t>(i));
+      return select_by(table, conditions, static_cast<std::uint8_t>(i));
   return unanswerable(errc::unsupported,
                       "rows of " + table.full_name
                           + " can be selected by the first fields of its key or of an index, "
@@ -168,11 +168,11 @@ condition condition::from_text(std::string_view name, std::string text) {
 
 result<selection> select_rows(const contracts::read_rights& rights,
                               const contracts::table& table, const row_query& query) {
-  typed_conditions wanted;
+  typed_conditions conditions;
   for (const auto& each : query.conditions) {
-    TALLYMESH_CHECK(add_condition(wanted, table, each));
+    TALLYMESH_CHECK(add_condition(conditions, table, each));
   }
-  const auto selected = select_visible(rights, table, wanted, query.height.has_value());
+  const auto selected = select_visible(rights, table, conditions, query.height.has_value());
   if (selected || rights.may_read_all(table) || rights.depends_on_author(table))
     return selected;
   // All visible rows have the same owner, so the condition goes without saying.
@@ -181,8 +181,9 @@ result<selection> select_rows(const contracts::read_rights& rights,
   const auto& [name, owner] = own.front().front();
   const auto number =
       static_cast<contracts::field_number>(table.find_field(name) - table.fields.data());
-  if (wanted.ranged == number || !wanted.equal.emplace(number, owner).second) return selected;
-  return select_visible(rights, table, wanted, query.height.has_value());
+  if (conditions.ranged == number || !conditions.equal.emplace(number, owner).second)
+    return selected;
+  return select_visible(rights, table, conditions, query.height.has_value());
 }
 
 } // namespace tallymesh::gateway

@@ -94,18 +94,18 @@ result<bytes> answer_from_hashes(const query_context& context, const contracts::
   answer.symbols = sketch.symbols();
   contracts::visible_rows visible(context.rights, table, height);
   const row_scan scan(context, table, height);
-  comparison::responder wanted(question);
+  comparison::responder responder(question);
   for (const auto i : parts) {
-    if (wanted.held() > context.page_bytes || !context.may_convert_more()) {
+    if (responder.held() > context.page_bytes || !context.may_convert_more()) {
       answer.next = context.cursor_at(known.parts[i].after, binding);
       break;
     }
     TALLYMESH_TRY(const auto read, scan.read(known.parts[i].after, part_bytes));
     for (const auto& each : read.rows)
       if (const auto row = visible.encoded({each.key, each.created}, each.row))
-        wanted.add(each.key, *row);
+        responder.add(each.key, *row);
   }
-  answer.rows = wanted.finish(height, {}).rows;
+  answer.rows = responder.finish(height, {}).rows;
   return encode(answer);
 }
 
@@ -196,17 +196,17 @@ result<table_digests> digest_tables(const query_context& context, block_height h
   }
   const auto read_bytes = std::min(part_bytes, context.page_bytes);
   auto reads = digested_pages * (context.page_bytes / read_bytes);
-  for (const auto& each : tables) {
-    page.rows_stored += each.records;
-    if (each.table < at.table || !page.next.empty()) continue;
-    if (each.table != at.table) at = {each.table, {}, at.earlier_rows + at.sum.records};
+  for (const auto& table : tables) {
+    page.rows_stored += table.records;
+    if (table.table < at.table || !page.next.empty()) continue;
+    if (table.table != at.table) at = {table.table, {}, at.earlier_rows + at.sum.records};
     for (; !at.sum.done && reads > 0; --reads)
-      TALLYMESH_CHECK(ledger.add_rows_at(each.table, height, at.sum, read_bytes));
+      TALLYMESH_CHECK(ledger.add_rows_at(table.table, height, at.sum, read_bytes));
     if (!at.sum.done)
       page.next = context.cursor_at(encode_digest_position(at), as_bytes(binding));
     else if (at.sum.records > 0) // otherwise it may be newer than the block
       page.tables.push_back(
-          {each.table, at.sum.records, hash(digest_kind::table, {salt, at.sum.content.raw})});
+          {table.table, at.sum.records, hash(digest_kind::table, {salt, at.sum.content.raw})});
   }
   page.rows_read = at.earlier_rows + at.sum.records;
   return page;

@@ -69,15 +69,15 @@ result<boost::json::object> read_acknowledgement(const std::string& body) {
   boost::json::error_code failure;
   boost::json::parse_options options;
   options.max_depth = 4;
-  auto given = boost::json::parse(body, failure, {}, options);
-  if (failure || !given.is_object())
+  auto parsed = boost::json::parse(body, failure, {}, options);
+  if (failure || !parsed.is_object())
     return make_error(errc::malformed,
                       "an acknowledgement must be an object: {\"first\": 1, \"last\": 17}");
   if (const auto key = repeated_key(body))
     return make_error(errc::malformed,
                       "the key '" + std::string(key->substr(0, 64)) + "' is given twice");
-  TALLYMESH_CHECK(convert_numbers(given.get_object()));
-  return std::move(given.get_object());
+  TALLYMESH_CHECK(convert_numbers(parsed.get_object()));
+  return std::move(parsed.get_object());
 }
 
 std::vector<api::row_or_null> published_rows(const delivery_list& list) {

@@ -32,21 +32,21 @@ result<bool> url_parameters::flag(std::string_view name, std::string_view only) 
 constexpr std::uint64_t max_timeout_ms = 300'000;
 
 result<freshness> url_parameters::freshness() const {
-  gateway::freshness wanted;
-  if (query.empty()) return wanted;
+  gateway::freshness required;
+  if (query.empty()) return required;
   if (const auto level = find("consistency"); level == "local")
-    wanted.level = consistency::local;
+    required.level = consistency::local;
   else if (level == "latest")
-    wanted.level = consistency::latest;
+    required.level = consistency::latest;
   else if (level && level != "bounded")
     return make_error(errc::malformed, "consistency must be local, bounded or latest");
   TALLYMESH_TRY(const auto min_height, number("min_height", 0, 0, INT64_MAX));
   TALLYMESH_TRY(const auto at, number("at", 0, 0, INT64_MAX));
-  wanted.min_height = std::max(min_height, at);
+  required.min_height = std::max(min_height, at);
   TALLYMESH_TRY(const auto timeout_ms,
-                number("timeout_ms", wanted.timeout.count(), 1, max_timeout_ms));
-  wanted.timeout = std::chrono::milliseconds(timeout_ms);
-  return wanted;
+                number("timeout_ms", required.timeout.count(), 1, max_timeout_ms));
+  required.timeout = std::chrono::milliseconds(timeout_ms);
+  return required;
 }
 
 result<wait_options> url_parameters::wait(wait_for otherwise) const {
@@ -84,11 +84,11 @@ result<call_ptr> reauthenticated(const call& handled) {
   return call_ptr(std::move(renewed));
 }
 
-result<void> when_fresh(const freshness& wanted, workload kind, const call_ptr& handled,
+result<void> when_fresh(const freshness& required, workload kind, const call_ptr& handled,
                         const responder& respond, call_step step) {
-  TALLYMESH_TRY(const bool is_fresh, handled->api.is_fresh(wanted));
+  TALLYMESH_TRY(const bool is_fresh, handled->api.is_fresh(required));
   if (is_fresh) return step(handled);
-  handled->api.await_tables(wanted, [=](result<void> waited) {
+  handled->api.await_tables(required, [=](result<void> waited) {
     if (!waited) return respond(waited.error());
     continue_on(kind, handled, respond, [=]() -> result<void> {
       TALLYMESH_TRY(const auto renewed, reauthenticated(*handled));

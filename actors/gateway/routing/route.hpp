@@ -202,7 +202,7 @@ void continue_on(workload kind, const call_ptr& handled, const responder& respon
 using call_step = std::function<result<void>(const call_ptr&)>;
 /// Runs `step` at once if the tables are fresh enough. Otherwise it waits, and runs it on a
 /// worker of `kind`, with the rights that the caller has then.
-result<void> when_fresh(const freshness& wanted, workload kind, const call_ptr& handled,
+result<void> when_fresh(const freshness& required, workload kind, const call_ptr& handled,
                         const responder& respond, call_step step);
 /// The call with the rights that its caller has now. Errors: unauthenticated.
 result<call_ptr> reauthenticated(const call& handled);

@@ -101,15 +101,15 @@ route_match match_route(const std::vector<route>& routes, std::string_view metho
   const auto question = std::min(target.find('?'), target.size());
   const auto path = split(target.substr(0, question), '/');
   std::string allowed;
-  for (const auto& each : routes) {
-    if (!matches(each.path, path)) continue;
-    if (each.method == method || (each.method == "GET" && method == "HEAD")) {
-      auto parameters =
-          read_parameters(each, path, target.substr(std::min(question + 1, target.size())));
-      return {parameters ? &each : nullptr, std::move(parameters)};
+  for (const auto& candidate : routes) {
+    if (!matches(candidate.path, path)) continue;
+    if (candidate.method == method || (candidate.method == "GET" && method == "HEAD")) {
+      auto parameters = read_parameters(candidate, path,
+                                        target.substr(std::min(question + 1, target.size())));
+      return {parameters ? &candidate : nullptr, std::move(parameters)};
     }
     (allowed += allowed.empty() ? "" : ", ") +=
-        each.method == "GET" ? "GET, HEAD" : each.method;
+        candidate.method == "GET" ? "GET, HEAD" : candidate.method;
   }
   if (allowed.empty())
     return {nullptr, make_error(errc::not_found, "unknown path; see /v1/openapi.json")};

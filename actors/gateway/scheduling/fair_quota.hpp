@@ -46,10 +46,10 @@ public:
     if (amount == 0) return true;
     {
       const std::lock_guard lock(mutex_);
-      const auto found = held_.find(account);
-      const auto own = found == held_.end() ? 0 : found->second;
+      const auto found = used_by_account_.find(account);
+      const auto own = found == used_by_account_.end() ? 0 : found->second;
       if (own + amount > std::max(guaranteed_, limit_ - std::min(used_, limit_))) return false;
-      held_[account] += amount;
+      used_by_account_[account] += amount;
       used_ += amount;
     }
     into.quota_ = this;
@@ -65,15 +65,15 @@ public:
 private:
   void give_back(const std::string& account, std::size_t amount) {
     const std::lock_guard lock(mutex_);
-    const auto found = held_.find(account);
+    const auto found = used_by_account_.find(account);
     used_ -= amount;
-    if ((found->second -= amount) == 0) held_.erase(found);
+    if ((found->second -= amount) == 0) used_by_account_.erase(found);
   }
 
   const std::size_t limit_, guaranteed_;
   mutable std::mutex mutex_; // guards the two below
   std::size_t used_ = 0;
-  std::unordered_map<std::string, std::size_t> held_;
+  std::unordered_map<std::string, std::size_t> used_by_account_;
 };
 
 } // namespace tallymesh::gateway

@@ -50,23 +50,25 @@ result<void> adapter::perform(const call_ptr& handled, const responder& respond)
   const answer_form form{uses_1_2(handled->request), received.is_encoded(),
                          received.operation().name + "Response", contract};
   if (const auto* name = std::get_if<row_name>(&translated)) {
-    TALLYMESH_TRY(const auto wanted, freshness_of(*handled, received, *contract, name->table));
+    TALLYMESH_TRY(const auto required,
+                  freshness_of(*handled, received, *contract, name->table));
     const auto read = [=, name = *name](const call_ptr& fresh) -> result<void> {
       TALLYMESH_TRY(const auto row, get_row(fresh->context(), name));
       respond(row_answer(form, name.table, row));
       return {};
     };
-    return when_fresh(wanted, workload::quick, handled, respond, read);
+    return when_fresh(required, workload::quick, handled, respond, read);
   }
   if (const auto* list = std::get_if<row_query>(&translated)) {
-    TALLYMESH_TRY(const auto wanted, freshness_of(*handled, received, *contract, list->table));
+    TALLYMESH_TRY(const auto required,
+                  freshness_of(*handled, received, *contract, list->table));
     const auto read = [=, query = *list](const call_ptr& fresh) -> result<void> {
       TALLYMESH_TRY(const auto page, list_rows(fresh->context(), query));
       respond(page_answer(form, query.table, page));
       return {};
     };
     continue_on(workload::page, handled, respond,
-                [=] { return when_fresh(wanted, workload::page, handled, respond, read); });
+                [=] { return when_fresh(required, workload::page, handled, respond, read); });
     return {};
   }
   TALLYMESH_TRY(const auto wait, handled->wait(wait_for::finalized));

@@ -99,12 +99,12 @@ void write_row(xml_out& out, const contracts::table& table,
   std::vector<std::pair<std::string_view, std::string_view>> unreadable;
   out.open("row");
   for (const auto* field : fields) {
-    const auto* given = find(row.fields, field->name);
-    if (given == nullptr || given->is_null()) continue;
-    if (const auto cause = contracts::encryption::unreadable_cause(*given); !cause.empty())
+    const auto* content = find(row.fields, field->name);
+    if (content == nullptr || content->is_null()) continue;
+    if (const auto cause = contracts::encryption::unreadable_cause(*content); !cause.empty())
       unreadable.emplace_back(field->name, cause);
     else
-      out.element(field->name, given->to_text());
+      out.element(field->name, content->to_text());
   }
   const auto element = unreadable.empty() ? std::string() : encrypted_element(table);
   for (const auto& [name, cause] : unreadable)

@@ -130,21 +130,22 @@ private:
                               std::string_view ignored = {}) const {
     value_map fields;
     std::map<std::string, value_list> lists;
-    for (const auto& each : parent.children) {
-      if (!ignored.empty() && each.name == ignored) {
-        TALLYMESH_CHECK(budget_.take(each));
+    for (const auto& child : parent.children) {
+      if (!ignored.empty() && child.name == ignored) {
+        TALLYMESH_CHECK(budget_.take(child));
         continue;
       }
-      const auto* type = find_field(declared, each.name);
+      const auto* type = find_field(declared, child.name);
       if (type != nullptr && type->kind == field_kind::list) {
-        TALLYMESH_TRY(lists[each.name].emplace_back(), value_of(each, &type->members.front()));
+        TALLYMESH_TRY(lists[child.name].emplace_back(),
+                      value_of(child, &type->members.front()));
         continue;
       }
-      if (find(fields, each.name))
+      if (find(fields, child.name))
         return make_error(errc::malformed,
-                          "the key '" + each.name.substr(0, 64) + "' is given twice");
-      TALLYMESH_TRY(auto given, value_of(each, type));
-      put(fields, each.name, std::move(given));
+                          "the key '" + child.name.substr(0, 64) + "' is given twice");
+      TALLYMESH_TRY(auto given, value_of(child, type));
+      put(fields, child.name, std::move(given));
     }
     for (const auto& each : declared)
       if (each.kind == field_kind::list && (!each.optional || lists.contains(each.name))) {
@@ -158,17 +159,17 @@ private:
   result<std::size_t> add_expect(const contracts::table& table, bool key_is_beside,
                                  value_map& arguments) const {
     std::size_t count = 0;
-    for (const auto& each : operation_.children) {
-      if ((each.name != expect_element && each.name != expect_row_element)
-          || (key_is_beside && table.find_field(each.name) != nullptr))
+    for (const auto& child : operation_.children) {
+      if ((child.name != expect_element && child.name != expect_row_element)
+          || (key_is_beside && table.find_field(child.name) != nullptr))
         continue;
       ++count;
-      const auto& content = message_.target(each);
-      if (is_nil(each) || is_nil(content)) continue;
+      const auto& content = message_.target(child);
+      if (is_nil(child) || is_nil(content)) continue;
       if (find(arguments, "expect") != nullptr)
         return make_error(errc::malformed, "give either expect or expect_row, and only once");
       value expected = std::string(trim(content.text));
-      if (each.name == expect_element) {
+      if (child.name == expect_element) {
         if (expected != "")
           return make_error(errc::malformed, "expect has an element for each old value; absent "
                                              "and present belong in expect_row");
@@ -214,27 +215,29 @@ private:
   }
 
   result<translation> list(const contracts::table& table) const {
-    url_parameters given;
+    url_parameters parameters;
     row_query query{table.full_name};
-    for (const auto& each : operation_.children) {
-      const auto& content = message_.target(each);
-      if (is_nil(content) || content.text.empty() || is_freshness_element(table, each.name))
+    for (const auto& child : operation_.children) {
+      const auto& content = message_.target(child);
+      if (is_nil(content) || content.text.empty() || is_freshness_element(table, child.name))
         continue;
-      if (each.name == last_change_element && table.find_field(each.name) == nullptr) {
+      if (child.name == last_change_element && table.find_field(child.name) == nullptr) {
         query.with_last_change = plain_text(field_kind::boolean, content) == "true";
         continue;
       }
-      if (given.query.size() >= max_selecting_fields || given.find(each.name))
-        return make_error(errc::malformed, "too many elements, or '" + each.name.substr(0, 64)
+      if (parameters.query.size() >= max_selecting_fields || parameters.find(child.name))
+        return make_error(errc::malformed, "too many elements, or '" + child.name.substr(0, 64)
                                                + "' is given twice");
-      const auto text = plain_text(
-          each.name == "limit" ? field_kind::int64 : kind_of(table.fields, each.name), content);
-      given.query.emplace_back(each.name, text);
-      if (each.name != "limit" && each.name != "after")
-        query.conditions.push_back(condition::from_text(each.name, text));
+      const auto text = plain_text(child.name == "limit" ? field_kind::int64
+                                                         : kind_of(table.fields, child.name),
+                                   content);
+      parameters.query.emplace_back(child.name, text);
+      if (child.name != "limit" && child.name != "after")
+        query.conditions.push_back(condition::from_text(child.name, text));
     }
-    TALLYMESH_TRY(query.page.limit, given.number("limit", default_page_rows, 1, max_page_rows));
-    query.page.cursor = given.find("after");
+    TALLYMESH_TRY(query.page.limit,
+                  parameters.number("limit", default_page_rows, 1, max_page_rows));
+    query.page.cursor = parameters.find("after");
     return translation(std::move(query));
   }
 

@@ -43,21 +43,21 @@ public:
     for (const auto& each : contract.actions)
       operations_.push_back(
           {each.name, each.doc, [&] { write_fields(each.params, each.labels); }, &each.labels});
-    for (const auto& each : contract.tables) {
+    for (const auto& table : contract.tables) {
       const auto add = [&](bool allowed, std::string_view prefix, const std::string& doc,
                            std::function<void()> content = {}) {
-        if (allowed) operations_.push_back({std::string(prefix) + each.name, doc, content});
+        if (allowed) operations_.push_back({std::string(prefix) + table.name, doc, content});
       };
-      add(!each.storers.empty(), store_prefix, "Stores a row, or changes it.", [&] {
-        write_element("row", "tns:Row_" + each.name);
-        write_expect(each, false);
+      add(!table.storers.empty(), store_prefix, "Stores a row, or changes it.", [&] {
+        write_element("row", "tns:Row_" + table.name);
+        write_expect(table, false);
       });
-      add(!each.deleters.empty(), delete_prefix, "Deletes a row.", [&] {
-        write_key(each);
-        write_expect(each, true);
+      add(!table.deleters.empty(), delete_prefix, "Deletes a row.", [&] {
+        write_key(table);
+        write_expect(table, true);
       });
-      add(!each.readers.empty(), get_prefix, "Returns the row with this key.");
-      add(!each.readers.empty(), list_prefix,
+      add(!table.readers.empty(), get_prefix, "Returns the row with this key.");
+      add(!table.readers.empty(), list_prefix,
           "Returns rows, selected by the first fields of the key or of an index.");
     }
     operations_.push_back({std::string(transaction_operation),
@@ -126,7 +126,7 @@ private:
   enum class presence { required, optional, nillable };
 
   /// `parent`: the path of the record that has the field, with a dot.
-  void write_field(const field& x, presence wanted, const contracts::label_map& labels,
+  void write_field(const field& x, presence occurrence, const contracts::label_map& labels,
                    const std::string& parent = "") {
     const bool is_list = x.kind == contracts::field_kind::list;
     const auto& type = is_list ? x.members.front() : x;
@@ -134,10 +134,11 @@ private:
     out_.open("xsd:element").attribute("name", x.name);
     if (type.choices.empty() && type.members.empty())
       out_.attribute("type", type_of(type.kind));
-    if (wanted != presence::required || is_list)
-      out_.attribute("minOccurs", wanted == presence::required ? std::to_string(x.min) : "0");
+    if (occurrence != presence::required || is_list)
+      out_.attribute("minOccurs",
+                     occurrence == presence::required ? std::to_string(x.min) : "0");
     if (is_list) out_.attribute("maxOccurs", std::to_string(x.max));
-    if (wanted == presence::nillable) out_.attribute("nillable", "true");
+    if (occurrence == presence::nillable) out_.attribute("nillable", "true");
     write_label(&labels, path);
     if (!type.members.empty())
       write_type({}, [&] { write_fields(type.members, labels, path + "."); });
@@ -303,15 +304,15 @@ private:
 
   /// All fields of the key and of indexes.
   void write_selection(const contracts::table& x) {
-    for (const auto* each : in_declared_order(x.fields)) {
-      const auto i = each - x.fields.data();
+    for (const auto* field : in_declared_order(x.fields)) {
+      const auto i = field - x.fields.data();
       const auto has = [&](const auto& fields) {
         return std::find(fields.begin(), fields.end(), i) != fields.end();
       };
       const auto& name = x.fields[i].name;
       if (name == "limit" || name == "after") continue;
       if (has(x.key) || std::any_of(x.indexes.begin(), x.indexes.end(), has))
-        write_field(*each, presence::optional, x.labels);
+        write_field(*field, presence::optional, x.labels);
     }
     write_element("limit", "xsd:long", true);
     write_element("after", "xsd:string", true);

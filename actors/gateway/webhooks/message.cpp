@@ -22,20 +22,20 @@ static std::string cloud_event(std::string_view id, std::string_view source,
 }
 
 static digest secret_of(const webhook_key& x) {
-  return hash(digest_kind::record, {as_bytes("webhook secret"), x.held->seed()});
+  return hash(digest_kind::record, {as_bytes("webhook secret"), x.signer->seed()});
 }
 
 /// v1 is the only one that the standard's libraries verify.
 static std::string signatures_by(const webhook_key& key, bytes_view text) {
   std::array<std::uint8_t, crypto_auth_hmacsha256_BYTES> mac;
   crypto_auth_hmacsha256(mac.data(), text.data(), text.size(), secret_of(key).raw.data());
-  return "v1," + to_base64(mac) + " v1a," + to_base64(key.held->sign(text).raw);
+  return "v1," + to_base64(mac) + " v1a," + to_base64(key.signer->sign(text).raw);
 }
 
 std::string secret_text(const webhook_key& x) { return "whsec_" + to_base64(secret_of(x).raw); }
 
 std::string public_text(const webhook_key& x) {
-  return "whpk_" + to_base64(x.held->public_part().raw);
+  return "whpk_" + to_base64(x.signer->public_part().raw);
 }
 
 webhook_message make_message(const webhook& to, std::string_view source, const chain_event& x,

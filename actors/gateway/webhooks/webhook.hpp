@@ -33,14 +33,14 @@ struct retry_count {
 };
 
 struct webhook_key {
-  std::optional<signing_key> held; ///< always there, except while it is read from the file
+  std::optional<signing_key> signer; ///< always there, except while it is read from the file
 
   template <class Archive>
   void serialize(Archive& a) {
     std::array<std::uint8_t, 32> seed{};
-    if (held) std::ranges::copy(held->seed(), seed.begin());
+    if (signer) std::ranges::copy(signer->seed(), seed.begin());
     a(seed);
-    if (!held) held = signing_key::from_seed(seed);
+    if (!signer) signer = signing_key::from_seed(seed);
   }
 };
 

@@ -56,17 +56,17 @@ void machine::describe_views(introspection::consensus_report& report) const {
   while (at != views_.begin() && report.views.size() < max_views) {
     --at;
     const auto& [view, vote_state] = *at;
-    auto& each = report.views.emplace_back();
-    each.view = view;
-    each.leader = settings_.nodes.leader(view);
-    each.proposal = vote_state.proposal ? vote_state.proposal->id.short_hex() : "";
-    if (vote_state.proposal) each.height = vote_state.proposal->content.height;
-    each.notarize = signers(vote_state.notarize);
-    each.nullify = signers(vote_state.nullify);
-    each.finalize = signers(vote_state.finalize);
-    each.notarized = vote_state.notarization.has_value();
-    each.nullified = vote_state.nullification.has_value();
-    each.finalized = vote_state.finalization.has_value();
+    auto& view_state = report.views.emplace_back();
+    view_state.view = view;
+    view_state.leader = settings_.nodes.leader(view);
+    view_state.proposal = vote_state.proposal ? vote_state.proposal->id.short_hex() : "";
+    if (vote_state.proposal) view_state.height = vote_state.proposal->content.height;
+    view_state.notarize = signers(vote_state.notarize);
+    view_state.nullify = signers(vote_state.nullify);
+    view_state.finalize = signers(vote_state.finalize);
+    view_state.notarized = vote_state.notarization.has_value();
+    view_state.nullified = vote_state.nullification.has_value();
+    view_state.finalized = vote_state.finalization.has_value();
   }
 }
 
@@ -75,21 +75,21 @@ void machine::describe_peers(introspection::consensus_report& report,
   for (node_index i = 0; i < peers_.size(); ++i) {
     if (i == self() || !(peers_[i].up || settings_.nodes.votes(i))) continue;
     const auto& peer = peers_[i];
-    auto& each = report.peers.emplace_back();
-    each.node = i;
-    each.up = peer.up;
-    each.voter = settings_.nodes.votes(i);
-    each.votes = peer.last.votes;
-    each.epoch = peer.epoch;
-    if (peer.heard_ms > 0) each.heard_ms = now_ms - peer.heard_ms;
-    each.view = peer.last.frontier;
-    each.finalized_view = peer.last.finalized_view;
-    each.finalized_height = peer.last.finalized_height;
-    each.pending = peer.last.pending;
-    each.attested_height = peer.attested;
-    each.bad_signatures = peer.bad_signatures;
+    auto& peer_entry = report.peers.emplace_back();
+    peer_entry.node = i;
+    peer_entry.up = peer.up;
+    peer_entry.voter = settings_.nodes.votes(i);
+    peer_entry.votes = peer.last.votes;
+    peer_entry.epoch = peer.epoch;
+    if (peer.heard_ms > 0) peer_entry.heard_ms = now_ms - peer.heard_ms;
+    peer_entry.view = peer.last.frontier;
+    peer_entry.finalized_view = peer.last.finalized_view;
+    peer_entry.finalized_height = peer.last.finalized_height;
+    peer_entry.pending = peer.last.pending;
+    peer_entry.attested_height = peer.attested;
+    peer_entry.bad_signatures = peer.bad_signatures;
     if (peer.differing && peer.attested < peer.differing->first) // not repaired since
-      each.differs_at = peer.first_differing;
+      peer_entry.differs_at = peer.first_differing;
   }
 }
 

@@ -141,12 +141,12 @@ void machine::on(const started&) {
 }
 
 void machine::count_own_votes() {
-  std::vector<vote> own;
+  std::vector<vote> local_votes;
   for (const auto& [view, at] : views_)
     for (const auto* votes : {&at.notarize, &at.nullify, &at.finalize})
       if (const auto mine = votes->find(self()); mine != votes->end())
-        own.push_back(mine->second);
-  for (const auto& each : own)
+        local_votes.push_back(mine->second);
+  for (const auto& each : local_votes)
     add_vote(each);
 }
 
@@ -249,13 +249,13 @@ void machine::on(const batches_ready& x) {
 }
 
 void machine::on(const batches_invalid& x) {
-  auto* held = find_block(x.block);
-  if (!held || held->batches == batches_state::ready) return;
-  if (held->batches == batches_state::asked_certified) // S10.6
+  auto* stored_block = find_block(x.block);
+  if (!stored_block || stored_block->batches == batches_state::ready) return;
+  if (stored_block->batches == batches_state::asked_certified) // S10.6
     return halt(
-        "a certified block at height " + std::to_string(held->block->content.height)
+        "a certified block at height " + std::to_string(stored_block->block->content.height)
         + " orders batches that cannot follow its parent's; more than f nodes are faulty");
-  held->batches = batches_state::invalid;
+  stored_block->batches = batches_state::invalid;
 }
 
 void machine::on(const evidence_found& x) {
@@ -652,16 +652,16 @@ void machine::check_consistent(view_number view, const view_record& at) {
 /// Signs and broadcasts a vote. S15: the vote and its block are stored first.
 void machine::cast(item_kind kind, view_number view, const digest& block,
                    const held_block* keep) {
-  const auto own = settings_.keys.make(kind, view, block);
+  const auto local_vote = settings_.keys.make(kind, view, block);
   persist stored;
   if (keep && !keep->persisted) {
     stored.records.emplace_back(kept_block{keep->block});
     find_block(block)->persisted = true;
   }
-  stored.records.emplace_back(own);
+  stored.records.emplace_back(local_vote);
   emit(std::move(stored));
-  emit(broadcast{own});
-  add_vote(own);
+  emit(broadcast{local_vote});
+  add_vote(local_vote);
 }
 
 void machine::halt(std::string reason) {
@@ -909,11 +909,11 @@ machine::validity machine::examine_proposal(view_number view) {
   auto& valid_evidence = view_at(view).valid_evidence;
   if (!valid_evidence) valid_evidence = evidence_is_valid(content);
   if (!*valid_evidence) return validity::never;
-  auto& held = hold(proposed);
-  if (!resolve_cut(held)) return validity::wait;
-  if (held.batches == batches_state::invalid) return validity::never;
-  if (held.batches == batches_state::unknown) require(held, false);
-  return held.batches == batches_state::ready ? validity::valid : validity::wait; // S7.7
+  auto& known_block = hold(proposed);
+  if (!resolve_cut(known_block)) return validity::wait;
+  if (known_block.batches == batches_state::invalid) return validity::never;
+  if (known_block.batches == batches_state::unknown) require(known_block, false);
+  return known_block.batches == batches_state::ready ? validity::valid : validity::wait; // S7.7
 }
 
 bool machine::try_notarize() {
@@ -974,15 +974,15 @@ bool machine::try_finalize() {
     if (const auto own = at.notarize.find(self());
         own != at.notarize.end() && own->second.subject != notarization.block)
       continue;
-    auto* held = find_block(notarization.block);
-    if (!held) {
+    auto* block = find_block(notarization.block);
+    if (!block) {
       want_block(notarization.block, notarization.votes.front().first);
       continue;
     }
-    if (!resolve_cut(*held)) continue;
-    require(*held, true);
-    if (held->batches != batches_state::ready) continue; // S9.4
-    cast(item_kind::finalize, view, held->block->id, held);
+    if (!resolve_cut(*block)) continue;
+    require(*block, true);
+    if (block->batches != batches_state::ready) continue; // S9.4
+    cast(item_kind::finalize, view, block->block->id, block);
     cast_any = true;
   }
   return cast_any;
@@ -997,16 +997,16 @@ bool machine::try_deliver() {
     if (resolve_cut(*held)) require(*held, true);
   }
   while (delivered_ < final_chain_.size() && delivered_ < settings_.undelivered_blocks) {
-    auto* held = find_block(final_chain_[delivered_]);
-    if (held->full_cut.empty() || held->batches != batches_state::ready) break;
-    const auto* at = find_view(held->block->content.view);
-    deliver next{held->block, held->full_cut,
-                 at && at->finalization && at->finalization->block == held->block->id
+    auto* block = find_block(final_chain_[delivered_]);
+    if (block->full_cut.empty() || block->batches != batches_state::ready) break;
+    const auto* at = find_view(block->block->content.view);
+    deliver next{block->block, block->full_cut,
+                 at && at->finalization && at->finalization->block == block->block->id
                      ? at->finalization
                      : std::nullopt};
-    if (held->block->content.closes) { // S23.3
+    if (block->block->content.closes) { // S23.3
       auto& blocks = next.proof.emplace(*closed_).blocks;
-      if (blocks.front()->id != held->block->id) blocks.insert(blocks.begin(), held->block);
+      if (blocks.front()->id != block->block->id) blocks.insert(blocks.begin(), block->block);
     }
     emit(std::move(next));
     ++delivered_;
@@ -1029,11 +1029,11 @@ void machine::follow_finalization() {
 
 /// S23.2: flush blocks are never delivered. Their finalization is the closing block's proof.
 digest machine::last_to_deliver(const digest& final_block) {
-  const auto* held = find_block(final_block);
-  if (!held || !ends_epoch(held->block->content)) return final_block;
-  const auto& content = held->block->content;
+  const auto* block = find_block(final_block);
+  if (!block || !ends_epoch(block->block->content)) return final_block;
+  const auto& content = block->block->content;
   const auto* at = find_view(content.view);
-  if (!closed_ && at && at->finalization) closed_ = {{held->block}, *at->finalization};
+  if (!closed_ && at && at->finalization) closed_ = {{block->block}, *at->finalization};
   return content.is_flush() ? content.closes->first : final_block;
 }
 
@@ -1041,25 +1041,25 @@ digest machine::last_to_deliver(const digest& final_block) {
 void machine::extend_final_chain(const digest& final_block) {
   std::vector<digest> path;
   for (auto id = last_to_deliver(final_block); id != final_tip();) {
-    const auto* held = find_block(id);
-    if (!held) {
+    const auto* block = find_block(id);
+    if (!block) {
       // Further behind, ranges bring the blocks (S17). Fetching them one by one from the top
       // would keep all of them in memory.
       if (path.size() < near_gap) want_block(id, settings_.nodes.leader(finalized_view_));
       return;
     }
-    if (held->block->content.height <= final_height()) {
+    if (block->block->content.height <= final_height()) {
       // A block below the tip is either on the chain already, or a conflict (S10.6).
-      const auto below = held->block->content.height;
+      const auto below = block->block->content.height;
       const auto base = executed_.block->content.height;
       if (path.empty() && below > base && final_chain_[below - base - 1] == id) return;
       return halt("the final block at height " + std::to_string(below)
                   + " conflicts with one that was final before; more than f nodes are faulty");
     }
-    if (held->block->content.closes && (!closed_ || !path.empty()))
+    if (block->block->content.closes && (!closed_ || !path.empty()))
       return halt("a final block follows the end of its epoch; more than f nodes are faulty");
     path.push_back(id);
-    id = held->block->content.parent;
+    id = block->block->content.parent;
   }
   if (path.empty()) return;
   final_chain_.insert(final_chain_.end(), path.rbegin(), path.rend());
@@ -1086,9 +1086,9 @@ machine::held_block& machine::hold(const block_ptr& block) {
       .first->second;
 }
 
-bool machine::resolve_cut(held_block& held) {
+bool machine::resolve_cut(held_block& block) {
   std::vector<held_block*> unresolved;
-  auto* at = &held;
+  auto* at = &block;
   while (at->full_cut.empty()) {
     unresolved.push_back(at);
     auto* parent = find_block(at->block->content.parent);
@@ -1113,19 +1113,19 @@ bool machine::resolve_cut(held_block& held) {
 
 /// S7.7: asks the mempool for the block's batches: once for a proposal, and once more when the
 /// block is certified, because forked batches are stored only then (S1.7).
-void machine::require(held_block& held, bool certified) {
-  if (held.batches == batches_state::ready || held.batches == batches_state::asked_certified)
+void machine::require(held_block& block, bool certified) {
+  if (block.batches == batches_state::ready || block.batches == batches_state::asked_certified)
     return;
-  if (held.batches != batches_state::unknown && !certified) return;
-  const auto* parent = find_block(held.block->content.parent);
-  if (!parent || parent->full_cut.empty() || held.full_cut.empty()) return;
-  if (held.block->content.cut.empty()) {
-    held.batches = batches_state::ready;
+  if (block.batches != batches_state::unknown && !certified) return;
+  const auto* parent = find_block(block.block->content.parent);
+  if (!parent || parent->full_cut.empty() || block.full_cut.empty()) return;
+  if (block.block->content.cut.empty()) {
+    block.batches = batches_state::ready;
     return;
   }
-  held.batches = certified ? batches_state::asked_certified : batches_state::asked;
-  emit(batches_wanted{held.block->id, parent->full_cut, held.full_cut, certified,
-                      held.block->leader});
+  block.batches = certified ? batches_state::asked_certified : batches_state::asked;
+  emit(batches_wanted{block.block->id, parent->full_cut, block.full_cut, certified,
+                      block.block->leader});
 }
 
 void machine::want_block(const digest& id, node_index first_peer) {
@@ -1226,11 +1226,11 @@ bool machine::must_resume(const parent_choice& choice) const {
 bool machine::has_open_suffix(const parent_choice& choice) const {
   const bool has_backlog = resume_after_ms_ || resume_ms_;
   for (auto at = choice; at.view > finalized_view_;) {
-    const auto held = blocks_.find(at.block);
-    if (held == blocks_.end() || !held->second.block->content.cut.empty()) return true;
-    if (held->second.block->content.closes) return !closed_; // S22.3
+    const auto block = blocks_.find(at.block);
+    if (block == blocks_.end() || !block->second.block->content.cut.empty()) return true;
+    if (block->second.block->content.closes) return !closed_; // S22.3
     if (has_backlog) return true;
-    at = {held->second.block->content.parent_view, held->second.block->content.parent};
+    at = {block->second.block->content.parent_view, block->second.block->content.parent};
   }
   return false;
 }
@@ -1523,9 +1523,9 @@ void machine::compare_attestation(const signed_item& attested) {
   const auto height = attested.position;
   const auto& execution = attested.subject;
   auto& peer = peers_[attested.signer];
-  const auto own = executions_.find(height);
-  if (own == executions_.end()) return; // older than the digests that are kept
-  if (own->second == execution) {
+  const auto local_execution = executions_.find(height);
+  if (local_execution == executions_.end()) return; // older than the digests that are kept
+  if (local_execution->second == execution) {
     peer.attested = std::max(peer.attested, height);
     return add_to_head(attested);
   }
@@ -1536,8 +1536,8 @@ void machine::compare_attestation(const signed_item& attested) {
   });
   if (same > settings_.nodes.faulty())
     halt("this node's tables differ: at height " + std::to_string(height) + " it computed "
-         + own->second.short_hex() + " and " + std::to_string(same) + " nodes computed "
-         + execution.short_hex() + "; compare tables with: tally compare");
+         + local_execution->second.short_hex() + " and " + std::to_string(same)
+         + " nodes computed " + execution.short_hex() + "; compare tables with: tally compare");
 }
 
 // --- snapshot

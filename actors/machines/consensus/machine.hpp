@@ -367,13 +367,13 @@ private:
   // blocks
   held_block* find_block(const digest& id);
   held_block& hold(const block_ptr& block);
-  bool resolve_cut(held_block& held); ///< if an ancestor is missing, requests it
+  bool resolve_cut(held_block& block); ///< if an ancestor is missing, requests it
   validity judge(const sealed_block& block, const held_block& parent) const;
   bool evidence_is_valid(const block& content) const;
   validity examine_proposal(view_number view);
   bool parent_is_certified(const block& content) const;
   bool gap_is_nullified(const block& content) const;
-  void require(held_block& held, bool certified);
+  void require(held_block& block, bool certified);
   void want_block(const digest& id, node_index first_peer);
   void retry_wanted_blocks();
 

@@ -161,24 +161,24 @@ private:
   /// Only notes: any account can send such reports.
   void look_at_syncs(const node_facts& x) {
     constexpr std::int64_t late_ms = 60'000;
-    for (const auto& each : x.tree.syncs) {
+    for (const auto& sync : x.tree.syncs) {
       const auto note = [&](std::string_view code, finding::parameter_list more = {}) {
-        more.insert(more.end(), {{"name", each.name}, {"account", each.account}});
+        more.insert(more.end(), {{"name", sync.name}, {"account", sync.account}});
         add(weight::note, x.name, code, std::move(more));
       };
-      if (each.state == "stopped" || each.silent_ms > 0)
+      if (sync.state == "stopped" || sync.silent_ms > 0)
         note("sync_stopped");
-      else if (each.state == "failing")
+      else if (sync.state == "failing")
         note("sync_failing");
-      else if (each.state == "paused")
+      else if (sync.state == "paused")
         note("sync_paused");
-      else if (each.oldest_pending_ms > late_ms)
-        note("sync_late", {{"for_ms", each.oldest_pending_ms}});
-      if (each.refused > 0 || each.conflicts > 0 || each.rejected > 0)
-        note("sync_stuck", {{"refused", each.refused},
-                            {"conflicts", each.conflicts},
-                            {"rejected", each.rejected}});
-      if (each.unverified > 0) note("sync_unverified", {{"tables", each.unverified}});
+      else if (sync.oldest_pending_ms > late_ms)
+        note("sync_late", {{"for_ms", sync.oldest_pending_ms}});
+      if (sync.refused > 0 || sync.conflicts > 0 || sync.rejected > 0)
+        note("sync_stuck", {{"refused", sync.refused},
+                            {"conflicts", sync.conflicts},
+                            {"rejected", sync.rejected}});
+      if (sync.unverified > 0) note("sync_unverified", {{"tables", sync.unverified}});
     }
   }
 

@@ -15,27 +15,28 @@ static owed confirmation(std::int64_t first, std::int64_t last) {
 
 std::vector<owed> confirmations::owed_for(const std::vector<std::int64_t>& numbers,
                                           std::size_t limit) {
-  std::vector<interval> wanted;
-  auto before = given_.begin();
-  bool growing = false; // the last range in `wanted` is new and can be extended
+  std::vector<interval> missing;
+  auto before = confirmed_.begin();
+  bool growing = false; // the last range in `missing` is new and can be extended
   for (const auto number : numbers) {
-    before =
-        std::find_if(before, given_.end(), [&](const interval& x) { return number <= x.last; });
-    if (!wanted.empty() && number <= wanted.back().last) continue;
-    const bool given = before != given_.end() && before->first <= number;
-    if (given) {
-      wanted.push_back(*before);
-    } else if (growing && number - wanted.back().first < contracts::distribution::max_at_once) {
-      wanted.back().last = number;
+    before = std::find_if(before, confirmed_.end(),
+                          [&](const interval& x) { return number <= x.last; });
+    if (!missing.empty() && number <= missing.back().last) continue;
+    const bool is_confirmed = before != confirmed_.end() && before->first <= number;
+    if (is_confirmed) {
+      missing.push_back(*before);
+    } else if (growing
+               && number - missing.back().first < contracts::distribution::max_at_once) {
+      missing.back().last = number;
     } else {
-      if (wanted.size() == limit) break;
-      wanted.push_back({number, number});
+      if (missing.size() == limit) break;
+      missing.push_back({number, number});
     }
-    growing = !given;
+    growing = !is_confirmed;
   }
-  given_ = std::move(wanted);
+  confirmed_ = std::move(missing);
   std::vector<owed> all;
-  for (const auto& each : given_)
+  for (const auto& each : confirmed_)
     if (all.size() < limit) all.push_back(confirmation(each.first, each.last));
   return all;
 }

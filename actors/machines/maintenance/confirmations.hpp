@@ -17,7 +17,7 @@ private:
   struct interval {
     std::int64_t first = 0, last = 0;
   };
-  std::vector<interval> given_; ///< ascending, without overlaps
+  std::vector<interval> confirmed_; ///< ascending, without overlaps
 };
 
 } // namespace tallymesh::maintenance

@@ -51,20 +51,20 @@ std::optional<operation_id> machine::next_id(const owed& debt, const fate& known
 std::vector<operation> machine::take(const std::vector<owed>& all, const fate& known,
                                      std::int64_t now_ms) {
   std::vector<operation> out;
-  for (const auto& each : all) {
-    if (each.not_before_ms > now_ms) {
+  for (const auto& debt : all) {
+    if (debt.not_before_ms > now_ms) {
       postponed_ms_ =
-          std::min(postponed_ms_ > now_ms ? *postponed_ms_ : INT64_MAX, each.not_before_ms);
+          std::min(postponed_ms_ > now_ms ? *postponed_ms_ : INT64_MAX, debt.not_before_ms);
       continue;
     }
-    const auto id = next_id(each, known, now_ms);
+    const auto id = next_id(debt, known, now_ms);
     if (!id) continue;
     if (!under_way_.contains(*id) && under_way_.size() >= set_.at_once) break;
     under_way_[*id] = now_ms + set_.patience_ms;
     out.push_back({.id = *id,
-                   .contract = each.contract,
-                   .action = each.action,
-                   .arguments = each.arguments,
+                   .contract = debt.contract,
+                   .action = debt.action,
+                   .arguments = debt.arguments,
                    .author = set_.account,
                    .valid_until_ms = now_ms + set_.valid_ms});
   }

@@ -83,20 +83,20 @@ const fetcher::request* fetcher::find(const lane_tip& newest) const {
 // --- what is missing
 
 void fetcher::add_for_cuts(const view& now, needs& out) {
-  for (const auto& each : now.gaps) {
-    auto newest = each.newest;
+  for (const auto& gap : now.gaps) {
+    auto newest = gap.newest;
     const auto& buffered = now.lanes[newest.lane].buffered;
-    for (auto here = buffered.find(newest.seq); !each.certified && here != buffered.end();
+    for (auto here = buffered.find(newest.seq); !gap.certified && here != buffered.end();
          here = buffered.find(newest.seq)) {
       if (here->second.header.tip != newest || !here->second.body) break;
       newest = parent_of(here->second.header);
     }
-    if (newest.seq <= each.after_seq) continue; // all of them are in memory
+    if (newest.seq <= gap.after_seq) continue; // all of them are in memory
     auto& place =
-        out.try_emplace(newest, need{each.after_seq, false, false, {}, 0}).first->second;
-    if (!each.certified) place.first = each.leader;
-    place.certified = place.certified || each.certified;
-    place.after_seq = std::min(place.after_seq, each.after_seq);
+        out.try_emplace(newest, need{gap.after_seq, false, false, {}, 0}).first->second;
+    if (!gap.certified) place.first = gap.leader;
+    place.certified = place.certified || gap.certified;
+    place.after_seq = std::min(place.after_seq, gap.after_seq);
   }
 }
 
@@ -243,7 +243,7 @@ void fetcher::count_failures(std::int64_t now_ms) {
 
 fetcher::result fetcher::run(const view& now) {
   count_failures(now.now_ms);
-  auto wanted = missing_batches(now);
+  auto missing = missing_batches(now);
   std::vector<bool> catching_up(lanes_.size());
   for (const auto& each : now.gaps)
     if (each.certified) catching_up[each.newest.lane] = true;
@@ -251,8 +251,8 @@ fetcher::result fetcher::run(const view& now) {
     if (catching_up[i])
       lanes_[i].requested.reset(); // the requests for the cut are enough
     else
-      choose_announced(now, i, wanted);
-  std::erase_if(requests_, [&](const auto& each) { return !wanted.contains(each.first); });
+      choose_announced(now, i, missing);
+  std::erase_if(requests_, [&](const auto& each) { return !missing.contains(each.first); });
 
   sent_.resize(now.up.size());
   unanswered_.assign(now.up.size(), 0);
@@ -260,7 +260,7 @@ fetcher::result fetcher::run(const view& now) {
     if (each.unanswered(now.now_ms)) ++unanswered_[*each.to];
   peers_busy_ = false;
   result out;
-  for (const auto& [newest, why] : wanted) {
+  for (const auto& [newest, why] : missing) {
     auto& mine =
         requests_.try_emplace(newest, request{0, false, {}, first_due(now, newest, why), 0})
             .first->second;

@@ -49,26 +49,28 @@ std::size_t max_submitted_bytes(const settings& x) {
 
 } // namespace
 
-void_batches replace_void_batches(recovered& recovered, const settings& chosen,
+void_batches replace_void_batches(recovered& recovered, const settings& configuration,
                                   const std::function<batch_ptr(const lane_tip&)>& read) {
-  const auto self = chosen.keys.self;
-  const auto is_void = [&](const batch_header& x) { return x.epoch < chosen.nodes.epoch; };
+  const auto self = configuration.keys.self;
+  const auto is_void = [&](const batch_header& x) {
+    return x.epoch < configuration.nodes.epoch;
+  };
   void_batches out;
   for (const auto& each : recovered.stored)
     if (is_void(each)) out.removed.push_back(each.tip);
   // Those of later epochs are there if the ledger is an older copy than the batch store.
   std::erase_if(recovered.stored,
-                [&](const auto& x) { return x.epoch != chosen.nodes.epoch; }); // S25.1
-  if (recovered.own_lane == lane_trust::lost || !chosen.nodes.votes(self)) return out;
+                [&](const auto& x) { return x.epoch != configuration.nodes.epoch; }); // S25.1
+  if (recovered.own_lane == lane_trust::lost || !configuration.nodes.votes(self)) return out;
   std::ranges::sort(out.removed);
   auto tip = recovered.final_cut[self];
   for (const auto& each : out.removed) { // S25.2
     if (each.lane != self) continue;
     const auto old = read(each);
-    if (old->erased > 0 || old->content.epoch < chosen.first_own_epoch) continue;
-    const auto& resealed =
-        out.resealed.emplace_back(seal(chosen.keys, batch{chosen.nodes.epoch, self, tip.seq + 1,
-                                                          tip.batch, old->content.operations}));
+    if (old->erased > 0 || old->content.epoch < configuration.first_own_epoch) continue;
+    const auto& resealed = out.resealed.emplace_back(
+        seal(configuration.keys, batch{configuration.nodes.epoch, self, tip.seq + 1, tip.batch,
+                                       old->content.operations}));
     recovered.stored.push_back(resealed->header());
     tip = resealed->tip();
   }
@@ -324,18 +326,18 @@ std::int64_t machine::next_own_lane_check_ms() const {
 
 bool machine::may_create_batch() const {
   if (!has_lane() || courier_.is_busy()) return false;
-  const auto& own = lanes_[settings_.keys.self];
+  const auto& local_lane = lanes_[settings_.keys.self];
   if (!submitted_.has_ready()) return false;
   const auto unfinal = in_own_lane();
   const bool has_room = // S32
-      own.chain.size()
+      local_lane.chain.size()
           < std::min(settings_.lane_window, quotas_.room_in(settings_.keys.self).batches)
       && unfinal.operations < widened(settings_.lane_operations)
       && own_weight() < widened(settings_.window_weight) / 2
       && unfinal.bytes < widened(settings_.window_bytes) / 2;
   // S1: while batches of this node are missing here, the next free number is unknown.
-  return has_room && own.buffered.empty() && own.tip().seq >= own.highest_stored
-         && own_lane_ == lane_trust::known;
+  return has_room && local_lane.buffered.empty()
+         && local_lane.tip().seq >= local_lane.highest_stored && own_lane_ == lane_trust::known;
 }
 
 /// True if so many own batches are not yet available that peers or links seem to be busy. Each
@@ -367,15 +369,15 @@ void machine::create_due_batches() {
 }
 
 void machine::create_batch() {
-  auto& own = lanes_[settings_.keys.self];
-  const auto before = own.tip();
+  auto& local_lane = lanes_[settings_.keys.self];
+  const auto before = local_lane.tip();
   batch next{settings_.nodes.epoch, settings_.keys.self, before.seq + 1, before.batch, {}};
   // One batch must also fit into the window of a peer with a shorter round trip time.
   const auto max_weight =
       std::min(settings_.window_weight, widened(settings_.window_weight) - own_weight());
   const auto sealed =
       submitted_.next_batch(std::move(next), settings_.batch_bytes, max_weight, settings_.keys);
-  own.append(sealed, to_persist_);
+  local_lane.append(sealed, to_persist_);
   if (peers_.size() > 1) out_.emplace_back(broadcast{batch_message{sealed}});
 }
 
@@ -900,25 +902,25 @@ void machine::read(node_index sender, const fetched_batches& message) {
       std::max(requested ? requested->after_seq : lane.tip().seq, lane.final_tip.seq);
   // The newest batch has the requested digest, and each batch contains the digest of the next
   // one. The digests do not cover the signatures, so these are verified one by one.
-  for (const auto& each : message.batches) {
-    if (!is_acceptable(each, certified)) {
+  for (const auto& received : message.batches) {
+    if (!is_acceptable(received, certified)) {
       ++dropped_;
       break;
     }
-    if (each->tip() != expected || expected.seq <= after) break;
-    if (!lane.stored(expected) && (certified || lane.worth_verifying(*each))) {
-      if (!verify(sender, lane, each)) {
+    if (received->tip() != expected || expected.seq <= after) break;
+    if (!lane.stored(expected) && (certified || lane.worth_verifying(*received))) {
+      if (!verify(sender, lane, received)) {
         ++dropped_;
         break;
       }
       if (certified) {
-        store_certified(lane, each);
+        store_certified(lane, received);
       } else {
-        check_for_fork(lane, each);
-        buffer(lane, each);
+        check_for_fork(lane, received);
+        buffer(lane, received);
       }
     }
-    expected = {expected.lane, expected.seq - 1, each->content.parent};
+    expected = {expected.lane, expected.seq - 1, received->content.parent};
   }
   lane.extend(to_persist_);
 }

@@ -71,7 +71,7 @@ struct void_batches {
 };
 /// Updates `recovered.stored`. The owner must store the result in one transaction before it
 /// creates a machine. `read`: a stored batch.
-void_batches replace_void_batches(recovered& recovered, const settings& chosen,
+void_batches replace_void_batches(recovered& recovered, const settings& configuration,
                                   const std::function<batch_ptr(const lane_tip&)>& read);
 
 // --- events

@@ -19,19 +19,19 @@ constexpr std::size_t few_operations = 8;
 void quota_tracker::update(std::shared_ptr<const contracts::mesh_facts> mesh,
                            const std::vector<node_usage>& changed, bool is_new) {
   if (mesh) mesh_ = std::move(mesh);
-  for (const auto& each : changed) {
-    auto& known = usage_[each.node];
+  for (const auto& usage : changed) {
+    auto& known = usage_[usage.node];
     for (const auto& batch : known.backlog) {
       backlogs_[batch.tip.lane].operations -= batch.operations + batch_weight;
       backlogs_[batch.tip.lane].bytes -= batch.size_bytes;
     }
-    for (const auto& batch : each.backlog) {
+    for (const auto& batch : usage.backlog) {
       backlogs_[batch.tip.lane].operations += batch.operations + batch_weight;
       backlogs_[batch.tip.lane].bytes += batch.size_bytes;
     }
-    known = each;
-    if (!is_new || each.node != self_) continue;
-    for (const auto& account : each.accounts)
+    known = usage;
+    if (!is_new || usage.node != self_) continue;
+    for (const auto& account : usage.accounts)
       if (limits_of({account.name, self_}).gas_per_second)
         gas_used_[account.name] += account.gas;
   }
@@ -107,10 +107,10 @@ bool quota_tracker::is_reserved(const operation& operation) const {
 admission quota_tracker::admit(const sender& source, std::size_t size_bytes,
                                const pending& before) {
   const auto& [name, home] = source.account;
-  const auto own = balance_of(self_);
+  const auto balance = balance_of(self_);
   if (source.reserved)
-    return own.allows_reserved() ? admission::accepted : admission::over_budget;
-  if (own.budget_left() == 0) return admission::over_budget;
+    return balance.allows_reserved() ? admission::accepted : admission::over_budget;
+  if (balance.budget_left() == 0) return admission::over_budget;
   const auto used = usage_of(source.account);
   if (used.deferred > 0 && before.queued >= max_queued_behind_deferred)
     return admission::deferred;
@@ -128,7 +128,7 @@ admission quota_tracker::admit(const sender& source, std::size_t size_bytes,
   if (home == self_) return admission::accepted;
   // This lane pays for what turns out to be invalid or repeated (S34.2).
   auto& sent = foreign_bytes_[home];
-  if (sent >= own.budget_left()) return admission::over_share;
+  if (sent >= balance.budget_left()) return admission::over_share;
   sent += size_bytes + quotas::receipt_bytes;
   return admission::accepted;
 }

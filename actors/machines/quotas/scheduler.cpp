@@ -36,15 +36,15 @@ scheduler::scheduler(std::vector<node_usage> stored,
   for (auto& usage : stored) {
     auto& node = nodes_[usage.node];
     batch_ptr batch;
-    for (const auto& each : usage.backlog) {
-      if (!batch || batch->tip() != each.tip) batch = read(each.tip);
+    for (const auto& deferred : usage.backlog) {
+      if (!batch || batch->tip() != deferred.tip) batch = read(deferred.tip);
       const public_key* origin_key = nullptr;
       for (std::uint32_t i = 0; i < batch->content.operations.size(); ++i) {
         const auto& operation = batch->content.operations[i];
         if (operation.has_origin_signature()) origin_key = &operation.carried->origin->link_key;
-        if (!each.contains(i)) continue;
-        enqueue(node, author_of(operation, each.tip.lane), {*batch, i, origin_key},
-                each.is_reserved);
+        if (!deferred.contains(i)) continue;
+        enqueue(node, author_of(operation, deferred.tip.lane), {*batch, i, origin_key},
+                deferred.is_reserved);
         has_erased_ = has_erased_ || operation.erased;
       }
     }

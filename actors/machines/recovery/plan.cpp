@@ -11,8 +11,8 @@ namespace {
 /// S30.3: weeks of failed views. A made-up block must not use up the numbers of views.
 constexpr view_number max_uncertified_views = 1 << 20;
 
-error refusal_of(const statement& given, errc code, const std::string& problem) {
-  return make_error(code, "the statement of " + given.author.name + " " + problem);
+error refusal_of(const statement& statement, errc code, const std::string& problem) {
+  return make_error(code, "the statement of " + statement.author.name + " " + problem);
 }
 
 bool is_child(const sealed_block& child, const sealed_block& parent) {
@@ -62,26 +62,26 @@ public:
   }
 
 private:
-  result<void> add_participant(const statement& given) {
-    const auto& author = given.author;
+  result<void> add_participant(const statement& statement) {
+    const auto& author = statement.author;
     const auto* voter = epoch_.members.find(author.number);
     if (!voter || voter->name != author.name || voter->link_key != author.link_key) // S30.2
-      return refusal_of(given, errc::forbidden,
+      return refusal_of(statement, errc::forbidden,
                         "is not signed with the link key of a voter of epoch "
                             + std::to_string(nodes_.epoch) + "; leave it out");
-    if (!participants_.emplace(author.number, &given).second)
-      return refusal_of(given, errc::conflict, "is there twice; use only its newest one");
-    if (given.prepared_ms < 0 || given.prepared_ms > max_prepared_ms)
-      return refusal_of(given, errc::malformed, "has an impossible time");
+    if (!participants_.emplace(author.number, &statement).second)
+      return refusal_of(statement, errc::conflict, "is there twice; use only its newest one");
+    if (statement.prepared_ms < 0 || statement.prepared_ms > max_prepared_ms)
+      return refusal_of(statement, errc::malformed, "has an impossible time");
     const bool is_stale = // S30.2
-        given.epoch < nodes_.epoch && given.prepared_ms < epoch_.start->content.time_ms;
+        statement.epoch < nodes_.epoch && statement.prepared_ms < epoch_.start->content.time_ms;
     if (is_stale || !used_keys_.insert(author.vote_key).second)
       return refusal_of(
-          given, errc::conflict,
+          statement, errc::conflict,
           (is_stale ? "is older than epoch " + std::to_string(nodes_.epoch)
                     : "has a vote key that is not new, or not its own")
               + "; leave it out, or run `tally node recover prepare --again` there");
-    prepared_ms_ = std::max(prepared_ms_, given.prepared_ms);
+    prepared_ms_ = std::max(prepared_ms_, statement.prepared_ms);
     return {};
   }
 
@@ -109,48 +109,49 @@ private:
            && std::ranges::all_of(content.contradictions, is_evidence);
   }
 
-  result<void> add_content(const statement& given) {
-    for (const auto& each : given.certificates) {
+  result<void> add_content(const statement& statement) {
+    for (const auto& each : statement.certificates) {
       if (each.kind == item_kind::nullify || !verify(each, nodes_, epoch_.keys)) // S30.3
-        return refusal_of(given, errc::bad_signature, "has an invalid certificate");
+        return refusal_of(statement, errc::bad_signature, "has an invalid certificate");
       certified_.insert(each.block);
       if (each.kind == item_kind::finalize) finalized_.emplace(each.block, each.view);
     }
-    for (const auto* blocks : {&given.executed, &given.pending})
+    for (const auto* blocks : {&statement.executed, &statement.pending})
       if (!std::ranges::all_of(*blocks, [&](auto& each) { return is_genuine(*each); }))
-        return refusal_of(given, errc::bad_signature, "has an invalid block");
-    for (const auto& each : given.pending)
+        return refusal_of(statement, errc::bad_signature, "has an invalid block");
+    for (const auto& each : statement.pending)
       pending_.emplace(std::pair(each->content.view, each->id), each);
-    for (const auto& each : given.batches) {
+    for (const auto& each : statement.batches) {
       if (each->content.epoch != nodes_.epoch || !epoch_.keys.check(each->as_item()))
-        return refusal_of(given, errc::bad_signature, "has an invalid batch");
+        return refusal_of(statement, errc::bad_signature, "has an invalid batch");
       if (each->erased == 0) batches_.emplace(each->id, each);
     }
-    if (!has_valid_ledger(given))
-      return refusal_of(given, errc::malformed,
+    if (!has_valid_ledger(statement))
+      return refusal_of(statement, errc::malformed,
                         "has a ledger whose blocks do not link; leave it out");
     return {};
   }
 
-  static bool certified_by(const statement& given, const sealed_block& block) {
-    return std::ranges::count(given.certificates, block.id, &certificate::block) > 0;
+  static bool certified_by(const statement& statement, const sealed_block& block) {
+    return std::ranges::count(statement.certificates, block.id, &certificate::block) > 0;
   }
 
-  bool has_valid_ledger(const statement& given) const {
+  bool has_valid_ledger(const statement& statement) const {
     const auto* parent = epoch_.start.get();
-    for (const auto& each : given.executed) {
-      const bool is_anchor = &each == given.executed.data() && finalized_.contains(each->id);
+    for (const auto& each : statement.executed) {
+      const bool is_anchor =
+          &each == statement.executed.data() && finalized_.contains(each->id);
       if (each->content.closes || (!is_anchor && !is_child(*each, *parent))) return false;
-      if (!certified_by(given, *each)
+      if (!certified_by(statement, *each)
           && each->content.view - parent->content.view > max_uncertified_views)
         return false;
       parent = each.get();
     }
-    return parent->content.height == given.height;
+    return parent->content.height == statement.height;
   }
 
-  const block_ptr& head_of(const statement& given) const {
-    return given.executed.empty() ? epoch_.start : given.executed.back();
+  const block_ptr& head_of(const statement& statement) const {
+    return statement.executed.empty() ? epoch_.start : statement.executed.back();
   }
 
   /// The batches that `block` adds to the cut of its parent. None if one is missing.
@@ -294,22 +295,24 @@ result<std::vector<handover>> max_history(std::span<const statement> statements,
                                           const voter_set& first, const digest& chain,
                                           std::span<const recovery_plan> accepted) {
   std::vector<handover> longest_chain;
-  for (const auto& given : statements) {
-    if (given.chain != chain) return refusal_of(given, errc::conflict, "is of another mesh");
+  for (const auto& statement : statements) {
+    if (statement.chain != chain)
+      return refusal_of(statement, errc::conflict, "is of another mesh");
     const auto* before = &first;
-    for (std::size_t i = 0; i < given.handovers.size(); ++i) {
-      const auto& each = given.handovers[i];
-      if (const auto valid = verify(each, *before, chain, accepted); !valid)
-        return refusal_of(given, valid.error().code, "is refused: " + valid.error().context);
-      if (i == longest_chain.size()) longest_chain.push_back(each);
-      if (longest_chain[i].proof.blocks[0]->id != each.proof.blocks[0]->id)
-        return refusal_of(given, errc::conflict,
+    for (std::size_t i = 0; i < statement.handovers.size(); ++i) {
+      const auto& handover = statement.handovers[i];
+      if (const auto valid = verify(handover, *before, chain, accepted); !valid)
+        return refusal_of(statement, valid.error().code,
+                          "is refused: " + valid.error().context);
+      if (i == longest_chain.size()) longest_chain.push_back(handover);
+      if (longest_chain[i].proof.blocks[0]->id != handover.proof.blocks[0]->id)
+        return refusal_of(statement, errc::conflict,
                           "ends epoch " + std::to_string(before->epoch)
                               + " differently than another statement; leave one of them out");
-      before = &each.next;
+      before = &handover.next;
     }
-    if (given.epoch != before->epoch)
-      return refusal_of(given, errc::malformed, "does not prove its epoch");
+    if (statement.epoch != before->epoch)
+      return refusal_of(statement, errc::malformed, "does not prove its epoch");
   }
   return longest_chain;
 }

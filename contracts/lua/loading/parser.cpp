@@ -351,16 +351,16 @@ void declaration_parser::read_references(table& into, const std::string& contrac
 void declaration_parser::check_references(const contract& contract) const {
   for (const auto& table : contract.tables)
     for (std::size_t i = 0; i < table.references.size(); ++i) {
-      const auto& each = table.references[i];
-      if (!each.table.starts_with(contract.name + ".")) continue;
+      const auto& reference = table.references[i];
+      if (!reference.table.starts_with(contract.name + ".")) continue;
       const auto path = "tables." + table.name + ".references[" + std::to_string(i + 1) + "]";
-      const auto name = each.table.substr(contract.name.size() + 1);
+      const auto name = reference.table.substr(contract.name.size() + 1);
       const auto* to = contract.find_table(name);
       if (to == nullptr)
         fail(path, "there is no table " + in_quotes(name) + " in this contract");
-      bool same = each.fields.size() == to->key.size();
-      for (std::size_t at = 0; same && at < each.fields.size(); ++at) {
-        const auto& field = table.fields[each.fields[at]];
+      bool same = reference.fields.size() == to->key.size();
+      for (std::size_t at = 0; same && at < reference.fields.size(); ++at) {
+        const auto& field = table.fields[reference.fields[at]];
         const auto& key = to->fields[to->key[at]];
         same = are_comparable(field.kind, key.kind) && field.scale == key.scale;
       }

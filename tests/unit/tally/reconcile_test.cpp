@@ -64,7 +64,7 @@ struct node {
 
 struct found {
   std::size_t equal = 0;
-  std::vector<std::size_t> only_own, repeated;
+  std::vector<std::size_t> only_local, repeated;
   std::set<bytes> only_chain; ///< keys
 };
 /// The first own row is in line 2, after a header.
@@ -81,7 +81,7 @@ found match(const std::vector<value_map>& own, node& chain,
       find_difference(mine, remote, question, *ask_about_all(remote, question));
   BOOST_REQUIRE(difference);
   found out{
-      mine.size() - difference->only_own.size(), difference->only_own, mine.repeated(), {}};
+      mine.size() - difference->only_local.size(), difference->only_local, mine.repeated(), {}};
   for (const auto& each : difference->only_chain)
     out.only_chain.insert(each.key);
   return out;
@@ -101,7 +101,7 @@ BOOST_AUTO_TEST_CASE(equal_rows_are_equal_in_any_order) {
   const auto found = match({one, two}, {two, one});
   BOOST_TEST(found.equal == 2u);
   BOOST_TEST(found.only_chain.empty());
-  BOOST_TEST(found.only_own.empty());
+  BOOST_TEST(found.only_local.empty());
 }
 
 /// Sums of row checksums would call all of these equal.
@@ -131,7 +131,7 @@ BOOST_AUTO_TEST_CASE(rows_without_a_partner_and_repeated_keys_are_named) {
   const auto one = row("1", {}), two = row("2", {}), three = row("3", {});
   const auto found = match({one, two, one}, {one, three});
   BOOST_TEST(found.equal == 1u);
-  BOOST_TEST((found.only_own == std::vector<std::size_t>{3}));
+  BOOST_TEST((found.only_local == std::vector<std::size_t>{3}));
   BOOST_TEST((found.repeated == std::vector<std::size_t>{4}));
   BOOST_TEST((found.only_chain == std::set<bytes>{*contracts::key_of(table, three)}));
 }
@@ -160,7 +160,7 @@ BOOST_AUTO_TEST_CASE(exactly_the_differing_rows_are_found) {
       keys.insert(remote.rows[at].key);
     }
     const auto found = match(own, remote);
-    BOOST_TEST((found.only_own == lines));
+    BOOST_TEST((found.only_local == lines));
     BOOST_TEST((found.only_chain == keys));
     BOOST_TEST((remote.read == 0) == (differing <= rows / 2), differing);
     if (differing <= 1000)
@@ -191,7 +191,7 @@ BOOST_AUTO_TEST_CASE(nonsense_from_a_node_ends_in_reading_its_fingerprints) {
       find_difference(mine, remote, question, *ask_about_all(remote, question));
   BOOST_REQUIRE(difference);
   BOOST_TEST(chain.read == 0u);
-  BOOST_TEST(difference->only_own.empty());
+  BOOST_TEST(difference->only_local.empty());
 }
 
 BOOST_AUTO_TEST_CASE(causes_are_named) {

@@ -102,9 +102,9 @@ result<manifest> read_manifest(const fs::path& directory, const decryption_key& 
   manifest.height = number_at(*all, "height");
   if (!is_name(manifest.node)) return damaged_file(file, "names no node");
   const auto root = fs::canonical(directory);
-  for (const auto& each : list_at(*all, "files")) {
-    const auto name = text_at(each, "name");
-    const auto size = static_cast<std::uint64_t>(number_at(each, "bytes"));
+  for (const auto& entry : list_at(*all, "files")) {
+    const auto name = text_at(entry, "name");
+    const auto size = static_cast<std::uint64_t>(number_at(entry, "bytes"));
     const auto path = root / name;
     if (!fs::is_regular_file(path)) return damaged_file(path, "is missing");
     if (fs::canonical(path).string() != (root / "").string() + name)
@@ -113,7 +113,7 @@ result<manifest> read_manifest(const fs::path& directory, const decryption_key& 
         && !name.starts_with("external/"))
       return damaged_file(path, "does not belong in a backup");
     if (!key && fs::file_size(path) != size) return damaged_file(path, "has the wrong size");
-    manifest.files[name] = {size, text_at(each, "blake2b")};
+    manifest.files[name] = {size, text_at(entry, "blake2b")};
   }
   if (!manifest.files.contains("mesh/" + manifest.node + "/node.toml"))
     return damaged_file(file, "lists no node.toml");

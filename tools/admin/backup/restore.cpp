@@ -15,9 +15,9 @@ result<void> check_files(const fs::path& from, const manifest& listed,
   progress bar(to.empty() ? "MiB verified" : "MiB restored", listed.size_bytes() >> 20);
   std::uint64_t done = 0;
   const auto advance = [&](std::size_t more) { bar.update((done += more) >> 20); };
-  for (const auto& each : listed.files) {
-    const auto file = from / each.first, copy = to.empty() ? to : to / each.first;
-    const auto in_data = fs::path(each.first).lexically_relative("data");
+  for (const auto& entry : listed.files) {
+    const auto file = from / entry.first, copy = to.empty() ? to : to / entry.first;
+    const auto in_data = fs::path(entry.first).lexically_relative("data");
     if (!copy.empty()) fs::create_directories(copy.parent_path());
     checksum found;
     const auto read_dump = [&](const piece_handler& load) -> result<void> {
@@ -33,7 +33,7 @@ result<void> check_files(const fs::path& from, const manifest& listed,
     } else {
       TALLYMESH_TRY(found, checksum_of(file, copy, advance, key));
     }
-    if (found != each.second) return damaged_file(file, "has the wrong checksum");
+    if (found != entry.second) return damaged_file(file, "has the wrong checksum");
   }
   return {};
 }
@@ -130,15 +130,15 @@ private:
   }
 
   result<void> choose_files() {
-    auto wanted = node_.needed;
-    wanted.erase(node_.vote_key_mark); // its count is out of date
+    auto needed_files = node_.needed;
+    needed_files.erase(node_.vote_key_mark); // its count is out of date
     for (const auto& each : {node_.config.epochs_file(), node_.config.encryption_key_file()})
-      if (manifest_.files.contains(at_.name_of(each))) wanted.insert(each);
+      if (manifest_.files.contains(at_.name_of(each))) needed_files.insert(each);
     for (const auto& each : manifest_.files)
       if (const auto file = home_ / fs::path(each.first).filename();
           file.extension() == ".token" && at_.name_of(file) == each.first)
-        wanted.insert(file);
-    for (const auto& file : wanted) {
+        needed_files.insert(file);
+    for (const auto& file : needed_files) {
       const auto name = at_.name_of(file);
       const auto listed = manifest_.files.find(name);
       if (fs::exists(file)) {

@@ -31,11 +31,11 @@ struct backup_options {
   }
 };
 
-result<std::string> node_to_back_up(const backup_options& given) {
-  if (is_name(given.node) && exists(std::filesystem::path(given.mesh) / given.node))
-    return given.node;
-  TALLYMESH_TRY(const auto here, nodes_here(given.mesh));
-  if (here.size() == 1 && given.node.empty()) return here.front();
+result<std::string> node_to_back_up(const backup_options& options) {
+  if (is_name(options.node) && exists(std::filesystem::path(options.mesh) / options.node))
+    return options.node;
+  TALLYMESH_TRY(const auto here, nodes_here(options.mesh));
+  if (here.size() == 1 && options.node.empty()) return here.front();
   return make_error(errc::not_found, "choose a node with --node: " + joined(here));
 }
 
@@ -62,60 +62,61 @@ exit_code print_backup(const invocation& args, std::string_view verb,
   return exit_code::ok;
 }
 
-std::vector<std::string> what_it_reveals(const backup_options& given,
+std::vector<std::string> what_it_reveals(const backup_options& options,
                                          const backup::recipient_key& recipient) {
   if (!recipient)
-    return {given.directory
+    return {options.directory
                 + " is not encrypted. Whoever can read it has the node's private keys and "
                   "tokens, all unencrypted fields of all tables, and the encrypted fields of "
                   "which this node is a reader.",
             "To encrypt backups, run `tally account key backup.key` on another host, and add "
             "--encrypt-to backup.key.pub."};
-  return {given.directory
+  return {options.directory
               + " is encrypted. It reveals only the names, sizes and times of its files, and "
                 "the public key. The names include those of the node, its contracts and its "
                 "saved tokens.",
-          "Only the private key of " + *given.encrypt_to + " (" + recipient->hex().substr(0, 12)
+          "Only the private key of " + *options.encrypt_to + " ("
+              + recipient->hex().substr(0, 12)
               + ") opens it, with `tally backup restore --decrypt-with FILE`."};
 }
 
-exit_code run_backup(const invocation& args, const backup_options& given) {
+exit_code run_backup(const invocation& args, const backup_options& options) {
   ::umask(077);
-  const auto node = node_to_back_up(given);
+  const auto node = node_to_back_up(options);
   if (!node) return report(node.error());
   backup::recipient_key recipient;
-  if (given.encrypt_to) {
-    if (given.encrypt_to->empty())
+  if (options.encrypt_to) {
+    if (options.encrypt_to->empty())
       return report(
           make_error(errc::bad_config, "--encrypt-to needs the file of a public key"));
-    const auto read = public_key_in(*given.encrypt_to);
+    const auto read = public_key_in(*options.encrypt_to);
     if (!read) return report(read.error());
     recipient = *read;
   }
-  const auto manifest = backup::create(given.locations(), *node, recipient);
+  const auto manifest = backup::create(options.locations(), *node, recipient);
   if (!manifest) return report(manifest.error());
   return print_backup(args, "Created", *manifest, recipient.has_value(),
-                      what_it_reveals(given, recipient));
+                      what_it_reveals(options, recipient));
 }
 
-exit_code run_restore(const invocation& args, const backup_options& given) {
+exit_code run_restore(const invocation& args, const backup_options& options) {
   backup::decryption_key key;
-  if (given.decrypt_with) {
-    const auto read = signing_key::load(*given.decrypt_with);
+  if (options.decrypt_with) {
+    const auto read = signing_key::load(*options.decrypt_with);
     if (!read) return report(read.error());
     key = *read;
   }
-  if (given.check) {
-    const auto found = backup::verify(given.directory, key);
+  if (options.check) {
+    const auto found = backup::verify(options.directory, key);
     return found ? print_backup(args, "Verified", *found, key.has_value(), {})
                  : report(found.error());
   }
   ::umask(077);
-  auto done = backup::restore(given.locations(), key);
+  auto done = backup::restore(options.locations(), key);
   if (!done) return report(done.error());
   auto& notes = done->notes;
   notes.push_back("Make sure that the old node is off, and that the user of tallyd owns "
-                  + given.mesh + " and " + done->data.string() + ". Then start the node.");
+                  + options.mesh + " and " + done->data.string() + ". Then start the node.");
   return print_backup(args, "Restored", done->origin, key.has_value(), notes);
 }
 
@@ -125,7 +126,7 @@ void add_backup(command& program) {
   auto& group = program.add(
       "backup", "Back up a node, and restore it.",
       {"tally backup create hq-monday --node hq", "tally backup restore hq-monday --check"});
-  const auto given = std::make_shared<backup_options>();
+  const auto options = std::make_shared<backup_options>();
   auto& create = group.add(
       "create",
       "Copy a node's configuration, keys and data into a new directory.\n"
@@ -133,11 +134,11 @@ void add_backup(command& program) {
       {"tally backup create hq-monday --node hq",
        "tally backup create hq-monday --node hq --encrypt-to backup.key.pub",
        "tally backup create /srv/backup/hq-monday --mesh /etc/tallymesh"});
-  given->declare(create);
-  create.option("--node", given->node, "Node to back up, if the mesh directory has several");
-  create.option("--encrypt-to", given->encrypt_to,
+  options->declare(create);
+  create.option("--node", options->node, "Node to back up, if the mesh directory has several");
+  create.option("--encrypt-to", options->encrypt_to,
                 "Encrypt the backup to this public key, made by `tally account key`");
-  create.on_run([given](const invocation& args) { return run_backup(args, *given); });
+  create.on_run([options](const invocation& args) { return run_backup(args, *options); });
 
   auto& restore =
       group.add("restore",
@@ -148,11 +149,11 @@ void add_backup(command& program) {
                 {"tally backup restore hq-monday --check",
                  "tally backup restore hq-monday --decrypt-with backup.key",
                  "tally backup restore /srv/backup/hq-monday --mesh /etc/tallymesh"});
-  given->declare(restore);
-  restore.flag("--check", given->check, "Only verify the checksums of the backup");
-  restore.option("--decrypt-with", given->decrypt_with,
+  options->declare(restore);
+  restore.flag("--check", options->check, "Only verify the checksums of the backup");
+  restore.option("--decrypt-with", options->decrypt_with,
                  "The private key of an encrypted backup");
-  restore.on_run([given](const invocation& args) { return run_restore(args, *given); });
+  restore.on_run([options](const invocation& args) { return run_restore(args, *options); });
 }
 
 } // namespace tallymesh::tally

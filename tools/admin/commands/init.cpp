@@ -194,16 +194,16 @@ result<void> place_on_hosts(const init_options& options, std::vector<planned_nod
                       "--hosts needs one host for each node, in the order of " + options.nodes);
   std::istringstream list(options.hosts);
   std::set<std::string> seen;
-  for (auto& each : nodes) {
-    std::getline(list, each.host, ',');
-    TALLYMESH_CHECK(check_host("--hosts", each.host));
-    if (!seen.insert(each.host).second)
+  for (auto& node : nodes) {
+    std::getline(list, node.host, ',');
+    TALLYMESH_CHECK(check_host("--hosts", node.host));
+    if (!seen.insert(node.host).second)
       return make_error(errc::bad_config,
-                        "--hosts has " + each.host
+                        "--hosts has " + node.host
                             + " twice, expected a host of its own for each node");
-    each.mesh_directory = fs::path(options.directory) / each.name;
-    each.link_port = static_cast<std::uint16_t>(options.link_port);
-    each.gateway_port = static_cast<std::uint16_t>(options.gateway_port);
+    node.mesh_directory = fs::path(options.directory) / node.name;
+    node.link_port = static_cast<std::uint16_t>(options.link_port);
+    node.gateway_port = static_cast<std::uint16_t>(options.gateway_port);
   }
   return {};
 }
@@ -212,15 +212,15 @@ result<void> place_on_hosts(const init_options& options, std::vector<planned_nod
 result<std::set<fs::path>> make_mesh_directories(std::vector<planned_node>& nodes) {
   std::set<fs::path> directories;
   public_key operator_key;
-  for (auto& each : nodes) {
-    if (directories.insert(each.mesh_directory).second) {
+  for (auto& node : nodes) {
+    if (directories.insert(node.mesh_directory).second) {
       TALLYMESH_CHECK(
-          membership::make_directory(each.mesh_directory / "contracts", fs::perms(0755)));
+          membership::make_directory(node.mesh_directory / "contracts", fs::perms(0755)));
       const auto key = signing_key::generate();
-      TALLYMESH_CHECK(key.save(each.mesh_directory / "operator.key"));
+      TALLYMESH_CHECK(key.save(node.mesh_directory / "operator.key"));
       operator_key = key.public_part();
     }
-    each.operator_key = operator_key;
+    node.operator_key = operator_key;
   }
   return directories;
 }

@@ -26,15 +26,15 @@ struct recover_options {
   }
 };
 
-result<std::vector<stopped_node>> open_stopped_nodes(const recover_options& given,
+result<std::vector<stopped_node>> open_stopped_nodes(const recover_options& options,
                                                      bool needs_data) {
-  TALLYMESH_TRY(const auto here, nodes_here(given.mesh));
-  const auto& names = given.nodes.empty() ? here : given.nodes;
-  if (names.size() > 1 && !(given.data.empty() && given.address.empty()))
+  TALLYMESH_TRY(const auto here, nodes_here(options.mesh));
+  const auto& names = options.nodes.empty() ? here : options.nodes;
+  if (names.size() > 1 && !(options.data.empty() && options.address.empty()))
     return make_error(errc::bad_config, "choose one node with --node: " + joined(names));
   const backup::locations at{{},
-                             backup::normalized(given.mesh),
-                             given.data.empty() ? "" : backup::normalized(given.data)};
+                             backup::normalized(options.mesh),
+                             options.data.empty() ? "" : backup::normalized(options.data)};
   std::vector<stopped_node> opened;
   for (const auto& name : names) {
     if (std::ranges::count(here, name) == 0)
@@ -52,20 +52,22 @@ result<std::vector<stopped_node>> open_stopped_nodes(const recover_options& give
   return opened;
 }
 
-json::value statement_json(const statement& given) {
-  return {{"node", given.author.name},
-          {"epoch", given.epoch},
-          {"height", given.height},
-          {"intact", given.is_intact},
-          {"prepared_ms", given.prepared_ms}};
+json::value statement_json(const statement& statement) {
+  return {{"node", statement.author.name},
+          {"epoch", statement.epoch},
+          {"height", statement.height},
+          {"intact", statement.is_intact},
+          {"prepared_ms", statement.prepared_ms}};
 }
 
-const char* votes_text(const statement& given) { return given.is_intact ? "intact" : "lost"; }
+const char* votes_text(const statement& statement) {
+  return statement.is_intact ? "intact" : "lost";
+}
 
 /// Refuses before any key is destroyed.
-result<std::vector<stopped_node>> open_participants(const recover_options& given) {
-  TALLYMESH_TRY(auto nodes, open_stopped_nodes(given, !given.without_data));
-  if (given.nodes.empty())
+result<std::vector<stopped_node>> open_participants(const recover_options& options) {
+  TALLYMESH_TRY(auto nodes, open_stopped_nodes(options, !options.without_data));
+  if (options.nodes.empty())
     std::erase_if(nodes, [](const stopped_node& each) { return !each.is_voter(); });
   if (nodes.empty())
     return make_error(
@@ -74,7 +76,7 @@ result<std::vector<stopped_node>> open_participants(const recover_options& given
         "accept`. Name a node with --node if it has become a voter after its last "
         "block");
   for (const auto& node : nodes)
-    if (const auto* plan = node.awaited_plan(); plan && !given.again)
+    if (const auto* plan = node.awaited_plan(); plan && !options.again)
       return make_error(errc::conflict,
                         node.config().node + " has already accepted the recovery "
                             + plan->fingerprint()
@@ -82,17 +84,17 @@ result<std::vector<stopped_node>> open_participants(const recover_options& given
   return nodes;
 }
 
-result<exit_code> prepare_recovery(const invocation& args, const recover_options& given) {
-  const auto address = configs::endpoint::from_text(given.address);
-  if (!given.address.empty() && !address)
+result<exit_code> prepare_recovery(const invocation& args, const recover_options& options) {
+  const auto address = configs::endpoint::from_text(options.address);
+  if (!options.address.empty() && !address)
     return make_error(errc::bad_config, "--address: expected host:port");
-  TALLYMESH_TRY(auto nodes, open_participants(given));
+  TALLYMESH_TRY(auto nodes, open_participants(options));
   json::array written;
   for (auto& node : nodes) {
     if (address)
       TALLYMESH_CHECK(membership::listen_at(node.config().file.parent_path(), *address));
     TALLYMESH_TRY(const auto statement,
-                  node.prepare(address ? address->to_text() : "", given.again));
+                  node.prepare(address ? address->to_text() : "", options.again));
     const auto file = tallymesh::node::statement_file(node.config()).string();
     written.emplace_back(statement_json(statement)).as_object()["file"] = file;
     if (!args.json())
@@ -112,8 +114,8 @@ result<exit_code> prepare_recovery(const invocation& args, const recover_options
 /// The plan that follows from the statements, and what the operator must know about it.
 class recovery_proposal {
 public:
-  result<void> compute(const recover_options& given, const configs::genesis& mesh) {
-    const auto& files = given.statements;
+  result<void> compute(const recover_options& options, const configs::genesis& mesh) {
+    const auto& files = options.statements;
     if (files.size() > limits::max_nodes)
       return make_error(errc::too_large, "expected at most 128 statements");
     for (const auto& file : files)
@@ -128,9 +130,9 @@ public:
       if (last.start->content.is_recovery()) last.previous_recovery = last.start->id;
     }
     last.keys = last.members.verifier(mesh.chain);
-    TALLYMESH_TRY(computed, recovery::make_plan(statements_, last, given.excluded));
+    TALLYMESH_TRY(computed, recovery::make_plan(statements_, last, options.excluded));
     history.push_back(plan().as_handover());
-    excluded_ = given.excluded;
+    excluded_ = options.excluded;
     for (const auto& each : last.members.voters)
       if (std::ranges::count(excluded_, each.name) == 0)
         (plan().terms.next.find(each.number) ? voters_ : absent_).push_back(each.name);
@@ -287,14 +289,14 @@ private:
 };
 
 /// S30.4: only the operator can give it.
-result<bool> has_consent(const invocation& args, const recover_options& given,
+result<bool> has_consent(const invocation& args, const recover_options& options,
                          const recovery_plan& plan) {
-  if (!given.fingerprint.empty() && given.fingerprint != plan.fingerprint())
+  if (!options.fingerprint.empty() && options.fingerprint != plan.fingerprint())
     return make_error(errc::conflict,
                       "these statements give a plan with another fingerprint; "
                       "all operators need the same files, and the same --without");
-  if (given.dry_run) return false;
-  if (given.yes || !given.fingerprint.empty()) return true;
+  if (options.dry_run) return false;
+  if (options.yes || !options.fingerprint.empty()) return true;
   if (args.json() || ::isatty(STDIN_FILENO) != 1) return false;
   std::cout << "Call the other operators. Do all have this fingerprint? Type yes to accept: "
             << std::flush;
@@ -302,15 +304,15 @@ result<bool> has_consent(const invocation& args, const recover_options& given,
   return std::getline(std::cin, answer) && answer == "yes";
 }
 
-result<exit_code> accept_recovery(const invocation& args, const recover_options& given) {
-  const auto genesis_file = std::filesystem::path(given.mesh) / "genesis.toml";
+result<exit_code> accept_recovery(const invocation& args, const recover_options& options) {
+  const auto genesis_file = std::filesystem::path(options.mesh) / "genesis.toml";
   TALLYMESH_TRY(const auto mesh, configs::load_genesis(genesis_file));
   // An auditor has only genesis.
-  const bool has_nodes = !given.nodes.empty() || nodes_here(given.mesh);
+  const bool has_nodes = !options.nodes.empty() || nodes_here(options.mesh);
   TALLYMESH_TRY(auto nodes,
-                has_nodes ? open_stopped_nodes(given, false) : std::vector<stopped_node>());
+                has_nodes ? open_stopped_nodes(options, false) : std::vector<stopped_node>());
   recovery_proposal proposed;
-  TALLYMESH_CHECK(proposed.compute(given, mesh));
+  TALLYMESH_CHECK(proposed.compute(options, mesh));
   for (const auto& node : nodes)
     proposed.look_at(node);
   const auto& plan = proposed.plan();
@@ -321,7 +323,7 @@ result<exit_code> accept_recovery(const invocation& args, const recover_options&
                                             "statements of the last recovery");
   for (const auto& node : nodes)
     TALLYMESH_CHECK(node.check(proposed.computed, proposed.history));
-  TALLYMESH_TRY(const bool is_accepted, has_consent(args, given, plan));
+  TALLYMESH_TRY(const bool is_accepted, has_consent(args, options, plan));
   if (is_accepted) {
     for (auto& node : nodes)
       TALLYMESH_CHECK(node.install(proposed.computed, proposed.history));
@@ -346,17 +348,17 @@ result<exit_code> accept_recovery(const invocation& args, const recover_options&
     std::cout << "Not accepted. When all operators have this fingerprint, repeat the command "
                  "with --fingerprint.\n";
   }
-  return is_accepted || given.dry_run ? exit_code::ok : exit_code::differs;
+  return is_accepted || options.dry_run ? exit_code::ok : exit_code::differs;
 }
 
 } // namespace
 
 void add_recover(command& program) {
-  const auto given = std::make_shared<recover_options>();
-  const auto running = [given](auto step) {
-    return [given, step](const invocation& args) {
+  const auto options = std::make_shared<recover_options>();
+  const auto running = [options](auto step) {
+    return [options, step](const invocation& args) {
       ::umask(077);
-      const auto done = step(args, *given);
+      const auto done = step(args, *options);
       return done ? *done : report(done.error());
     };
   };
@@ -373,11 +375,11 @@ void add_recover(command& program) {
       "More than a third of the voters must do this. It can be repeated until `accept`.",
       {"tally node recover prepare --node hq",
        "tally node recover prepare --mesh /etc/tallymesh --address hq2.example:7400"});
-  given->declare(prepare);
-  prepare.option("--address", given->address, "The node's new host:port, if it has moved");
-  prepare.flag("--again", given->again,
+  options->declare(prepare);
+  prepare.option("--address", options->address, "The node's new host:port, if it has moved");
+  prepare.flag("--again", options->again,
                "Make a new statement, also if the node has accepted a plan");
-  prepare.flag("--without-data", given->without_data,
+  prepare.flag("--without-data", options->without_data,
                "The node has lost its data directory, and has no backup");
   prepare.on_run(running(prepare_recovery));
 
@@ -388,14 +390,15 @@ void add_recover(command& program) {
       "asks you to compare the plan's fingerprint with them, and can be repeated.",
       {"tally node recover accept hq.statement coop.statement",
        "tally node recover accept *.statement --fingerprint 3f2a-..."});
-  accept.arguments("statement", given->statements, "The statement of each participating voter");
-  given->declare(accept);
-  accept.option("--without", given->excluded,
+  accept.arguments("statement", options->statements,
+                   "The statement of each participating voter");
+  options->declare(accept);
+  accept.option("--without", options->excluded,
                 "Remove this absent voter for good, so that it cannot return; can be repeated");
-  accept.option("--fingerprint", given->fingerprint,
+  accept.option("--fingerprint", options->fingerprint,
                 "Accept without asking if the plan has this fingerprint");
-  accept.flag("--yes", given->yes, "Accept without asking, whatever the fingerprint is");
-  accept.flag("--dry-run", given->dry_run, "Only show the plan");
+  accept.flag("--yes", options->yes, "Accept without asking, whatever the fingerprint is");
+  accept.flag("--dry-run", options->dry_run, "Only show the plan");
   accept.on_run(running(accept_recovery));
 }
 

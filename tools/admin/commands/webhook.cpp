@@ -48,17 +48,17 @@ exit_code run_add(const webhook_options& options, const invocation& args) {
 
 void print_webhooks(const api::webhook_list& webhooks, output_format format) {
   std::vector<std::vector<cell>> lines;
-  for (const auto& each : webhooks) {
-    const auto state = each.state;
-    const auto oldest = each.oldest_undelivered_ms;
-    lines.push_back({each.id,
-                     each.url,
-                     events_text(each),
-                     each.account,
-                     each.after,
+  for (const auto& hook : webhooks) {
+    const auto state = hook.state;
+    const auto oldest = hook.oldest_undelivered_ms;
+    lines.push_back({hook.id,
+                     hook.url,
+                     events_text(hook),
+                     hook.account,
+                     hook.after,
                      oldest == 0 ? cell::missing() : cell(time_text(oldest)),
                      {state, state == "active" ? colour::none : colour::red},
-                     each.problem});
+                     hook.problem});
   }
   print_table(std::cout,
               {{"id"},

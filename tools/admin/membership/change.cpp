@@ -10,7 +10,7 @@ namespace tallymesh::tally::membership {
 using namespace std::chrono_literals;
 
 result<void> node_change::connect() {
-  TALLYMESH_TRY(gateways_, answering_gateways(given_.where, given_.name));
+  TALLYMESH_TRY(gateways_, answering_gateways(options_.where, options_.name));
   client_.emplace(gateways_.front().target);
   return refresh();
 }
@@ -39,7 +39,7 @@ void node_change::note(const char* field, const std::string& content, const std:
 
 bool node_change::end(std::string_view status, const std::string& message) {
   code_ = status == "in_force" || status == "planned" ? exit_code::ok : exit_code::differs;
-  report_["node"] = given_.name;
+  report_["node"] = options_.name;
   report_["status"] = status;
   report_["epoch"] = now_.answer.epoch;
   note("message", message,
@@ -75,7 +75,7 @@ bool node_change::show_plan(const std::function<plan()>& make,
       say((&each == &lines.front() ? "  encryption: " : "              ") + each);
     report_["encryption"] = json::array(lines.begin(), lines.end());
   }
-  return !given_.dry_run || end("planned", "Dry run: nothing was changed");
+  return !options_.dry_run || end("planned", "Dry run: nothing was changed");
 }
 
 /// The event with the count of votes.
@@ -103,7 +103,7 @@ static std::string refusal_in(const client::receipt& receipt) {
 
 result<bool> node_change::vote(std::string_view action, const json::object& arguments) {
   const auto decides_alone = [&](const gateway& x) {
-    return action == "move_node" && x.node == given_.name;
+    return action == "move_node" && x.node == options_.name;
   };
   auto voters = gateways_;
   std::erase_if(voters, [&](const gateway& x) {
@@ -114,16 +114,16 @@ result<bool> node_change::vote(std::string_view action, const json::object& argu
   std::stable_partition(voters.begin(), voters.end(), decides_alone);
   std::stable_partition(voters.begin(), voters.end(),
                         [&](const gateway& x) { return now_.node(x.node).up; });
-  for (const auto& each : voters) {
-    client::connection voter(each.target);
+  for (const auto& voter_gateway : voters) {
+    client::connection voter(voter_gateway.target);
     TALLYMESH_TRY(const auto receipt, perform(voter, {"mesh", std::string(action), arguments}));
     if (receipt.detail == "same_budget") return true; // the command was repeated
     if (!receipt.ok) return end("refused", refusal_in(receipt));
     const auto count = count_in(receipt);
     report_["votes"] = number_at(count, "votes");
     report_["needed"] = number_at(count, "needed");
-    say(fmt::format("{} has voted: {} of {} votes.", each.node, number_at(count, "votes"),
-                    number_at(count, "needed")));
+    say(fmt::format("{} has voted: {} of {} votes.", voter_gateway.node,
+                    number_at(count, "votes"), number_at(count, "needed")));
     if (flag_at(count, "decided"))
       return wait([&] {
         return now_.answer.height >= static_cast<std::int64_t>(receipt.height)
@@ -138,7 +138,7 @@ result<bool> node_change::vote(std::string_view action, const json::object& argu
 bool node_change::wait(const std::function<std::string()>& obstacle) {
   std::string waits_for, shown_last;
   auto next_line = std::chrono::steady_clock::now() + 2s;
-  const bool done = poll_until(std::chrono::seconds(given_.timeout_s), 100ms, [&] {
+  const bool done = poll_until(std::chrono::seconds(options_.timeout_s), 100ms, [&] {
     const auto asked = refresh();
     waits_for = asked ? obstacle() : "an answer from " + asked.error().context;
     if (const auto at = std::chrono::steady_clock::now();

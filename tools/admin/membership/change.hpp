@@ -23,12 +23,12 @@ struct plan {
 /// A step returns false if the command ends with it, and has then printed why.
 class node_change {
 public:
-  node_change(const change_options& given, const invocation& args)
-      : given_(given), args_(args) {}
+  node_change(const change_options& options, const invocation& args)
+      : options_(options), args_(args) {}
 
   result<void> connect();
   const overview& now() const { return now_; }
-  api::mesh_member subject() const { return now_.node(given_.name); }
+  api::mesh_member subject() const { return now_.node(options_.name); }
   client::connection& client() { return *client_; }
   /// True if this machine has the tokens of enough voters to decide.
   bool can_decide() const;
@@ -50,7 +50,7 @@ private:
   void say(const std::string& line) const;
   result<void> refresh();
 
-  const change_options& given_;
+  const change_options& options_;
   const invocation& args_;
   std::vector<gateway> gateways_;
   std::optional<client::connection> client_; ///< of the first gateway

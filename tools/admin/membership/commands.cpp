@@ -43,9 +43,9 @@ bool accepts_connections(const configs::endpoint& at) {
 
 class node_command : public node_change {
 public:
-  node_command(const change_options& given, const invocation& args)
-      : node_change(given, args), options_(given), name_(given.name), mesh_(given.where.mesh),
-        directory_(mesh_ / name_) {}
+  node_command(const change_options& options, const invocation& args)
+      : node_change(options, args), options_(options), name_(options.name),
+        mesh_(options.where.mesh), directory_(mesh_ / name_) {}
 
   result<bool> add() {
     TALLYMESH_TRY(auto invitation, invitation_for(options_.observer ? "observer" : "voter"));
@@ -444,17 +444,17 @@ private:
 
 using options_ptr = std::shared_ptr<change_options>;
 
-command& declare_change(command& to, const options_ptr& given,
+command& declare_change(command& to, const options_ptr& options,
                         result<bool> (node_command::*run)()) {
-  to.argument("NAME", given->name, "Name of the node");
-  to.flag("--dry-run", given->dry_run, "Only print the plan");
-  to.timeout_option(given->timeout_s, "How long to wait until the change is in force", 1,
+  to.argument("NAME", options->name, "Name of the node");
+  to.flag("--dry-run", options->dry_run, "Only print the plan");
+  to.timeout_option(options->timeout_s, "How long to wait until the change is in force", 1,
                     86'400);
-  given->where.declare_for_nodes(to, false);
-  to.option("--node", given->where.node,
+  options->where.declare_for_nodes(to, false);
+  to.option("--node", options->where.node,
             "Vote only for this node (default: all in the mesh directory)");
-  to.on_run([given, run](const invocation& args) {
-    node_command change(*given, args);
+  to.on_run([options, run](const invocation& args) {
+    node_command change(*options, args);
     if (const auto connected = change.connect(); !connected) return report(connected.error());
     const auto done = (change.*run)();
     return done ? change.code() : report(done.error());
@@ -462,16 +462,17 @@ command& declare_change(command& to, const options_ptr& given,
   return to;
 }
 
-exit_code run_prepare(const change_options& given, const invocation& args) {
-  const auto invitation = prepare(given.where.mesh, {"",
-                                                     given.rekey      ? "rekey"
-                                                     : given.observer ? "observer"
-                                                                      : "voter",
-                                                     given.name, given.tier, given.address});
+exit_code run_prepare(const change_options& options, const invocation& args) {
+  const auto invitation =
+      prepare(options.where.mesh, {"",
+                                   options.rekey      ? "rekey"
+                                   : options.observer ? "observer"
+                                                      : "voter",
+                                   options.name, options.tier, options.address});
   if (!invitation) return report(invitation.error());
-  const auto file = invitation_file(given.where.mesh, given.name).string();
+  const auto file = invitation_file(options.where.mesh, options.name).string();
   if (args.json())
-    print_json({{"node", given.name},
+    print_json({{"node", options.name},
                 {"invitation", file},
                 {"fingerprint", invitation->fingerprint()}});
   else
@@ -483,25 +484,25 @@ exit_code run_prepare(const change_options& given, const invocation& args) {
         "  3. One sends you a file. Ask another one for the voter set that `tally node list` "
         "shows.\n"
         "  4. Run: tally node join {3}.welcome --fingerprint ... --voter-set ... --mesh {4}\n",
-        file, invitation->fingerprint(), given.rekey ? "rekey" : "add", given.name,
-        given.where.mesh);
+        file, invitation->fingerprint(), options.rekey ? "rekey" : "add", options.name,
+        options.where.mesh);
   return exit_code::ok;
 }
 
-exit_code run_join(const change_options& given, const std::string& file,
+exit_code run_join(const change_options& options, const std::string& file,
                    const invocation& args) {
   const auto text = configs::read_bounded(file, std::size_t{1} << 30);
   if (!text) return report(text.error());
   const auto welcome = parse_json(*text);
   // Former voters could forge epochs, so the file must come from someone whom the operator
   // trusts.
-  if (welcome && fingerprint_of(json::serialize(*welcome)) != given.fingerprint)
+  if (welcome && fingerprint_of(json::serialize(*welcome)) != options.fingerprint)
     return report(make_error(errc::conflict, file
                                                  + " has another fingerprint; check it for "
                                                    "typing errors, or ask for the file again"));
-  const auto& mesh = given.where.mesh;
+  const auto& mesh = options.where.mesh;
   const auto done =
-      welcome ? join(mesh, *welcome, given.voter_set) : result<void>(welcome.error());
+      welcome ? join(mesh, *welcome, options.voter_set) : result<void>(welcome.error());
   if (!done) return report(make_error(done.error().code, file + ": " + done.error().context));
   const auto name = text_at(*welcome, "node");
   if (args.json())
@@ -521,7 +522,7 @@ namespace tallymesh::tally {
 
 void add_node(command& program) {
   using namespace membership;
-  const auto given = std::make_shared<change_options>();
+  const auto options = std::make_shared<change_options>();
   auto& node =
       program.add("node",
                   "Add, remove, upgrade and recover nodes; their usage and webhooks.\nA quorum "
@@ -535,9 +536,9 @@ void add_node(command& program) {
                "Show who votes, observes or lags, and how many may fail.\nVerifies all changes "
                "of voters since genesis. The exit code is 1 without a quorum.",
                {"tally node list", "tally node list --node coop -o json"});
-  given->where.declare_for_nodes(list, true);
-  list.on_run([given](const invocation& args) {
-    const auto code = list_nodes(given->where, args);
+  options->where.declare_for_nodes(list, true);
+  list.on_run([options](const invocation& args) {
+    const auto code = list_nodes(options->where, args);
     return code ? *code : report(code.error());
   });
 
@@ -547,25 +548,25 @@ void add_node(command& program) {
                "this mesh directory.",
                {"tally node add east --tier level2", "tally node add shop --observer",
                 "tally node add east --invitation east.invitation --fingerprint 3f2a-..."}),
-      given, &node_command::add);
+      options, &node_command::add);
   declare_change(node.add("remove",
                           "Vote to remove a node for good.\nKeep it running until this command "
                           "says that it may be switched off.",
                           {"tally node remove hq --dry-run", "tally node remove hq"}),
-                 given, &node_command::remove)
-      .flag("--force", given->force,
+                 options, &node_command::remove)
+      .flag("--force", options->force,
             "Also if it has unsettled money, which stays in the books");
   declare_change(node.add("keep", "Vote to take back a removal that is not in force yet.",
                           {"tally node keep hq"}),
-                 given, &node_command::keep);
+                 options, &node_command::keep);
   declare_change(
       node.add("budget",
                "Vote on how many bytes a node may add to the chain in a day.\nThe "
                "default is 16GiB. NAME '*' stands for all present nodes. `tally node usage` "
                "shows what is left.",
                {"tally node budget coop 100GiB", "tally node budget '*' 2GiB"}),
-      given, &node_command::set_budget)
-      .argument("SIZE", given->budget, "Such as 500MiB or 2GiB");
+      options, &node_command::set_budget)
+      .argument("SIZE", options->budget, "Such as 500MiB or 2GiB");
   auto& rekey = declare_change(
       node.add("rekey",
                "Vote to replace the keys of a node, if they are stolen or lost.\nWithout "
@@ -573,7 +574,7 @@ void add_node(command& program) {
                "node that has only lost its data needs no command.",
                {"tally node rekey coop",
                 "tally node rekey coop --invitation coop.invitation --fingerprint 3f2a-..."}),
-      given, &node_command::rekey);
+      options, &node_command::rekey);
   auto& moving = declare_change(
       node.add("move",
                "Change the address of a node.\nIts own administrator decides alone; a quorum "
@@ -581,8 +582,8 @@ void add_node(command& program) {
                "restarts it if `tally up` has started it.\nSucceeds only when the new address "
                "accepts connections.",
                {"tally node move coop 10.0.0.7:7400"}),
-      given, &node_command::move);
-  moving.argument("ADDRESS", given->address, "HOST:PORT where the other nodes will reach it");
+      options, &node_command::move);
+  moving.argument("ADDRESS", options->address, "HOST:PORT where the other nodes will reach it");
 
   auto& preparing =
       node.add("prepare",
@@ -590,38 +591,39 @@ void add_node(command& program) {
                "directory needs copies of genesis.toml and `contracts`.",
                {"tally node prepare east --address east.example:7400 --tier level2",
                 "tally node prepare coop --rekey"});
-  preparing.argument("NAME", given->name, "Name of the node");
-  preparing.flag("--rekey", given->rekey, "New keys for a node of the mesh");
-  preparing.on_run([given](const invocation& args) { return run_prepare(*given, args); });
+  preparing.argument("NAME", options->name, "Name of the node");
+  preparing.flag("--rekey", options->rekey, "New keys for a node of the mesh");
+  preparing.on_run([options](const invocation& args) { return run_prepare(*options, args); });
 
   const auto file = std::make_shared<std::string>();
   auto& joining =
       node.add("join", "On the host of a prepared node: read the answer of the voters.",
                {"tally node join east.welcome --fingerprint 81c0-... --voter-set 5d07-..."});
   joining.argument("FILE", *file, "Welcome file from `tally node add` or `tally node rekey`");
-  joining.required_option("--fingerprint", given->fingerprint,
+  joining.required_option("--fingerprint", options->fingerprint,
                           "Its fingerprint, as its sender tells it");
   joining.required_option(
-      "--voter-set", given->voter_set,
+      "--voter-set", options->voter_set,
       "The line Voter set of `tally node list`, as a second organisation tells it");
   joining.on_run(
-      [given, file](const invocation& args) { return run_join(*given, *file, args); });
+      [options, file](const invocation& args) { return run_join(*options, *file, args); });
 
   for (auto* each : {&add, &rekey}) {
-    each->option("--invitation", given->invitation, "File from `tally node prepare`");
-    each->option("--fingerprint", given->fingerprint,
+    each->option("--invitation", options->invitation, "File from `tally node prepare`");
+    each->option("--fingerprint", options->fingerprint,
                  "Its fingerprint, as the node's operator tells it");
   }
   for (auto* each : {&add, &rekey, &preparing})
-    each->option("--address", given->address, "HOST:PORT where the other nodes will reach it");
+    each->option("--address", options->address,
+                 "HOST:PORT where the other nodes will reach it");
   for (auto* each : {&add, &preparing}) {
-    each->option("--tier", given->tier, "level1, level2, level3 or service");
-    each->flag("--observer", given->observer, "A full copy without a vote");
+    each->option("--tier", options->tier, "level1, level2, level3 or service");
+    each->flag("--observer", options->observer, "A full copy without a vote");
   }
   for (auto* each : {&add, &rekey, &moving})
-    each->flag("--no-start", given->no_start, "Do not start the node");
+    each->flag("--no-start", options->no_start, "Do not start the node");
   for (auto* each : {&preparing, &joining})
-    each->option("--mesh", given->where.mesh, "Mesh directory", "TALLYMESH_MESH");
+    each->option("--mesh", options->where.mesh, "Mesh directory", "TALLYMESH_MESH");
 }
 
 } // namespace tallymesh::tally

@@ -181,11 +181,11 @@ result<vm_survey> survey_nodes(const vm_id& vm, const place& where) {
   return out;
 }
 
-result<exit_code> select_vm(const upgrade_options& given, const invocation& args) {
-  const auto& vm = contracts::carried_vms().at(given.vm - oldest_vm);
-  node_change change(given.change, args);
+result<exit_code> select_vm(const upgrade_options& options, const invocation& args) {
+  const auto& vm = contracts::carried_vms().at(options.vm - oldest_vm);
+  node_change change(options.change, args);
   TALLYMESH_CHECK(change.connect());
-  TALLYMESH_TRY(const auto survey, survey_nodes(vm, given.change.where));
+  TALLYMESH_TRY(const auto survey, survey_nodes(vm, options.change.where));
   const auto& now = change.now();
   const auto make_plan = [&] {
     const auto unasked = now.members_besides(survey.asked);
@@ -223,7 +223,7 @@ namespace tallymesh::tally {
 
 void add_upgrade(command& program) {
   using namespace membership;
-  const auto given = std::make_shared<upgrade_options>();
+  const auto options = std::make_shared<upgrade_options>();
   auto& subcommand = program.subcommand("node").add(
       "upgrade",
       "Check a new release, or vote for its VM.\nRun --check with the `tally` of the new "
@@ -231,21 +231,21 @@ void add_upgrade(command& program) {
       "its VM, the code that executes contracts.",
       {"tally node upgrade --check",
        fmt::format("tally node upgrade --vm {} --dry-run", newest_vm)});
-  subcommand.flag("--check", given->check,
+  subcommand.flag("--check", options->check,
                   "Check the running nodes, and print the order of restarts");
-  subcommand.option("--vm", given->vm, "Vote for the VM with this gas table", oldest_vm,
+  subcommand.option("--vm", options->vm, "Vote for the VM with this gas table", oldest_vm,
                     newest_vm);
-  subcommand.flag("--dry-run", given->change.dry_run, "Only print the plan");
-  subcommand.timeout_option(given->change.timeout_s,
+  subcommand.flag("--dry-run", options->change.dry_run, "Only print the plan");
+  subcommand.timeout_option(options->change.timeout_s,
                             "How long to wait until the VM is in force", 1, 86'400);
-  given->change.where.declare_for_nodes(subcommand, false);
-  subcommand.option("--node", given->change.where.node,
+  options->change.where.declare_for_nodes(subcommand, false);
+  subcommand.option("--node", options->change.where.node,
                     "Vote only for this node (default: all in the mesh directory)");
-  subcommand.on_run([given](const invocation& args) {
-    if (given->check == (given->vm != 0))
+  subcommand.on_run([options](const invocation& args) {
+    if (options->check == (options->vm != 0))
       return report(make_error(errc::bad_config, "expected --check or --vm"));
     const auto code =
-        given->check ? check_upgrade(given->change.where, args) : select_vm(*given, args);
+        options->check ? check_upgrade(options->change.where, args) : select_vm(*options, args);
     return code ? *code : report(code.error());
   });
 }

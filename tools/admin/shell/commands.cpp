@@ -28,8 +28,8 @@ bool show_help(shell_session& session, const words& args) {
   print_fitting(std::cout, {{"command"}, {"what it does"}}, lines);
   std::cout << "\n`help COMMAND` shows examples. Press TAB to complete commands, actors and "
                "nodes; separate\ncommands with `;`. Start with `why`.";
-  if (session.chosen.size() == 1)
-    std::cout << " Current node: " << session.name_of(session.chosen[0])
+  if (session.selected_nodes.size() == 1)
+    std::cout << " Current node: " << session.name_of(session.selected_nodes[0])
               << "; `use all` selects all.";
   std::cout << '\n';
   return true;
@@ -38,12 +38,12 @@ bool show_help(shell_session& session, const words& args) {
 bool use_node(shell_session& session, const words& args) {
   if (args.size() != 1) return fail("usage: use NODE|all");
   if (args[0] == "all") {
-    session.chosen = session.everyone;
+    session.selected_nodes = session.everyone;
     return true;
   }
   for (const auto each : session.everyone)
     if (session.name_of(each) == args[0]) {
-      session.chosen = {each};
+      session.selected_nodes = {each};
       return true;
     }
   return fail("there is no node " + args[0]);
@@ -172,19 +172,19 @@ std::vector<shell_command> make_commands() {
   };
 }
 
-bool run_command(shell_session& session, words given) {
-  if (given.empty()) return true;
-  const auto* found = find_command(given[0]);
+bool run_command(shell_session& session, words input) {
+  if (input.empty()) return true;
+  const auto* found = find_command(input[0]);
   if (found == nullptr || !found->run) {
     if (found != nullptr) return true; // `quit`, handled by the main loop
     std::string near;
     for (const auto& each : shell_commands())
-      if (each.name.starts_with(given[0])) near = each.name;
-    return fail("unknown command " + given[0]
+      if (each.name.starts_with(input[0])) near = each.name;
+    return fail("unknown command " + input[0]
                 + (near.empty() ? "; `help` lists them" : "; did you mean `" + near + "`?"));
   }
-  given.erase(given.begin());
-  return found->run(session, given);
+  input.erase(input.begin());
+  return found->run(session, input);
 }
 
 } // namespace

@@ -335,17 +335,17 @@ void print(const diagnosis& diagnosis) {
             << painted(diagnosis.healthy ? colour::green : colour::bold,
                        printable(diagnosis.verdict))
             << ".\n";
-  for (const auto& each : diagnosis.findings) {
-    const auto with = each.severity == weight::stops   ? colour::red
-                      : each.severity == weight::harms ? colour::yellow
-                                                       : colour::none;
-    const auto mark = each.severity == weight::stops   ? "!!"
-                      : each.severity == weight::harms ? "! "
-                                                       : "  ";
-    std::cout << painted(with,
-                         std::string(mark) + " " + (each.node.empty() ? "mesh" : each.node))
-              << ": " << printable(each.summary) << '\n';
-    if (!each.advice.empty()) std::cout << "     -> " << printable(each.advice) << '\n';
+  for (const auto& finding : diagnosis.findings) {
+    const auto with = finding.severity == weight::stops   ? colour::red
+                      : finding.severity == weight::harms ? colour::yellow
+                                                          : colour::none;
+    const auto mark = finding.severity == weight::stops   ? "!!"
+                      : finding.severity == weight::harms ? "! "
+                                                          : "  ";
+    std::cout << painted(with, std::string(mark) + " "
+                                   + (finding.node.empty() ? "mesh" : finding.node))
+              << ": " << printable(finding.summary) << '\n';
+    if (!finding.advice.empty()) std::cout << "     -> " << printable(finding.advice) << '\n';
   }
   if (diagnosis.findings.empty()) std::cout << "No problems found.\n";
 }

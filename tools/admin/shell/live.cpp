@@ -141,7 +141,7 @@ void print_lines(shell_session& session, node_index node, const value_map& body)
                       : level == "error" || level == "critical" ? colour::red
                                                                 : colour::none;
     std::cout << clock_text(line.time_ms) << ' '
-              << (session.chosen.size() > 1 ? session.name_of(node) + " " : "")
+              << (session.selected_nodes.size() > 1 ? session.name_of(node) + " " : "")
               << painted(with, printable(level)) << ' ' << printable(line.text) << '\n';
   }
 }
@@ -230,7 +230,7 @@ std::string top_page(shell_session& session, const std::string& sort, const take
                      const taken_trees& before, double seconds) {
   std::ostringstream out;
   for (std::size_t n = 0; n < now.size(); ++n) {
-    const auto& name = session.name_of(session.chosen[n]);
+    const auto& name = session.name_of(session.selected_nodes[n]);
     if (now[n])
       print_top_of(out, session, name, sort, *now[n], before[n] ? &*before[n] : nullptr,
                    seconds);
@@ -269,17 +269,17 @@ bool live_top(shell_session& session, const words& given) {
   if (times_text)
     times = static_cast<std::size_t>(std::strtoul(times_text->c_str(), nullptr, 10));
   const live_mode keys;
-  auto before = session.client.ask_all<tree_report>(session.chosen);
+  auto before = session.client.ask_all<tree_report>(session.selected_nodes);
   auto taken = steady::now();
   for (std::size_t i = 0; i < times; ++i) {
     if (keys.wait(milliseconds(1000))) break;
-    auto now = session.client.ask_all<tree_report>(session.chosen);
+    auto now = session.client.ask_all<tree_report>(session.selected_nodes);
     const auto seconds = std::chrono::duration<double>(steady::now() - taken).count();
     taken = steady::now();
     if (session.json) {
       for (std::size_t n = 0; n < now.size(); ++n)
         if (now[n])
-          print_json(json::value{{"node", session.name_of(session.chosen[n])},
+          print_json(json::value{{"node", session.name_of(session.selected_nodes[n])},
                                  {"tree", to_json(to_map(*now[n]))}});
     } else if (screen) {
       draw(top_page(session, sort, now, before, seconds));
@@ -305,16 +305,18 @@ bool live_logs(shell_session& session, const words& given) {
   if (!args.empty()) arguments.lines = std::strtol(args[0].c_str(), nullptr, 10);
   if (!goes_on) {
     bool good = true;
-    const auto answers = session.client.ask_all(session.chosen, topic::logs, to_map(arguments));
+    const auto answers =
+        session.client.ask_all(session.selected_nodes, topic::logs, to_map(arguments));
     for (std::size_t i = 0; i < answers.size(); ++i)
       if (answers[i])
-        print_lines(session, session.chosen[i], *answers[i]);
+        print_lines(session, session.selected_nodes[i], *answers[i]);
       else
-        good = fail(session.name_of(session.chosen[i]) + ": " + answers[i].error().context);
+        good = fail(session.name_of(session.selected_nodes[i]) + ": "
+                    + answers[i].error().context);
     return good;
   }
   std::vector<following> streams;
-  for (const auto each : session.chosen)
+  for (const auto each : session.selected_nodes)
     streams.push_back({each, session.client.begin(each, topic::logs, to_map(arguments))});
   bool good = true;
   auto later = arguments; // after reconnecting only new lines
@@ -333,14 +335,14 @@ bool live_trace(shell_session& session, const words& given) {
   auto args = given;
   const auto max = take_option(args, "--limit").value_or("100");
   const auto limit_ms = duration_ms(take_option(args, "--timeout").value_or("10s"));
-  if (args.size() != 1 || !limit_ms || session.chosen.size() != 1)
+  if (args.size() != 1 || !limit_ms || session.selected_nodes.size() != 1)
     return fail(
         "usage: trace ACTOR [--limit 100] [--timeout 10s]   (one node: `use NODE` first)");
   trace_arguments arguments;
   arguments.actor = args[0];
   arguments.max = std::strtol(max.c_str(), nullptr, 10);
   arguments.for_ms = *limit_ms;
-  const auto node = session.chosen[0];
+  const auto node = session.selected_nodes[0];
   bool good = true;
   std::size_t shown_messages = 0;
   if (!session.json)
@@ -350,21 +352,21 @@ bool live_trace(shell_session& session, const words& given) {
          milliseconds(*limit_ms + 2000), [&](node_index, const answer& answer) {
            if (!answer.failure.empty()) good = fail(answer.failure);
            const auto report = from_map<trace_report>(answer.body);
-           for (const auto& each : report.messages) {
+           for (const auto& message : report.messages) {
              ++shown_messages;
              if (session.json) {
-               print_json(to_json(to_map(each)));
+               print_json(to_json(to_map(message)));
                continue;
              }
-             const bool out = each.way == "out";
+             const bool out = message.way == "out";
              char text[160];
              std::snprintf(text, sizeof text, "%s  %s  %-17.17s  ",
-                           microseconds_text(each.time_us).c_str(), out ? "->" : "<-",
-                           each.other.c_str());
-             std::cout << printable(text) << ' ' << printable(each.kind);
-             if (const auto bytes = each.bytes; bytes > 0)
+                           microseconds_text(message.time_us).c_str(), out ? "->" : "<-",
+                           message.other.c_str());
+             std::cout << printable(text) << ' ' << printable(message.kind);
+             if (const auto bytes = message.bytes; bytes > 0)
                std::cout << ", " << grouped(static_cast<std::uint64_t>(bytes)) << " bytes";
-             if (!out) std::cout << ", " << each.took_us << " us";
+             if (!out) std::cout << ", " << message.took_us << " us";
              std::cout << '\n';
            }
          });
@@ -386,9 +388,9 @@ bool live_watch(shell_session& session, const words& given) {
   std::map<node_index, std::string> last;
   for (;;) {
     const auto answers =
-        session.client.ask_all(session.chosen, watched->about, watched->arguments);
+        session.client.ask_all(session.selected_nodes, watched->about, watched->arguments);
     for (std::size_t i = 0; i < answers.size(); ++i) {
-      const auto node = session.chosen[i];
+      const auto node = session.selected_nodes[i];
       const auto* found = answers[i] ? at_path(*answers[i], watched->path) : nullptr;
       if (answers[i] && found == nullptr)
         return fail("there is no " + watched->path + " in what " + session.name_of(node)
@@ -403,7 +405,7 @@ bool live_watch(shell_session& session, const words& given) {
             json::value{{"time_ms", now}, {"node", session.name_of(node)}, {"value", text}});
       else
         std::cout << clock_text(now) << ' '
-                  << (session.chosen.size() > 1 ? session.name_of(node) + " " : "")
+                  << (session.selected_nodes.size() > 1 ? session.name_of(node) + " " : "")
                   << printable(text) << '\n';
     }
     std::cout << std::flush;

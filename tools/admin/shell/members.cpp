@@ -37,20 +37,21 @@ void shell_members::read_files(const std::filesystem::path& directory) {
   }
 }
 
-bool shell_members::ask_nodes(mesh_client& client, const std::string& wanted) {
+bool shell_members::ask_nodes(mesh_client& client, const std::string& node_name) {
   using introspection::member_report;
   const auto answers = client.ask_all<introspection::hello_report>(everyone());
   std::vector<member_report> listed;
   std::tuple<bool, std::ptrdiff_t, std::int64_t> best;
-  for (const auto& each : answers) {
-    if (!each) continue;
-    const auto agrees = [&](const auto& x) { return x && x->nodes == each->nodes; };
+  for (const auto& answer : answers) {
+    if (!answer) continue;
+    const auto agrees = [&](const auto& x) { return x && x->nodes == answer->nodes; };
     // S30.4: the voters of a plan count only where it is accepted.
     const bool has_same_plan =
-        each->recovery == (mesh.recoveries.empty() ? "" : mesh.recoveries.back().fingerprint());
+        answer->recovery
+        == (mesh.recoveries.empty() ? "" : mesh.recoveries.back().fingerprint());
     const std::tuple support{has_same_plan, std::ranges::count_if(answers, agrees),
-                             each->height};
-    const auto& all = each->nodes;
+                             answer->height};
+    const auto& all = answer->nodes;
     const auto is_valid = [](const member_report& member) {
       return is_name(member.name) && public_key::from_hex(member.link_key);
     };
@@ -72,7 +73,7 @@ bool shell_members::ask_nodes(mesh_client& client, const std::string& wanted) {
       without_vote.erase(i);
     else
       without_vote.insert(i);
-    if (votes || role == "observer" || name == wanted)
+    if (votes || role == "observer" || name == node_name)
       changed |= present.insert(i).second || differs;
     else
       changed |= present.erase(i) > 0;

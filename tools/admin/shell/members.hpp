@@ -14,9 +14,9 @@ struct shell_members {
 
   /// Uses the files `epochs` and the node directories in a mesh directory.
   void read_files(const std::filesystem::path& directory);
-  /// Takes the list that most nodes report. `wanted` is present whatever its role is. True if
-  /// `client` must be replaced.
-  bool ask_nodes(mesh_client& client, const std::string& wanted);
+  /// Takes the list that most nodes report. `node_name` is present whatever its role is. True
+  /// if `client` must be replaced.
+  bool ask_nodes(mesh_client& client, const std::string& node_name);
   std::vector<node_index> everyone() const { return {present.begin(), present.end()}; }
 
 private:

@@ -14,9 +14,9 @@ namespace tallymesh::tally {
 struct shell_session {
   const configs::genesis& mesh; ///< with the nodes of today
   mesh_client& client;
-  std::filesystem::path directory;  ///< mesh directory, if it is on this machine
-  std::vector<node_index> everyone; ///< all nodes to connect to
-  std::vector<node_index> chosen;   ///< nodes that commands ask: one or all
+  std::filesystem::path directory;        ///< mesh directory, if it is on this machine
+  std::vector<node_index> everyone;       ///< all nodes to connect to
+  std::vector<node_index> selected_nodes; ///< nodes that commands ask: one or all
   bool json = false;
   bool terminal = false; ///< standard output is a terminal
   std::set<std::string> actors = {

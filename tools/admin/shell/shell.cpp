@@ -87,8 +87,8 @@ void greet(shell_session& session) {
 }
 
 std::string prompt_of(const shell_session& session) {
-  if (session.chosen.size() != 1) return session.mesh.mesh + " (all)> ";
-  const auto node = session.chosen[0];
+  if (session.selected_nodes.size() != 1) return session.mesh.mesh + " (all)> ";
+  const auto node = session.selected_nodes[0];
   return session.name_of(node) + (session.client.is_up(node) ? "> " : " (lost)> ");
 }
 

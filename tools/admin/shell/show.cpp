@@ -220,24 +220,25 @@ void print_actors(std::ostream& out, shell_session& session, const tree_report& 
 
 bool ask_chosen(shell_session& session, topic about, const value_map& arguments,
                 const std::function<void(node_index, const value_map&)>& print) {
-  const auto answers = session.client.ask_all(session.chosen, about, arguments);
+  const auto answers = session.client.ask_all(session.selected_nodes, about, arguments);
   bool good = true;
   json::object all;
   for (std::size_t i = 0; i < answers.size(); ++i) {
-    const auto& name = session.name_of(session.chosen[i]);
-    const auto& each = answers[i];
+    const auto& name = session.name_of(session.selected_nodes[i]);
+    const auto& answer = answers[i];
     if (session.json) {
-      all[name] = each ? to_json(value(*each)) : json::value{{"error", each.error().context}};
-      good = good && each;
+      all[name] =
+          answer ? to_json(value(*answer)) : json::value{{"error", answer.error().context}};
+      good = good && answer;
       continue;
     }
     if (answers.size() > 1)
       std::cout << (i > 0 ? "\n" : "") << painted(colour::bold, "== " + name) << '\n';
-    if (each) {
-      print(session.chosen[i], *each);
+    if (answer) {
+      print(session.selected_nodes[i], *answer);
       continue;
     }
-    good = fail(name + ": " + each.error().context) && good;
+    good = fail(name + ": " + answer.error().context) && good;
   }
   if (session.json) print_json(all);
   return good;
@@ -251,9 +252,9 @@ bool show_tree(shell_session& session, const words&) {
     std::vector<std::vector<cell>> lines;
     const auto& actors = report.actors;
     for (std::size_t i = 0; i < actors.size(); ++i) {
-      const auto& each = actors[i];
-      session.remember_actor(each.name);
-      const auto own = each.family;
+      const auto& actor = actors[i];
+      session.remember_actor(actor.name);
+      const auto own = actor.family;
       const bool root = own == "node";
       const bool last_of_all = i + 1 == actors.size();
       const bool alone = std::ranges::count(actors, own, &actor_report::family) == 1;
@@ -266,12 +267,12 @@ bool show_tree(shell_session& session, const words&) {
                                                                                : "|   `-- ");
       }
       family = own;
-      const auto line = line_of(each);
-      lines.push_back({branch + each.name,
+      const auto line = line_of(actor);
+      lines.push_back({branch + actor.name,
                        {line.state, line.with},
-                       duration_text(milliseconds(now - each.since_ms)),
-                       std::to_string(each.restarts),
-                       last_exit_of(each)});
+                       duration_text(milliseconds(now - actor.since_ms)),
+                       std::to_string(actor.restarts),
+                       last_exit_of(actor)});
     }
     std::cout << painted(colour::bold, printable(report.node)) << "  pid " << process.pid
               << ", up " << duration_text(milliseconds(now - report.started_ms)) << ", height "
@@ -364,19 +365,19 @@ bool show_links(shell_session& session, const words&) {
   return ask_chosen<links_report>(session, {}, [&](node_index, const links_report& report) {
     const auto now = report.now_ms;
     std::vector<std::vector<cell>> lines;
-    for (const auto& each : report.peers) {
-      const bool up = each.up;
-      const auto dropped = each.dropped_frames;
-      lines.push_back({each.peer,
+    for (const auto& peer : report.peers) {
+      const bool up = peer.up;
+      const auto dropped = peer.dropped_frames;
+      lines.push_back({peer.peer,
                        {up ? "up" : "down", up ? colour::green : colour::red},
-                       duration_text(milliseconds(now - each.since_ms)),
-                       us_text(each.round_trip_us),
-                       bytes_text(each.bytes_in),
-                       bytes_text(each.bytes_out),
-                       bytes_text(each.queue_bytes),
+                       duration_text(milliseconds(now - peer.since_ms)),
+                       us_text(peer.round_trip_us),
+                       bytes_text(peer.bytes_in),
+                       bytes_text(peer.bytes_out),
+                       bytes_text(peer.queue_bytes),
                        {count_text(dropped), dropped > 0 ? colour::yellow : colour::none},
-                       each.address,
-                       each.key.substr(0, 12)});
+                       peer.address,
+                       peer.key.substr(0, 12)});
     }
     print_fitting(std::cout,
                   {{"peer"},
@@ -491,16 +492,16 @@ bool show_consensus(shell_session& session, const words&) {
                     lines);
     }
     lines.clear();
-    for (const auto& each : report.peers) {
-      const bool up = each.up;
+    for (const auto& peer : report.peers) {
+      const bool up = peer.up;
       lines.push_back(
-          {session.name_of(each.node),
+          {session.name_of(peer.node),
            {up ? "up" : "down", up ? colour::green : colour::red},
-           each.heard_ms ? duration_text(milliseconds(*each.heard_ms)) + " ago" : "never",
-           std::to_string(each.view),
-           count_text(each.finalized_height),
-           attested_text(each.attested_height),
-           each.differs_at ? cell("differs at " + std::to_string(*each.differs_at), colour::red)
+           peer.heard_ms ? duration_text(milliseconds(*peer.heard_ms)) + " ago" : "never",
+           std::to_string(peer.view),
+           count_text(peer.finalized_height),
+           attested_text(peer.attested_height),
+           peer.differs_at ? cell("differs at " + std::to_string(*peer.differs_at), colour::red)
                            : cell("same")});
     }
     std::cout << '\n';

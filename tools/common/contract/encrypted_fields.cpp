@@ -13,16 +13,16 @@ using decryption_rights = std::map<decrypting_node, std::set<std::string>>;
 decryption_rights decryption_rights_of(const contracts::encrypted_field& field) {
   using kind = contracts::grantee::kind;
   decryption_rights rights;
-  for (const auto& each : field.readers) {
-    if (each.type == kind::tier)
-      rights.try_emplace({"every node of " + std::string(to_string(each.at)), ""});
-    else if (each.type != kind::node_in)
-      rights.try_emplace({each.name, ""});
-    else if (!each.nodes)
-      rights[{"every node", each.name}].insert("its name");
+  for (const auto& reader : field.readers) {
+    if (reader.type == kind::tier)
+      rights.try_emplace({"every node of " + std::string(to_string(reader.at)), ""});
+    else if (reader.type != kind::node_in)
+      rights.try_emplace({reader.name, ""});
+    else if (!reader.nodes)
+      rights[{"every node", reader.name}].insert("its name");
     else
-      for (const auto& [owned, node] : *each.nodes)
-        rights[{node, each.name}].insert(owned);
+      for (const auto& [owned, node] : *reader.nodes)
+        rights[{node, reader.name}].insert(owned);
   }
   return rights;
 }

@@ -206,16 +206,17 @@ void print_proposal(const json::value& proposal) {
                                      + " after the last vote"});
   print_table(std::cout, {{"what"}, {"value"}}, lines);
   lines.clear();
-  for (const auto& each : list_at(proposal, "node_verdicts")) {
-    const bool good = flag_at(each, "good");
-    lines.push_back({text_at(each, "node"),
-                     good ? cell("good", colour::green) : cell("bad", colour::red),
-                     grouped(static_cast<std::uint64_t>(number_at(each, "tests"))),
-                     grouped(static_cast<std::uint64_t>(number_at(each, "rows"))),
-                     member(each, "seconds") ? seconds_text(number_at(each, "seconds")) : "-",
-                     grouped(static_cast<std::uint64_t>(number_at(each, "replayed"))),
-                     grouped(static_cast<std::uint64_t>(number_at(each, "differing"))),
-                     text_at(each, "findings", "-")});
+  for (const auto& verdict : list_at(proposal, "node_verdicts")) {
+    const bool good = flag_at(verdict, "good");
+    lines.push_back(
+        {text_at(verdict, "node"),
+         good ? cell("good", colour::green) : cell("bad", colour::red),
+         grouped(static_cast<std::uint64_t>(number_at(verdict, "tests"))),
+         grouped(static_cast<std::uint64_t>(number_at(verdict, "rows"))),
+         member(verdict, "seconds") ? seconds_text(number_at(verdict, "seconds")) : "-",
+         grouped(static_cast<std::uint64_t>(number_at(verdict, "replayed"))),
+         grouped(static_cast<std::uint64_t>(number_at(verdict, "differing"))),
+         text_at(verdict, "findings", "-")});
   }
   if (!lines.empty()) {
     std::cout << "\nverification by each node\n";

@@ -175,7 +175,7 @@ result<void> make_token(const fs::path& directory) {
 std::string with_setting(std::string text, const std::string& table, const std::string& key,
                          const std::string& literal) {
   if (!text.ends_with('\n')) text += '\n';
-  const auto wanted = key + " = " + literal + "\n";
+  const auto new_line = key + " = " + literal + "\n";
   auto insert_at = table.empty() ? 0 : text.npos;
   for (std::size_t at = 0, end = 0; at < text.size(); at = end) {
     end = text.find('\n', at) + 1;
@@ -186,11 +186,11 @@ std::string with_setting(std::string text, const std::string& table, const std::
       continue;
     }
     if (line.starts_with('[')) break;
-    if (line.starts_with(key + "=")) return text.replace(at, end - at, wanted);
+    if (line.starts_with(key + "=")) return text.replace(at, end - at, new_line);
     if (!line.empty() && !line.starts_with('#')) insert_at = end;
   }
-  return insert_at == text.npos ? text + "\n[" + table + "]\n" + wanted
-                                : text.insert(insert_at, wanted);
+  return insert_at == text.npos ? text + "\n[" + table + "]\n" + new_line
+                                : text.insert(insert_at, new_line);
 }
 
 result<void> listen_at(const fs::path& directory, configs::endpoint address) {

@@ -100,8 +100,8 @@ static result<void> create_node(const fs::path& mesh, const invitation& invitati
                     0644);
 }
 
-result<invitation> prepare(const fs::path& mesh, invitation wanted) {
-  TALLYMESH_CHECK(wanted.check());
+result<invitation> prepare(const fs::path& mesh, invitation request) {
+  TALLYMESH_CHECK(request.check());
   const auto genesis = configs::load_genesis(mesh / "genesis.toml");
   if (!genesis)
     return make_error(
@@ -109,23 +109,23 @@ result<invitation> prepare(const fs::path& mesh, invitation wanted) {
         genesis.error().context
             + "; copy genesis.toml and the directory `contracts` from any node into "
             + mesh.string());
-  const auto directory = mesh / wanted.node;
+  const auto directory = mesh / request.node;
   const bool has_config = exists(directory / "node.toml");
-  if (wanted.purpose != "rekey" && (has_config || genesis->index_of(wanted.node)))
+  if (request.purpose != "rekey" && (has_config || genesis->index_of(request.node)))
     return make_error(
         errc::conflict,
-        "the name " + wanted.node
+        "the name " + request.node
             + " is taken; choose another one, or use --rekey to replace the key of this node");
   if (!has_config && !exists(directory / next_config))
-    TALLYMESH_CHECK(create_node(mesh, wanted));
+    TALLYMESH_CHECK(create_node(mesh, request));
   TALLYMESH_TRY(const auto key, load_or_generate(directory / next_key));
-  wanted.chain = genesis->chain.hex();
-  wanted.link_key = key.public_part();
-  auto fields = fields_of(wanted);
-  fields["signature"] = to_hex(key.sign(as_bytes(signed_text(wanted))).raw);
-  TALLYMESH_CHECK(configs::replace_file(invitation_file(mesh, wanted.node),
+  request.chain = genesis->chain.hex();
+  request.link_key = key.public_part();
+  auto fields = fields_of(request);
+  fields["signature"] = to_hex(key.sign(as_bytes(signed_text(request))).raw);
+  TALLYMESH_CHECK(configs::replace_file(invitation_file(mesh, request.node),
                                         json::serialize(fields) + "\n"));
-  return wanted;
+  return request;
 }
 
 json::value welcome_for(const invitation& x, std::int64_t number, const std::string& epochs) {

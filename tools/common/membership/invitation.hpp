@@ -28,7 +28,7 @@ fs::path invitation_file(const fs::path& mesh, const std::string& node);
 
 /// Creates the key, the invitation file, and if necessary the directory of the node. Nothing of
 /// this is used before `join`. A second call keeps the key.
-result<invitation> prepare(const fs::path& mesh, invitation wanted);
+result<invitation> prepare(const fs::path& mesh, invitation request);
 bool is_prepared(const fs::path& node_directory);
 
 /// `epochs`: as from write_handovers.

@@ -5,18 +5,18 @@
 
 namespace tallymesh::tally::job {
 
-result<json::value> ask(const input& given) {
+result<json::value> ask(const input& task) {
   constexpr std::int64_t max_days = 3650;
   constexpr const char* reasons[] = {"invalid", "no_other_node", "not_explained", "rare_cause"};
-  const auto days = number_at(given.request, "days");
+  const auto days = number_at(task.request, "days");
   if (days < 0 || days > max_days) return make_error(errc::malformed, "days must be 0 to 3650");
-  TALLYMESH_TRY(const auto compared, compare_again(given));
+  TALLYMESH_TRY(const auto compared, compare_again(task));
   progress("asking", 0).update(0);
   const auto opened = open_discrepancies(compared.table.node, compared.outcome,
-                                         {.node = text_at(given.request, "node"),
+                                         {.node = text_at(task.request, "node"),
                                           .days = static_cast<std::uint64_t>(days),
-                                          .attaches_values = flag_at(given.request, "attach"),
-                                          .secret = text_at(given.request, "secret")});
+                                          .attaches_values = flag_at(task.request, "attach"),
+                                          .secret = text_at(task.request, "secret")});
   if (!opened) return with_code(opened.error());
   json::array discrepancies;
   for (const auto& each : opened->all)

@@ -56,8 +56,8 @@ json::value total_json(const field_total& total) {
           {"difference", difference ? json::value(difference->to_text()) : json::value()}};
 }
 
-result<json::value> for_screen(const input& given) {
-  TALLYMESH_TRY(const auto compared, compare_file(given));
+result<json::value> for_screen(const input& task) {
+  TALLYMESH_TRY(const auto compared, compare_file(task));
   TALLYMESH_TRY(const auto totals, totals_of(compared));
   const auto& outcome = compared.outcome;
   json::array sums, causes, rows;
@@ -69,7 +69,7 @@ result<json::value> for_screen(const input& given) {
         {{"cause", json::parse(cause)}, {"rows", group.rows}, {"outdated", group.outdated}});
   }
   for (const auto& each : outcome.differences)
-    if (rows.size() < max_listed_rows) rows.push_back(row_json(given.request, each));
+    if (rows.size() < max_listed_rows) rows.push_back(row_json(task.request, each));
   auto out = summary_json(outcome);
   auto& members = out.get_object();
   members["totals"] = std::move(sums);
@@ -78,17 +78,17 @@ result<json::value> for_screen(const input& given) {
   return out;
 }
 
-result<json::value> report_file(const input& given) {
-  TALLYMESH_TRY(const auto compared, compare_again(given));
+result<json::value> report_file(const input& task) {
+  TALLYMESH_TRY(const auto compared, compare_again(task));
   TALLYMESH_TRY(const auto totals, totals_of(compared));
   TALLYMESH_CHECK(write_workbook(compared.outcome, result_file,
-                                 wording_for(given.request, compared, totals), "."));
+                                 wording_for(task.request, compared, totals), "."));
   return download_of(result_file, "report.xlsx");
 }
 
 /// An apostrophe would change the value that the own system loads, so a formula is refused.
-result<json::value> corrections_file(const input& given) {
-  TALLYMESH_TRY(const auto compared, compare_again(given));
+result<json::value> corrections_file(const input& task) {
+  TALLYMESH_TRY(const auto compared, compare_again(task));
   const auto made =
       corrections_of(compared.outcome, compared.request.source, compared.table.declared);
   if (!made) return with_code(made.error());
@@ -105,11 +105,11 @@ result<json::value> corrections_file(const input& given) {
 
 } // namespace
 
-result<json::value> compare(const input& given) {
-  const auto download = text_at(given.request, "download");
-  if (download.empty()) return for_screen(given);
-  if (download == "report") return report_file(given);
-  if (download == "corrections") return corrections_file(given);
+result<json::value> compare(const input& task) {
+  const auto download = text_at(task.request, "download");
+  if (download.empty()) return for_screen(task);
+  if (download == "report") return report_file(task);
+  if (download == "corrections") return corrections_file(task);
   return make_error(errc::malformed, "download must be report or corrections");
 }
 

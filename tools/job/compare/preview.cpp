@@ -186,11 +186,11 @@ json::array guess_columns(const chosen_table& table,
 /// Leaves out rules for fields and columns that do not exist.
 json::array rules_for(const json::value& request, const chosen_table& table,
                       const std::vector<column_sample>& columns) {
-  auto given =
+  auto requested_rules =
       member(request, "rules") ? list_at(request, "rules") : guess_columns(table, columns);
   json::array rules;
   std::set<std::string> used;
-  for (auto& rule : given) {
+  for (auto& rule : requested_rules) {
     const auto* field = table.declared.find_field(text_at(rule, "field"));
     const auto column = std::ranges::find_if(
         columns, [&](const auto& x) { return x.cells.name == text_at(rule, "column"); });
@@ -207,15 +207,15 @@ json::array rules_for(const json::value& request, const chosen_table& table,
 
 } // namespace
 
-result<json::value> preview(const input& given) {
+result<json::value> preview(const input& task) {
   json::object out{{"sheets", sheet_names()}};
-  const auto columns = read_sample(given.request, out);
+  const auto columns = read_sample(task.request, out);
   if (!columns) { // another sheet may help, so the browser still needs their names
     const auto failure = with_code(columns.error());
     out["fault"] = {{"code", failure.name()}, {"detail", valid_utf8(failure.context)}};
-  } else if (member(given.request, "table") != nullptr) {
-    TALLYMESH_TRY(const auto table, table_of(given));
-    out["rules"] = rules_for(given.request, table, *columns);
+  } else if (member(task.request, "table") != nullptr) {
+    TALLYMESH_TRY(const auto table, table_of(task));
+    out["rules"] = rules_for(task.request, table, *columns);
   }
   return json::value(std::move(out));
 }

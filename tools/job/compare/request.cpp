@@ -46,9 +46,9 @@ std::shared_ptr<const configs::translation> values_of(const json::value& rule) {
 
 } // namespace
 
-result<chosen_table> table_of(const input& given) {
-  TALLYMESH_TRY(auto node, find_gateway(given.where));
-  TALLYMESH_TRY(auto name, table_name::from_text(text_at(given.request, "table")));
+result<chosen_table> table_of(const input& task) {
+  TALLYMESH_TRY(auto node, find_gateway(task.where));
+  TALLYMESH_TRY(auto name, table_name::from_text(text_at(task.request, "table")));
   client::connection client(node.target);
   TALLYMESH_TRY(const auto contract, client::contract_in_force(client, name.contract));
   const auto* table = contract.find_table(name.table);
@@ -104,29 +104,29 @@ result<configs::field_rule> rule_of(const json::value& rule, const contracts::fi
   return out;
 }
 
-result<compared_file> compare_file(const input& given, bool keeps_rows) {
-  TALLYMESH_TRY(auto table, table_of(given));
+result<compared_file> compare_file(const input& task, bool keeps_rows) {
+  TALLYMESH_TRY(auto table, table_of(task));
   reconcile_request request{.table = table.declared.full_name,
-                            .source = source_of(given.request),
+                            .source = source_of(task.request),
                             .keeps_rows = keeps_rows};
-  TALLYMESH_TRY(request.source.rules, rules_of(given.request, table.declared));
+  TALLYMESH_TRY(request.source.rules, rules_of(task.request, table.declared));
   request.source.fields = table.declared.fields;
-  if (const auto height = number_at(given.request, "height"); height > 0)
+  if (const auto height = number_at(task.request, "height"); height > 0)
     request.height = static_cast<std::uint64_t>(height);
-  for (const auto& each : list_at(given.request, "where"))
+  for (const auto& each : list_at(task.request, "where"))
     request.where.emplace_back(text_at(each, "field"), text_at(each, "value"));
   client::connection client(table.node.target);
   auto outcome = reconcile(client, request);
   if (!outcome) return with_code(outcome.error());
   name_lost_zeros(*outcome);
-  outcome->file = text_at(given.request, "name", uploaded_file);
+  outcome->file = text_at(task.request, "name", uploaded_file);
   return compared_file{std::move(table), std::move(request), std::move(*outcome)};
 }
 
-result<compared_file> compare_again(const input& given, bool keeps_rows) {
-  if (number_at(given.request, "height") <= 0)
+result<compared_file> compare_again(const input& task, bool keeps_rows) {
+  if (number_at(task.request, "height") <= 0)
     return make_error(errc::malformed, "the request needs the height of the comparison");
-  return compare_file(given, keeps_rows);
+  return compare_file(task, keeps_rows);
 }
 
 json::value exact_json(const value& held) {

@@ -17,7 +17,7 @@ struct chosen_table {
   bool needs_signature = false;
 };
 /// Errors: those of client::connection; not_found.
-result<chosen_table> table_of(const input& given);
+result<chosen_table> table_of(const input& task);
 
 /// The uploaded file, without a mapping.
 row_source source_of(const json::value& request);
@@ -32,9 +32,9 @@ struct compared_file {
   reconcile_result outcome;
 };
 /// Errors: those of reconcile, with the codes of `with_code`.
-result<compared_file> compare_file(const input& given, bool keeps_rows = false);
+result<compared_file> compare_file(const input& task, bool keeps_rows = false);
 /// The same for a request that continues a comparison, and therefore must name its height.
-result<compared_file> compare_again(const input& given, bool keeps_rows = false);
+result<compared_file> compare_again(const input& task, bool keeps_rows = false);
 
 /// As the REST interface writes it: numbers are texts, so that no browser rounds them.
 json::value exact_json(const value& held);

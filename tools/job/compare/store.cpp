@@ -76,15 +76,15 @@ std::vector<planned_row> plan(const compared_file& compared, const hidden_parts&
         || each.type == row_difference::kind::unreadable)
       unclear.insert(each.encoded_key);
   std::vector<planned_row> rows;
-  for (const auto& each : compared.outcome.differences) {
-    if (each.type == row_difference::kind::only_chain) continue;
+  for (const auto& difference : compared.outcome.differences) {
+    if (difference.type == row_difference::kind::only_chain) continue;
     auto& row = rows.emplace_back();
-    row.difference = &each;
-    if (!each.problem.empty())
-      row.refuse(code_of(each), each.problem);
-    else if (unclear.contains(each.encoded_key))
+    row.difference = &difference;
+    if (!difference.problem.empty())
+      row.refuse(code_of(difference), difference.problem);
+    else if (unclear.contains(difference.encoded_key))
       row.refuse("repeated");
-    else if (each.type == row_difference::kind::different)
+    else if (difference.type == row_difference::kind::different)
       plan_change(row, compared.table.declared, hidden);
     else
       plan_new(row);
@@ -160,8 +160,8 @@ json::value row_json(const json::value& request, const planned_row& row) {
 
 } // namespace
 
-result<json::value> store(const input& given) {
-  TALLYMESH_TRY(const auto compared, compare_again(given, true));
+result<json::value> store(const input& task) {
+  TALLYMESH_TRY(const auto compared, compare_again(task, true));
   if (compared.table.needs_signature)
     return error{errc::forbidden, "the contract takes signed operations only",
                  "needs_signature"};
@@ -171,8 +171,8 @@ result<json::value> store(const input& given) {
   // Also before storing: a row that the preview has shown as refused must not be sent.
   TALLYMESH_CHECK(send(client, compared.table, true, rows));
   const auto digest = digest_of(rows);
-  const bool is_dry_run = member(given.request, "confirm") == nullptr;
-  if (!is_dry_run && text_at(given.request, "confirm") != digest)
+  const bool is_dry_run = member(task.request, "confirm") == nullptr;
+  if (!is_dry_run && text_at(task.request, "confirm") != digest)
     return error{errc::conflict, "the changes are not those of the preview", "plan_changed"};
   if (!is_dry_run) TALLYMESH_CHECK(send(client, compared.table, false, rows));
   TALLYMESH_CHECK(find_unchanged(client, compared.outcome.table, hidden, rows));
@@ -183,7 +183,7 @@ result<json::value> store(const input& given) {
     std::size_t count = 0;
     for (const auto& row : rows)
       if (row.effect == effect && ++count <= max_listed_rows)
-        listed.push_back(row_json(given.request, row));
+        listed.push_back(row_json(task.request, row));
     counts[effect] = count;
   }
   return json::value{{"digest", digest},

@@ -30,13 +30,13 @@ private:
 selected is_selected(const contracts::table& table, const value_map& where,
                      const json::value& row) {
   auto out = selected::yes;
-  for (const auto& [name, wanted] : where) {
+  for (const auto& [name, expected] : where) {
     const auto* cell = member(row, name);
     if (cell != nullptr && cell->is_null()) return selected::no;
     const auto held = contracts::value_from_text(*table.find_field(name), text_at(row, name));
     if (cell == nullptr || !held)
       out = selected::unknown;
-    else if (*held != wanted)
+    else if (*held != expected)
       return selected::no;
   }
   return out;

@@ -72,16 +72,17 @@ public:
   }
   std::string label(const std::string& field) const { return label(field, field); }
 
-  value shown(const std::string& name, const value& held) const {
+  value shown(const std::string& name, const value& content) const {
     using contracts::field_kind;
-    if (!unreadable_cause(held).empty()) return either("(encrypted)", "（已加密）");
-    if (const auto* flag = held.as<bool>())
+    if (!unreadable_cause(content).empty()) return either("(encrypted)", "（已加密）");
+    if (const auto* flag = content.as<bool>())
       return *flag ? either("yes", "是") : either("no", "否");
-    if (held.is_null()) return held;
+    if (content.is_null()) return content;
     const auto kind = table_.find_field(name)->kind;
-    if (kind == field_kind::one_of) return label(name + "." + held.to_text(), held.to_text());
-    if (kind != field_kind::datetime) return held;
-    auto time = local_datetime(held.to_text()); // 2026-11-24T14:05:18.000+08:00
+    if (kind == field_kind::one_of)
+      return label(name + "." + content.to_text(), content.to_text());
+    if (kind != field_kind::datetime) return content;
+    auto time = local_datetime(content.to_text()); // 2026-11-24T14:05:18.000+08:00
     if (const auto at = time.find('T'); at != time.npos) time[at] = ' ';
     if (const auto at = time.find(".000"); at != time.npos) time.replace(at, 4, " ");
     return time;

@@ -48,37 +48,38 @@ figures median_of(const std::vector<figures>& runs) {
 }
 
 /// `saturated`: operations a second of each system; set by the rate `max`.
-comparison compare(const options& chosen, const workload& workload, const std::string& rate,
+comparison compare(const options& parameters, const workload& workload, const std::string& rate,
                    std::map<std::string, double>& saturated) {
   comparison out{workload.name, rate};
-  for (const auto& system : split("tallymesh," + chosen.against))
+  for (const auto& system : split("tallymesh," + parameters.against))
     if (supports(system, workload)) out.systems.push_back({system});
   if (workload.kind == request_kind::encrypted_store) out.systems.push_back({unencrypted_mesh});
-  for (std::uint64_t run = 1; run <= chosen.runs; ++run)
+  for (std::uint64_t run = 1; run <= parameters.runs; ++run)
     for (auto& each : out.systems) {
       const auto per_s =
           std::atof(rate.c_str()) * (rate.ends_with('%') ? saturated.at(each.system) / 100 : 1);
-      each.runs.push_back(measure(each.system, workload, chosen, per_s));
+      each.runs.push_back(measure(each.system, workload, parameters, per_s));
       std::cerr << workload.name << ", rate " << rate << ", run " << run << " of "
-                << chosen.runs << ", " << each.system << ": "
+                << parameters.runs << ", " << each.system << ": "
                 << rounded(each.runs.back()["operations_per_s"]) << " operations/s\n";
     }
   for (auto& each : out.systems) {
     each.median = median_of(each.runs);
     if (rate == "max") saturated[each.system] = each.median["operations_per_s"];
-    auto& own = out.systems[0].median;
-    if (&each.median == &own) continue;
-    each.median["throughput_ratio"] = own["operations_per_s"] / each.median["operations_per_s"];
-    if (own.contains("p50_ms"))
-      each.median["p50_ratio"] = own["p50_ms"] / each.median["p50_ms"];
+    auto& baseline = out.systems[0].median;
+    if (&each.median == &baseline) continue;
+    each.median["throughput_ratio"] =
+        baseline["operations_per_s"] / each.median["operations_per_s"];
+    if (baseline.contains("p50_ms"))
+      each.median["p50_ratio"] = baseline["p50_ms"] / each.median["p50_ms"];
   }
   return out;
 }
 
-comparison compare_sync(const options& chosen) {
+comparison compare_sync(const options& parameters) {
   comparison out{"sync", "", {{"tallymesh"}, {"postgres"}}};
-  for (std::uint64_t run = 0; run < chosen.runs; ++run) {
-    auto [own, theirs] = measure_sync(chosen);
+  for (std::uint64_t run = 0; run < parameters.runs; ++run) {
+    auto [own, theirs] = measure_sync(parameters);
     out.systems[0].runs.push_back(std::move(own));
     out.systems[1].runs.push_back(std::move(theirs));
   }
@@ -176,54 +177,57 @@ const workload& workload_named(const std::string& name) {
   return *found;
 }
 
-void check_options(const options& chosen) {
-  for (const auto& name : chosen.workloads)
+void check_options(const options& parameters) {
+  for (const auto& name : parameters.workloads)
     if ((name == "network" || (name != "sync" && workload_named(name).is_mesh_only))
-        && chosen.nodes < 4)
+        && parameters.nodes < 4)
       fail(name + " needs four nodes");
-  if (chosen.delay_ms > 0
-      && (!std::ranges::all_of(split(chosen.against), is_mesh)
-          || std::ranges::count(chosen.workloads, "sync") > 0))
+  if (parameters.delay_ms > 0
+      && (!std::ranges::all_of(split(parameters.against), is_mesh)
+          || std::ranges::count(parameters.workloads, "sync") > 0))
     fail("--delay-ms does not apply to postgres, etcd, lmdb and sync");
-  for (const auto& system : split(chosen.against))
+  for (const auto& system : split(parameters.against))
     if (is_mesh(system) && !fs::exists(fs::path(system) / "tallyd"))
       fail("--against " + system
            + ": expected postgres, etcd, lmdb or a directory with tallyd");
-  for (const auto& rate : split(chosen.rates)) {
+  for (const auto& rate : split(parameters.rates)) {
     char* end = nullptr;
     const bool is_positive = std::strtod(rate.c_str(), &end) > 0;
     const std::string_view unit = end;
     if (rate != "max"
-        && !(is_positive && (unit.empty() || (unit == "%" && chosen.rates.starts_with("max")))))
+        && !(is_positive
+             && (unit.empty() || (unit == "%" && parameters.rates.starts_with("max")))))
       fail("--rate " + rate + ": expected a list such as 1000,2000 or max,50%");
   }
 }
 
-void check_large_options(const options& chosen) {
-  if (chosen.workloads.size() > 1 || !chosen.against.empty() || chosen.rates != "max"
-      || chosen.runs > 1 || chosen.operations + chosen.clients + chosen.request_rows > 0
-      || chosen.delay_ms > 0 || !chosen.svg.empty())
+void check_large_options(const options& parameters) {
+  if (parameters.workloads.size() > 1 || !parameters.against.empty()
+      || parameters.rates != "max" || parameters.runs > 1
+      || parameters.operations + parameters.clients + parameters.request_rows > 0
+      || parameters.delay_ms > 0 || !parameters.svg.empty())
     fail("large runs alone, and has the options --rows, --tasks, --index, --seconds, --nodes "
          "and --programs");
-  if (chosen.table_rows > 0 && chosen.table_rows < 100) fail("large needs at least 100 rows");
-  if (chosen.indexed_field != "province" && chosen.indexed_field != "phone")
-    fail("--index " + chosen.indexed_field + ": expected province or phone");
-  for (const auto& task : split(chosen.tasks))
+  if (parameters.table_rows > 0 && parameters.table_rows < 100)
+    fail("large needs at least 100 rows");
+  if (parameters.indexed_field != "province" && parameters.indexed_field != "phone")
+    fail("--index " + parameters.indexed_field + ": expected province or phone");
+  for (const auto& task : split(parameters.tasks))
     if (std::ranges::count(split(all_large_tasks), task) == 0)
       fail("--tasks " + task + ": expected some of " + all_large_tasks);
 }
 
 /// Prints each line as soon as its task has ended; with JSON output, on stderr.
-exit_code run_large(const options& chosen, const invocation& args) {
+exit_code run_large(const options& parameters, const invocation& args) {
   constexpr std::pair<const char*, const char*> labels[] = {
       {"seconds", "seconds"},    {"in_force_s", "in force, s"}, {"estimated_s", "estimate, s"},
       {"writes", "writes"},      {"refused", "refused"},        {"p99_ms", "p99, ms"},
       {"max_ms", "longest, ms"}, {"disk_mib", "MiB/node"}};
   constexpr int task_width = 8, figure_width = 13;
-  check_large_options(chosen);
-  const large_settings large{chosen.programs, chosen.indexed_field, chosen.nodes,
-                             chosen.table_rows > 0 ? chosen.table_rows : 1'000'000,
-                             chosen.seconds};
+  check_large_options(parameters);
+  const large_settings large{parameters.programs, parameters.indexed_field, parameters.nodes,
+                             parameters.table_rows > 0 ? parameters.table_rows : 1'000'000,
+                             parameters.seconds};
   auto& lines = args.json() ? std::cerr : std::cout;
   lines << std::left << std::setw(task_width) << "task" << std::right;
   for (const auto& [name, label] : labels)
@@ -231,7 +235,7 @@ exit_code run_large(const options& chosen, const invocation& args) {
   lines << std::endl;
   json::array results;
   bool has_refused = false;
-  measure_large(large, split(chosen.tasks),
+  measure_large(large, split(parameters.tasks),
                 [&](const std::string& task, const figures& measured) {
                   lines << std::left << std::setw(task_width) << task << std::right;
                   for (const auto& [name, label] : labels)
@@ -249,26 +253,26 @@ exit_code run_large(const options& chosen, const invocation& args) {
 }
 
 /// Prints each line as soon as its case has ended; with JSON output, on stderr.
-exit_code run_network(const options& chosen, const invocation& args) {
-  const auto systems = split("tallymesh," + chosen.against);
-  if (chosen.workloads.size() > 1 || !std::ranges::all_of(systems, is_mesh)
-      || chosen.rates != "max" || chosen.table_rows + chosen.request_rows > 0
-      || !chosen.svg.empty())
+exit_code run_network(const options& parameters, const invocation& args) {
+  const auto systems = split("tallymesh," + parameters.against);
+  if (parameters.workloads.size() > 1 || !std::ranges::all_of(systems, is_mesh)
+      || parameters.rates != "max" || parameters.table_rows + parameters.request_rows > 0
+      || !parameters.svg.empty())
     fail("network runs alone or against other builds, and without --rate, --rows, "
          "--request-rows and --svg");
-  const auto cases = network_cases(chosen.cases);
+  const auto cases = network_cases(parameters.cases);
   network_table table(args.json() ? std::cerr : std::cout);
   json::array results;
   for (const auto& tested : cases) {
     comparison done{tested.name};
     for (const auto& system : systems)
       done.systems.push_back({system});
-    for (std::uint64_t run = 0; run < chosen.runs; ++run)
+    for (std::uint64_t run = 0; run < parameters.runs; ++run)
       for (auto& each : done.systems)
-        each.runs.push_back(measure_network(each.system, tested, chosen));
+        each.runs.push_back(measure_network(each.system, tested, parameters));
     for (auto& each : done.systems) {
       each.median = median_of(each.runs);
-      table.add(tested, chosen.nodes, each.system, each.median);
+      table.add(tested, parameters.nodes, each.system, each.median);
     }
     add_json(results, done);
   }
@@ -276,30 +280,31 @@ exit_code run_network(const options& chosen, const invocation& args) {
   return exit_code::ok;
 }
 
-exit_code run(options chosen, const invocation& args) {
-  if (chosen.workloads.empty()) chosen.workloads = {"bulk", "single", "one"};
-  if (chosen.programs.empty()) chosen.programs = program_directory();
+exit_code run(options parameters, const invocation& args) {
+  if (parameters.workloads.empty()) parameters.workloads = {"bulk", "single", "one"};
+  if (parameters.programs.empty()) parameters.programs = program_directory();
   catch_interrupts();
-  if (std::ranges::count(chosen.workloads, "large") > 0) return run_large(chosen, args);
-  check_options(chosen);
+  if (std::ranges::count(parameters.workloads, "large") > 0) return run_large(parameters, args);
+  check_options(parameters);
   if (rlimit files{}; ::getrlimit(RLIMIT_NOFILE, &files) == 0) {
     files.rlim_cur = files.rlim_max;
     ::setrlimit(RLIMIT_NOFILE, &files);
   }
-  if (std::ranges::count(chosen.workloads, "network") > 0) return run_network(chosen, args);
+  if (std::ranges::count(parameters.workloads, "network") > 0)
+    return run_network(parameters, args);
   json::array results;
   std::vector<chart> charts;
-  for (const auto& name : chosen.workloads) {
+  for (const auto& name : parameters.workloads) {
     if (name == "sync") {
-      const auto done = compare_sync(chosen);
+      const auto done = compare_sync(parameters);
       if (!args.json()) print(done);
       add_json(results, done);
       continue;
     }
     chart picture{name, "operations/s", "latency of a request, ms"};
     std::map<std::string, double> saturated;
-    for (const auto& rate : split(chosen.rates)) {
-      const auto done = compare(chosen, workload_named(name), rate, saturated);
+    for (const auto& rate : split(parameters.rates)) {
+      const auto done = compare(parameters, workload_named(name), rate, saturated);
       if (!args.json()) print(done);
       add_json(results, done);
       add_points(picture, done);
@@ -307,7 +312,7 @@ exit_code run(options chosen, const invocation& args) {
     if (!picture.lines.empty()) charts.push_back(picture);
   }
   if (args.json()) print_json(results);
-  if (!chosen.svg.empty()) write_svg(chosen.svg, charts);
+  if (!parameters.svg.empty()) write_svg(parameters.svg, charts);
   return exit_code::ok;
 }
 
@@ -316,7 +321,7 @@ exit_code run(options chosen, const invocation& args) {
 } // namespace tallymesh::tally::bench
 
 void tallymesh::tally::add_bench(command& program) {
-  const auto chosen = std::make_shared<bench::options>();
+  const auto parameters = std::make_shared<bench::options>();
   auto& added = program.add(
       "bench",
       "Measure a new mesh, and other databases beside it.\nEach measurement starts "
@@ -327,32 +332,32 @@ void tallymesh::tally::add_bench(command& program) {
        "tally bench large --rows 10000000",
        "tally bench large --tasks postgres,index --index phone -o json"});
   added.optional_arguments(
-      "WORKLOAD", chosen->workloads,
+      "WORKLOAD", parameters->workloads,
       "bulk, single, one (these three by default), random, reads, lua, "
       "latest, signed, encrypted, observer, catch-up, leader-kill, sync, large, network");
-  added.option("--against", chosen->against,
+  added.option("--against", parameters->against,
                "List of postgres, etcd, lmdb, and directories of other builds");
-  added.option("--programs", chosen->programs,
+  added.option("--programs", parameters->programs,
                "Directory of tally and tallyd (default: this build)");
-  added.option("--nodes", chosen->nodes, "Number of nodes", 1, 128);
-  added.option("--runs", chosen->runs, "Repetitions; the median is reported", 1, 100);
-  added.option("--seconds", chosen->seconds, "Duration of a measurement", 1, 3600);
-  added.option("--operations", chosen->operations, "Number of operations, instead of --seconds",
-               0, 100'000'000);
-  added.option("--rate", chosen->rates,
+  added.option("--nodes", parameters->nodes, "Number of nodes", 1, 128);
+  added.option("--runs", parameters->runs, "Repetitions; the median is reported", 1, 100);
+  added.option("--seconds", parameters->seconds, "Duration of a measurement", 1, 3600);
+  added.option("--operations", parameters->operations,
+               "Number of operations, instead of --seconds", 0, 100'000'000);
+  added.option("--rate", parameters->rates,
                "List of max (closed loop), operations a second, or percentages of max");
-  added.option("--rows", chosen->table_rows, "Rows to store first; 0: by workload", 0,
+  added.option("--rows", parameters->table_rows, "Rows to store first; 0: by workload", 0,
                100'000'000);
-  added.option("--clients", chosen->clients, "Requests in flight; 0: by workload and system", 0,
-               4096);
-  added.option("--request-rows", chosen->request_rows, "Rows in a bulk request; 0: by system",
-               0, 10'000);
-  added.option("--delay-ms", chosen->delay_ms,
+  added.option("--clients", parameters->clients,
+               "Requests in flight; 0: by workload and system", 0, 4096);
+  added.option("--request-rows", parameters->request_rows,
+               "Rows in a bulk request; 0: by system", 0, 10'000);
+  added.option("--delay-ms", parameters->delay_ms,
                "One-way delay between nodes; 0: 20 with network, otherwise none", 0, 300);
-  added.option("--cases", chosen->cases, "With network: list of cases (default: all)");
-  added.option("--tasks", chosen->tasks, "With large: what to do under steady writes");
-  added.option("--index", chosen->indexed_field,
+  added.option("--cases", parameters->cases, "With network: list of cases (default: all)");
+  added.option("--tasks", parameters->tasks, "With large: what to do under steady writes");
+  added.option("--index", parameters->indexed_field,
                "With large: the field to index, province or phone");
-  added.option("--svg", chosen->svg, "Draw latency against throughput into this file");
-  added.on_run([chosen](const invocation& args) { return bench::run(*chosen, args); });
+  added.option("--svg", parameters->svg, "Draw latency against throughput into this file");
+  added.on_run([parameters](const invocation& args) { return bench::run(*parameters, args); });
 }

@@ -100,14 +100,15 @@ public:
     return (written_ - first) / (now_s() - start);
   }
 
-  void measure(const settings& chosen, figures& out) {
+  void measure(const settings& parameters, figures& out) {
     constexpr double paced_per_s = 500;
     std::cerr << "measuring " << table_ << '\n';
     measure_latency(paced_per_s,
-                    chosen.operations > 0 ? chosen.operations : chosen.seconds * paced_per_s,
+                    parameters.operations > 0 ? parameters.operations
+                                              : parameters.seconds * paced_per_s,
                     out);
-    out["single_per_s"] = changes_per_s(chosen.seconds, [&] { insert_singly(500); });
-    out["grouped_per_s"] = changes_per_s(chosen.seconds, [&] { insert(100); });
+    out["single_per_s"] = changes_per_s(parameters.seconds, [&] { insert_singly(500); });
+    out["grouped_per_s"] = changes_per_s(parameters.seconds, [&] { insert(100); });
     if (first_value(target_, "select count(*) from " + table_) != std::to_string(written_))
       fail(table_ + " lacks rows");
   }
@@ -149,22 +150,22 @@ double seconds_of_copy(PGconn* source, PGconn* target) {
 
 } // namespace
 
-std::pair<figures, figures> measure_sync(const settings& chosen) {
-  const auto rows = chosen.table_rows > 0 ? chosen.table_rows : 1'000'000;
-  const auto mesh = start_mesh(chosen.programs, chosen.nodes, request_kind::store);
+std::pair<figures, figures> measure_sync(const settings& parameters) {
+  const auto rows = parameters.table_rows > 0 ? parameters.table_rows : 1'000'000;
+  const auto mesh = start_mesh(parameters.programs, parameters.nodes, request_kind::store);
   workspace servers(SIGQUIT, true), capturing, mirroring;
   create_cluster(servers, "source", "wal_level = logical\n");
   create_cluster(servers, "target", "");
   const auto from = start_server(servers, "source"), to = start_server(servers, "target");
   const auto source = connect_postgres(from), target = connect_postgres(to);
-  const auto tally = fs::path(chosen.programs) / "tally";
+  const auto tally = fs::path(parameters.programs) / "tally";
   const auto start_sync = [&](workspace& space, const std::string& address, std::uint64_t node,
                               const char* option, const char* tables) {
     space.run({tally, "sync", "init", "sync.toml", "--db", "postgresql://" + address, "--mesh",
                mesh->directory(), "--node", "n" + std::to_string(node), option, tables});
     return space.start({tally, "sync", "run", "sync.toml"});
   };
-  figures own, theirs;
+  figures ours, theirs;
   route synced(source.get(), target.get(), "through_mesh"),
       replicated(source.get(), target.get(), "replicated");
 
@@ -180,12 +181,12 @@ std::pair<figures, figures> measure_sync(const settings& chosen) {
         return mesh->count_rows() == rows;
       },
       3600);
-  own["capture_load_s"] = now_s() - start;
+  ours["capture_load_s"] = now_s() - start;
   first_value(source.get(), "vacuum analyze"); // not during the next measurements
   first_value(source.get(), "checkpoint");
   theirs["load_s"] = seconds_of_copy(source.get(), target.get());
   start = now_s();
-  start_sync(mirroring, to, chosen.nodes - 1, "--mirror", "bench.calls=through_mesh");
+  start_sync(mirroring, to, parameters.nodes - 1, "--mirror", "bench.calls=through_mesh");
   wait_until(
       "the mirror",
       [&] {
@@ -196,12 +197,12 @@ std::pair<figures, figures> measure_sync(const settings& chosen) {
                == "2";
       },
       900);
-  own["load_s"] = now_s() - start;
-  own["load_memory_mib"] = mirroring.used().peak_memory_bytes / (1 << 20);
+  ours["load_s"] = now_s() - start;
+  ours["load_memory_mib"] = mirroring.used().peak_memory_bytes / (1 << 20);
   first_value(target.get(), "vacuum analyze");
-  synced.measure(chosen, own);
+  synced.measure(parameters, ours);
   capturing.stop(sender);
-  synced.measure_insert(own);
+  synced.measure_insert(ours);
 
   for (auto* server : {source.get(), target.get()})
     create_calls(server, "replicated");
@@ -212,10 +213,10 @@ std::pair<figures, figures> measure_sync(const settings& chosen) {
   replicated.wait_for_all();
   for (auto* server : {source.get(), target.get()})
     first_value(server, "vacuum analyze replicated");
-  replicated.measure(chosen, theirs);
+  replicated.measure(parameters, theirs);
   first_value(target.get(), "drop subscription calls");
   replicated.measure_insert(theirs);
-  return {own, theirs};
+  return {ours, theirs};
 }
 
 } // namespace tallymesh::tally::bench

@@ -52,21 +52,21 @@ traffic default_traffic(const std::string& system, bool is_bulk) {
   return {.clients = system == "postgres" ? 64u : system == "etcd" ? 500u : 256u};
 }
 
-fs::path programs_of(const std::string& system, const settings& chosen) {
-  return system == "tallymesh" ? chosen.programs : system;
+fs::path programs_of(const std::string& system, const settings& parameters) {
+  return system == "tallymesh" ? parameters.programs : system;
 }
 
 std::unique_ptr<database> start(const std::string& system, request_kind kind,
-                                const settings& chosen) {
-  if (system == "postgres") return start_postgres(chosen.nodes);
+                                const settings& parameters) {
+  if (system == "postgres") return start_postgres(parameters.nodes);
   // As many members as tolerate the same number of failures.
-  if (system == "etcd") return start_etcd((chosen.nodes - 1) / 3 * 2 + 1);
-  if (system == "lmdb") return start_lmdb(chosen.nodes);
+  if (system == "etcd") return start_etcd((parameters.nodes - 1) / 3 * 2 + 1);
+  if (system == "lmdb") return start_lmdb(parameters.nodes);
   std::optional<faults::line_quality> line;
-  if (chosen.delay_ms > 0) line = delayed_line(chosen.delay_ms);
+  if (parameters.delay_ms > 0) line = delayed_line(parameters.delay_ms);
   if (system == unencrypted_mesh)
-    return start_mesh(chosen.programs, chosen.nodes, request_kind::store, line);
-  return start_mesh(programs_of(system, chosen), chosen.nodes, kind, line);
+    return start_mesh(parameters.programs, parameters.nodes, request_kind::store, line);
+  return start_mesh(programs_of(system, parameters), parameters.nodes, kind, line);
 }
 
 void add_latencies(figures& out, load_result& done) {
@@ -158,7 +158,7 @@ bool supports(const std::string& system, const workload& workload) {
   return is_mesh(system) || !workload.is_mesh_only;
 }
 
-figures measure(const std::string& system, const workload& workload, const settings& chosen,
+figures measure(const std::string& system, const workload& workload, const settings& parameters,
                 double rate) {
   const bool reads = workload.kind == request_kind::read;
   auto filling = default_traffic(system, true),
@@ -166,18 +166,19 @@ figures measure(const std::string& system, const workload& workload, const setti
   shape.kind = workload.kind;
   shape.avoids_last_node = workload.name == "catch-up" || workload.name == "leader-kill";
   shape.reads_latest = workload.name == "latest";
-  if (workload.is_bulk) shape.request_rows = or_else(chosen.request_rows, shape.request_rows);
+  if (workload.is_bulk)
+    shape.request_rows = or_else(parameters.request_rows, shape.request_rows);
   shape.clients = workload.clients == 1
                       ? 1
-                      : or_else(chosen.clients, or_else(workload.clients, shape.clients));
-  const auto table_rows = or_else(chosen.table_rows, workload.table_rows);
-  const auto operations = or_else(chosen.operations, workload.operations);
-  const double seconds = operations > 0 ? INFINITY : chosen.seconds;
+                      : or_else(parameters.clients, or_else(workload.clients, shape.clients));
+  const auto table_rows = or_else(parameters.table_rows, workload.table_rows);
+  const auto operations = or_else(parameters.operations, workload.operations);
+  const double seconds = operations > 0 ? INFINITY : parameters.seconds;
   const record_range warm_up{table_rows, shape.clients * shape.request_rows,
                              reads || workload.name == "random" ? table_rows : 0};
   const record_range records{warm_up.end(), or_else(operations, 500'000'000), warm_up.among};
 
-  const auto target = start(system, workload.kind, chosen);
+  const auto target = start(system, workload.kind, parameters);
   auto* mesh = dynamic_cast<mesh_database*>(target.get());
   if (workload.kind == request_kind::signed_store) {
     mesh->sign({0, records.end()});
@@ -205,15 +206,15 @@ figures measure(const std::string& system, const workload& workload, const setti
 }
 
 figures measure_network(const std::string& system, const network_case& tested,
-                        const settings& chosen) {
+                        const settings& parameters) {
   constexpr std::uint64_t unlimited = 500'000'000;
   const bool is_steady = tested.load == network_load::steady;
   const auto rate = is_steady ? network_case::steady_per_s : 0;
-  const traffic shape{.clients = is_steady ? or_else(chosen.clients, 256) : 1,
+  const traffic shape{.clients = is_steady ? or_else(parameters.clients, 256) : 1,
                       .avoids_last_node = tested.has_faulty_voter()};
-  const auto delay_ms = or_else(chosen.delay_ms, network_case::default_delay_ms);
-  const auto mesh = start_mesh(programs_of(system, chosen), chosen.nodes, request_kind::store,
-                               tested.healthy_line(delay_ms));
+  const auto delay_ms = or_else(parameters.delay_ms, network_case::default_delay_ms);
+  const auto mesh = start_mesh(programs_of(system, parameters), parameters.nodes,
+                               request_kind::store, tested.healthy_line(delay_ms));
   sync_disk();
   generator load(*mesh, shape);
   auto rows = load.run("warming up", {0, shape.clients}).operations;
@@ -221,8 +222,8 @@ figures measure_network(const std::string& system, const network_case& tested,
   begin_fault(*mesh, tested, delay_ms);
   rows += load.run("settling", {rows, unlimited}, network_case::settle_s, rate).operations;
 
-  const record_range records{rows, or_else(chosen.operations, unlimited)};
-  const double limit_s = chosen.operations > 0 ? INFINITY : chosen.seconds;
+  const record_range records{rows, or_else(parameters.operations, unlimited)};
+  const double limit_s = parameters.operations > 0 ? INFINITY : parameters.seconds;
   const auto start_s = now_s();
   auto done = tested.load == network_load::import_rows
                   ? load_result{mesh->import_rows(records, limit_s)}

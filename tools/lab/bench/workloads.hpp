@@ -34,15 +34,15 @@ constexpr char unencrypted_mesh[] = "unencrypted";
 
 bool supports(const std::string& system, const workload& workload);
 /// `rate`: operations a second; 0 for a closed loop.
-figures measure(const std::string& system, const workload& workload, const settings& chosen,
+figures measure(const std::string& system, const workload& workload, const settings& parameters,
                 double rate);
 
 /// `system`: tallymesh, or the directory of another build.
 figures measure_network(const std::string& system, const network_case& tested,
-                        const settings& chosen);
+                        const settings& parameters);
 
 /// `tally sync` between two PostgreSQL servers. Returns its figures, and those of PostgreSQL's
 /// own means: logical replication, COPY, and a table without triggers.
-std::pair<figures, figures> measure_sync(const settings& chosen);
+std::pair<figures, figures> measure_sync(const settings& parameters);
 
 } // namespace tallymesh::tally::bench

@@ -263,19 +263,19 @@ void director::restore(const act& x, const nodes& targets) {
 
 void director::crash_at(const act& action, const nodes& targets) {
   const auto nth = static_cast<int>(action.count);
-  for (const auto each : targets)
+  for (const auto target : targets)
     switch (action.moment) {
     case crash_moment::before_persist:
     case crash_moment::after_persist:
-      stage_->crash_at_persist(each, nth, action.moment == crash_moment::before_persist);
+      stage_->crash_at_persist(target, nth, action.moment == crash_moment::before_persist);
       break;
     case crash_moment::before_send:
     case crash_moment::after_send:
-      stage_->crash_at_send(each, nth, action.moment == crash_moment::before_send);
+      stage_->crash_at_send(target, nth, action.moment == crash_moment::before_send);
     }
   later(action.lasting, [this, targets] {
-    for (const auto each : targets)
-      stage_->start(each);
+    for (const auto target : targets)
+      stage_->start(target);
   });
 }
 

@@ -9,21 +9,21 @@ node_numbers resolve(const node_set& selectors, const mesh_state& mesh,
                      simulation::random_source& chance) {
   using kind = node_selector::scope;
   std::set<std::uint16_t> found;
-  for (const auto& each : selectors) {
+  for (const auto& selector : selectors) {
     node_numbers running;
     for (std::uint16_t i = 0; i < mesh.size; ++i) {
       const bool runs = mesh.runs(i), is_stopped = mesh.is_stopped(i);
-      if (each.kind == kind::all || (each.kind == kind::killed && !runs)
-          || (each.kind == kind::stopped && is_stopped))
+      if (selector.kind == kind::all || (selector.kind == kind::killed && !runs)
+          || (selector.kind == kind::stopped && is_stopped))
         found.insert(i);
       if (runs && !is_stopped) running.push_back(i);
     }
-    if (each.kind == kind::node) found.insert(each.number);
-    if (each.kind == kind::leader)
+    if (selector.kind == kind::node) found.insert(selector.number);
+    if (selector.kind == kind::leader)
       if (const auto leader = mesh.leader()) found.insert(*leader);
-    if (each.kind == kind::random) {
+    if (selector.kind == kind::random) {
       chance.shuffle(running);
-      running.resize(std::min<std::size_t>(running.size(), each.number));
+      running.resize(std::min<std::size_t>(running.size(), selector.number));
       found.insert(running.begin(), running.end());
     }
   }

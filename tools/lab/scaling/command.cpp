@@ -71,19 +71,20 @@ void add_line(chart& to, const load& offered, const series& results, double outc
 }
 
 /// Prints each line as soon as its case has ended; with JSON output, on stderr.
-exit_code run_network(const options& chosen, const invocation& args) {
-  auto cases = network_cases(chosen.cases);
+exit_code run_network(const options& parameters, const invocation& args) {
+  auto cases = network_cases(parameters.cases);
   const auto imports = std::erase_if(
       cases, [](const network_case& each) { return each.load == network_load::import_rows; });
-  if (imports > 0 && !chosen.cases.empty())
+  if (imports > 0 && !parameters.cases.empty())
     throw std::runtime_error("the model has no gateway; use tally bench network for imports");
   std::vector<std::uint16_t> sizes{4, 7, 31};
-  std::erase_if(sizes, [&](std::uint16_t size) { return size > chosen.max_nodes; });
+  std::erase_if(sizes, [&](std::uint16_t size) { return size > parameters.max_nodes; });
   network_table table(args.json() ? std::cerr : std::cout);
   json::array list;
   for (const auto nodes : sizes)
     for (const auto& tested : cases) {
-      auto measured = simulate(nodes, chosen, tested, chosen.delay_ms, chosen.seconds);
+      auto measured =
+          simulate(nodes, parameters, tested, parameters.delay_ms, parameters.seconds);
       table.add(tested, nodes, "model", measured);
       json::object entry{{"workload", tested.name}, {"nodes", nodes}};
       for (const auto& [name, value] : measured)
@@ -94,24 +95,24 @@ exit_code run_network(const options& chosen, const invocation& args) {
   return exit_code::ok;
 }
 
-exit_code run(const options& chosen, const invocation& args) {
-  if (chosen.workload == "network") return run_network(chosen, args);
-  if (!chosen.workload.empty())
-    throw std::runtime_error("unknown workload " + chosen.workload
+exit_code run(const options& parameters, const invocation& args) {
+  if (parameters.workload == "network") return run_network(parameters, args);
+  if (!parameters.workload.empty())
+    throw std::runtime_error("unknown workload " + parameters.workload
                              + "; expected network or none");
   std::vector<double> sizes{4, 7, 16, 31, 64, 100};
-  std::erase_if(sizes, [&](double x) { return x > chosen.max_nodes; });
+  std::erase_if(sizes, [&](double x) { return x > parameters.max_nodes; });
   chart throughput{
       "Throughput and what bounds it (simulated)", "nodes", "operations/s", {}, sizes};
   chart latency{"Latency (simulated)", "nodes", "median of requests, ms", {}, sizes};
   json::array list;
-  for (const auto& offered :
-       {load{"bulk", 64, 2000, 64 * chosen.rounds}, load{"single", 128, 1, 128 * chosen.rounds},
-        load{"one", 1, 1, 8 * chosen.rounds}}) {
+  for (const auto& offered : {load{"bulk", 64, 2000, 64 * parameters.rounds},
+                              load{"single", 128, 1, 128 * parameters.rounds},
+                              load{"one", 1, 1, 8 * parameters.rounds}}) {
     series results;
     progress bar(offered.name, sizes.size());
     for (const std::uint16_t nodes : sizes) {
-      results[nodes] = simulate(nodes, chosen, offered);
+      results[nodes] = simulate(nodes, parameters, offered);
       list.push_back(as_json(offered, nodes, results[nodes]));
       bar.update(results.size());
     }
@@ -121,7 +122,7 @@ exit_code run(const options& chosen, const invocation& args) {
     add_line(latency, offered, results, &outcome::p50_ms);
   }
   if (args.json()) print_json(list);
-  if (!chosen.svg.empty()) write_svg(chosen.svg, {throughput, latency});
+  if (!parameters.svg.empty()) write_svg(parameters.svg, {throughput, latency});
   return exit_code::ok;
 }
 
@@ -130,7 +131,7 @@ exit_code run(const options& chosen, const invocation& args) {
 } // namespace tallymesh::tally::scaling
 
 void tallymesh::tally::add_scaling(command& program) {
-  const auto chosen = std::make_shared<scaling::options>();
+  const auto parameters = std::make_shared<scaling::options>();
   auto& added =
       program.subcommand("simulate")
           .add("scaling",
@@ -140,28 +141,31 @@ void tallymesh::tally::add_scaling(command& program) {
                {"tally simulate scaling --svg scaling.svg",
                 "tally simulate scaling --max-nodes 31 --uplink-mbit 100",
                 "tally simulate scaling network --max-nodes 7"});
-  added.optional_argument("WORKLOAD", chosen->workload,
+  added.optional_argument("WORKLOAD", parameters->workload,
                           "network: the cases of `tally bench network`, for 4, 7 and 31 nodes");
-  added.option("--max-nodes", chosen->max_nodes, "Leave out larger meshes", 4, 100);
-  added.option("--rounds", chosen->rounds, "Requests of each client", 1, 30);
-  added.option("--operation-us", chosen->operation_us, "CPU time of an operation at each node",
-               0, 500);
-  added.option("--sign-us", chosen->sign_us, "CPU time to sign", 0, 10'000);
-  added.option("--verify-us", chosen->verify_us, "CPU time to verify a signature", 0, 10'000);
-  added.option("--message-us", chosen->message_us, "CPU time to send or receive a message", 0,
-               1000);
-  added.option("--event-us", chosen->event_us, "CPU time of an event in consensus or mempool",
-               1, 1000);
-  added.option("--sync-us", chosen->sync_us, "Duration of a sync", 0, 100'000);
-  added.option("--uplink-mbit", chosen->uplink_mbit, "Outgoing Mbit/s of each node", 10,
+  added.option("--max-nodes", parameters->max_nodes, "Leave out larger meshes", 4, 100);
+  added.option("--rounds", parameters->rounds, "Requests of each client", 1, 30);
+  added.option("--operation-us", parameters->operation_us,
+               "CPU time of an operation at each node", 0, 500);
+  added.option("--sign-us", parameters->sign_us, "CPU time to sign", 0, 10'000);
+  added.option("--verify-us", parameters->verify_us, "CPU time to verify a signature", 0,
+               10'000);
+  added.option("--message-us", parameters->message_us, "CPU time to send or receive a message",
+               0, 1000);
+  added.option("--event-us", parameters->event_us,
+               "CPU time of an event in consensus or mempool", 1, 1000);
+  added.option("--sync-us", parameters->sync_us, "Duration of a sync", 0, 100'000);
+  added.option("--uplink-mbit", parameters->uplink_mbit, "Outgoing Mbit/s of each node", 10,
                1'000'000);
-  added.option("--km-ns", chosen->km_ns, "Delay for each kilometre of distance", 0, 100'000);
-  added.option("--hop-us", chosen->hop_us, "Delay within a city", 0, 100'000);
-  added.option("--cases", chosen->cases, "With network: list of cases (default: all)");
-  added.option("--delay-ms", chosen->delay_ms, "With network: one-way delay between all nodes",
-               1, 300);
-  added.option("--seconds", chosen->seconds, "With network: virtual duration of a case", 1,
+  added.option("--km-ns", parameters->km_ns, "Delay for each kilometre of distance", 0,
+               100'000);
+  added.option("--hop-us", parameters->hop_us, "Delay within a city", 0, 100'000);
+  added.option("--cases", parameters->cases, "With network: list of cases (default: all)");
+  added.option("--delay-ms", parameters->delay_ms,
+               "With network: one-way delay between all nodes", 1, 300);
+  added.option("--seconds", parameters->seconds, "With network: virtual duration of a case", 1,
                120);
-  added.option("--svg", chosen->svg, "Draw the results into this file");
-  added.on_run([chosen](const invocation& args) { return scaling::run(*chosen, args); });
+  added.option("--svg", parameters->svg, "Draw the results into this file");
+  added.on_run(
+      [parameters](const invocation& args) { return scaling::run(*parameters, args); });
 }

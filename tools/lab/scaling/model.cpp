@@ -245,12 +245,12 @@ private:
 
   void carry(node& self, const consensus::deliver& delivery) {
     std::uint64_t operations = 0;
-    std::vector<batch_ptr> own;
+    std::vector<batch_ptr> local_batches;
     for (const auto& tip : delivery.block->content.cut)
       for (const auto& each :
            batches_.read_batches({tip, self.delivered[tip.lane].seq}, SIZE_MAX).batches) {
         operations += each->content.operations.size();
-        if (tip.lane == self.index) own.push_back(each);
+        if (tip.lane == self.index) local_batches.push_back(each);
       }
     self.delivered = delivery.full_cut;
     at(self.executor.use(now_us_, operations * costs_.operation_us + costs_.sync_us),
@@ -261,7 +261,7 @@ private:
                 consensus::executed{
                     delivery.block->content.height, delivery.block->id, {}, {}, operations});
          handle(self, self.lanes, mempool::cut_finalized{delivery.full_cut});
-         for (const auto& each : own)
+         for (const auto& each : local_batches)
            confirm(each->content);
        });
   }
@@ -270,16 +270,16 @@ private:
 
   /// A dead node is one whose lines are all cut.
   void begin_fault(const network_case& tested, std::uint64_t delay_ms) {
-    for (auto& each : nodes_)
+    for (auto& node : nodes_)
       for (node_index to = 0; to < nodes_.size(); ++to) {
-        if (to == each.index) continue;
-        if (const auto line = tested.line_between(each.index, to, nodes_.size(), delay_ms)) {
-          each.lines[to] = {static_cast<double>(line->min_delay.count()), line->lost_ppm};
+        if (to == node.index) continue;
+        if (const auto line = tested.line_between(node.index, to, nodes_.size(), delay_ms)) {
+          node.lines[to] = {static_cast<double>(line->min_delay.count()), line->lost_ppm};
           continue;
         }
-        each.lines[to].is_cut = true;
-        handle(each, each.lanes, machines::peer_down{to});
-        handle(each, each.agreement, machines::peer_down{to});
+        node.lines[to].is_cut = true;
+        handle(node, node.lanes, machines::peer_down{to});
+        handle(node, node.agreement, machines::peer_down{to});
       }
   }
 

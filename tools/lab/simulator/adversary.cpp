@@ -408,16 +408,16 @@ void adversary::learn(const batch_ptr& x) {
 /// Completes a certificate as soon as only votes of its own nodes are missing.
 void adversary::learn(const vote& x) {
   if (!home_.nodes.votes(x.signer)) return;
-  auto& held = votes_[{x.position, x.kind, x.subject}];
-  if (!held.emplace(x.signer, x.signed_by).second) return;
-  std::size_t reachable = held.size();
+  auto& collected = votes_[{x.position, x.kind, x.subject}];
+  if (!collected.emplace(x.signer, x.signed_by).second) return;
+  std::size_t reachable = collected.size();
   for (const auto& each : members_)
-    reachable += home_.nodes.votes(each.first) && !held.contains(each.first);
+    reachable += home_.nodes.votes(each.first) && !collected.contains(each.first);
   if (reachable < home_.nodes.quorum()) return;
   for (const auto& [node, each] : members_)
     if (home_.nodes.votes(node))
-      held.emplace(node, each.keys.make(x.kind, x.position, x.subject).signed_by);
-  certificate certificate{x.kind, x.position, x.subject, {held.begin(), held.end()}};
+      collected.emplace(node, each.keys.make(x.kind, x.position, x.subject).signed_by);
+  certificate certificate{x.kind, x.position, x.subject, {collected.begin(), collected.end()}};
   learn(certificate);
 }
 

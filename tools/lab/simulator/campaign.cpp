@@ -31,13 +31,13 @@ campaign_outcome run(const campaign& campaign) {
   std::atomic<std::uint64_t> next{0};
   std::atomic<bool> stopped{false};
   const auto work = [&] {
-    auto chosen = campaign.base;
-    chosen.trace = nullptr;
+    auto run_options = campaign.base;
+    run_options.trace = nullptr;
     for (;;) {
       const auto index = next++;
       if (index >= campaign.seeds || stopped) return;
-      chosen.seed = campaign.first_seed + index;
-      const auto one = run(chosen);
+      run_options.seed = campaign.first_seed + index;
+      const auto one = run(run_options);
       const std::scoped_lock lock(guard);
       add(sum, one);
       if (!one.passed() && campaign.stop_at_violation) stopped = true;

@@ -135,12 +135,12 @@ void checker::committed(node_index node, const std::vector<consensus::record>& r
       learn(kept->block);
       self.kept.insert(kept->block->id);
     } else {
-      const auto& held = std::get<certificate>(record);
-      hold(node, held);
-      self.cleared.insert(held.view);
-      if (held.kind == item_kind::nullify) self.nullified.insert(held.view);
-      if (held.kind == item_kind::finalize)
-        self.finalized = std::max(self.finalized, held.view);
+      const auto& stored = std::get<certificate>(record);
+      hold(node, stored);
+      self.cleared.insert(stored.view);
+      if (stored.kind == item_kind::nullify) self.nullified.insert(stored.view);
+      if (stored.kind == item_kind::finalize)
+        self.finalized = std::max(self.finalized, stored.view);
     }
   }
 }
@@ -475,14 +475,14 @@ void checker::check_tips(node_index node, const std::vector<lane_tip>& tips,
   if (!check_order_) return;
   auto& known = nodes_[node].announced;
   for (const auto& tip : tips) {
-    auto wanted = tip.batch;
-    for (auto seq = tip.seq; seq > 0 && !known.contains(wanted); --seq) {
-      const auto* held = disk.find(wanted);
-      if (!held)
+    auto next_digest = tip.batch;
+    for (auto seq = tip.seq; seq > 0 && !known.contains(next_digest); --seq) {
+      const auto* stored = disk.find(next_digest);
+      if (!stored)
         return report(node, "stored before sent",
                       "have " + describe(tip) + " without batch " + std::to_string(seq));
-      known.insert(wanted);
-      wanted = (*held)->content.parent;
+      known.insert(next_digest);
+      next_digest = (*stored)->content.parent;
     }
   }
 }
@@ -499,11 +499,11 @@ void checker::check_codec(node_index node, const packet& packet) {
 void checker::received(const packet_ptr& packet) { learn(packet->content); }
 
 void checker::hold(node_index node, const certificate& certificate) {
-  auto& held = certified_[certificate.view];
+  auto& of_view = certified_[certificate.view];
   const bool known =
-      (certificate.kind == item_kind::nullify && held.nullified)
-      || (certificate.kind == item_kind::notarize && held.notarized == certificate.block)
-      || (certificate.kind == item_kind::finalize && held.finalized == certificate.block);
+      (certificate.kind == item_kind::nullify && of_view.nullified)
+      || (certificate.kind == item_kind::notarize && of_view.notarized == certificate.block)
+      || (certificate.kind == item_kind::finalize && of_view.finalized == certificate.block);
   if (known) return;
   if (!verify(certificate, nodes_set_, keys_))
     return report(node, "certificates verify", describe(certificate));
@@ -511,12 +511,12 @@ void checker::hold(node_index node, const certificate& certificate) {
     return other && *other != certificate.block;
   };
   if (certificate.kind == item_kind::nullify)
-    held.nullified = true;
-  else if (conflicts(held.notarized) || conflicts(held.finalized))
+    of_view.nullified = true;
+  else if (conflicts(of_view.notarized) || conflicts(of_view.finalized))
     return report(node, "one certified block a view", describe(certificate));
-  if (certificate.kind == item_kind::notarize) held.notarized = certificate.block;
-  if (certificate.kind == item_kind::finalize) held.finalized = certificate.block;
-  if (held.nullified && held.finalized)
+  if (certificate.kind == item_kind::notarize) of_view.notarized = certificate.block;
+  if (certificate.kind == item_kind::finalize) of_view.finalized = certificate.block;
+  if (of_view.nullified && of_view.finalized)
     report(node, "no nullification beside a finalization", describe(certificate));
 }
 

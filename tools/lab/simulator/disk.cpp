@@ -90,13 +90,13 @@ static std::vector<node_usage> usage_after(std::vector<node_usage> usage, const 
   for (const auto& tip : next.cut) {
     for (node_index lane = usage.size(); lane <= tip.lane; ++lane)
       usage.emplace_back().node = lane;
-    auto& own = usage[tip.lane];
+    auto& lane_usage = usage[tip.lane];
     const auto dice = tip.batch.raw[0] % 16;
-    if (dice < 3) own.backlog.assign(3, {tip, {}, dice == 0 ? 20'000u : 1u, 100});
+    if (dice < 3) lane_usage.backlog.assign(3, {tip, {}, dice == 0 ? 20'000u : 1u, 100});
     if (dice != 3) continue;
-    own.time_ms = next.time_ms;
-    own.budget_used_bytes = model_bytes_per_day;
-    own.reserve_used_bytes = 2 * quotas::reserve_bytes;
+    lane_usage.time_ms = next.time_ms;
+    lane_usage.budget_used_bytes = model_bytes_per_day;
+    lane_usage.reserve_used_bytes = 2 * quotas::reserve_bytes;
   }
   return usage;
 }
@@ -120,18 +120,18 @@ result<digest> model_disk::execute(const consensus::deliver& delivery) {
   std::vector<batch_ptr> lane;
   for (const auto& tip : block->content.cut) {
     lane.clear();
-    auto wanted = tip.batch;
+    auto next_digest = tip.batch;
     for (auto seq = tip.seq; seq > before.cut[tip.lane].seq; --seq) {
-      const auto found = by_digest_.find(wanted);
+      const auto found = by_digest_.find(next_digest);
       if (found == by_digest_.end() || found->second->content.seq != seq
           || found->second->content.lane != tip.lane)
         return make_error(errc::not_found, "batch " + std::to_string(tip.lane) + "/"
                                                + std::to_string(seq) + " "
-                                               + wanted.short_hex());
+                                               + next_digest.short_hex());
       lane.push_back(found->second);
-      wanted = found->second->content.parent;
+      next_digest = found->second->content.parent;
     }
-    if (wanted != before.cut[tip.lane].batch)
+    if (next_digest != before.cut[tip.lane].batch)
       return make_error(errc::conflict, "lane " + std::to_string(tip.lane)
                                             + " does not link to the cut before");
     for (auto next = lane.rbegin(); next != lane.rend(); ++next)
@@ -281,12 +281,12 @@ std::optional<fetched_range> model_disk::read_range(block_height from,
 fetched_batches model_disk::read_batches(const fetch_batches& request,
                                          std::size_t max_batches) const {
   fetched_batches answer;
-  auto wanted = request.tip.batch;
+  auto next_digest = request.tip.batch;
   while (answer.batches.size() < max_batches) {
-    const auto found = by_digest_.find(wanted);
+    const auto found = by_digest_.find(next_digest);
     if (found == by_digest_.end() || found->second->content.seq <= request.after_seq) break;
     answer.batches.push_back(found->second);
-    wanted = found->second->content.parent;
+    next_digest = found->second->content.parent;
   }
   return answer;
 }
@@ -311,11 +311,11 @@ std::vector<batch_ptr> model_disk::at_place(node_index lane, std::uint64_t seq) 
 }
 
 bool model_disk::holds_chain(const lane_tip& tip, std::uint64_t after_seq) const {
-  auto wanted = tip.batch;
+  auto next_digest = tip.batch;
   for (auto seq = tip.seq; seq > after_seq; --seq) {
-    const auto found = by_digest_.find(wanted);
+    const auto found = by_digest_.find(next_digest);
     if (found == by_digest_.end()) return false;
-    wanted = found->second->content.parent;
+    next_digest = found->second->content.parent;
   }
   return true;
 }

@@ -107,16 +107,17 @@ void world::watch_silence() {
   for (const auto& each : processes_)
     each->count_talk();
   after(watched_us, [this] {
-    for (const auto& each : processes_) {
-      if (!each->honest() || each->dormant) continue;
-      if (each->last_activity_us() > *silent_since_us_)
-        return checker_.report(each->node(), "quiet when idle", "still " + each->last_deed());
+    for (const auto& process : processes_) {
+      if (!process->honest() || process->dormant) continue;
+      if (process->last_activity_us() > *silent_since_us_)
+        return checker_.report(process->node(), "quiet when idle",
+                               "still " + process->last_deed());
       // To each peer its status (S14.1) and one announcement a second, and both at the start.
       const auto status_us = std::min<std::int64_t>(1'000'000, 2000 * delta_ms_);
       const auto allowed = (watched_us / status_us + watched_us / 1'000'000 + 2) * (size_ - 1);
-      if (each->talk() > allowed)
-        return checker_.report(each->node(), "quiet when idle",
-                               std::to_string(each->talk()) + " messages in "
+      if (process->talk() > allowed)
+        return checker_.report(process->node(), "quiet when idle",
+                               std::to_string(process->talk()) + " messages in "
                                    + std::to_string(watched_us / 1'000'000) + " s");
     }
     over_ = true;

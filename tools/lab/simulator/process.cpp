@@ -198,15 +198,15 @@ void process::commit_happened() {
 // --- epochs
 
 template <class Settings>
-void process::enter_epoch(Settings& chosen) {
+void process::enter_epoch(Settings& configuration) {
   const auto& voters = disk_.voters();
   const auto* own = voters.find(node_);
-  chosen.nodes = voters.validators(home_.domain().chain);
-  chosen.keys = quick_credentials(node_, own ? own->vote_key : public_key{}, voters,
-                                  home_.domain().chain);
-  chosen.retired = has_left();
+  configuration.nodes = voters.validators(home_.domain().chain);
+  configuration.keys = quick_credentials(node_, own ? own->vote_key : public_key{}, voters,
+                                         home_.domain().chain);
+  configuration.retired = has_left();
   if (disk_.has_key(node_) || !honest_) return;
-  chosen.keys.sign = [this](bytes_view) {
+  configuration.keys.sign = [this](bytes_view) {
     checks().report(node_, "observe only", "signs, but has no vote key");
     return signature{};
   };

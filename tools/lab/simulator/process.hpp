@@ -113,7 +113,7 @@ private:
   }
   checker& checks(part which = part::agreement);
   template <class Settings>
-  void enter_epoch(Settings& chosen);
+  void enter_epoch(Settings& configuration);
   void make_agreement();
   void make_lanes();
   void replace(const mempool::void_batches& old);

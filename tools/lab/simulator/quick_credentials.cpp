@@ -42,15 +42,16 @@ signature quick_link_signature(node_index node, bytes_view message) {
   return keyed_hash(~secret_of(node), message);
 }
 
-credentials quick_credentials(node_index self, const public_key& own, const voter_set& voters,
-                              const digest& chain) {
-  return {self,
-          {chain, voters.epoch},
-          [secret = secret_of(own)](bytes_view message) { return keyed_hash(secret, message); },
-          [voters](node_index signer, bytes_view message, const signature& signed_by) {
-            const auto* known = voters.find(signer);
-            return known && keyed_hash(secret_of(known->vote_key), message) == signed_by;
-          }};
+credentials quick_credentials(node_index self, const public_key& own_key,
+                              const voter_set& voters, const digest& chain) {
+  return {
+      self,
+      {chain, voters.epoch},
+      [secret = secret_of(own_key)](bytes_view message) { return keyed_hash(secret, message); },
+      [voters](node_index signer, bytes_view message, const signature& signed_by) {
+        const auto* known = voters.find(signer);
+        return known && keyed_hash(secret_of(known->vote_key), message) == signed_by;
+      }};
 }
 
 credentials quick_credentials(node_index self, std::uint16_t nodes,

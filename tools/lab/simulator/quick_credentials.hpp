@@ -9,9 +9,9 @@ namespace tallymesh::simulation {
 credentials quick_credentials(node_index self, std::uint16_t nodes,
                               const signing_domain& domain);
 
-/// Verifies with the keys of `voters`, and signs with `own`.
-credentials quick_credentials(node_index self, const public_key& own, const voter_set& voters,
-                              const digest& chain);
+/// Verifies with the keys of `voters`, and signs with `own_key`.
+credentials quick_credentials(node_index self, const public_key& own_key,
+                              const voter_set& voters, const digest& chain);
 /// Number 0 is the key of genesis.
 public_key quick_vote_key(node_index node, std::uint32_t number);
 signature quick_link_signature(node_index node, bytes_view message);

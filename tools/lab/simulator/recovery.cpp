@@ -67,21 +67,22 @@ void world::recover(const std::vector<node_index>& participants) {
   last_final_ = nullptr;
   last_write_ = 0;
 
-  for (const auto& each : processes_) {
-    if (!each->honest()) { // an old copy that lies in its hello, until it is switched off
-      after(plan_.between(0, 3'000'000), [target = each.get()] {
+  for (const auto& process : processes_) {
+    if (!process->honest()) { // an old copy that lies in its hello, until it is switched off
+      after(plan_.between(0, 3'000'000), [target = process.get()] {
         target->dormant = true;
         target->crash();
       });
       continue;
     }
-    if (!continues(*each->disk().ledger().back().block)) { // S30.7: its data is moved away
-      if (plan.terms.next.find(each->node()))
-        return checker_.report(each->node(), "participants do not rewind", "refuses the plan");
-      each->put_back(model_disk(domain_, nodes_.size), false);
+    if (!continues(*process->disk().ledger().back().block)) { // S30.7: its data is moved away
+      if (plan.terms.next.find(process->node()))
+        return checker_.report(process->node(), "participants do not rewind",
+                               "refuses the plan");
+      process->put_back(model_disk(domain_, nodes_.size), false);
     }
-    each->accept_recovery(*computed);
-    if (options_.directed && plan.terms.next.find(each->node())) start(*each);
+    process->accept_recovery(*computed);
+    if (options_.directed && plan.terms.next.find(process->node())) start(*process);
   }
 }
 

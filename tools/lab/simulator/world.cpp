@@ -169,18 +169,18 @@ void world::choose_members() {
   const auto habits = static_cast<std::uint32_t>(plan_.next()) & options_.strategies;
   for (std::int64_t i = 0; i < faulty; ++i) {
     const auto node = order[static_cast<std::size_t>(i)];
-    auto chosen = static_cast<std::uint32_t>(plan_.next()) & options_.strategies;
-    if (plan_.chance(500)) chosen &= habits; // only a few of them
-    if (plan_.chance(900)) chosen &= ~static_cast<std::uint32_t>(strategy::mute);
-    if (!treason && !(options_.strategies & strategy::recovery) && chosen & strategy::amnesia
+    auto enabled = static_cast<std::uint32_t>(plan_.next()) & options_.strategies;
+    if (plan_.chance(500)) enabled &= habits; // only a few of them
+    if (plan_.chance(900)) enabled &= ~static_cast<std::uint32_t>(strategy::mute);
+    if (!treason && !(options_.strategies & strategy::recovery) && enabled & strategy::amnesia
         && plan_.chance(200)) {
       amnesiacs_.insert(node);
       continue;
     }
-    chosen &= ~static_cast<std::uint32_t>(strategy::amnesia);
-    if (treason) chosen = strategy::equivocate | strategy::hoard;
+    enabled &= ~static_cast<std::uint32_t>(strategy::amnesia);
+    if (treason) enabled = strategy::equivocate | strategy::hoard;
     byzantine.insert(node);
-    adversary_.enlist(node, chosen, quick_credentials(node, nodes_.size, domain_));
+    adversary_.enlist(node, enabled, quick_credentials(node, nodes_.size, domain_));
   }
   for (auto node = nodes_.size; node < size_ && !options_.directed; ++node) {
     if (!plan_.chance(250)) continue;
@@ -323,15 +323,15 @@ void world::end() {
   outcome_.virtual_ms = now_ms();
   outcome_.violations = checker_.found();
   outcome_.halts = checker_.halts_at_contradictions();
-  for (const auto& each : processes_)
-    if (each->honest()) {
+  for (const auto& process : processes_)
+    if (process->honest()) {
       std::uint64_t evidence = 0;
-      for (const auto& height : each->disk().ledger())
+      for (const auto& height : process->disk().ledger())
         evidence += height.block->content.contradictions.size();
       outcome_.evidence = std::max(outcome_.evidence, evidence);
       outcome_.blocks =
-          std::max<std::uint64_t>(outcome_.blocks, each->disk().ledger().size() - 1);
-      outcome_.batches = std::max<std::uint64_t>(outcome_.batches, each->disk().batches());
+          std::max<std::uint64_t>(outcome_.blocks, process->disk().ledger().size() - 1);
+      outcome_.batches = std::max<std::uint64_t>(outcome_.batches, process->disk().batches());
     }
   note(nullptr, [&] {
     std::string text = checker_.failed() ? "VIOLATION" : "passed";

@@ -86,8 +86,8 @@ std::string token::content() const {
   return unquoted;
 }
 
-bool token::is(std::string_view wanted) const {
-  return (type == kind::word || type == kind::symbol) && equals_ignoring_case(source, wanted);
+bool token::is(std::string_view expected) const {
+  return (type == kind::word || type == kind::symbol) && equals_ignoring_case(source, expected);
 }
 
 bool token::is_any(std::initializer_list<std::string_view> wanted) const {
@@ -132,14 +132,14 @@ const token& token_cursor::take() {
   return tokens_[next_++];
 }
 
-bool token_cursor::accept(std::string_view wanted) { return !accept_any({wanted}).empty(); }
+bool token_cursor::accept(std::string_view expected) { return !accept_any({expected}).empty(); }
 
 std::string token_cursor::accept_any(std::initializer_list<std::string_view> wanted) {
   return peek().is_any(wanted) ? " " + take().content() : "";
 }
 
-void token_cursor::expect(std::string_view wanted) {
-  if (!accept(wanted)) fail_expecting("'" + std::string(wanted) + "'");
+void token_cursor::expect(std::string_view expected) {
+  if (!accept(expected)) fail_expecting("'" + std::string(expected) + "'");
 }
 
 std::string token_cursor::expect_name() {
@@ -155,14 +155,14 @@ std::string_view token_cursor::text_since(const token& first) const {
   return {first.source.begin(), tokens_[next_ - 1].source.end()};
 }
 
-void token_cursor::fail_expecting(std::string_view wanted) const {
+void token_cursor::fail_expecting(std::string_view expected) const {
   constexpr std::size_t max_shown_bytes = 40;
   const auto& found = peek();
   const std::string_view rest(found.source.begin(), tokens_.back().source.end());
   const auto shown = valid_utf8(trim(rest.substr(0, max_shown_bytes)));
   if (found.type == token::kind::unterminated)
     throw syntax_error{"a quote or comment has no end: " + shown};
-  auto message = "expected " + std::string(wanted)
+  auto message = "expected " + std::string(expected)
                  + (rest.empty() ? " at the end of the query" : " at: " + shown);
   if (is_reserved(found)) message += "; if it is a name, write \"" + found.content() + "\"";
   throw syntax_error{std::move(message)};

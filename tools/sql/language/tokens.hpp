@@ -17,7 +17,7 @@ struct token {
   /// Without its quotes.
   std::string content() const;
   /// Whether it is this keyword, in any case, or this symbol.
-  bool is(std::string_view wanted) const;
+  bool is(std::string_view expected) const;
   bool is_any(std::initializer_list<std::string_view> wanted) const;
   /// A quoted name, or a word that is not reserved.
   bool is_name() const;
@@ -44,11 +44,11 @@ public:
 
   const token& peek(std::size_t ahead = 0) const;
   const token& take();
-  /// Takes the next token if it is `wanted`.
-  bool accept(std::string_view wanted);
+  /// Takes the next token if it is `expected`.
+  bool accept(std::string_view expected);
   /// Takes the next token if it is one of these. Returns it after a space, or an empty text.
   std::string accept_any(std::initializer_list<std::string_view> wanted);
-  void expect(std::string_view wanted);
+  void expect(std::string_view expected);
   std::string expect_name();
   /// Beside a dot, reserved words are names, too.
   std::string expect_word();

@@ -31,11 +31,12 @@ std::optional<std::string> field_text(const contracts::field& field, datum_view 
 }
 
 /// Nothing if the node would refuse the value, or read it differently.
-std::optional<std::string> node_text(const contracts::field& field, const condition& wanted) {
-  const auto text = field_text(field, wanted.value);
+std::optional<std::string> node_text(const contracts::field& field,
+                                     const condition& predicate) {
+  const auto text = field_text(field, predicate.value);
   // For the node, an empty text stands for a missing value.
   if (!text || text->empty() || text->find('\0') != text->npos) return std::nullopt;
-  const bool is_text_bound = field.kind == field_kind::text && wanted.is != relation::eq;
+  const bool is_text_bound = field.kind == field_kind::text && predicate.is != relation::eq;
   return is_text_bound || contracts::value_from_text(field, *text) ? text : std::nullopt;
 }
 

@@ -30,23 +30,25 @@ datum from_text(const contracts::field& field, std::string_view text) {
   return datum(text);
 }
 
-datum from_value(const contracts::field& field, const value& held) {
-  if (const auto why = unreadable_cause(held); !why.empty())
+datum from_value(const contracts::field& field, const value& content) {
+  if (const auto why = unreadable_cause(content); !why.empty())
     return make_datum(kind::hidden, why);
-  if (const auto* text = held.as<std::string>()) return from_text(field, *text);
-  if (const auto* whole = held.as<std::int64_t>())
+  if (const auto* text = content.as<std::string>()) return from_text(field, *text);
+  if (const auto* whole = content.as<std::int64_t>())
     return make_datum(kind::integer, number{*whole});
-  if (const auto* exact = held.as<decimal>())
+  if (const auto* exact = content.as<decimal>())
     return make_datum(kind::decimal, number{exact->units, exact->scale});
-  if (const auto* truth = held.as<bool>()) return make_boolean(*truth);
-  return held.is_null() ? make_datum(kind::hidden) : make_datum(kind::bytes, held.to_text());
+  if (const auto* truth = content.as<bool>()) return make_boolean(*truth);
+  return content.is_null() ? make_datum(kind::hidden)
+                           : make_datum(kind::bytes, content.to_text());
 }
 
-datum from_json(const contracts::field& field, const json::value& held) {
-  if (const auto why = unreadable_cause(held); !why.empty())
+datum from_json(const contracts::field& field, const json::value& content) {
+  if (const auto why = unreadable_cause(content); !why.empty())
     return make_datum(kind::hidden, why);
-  if (held.is_bool()) return make_boolean(held.get_bool());
-  const auto text = held.is_string() ? std::string(held.get_string()) : json::serialize(held);
+  if (content.is_bool()) return make_boolean(content.get_bool());
+  const auto text =
+      content.is_string() ? std::string(content.get_string()) : json::serialize(content);
   if (field.kind == field_kind::bytes && from_hex(text)) return make_datum(kind::bytes, text);
   const bool is_integer = field.kind == field_kind::int64;
   if (is_integer || field.kind == field_kind::decimal)

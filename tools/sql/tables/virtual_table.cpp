@@ -79,16 +79,16 @@ virtual_table::search_copy(const std::vector<condition>& conditions) {
   if (bound != conditions.end()) columns.push_back(bound->column);
   std::span<const std::size_t> rows = order_by(columns);
   for (const auto column : columns)
-    for (const auto& each : conditions) {
-      if (each.column != column) continue;
+    for (const auto& predicate : conditions) {
+      if (predicate.column != column) continue;
       const auto order = [&](std::size_t row) {
-        return order_of(value_in(*copy, row, column), each.value);
+        return order_of(value_in(*copy, row, column), predicate.value);
       };
       const auto first = std::partition_point(rows.begin(), rows.end(), [&](std::size_t row) {
-        return order(row) < 0 && !each.holds_for(-1);
+        return order(row) < 0 && !predicate.holds_for(-1);
       });
       rows = {first, std::partition_point(first, rows.end(), [&](std::size_t row) {
-                return order(row) <= 0 || each.holds_for(1);
+                return order(row) <= 0 || predicate.holds_for(1);
               })};
     }
   return rows;
@@ -179,20 +179,22 @@ int connect(sqlite3* database, void* data, int, const char* const*, sqlite3_vtab
 
 std::optional<condition>
 usable_condition(const table_schema& schema,
-                 const sqlite3_index_info::sqlite3_index_constraint& given) {
+                 const sqlite3_index_info::sqlite3_index_constraint& constraint) {
   constexpr std::pair<int, relation> relations[] = {
       {SQLITE_INDEX_CONSTRAINT_EQ, relation::eq},
       {SQLITE_INDEX_CONSTRAINT_GT, relation::gt},
       {SQLITE_INDEX_CONSTRAINT_GE, relation::gte},
       {SQLITE_INDEX_CONSTRAINT_LT, relation::lt},
       {SQLITE_INDEX_CONSTRAINT_LE, relation::lte}};
-  const auto* known = std::ranges::find(relations, given.op, &std::pair<int, relation>::first);
-  if (!given.usable || given.iColumn < 0 || known == std::end(relations)) return std::nullopt;
+  const auto* known =
+      std::ranges::find(relations, constraint.op, &std::pair<int, relation>::first);
+  if (!constraint.usable || constraint.iColumn < 0 || known == std::end(relations))
+    return std::nullopt;
   // SQLite must ask for these values itself, so that an unreadable one fails the query.
-  const auto& column = schema.columns[given.iColumn];
+  const auto& column = schema.columns[constraint.iColumn];
   if (column.readable_in != visibility::all_rows || column.field.is_encrypted)
     return std::nullopt;
-  return condition{static_cast<std::size_t>(given.iColumn), known->second};
+  return condition{static_cast<std::size_t>(constraint.iColumn), known->second};
 }
 
 int choose_plan(sqlite3_vtab* base, sqlite3_index_info* plan) {

@@ -52,21 +52,21 @@ result<datum> calculate(datum_view left_value, char symbol, datum_view right_val
 }
 
 /// arithmetic('+-', a, b, c) is a + b - c.
-result<datum> arithmetic(arguments given) {
-  datum total(given[1]);
-  for (std::size_t i = 2; i < given.size(); ++i) {
-    TALLYMESH_TRY(total, calculate(total, given[0][i - 2], given[i]));
+result<datum> arithmetic(arguments args) {
+  datum total(args[1]);
+  for (std::size_t i = 2; i < args.size(); ++i) {
+    TALLYMESH_TRY(total, calculate(total, args[0][i - 2], args[i]));
   }
   return total;
 }
 
-result<datum> absolute(arguments given) {
-  TALLYMESH_TRY(const auto exact, number_in(given[0]));
-  return calculate(given[0], '*', make_datum(kind::integer, number{exact.units < 0 ? -1 : 1}));
+result<datum> absolute(arguments args) {
+  TALLYMESH_TRY(const auto exact, number_in(args[0]));
+  return calculate(args[0], '*', make_datum(kind::integer, number{exact.units < 0 ? -1 : 1}));
 }
 
-result<datum> sign(arguments given) {
-  TALLYMESH_TRY(const auto exact, number_in(given[0]));
+result<datum> sign(arguments args) {
+  TALLYMESH_TRY(const auto exact, number_in(args[0]));
   return make_datum(kind::integer, number{compare(exact, number{})});
 }
 
@@ -79,41 +79,41 @@ result<std::int32_t> small_integer(datum_view value) {
 }
 
 template <rounding Mode>
-result<datum> round_to(arguments given) {
-  TALLYMESH_TRY(const auto exact, number_in(given[0]));
-  TALLYMESH_TRY(const auto decimals, given.size() > 1 ? small_integer(given[1]) : 0);
+result<datum> round_to(arguments args) {
+  TALLYMESH_TRY(const auto exact, number_in(args[0]));
+  TALLYMESH_TRY(const auto decimals, args.size() > 1 ? small_integer(args[1]) : 0);
   if (std::abs(decimals) > number::max_scale) return too_many_digits();
   return checked_datum(kind::decimal, rounded(exact, decimals, Mode));
 }
 
 // --- CAST
 
-result<datum> as_decimal(arguments given) {
-  const auto type = kind_of(given[0]);
-  const auto exact = is_number(type) ? number_of(given[0])
-                     : is_text(type) ? number::from_text(trim(content_of(given[0])))
+result<datum> as_decimal(arguments args) {
+  const auto type = kind_of(args[0]);
+  const auto exact = is_number(type) ? number_of(args[0])
+                     : is_text(type) ? number::from_text(trim(content_of(args[0])))
                                      : std::nullopt;
-  if (!exact) return invalid("cannot cast " + describe(given[0]) + " to a number");
+  if (!exact) return invalid("cannot cast " + describe(args[0]) + " to a number");
   return make_datum(kind::decimal, *exact);
 }
 
-result<datum> as_integer(arguments given) {
-  TALLYMESH_TRY(const auto exact, as_decimal(given));
+result<datum> as_integer(arguments args) {
+  TALLYMESH_TRY(const auto exact, as_decimal(args));
   if (const auto whole = with_scale(number_of(exact), 0))
     return make_datum(kind::integer, *whole);
-  return invalid(describe(given[0]) + " is no integer; use round(x) or trunc(x)");
+  return invalid(describe(args[0]) + " is no integer; use round(x) or trunc(x)");
 }
 
-result<datum> as_boolean(arguments given) {
-  if (given[0] == "true" || given[0] == "false") return make_boolean(given[0] == "true");
-  TALLYMESH_TRY(const auto exact, as_decimal(given));
+result<datum> as_boolean(arguments args) {
+  if (args[0] == "true" || args[0] == "false") return make_boolean(args[0] == "true");
+  TALLYMESH_TRY(const auto exact, as_decimal(args));
   return make_boolean(number_of(exact).units != 0);
 }
 
-result<datum> as_text(arguments given) { return to_text(given[0]); }
+result<datum> as_text(arguments args) { return to_text(args[0]); }
 
-result<datum> as_time(arguments given) {
-  TALLYMESH_TRY(const auto utc, utc_text(given[0]));
+result<datum> as_time(arguments args) {
+  TALLYMESH_TRY(const auto utc, utc_text(args[0]));
   return make_datum(kind::time, utc);
 }
 
@@ -123,40 +123,40 @@ result<std::string> wall_clock_text(datum_view value) {
   return cli::local_datetime(utc).substr(0, contracts::datetime_bytes - 1);
 }
 
-result<datum> as_date(arguments given) {
-  if (!is_number(kind_of(given[0])) && contracts::is_date(content_of(given[0])))
-    return make_datum(kind::date, content_of(given[0]));
-  TALLYMESH_TRY(const auto local, wall_clock_text(given[0]));
+result<datum> as_date(arguments args) {
+  if (!is_number(kind_of(args[0])) && contracts::is_date(content_of(args[0])))
+    return make_datum(kind::date, content_of(args[0]));
+  TALLYMESH_TRY(const auto local, wall_clock_text(args[0]));
   return make_datum(kind::date, local.substr(0, local.find('T')));
 }
 
 // --- Arguments for SQLite's own functions
 
-result<datum> plain_text(arguments given) {
-  if (kind_of(given[0]) == kind::bytes)
-    return invalid("expected a text, not " + describe(given[0]) + "; use CAST(x AS text)");
-  auto text = to_text(given[0]);
+result<datum> plain_text(arguments args) {
+  if (kind_of(args[0]) == kind::bytes)
+    return invalid("expected a text, not " + describe(args[0]) + "; use CAST(x AS text)");
+  auto text = to_text(args[0]);
   if (text.find('\0') == text.npos) return text;
-  return invalid(describe(given[0]) + " contains U+0000, where text functions would stop");
+  return invalid(describe(args[0]) + " contains U+0000, where text functions would stop");
 }
 
 /// SQLite's date functions know no zones, so they get what the clocks of the zone show.
-result<datum> calendar_text(arguments given) {
-  const auto type = kind_of(given[0]);
-  if (type == kind::date) return datum(content_of(given[0]));
-  if (!is_text(type) || kind_of(make_literal(content_of(given[0]))) == kind::time_literal)
-    return wall_clock_text(given[0]);
-  const auto lower = to_lower(given[0]);
-  if (lower == "localtime" || lower == "utc" || given[0].find("%s") != lower.npos
-      || given[0].find("%J") != lower.npos)
-    return invalid(describe(given[0])
+result<datum> calendar_text(arguments args) {
+  const auto type = kind_of(args[0]);
+  if (type == kind::date) return datum(content_of(args[0]));
+  if (!is_text(type) || kind_of(make_literal(content_of(args[0]))) == kind::time_literal)
+    return wall_clock_text(args[0]);
+  const auto lower = to_lower(args[0]);
+  if (lower == "localtime" || lower == "utc" || args[0].find("%s") != lower.npos
+      || args[0].find("%J") != lower.npos)
+    return invalid(describe(args[0])
                    + " is not supported: date functions use the zone of --zone, and "
                      "unixepoch(x) gives seconds");
-  return datum(given[0]);
+  return datum(args[0]);
 }
 
-result<datum> seconds_since_1970(arguments given) {
-  TALLYMESH_TRY(const auto utc, utc_text(given[0]));
+result<datum> seconds_since_1970(arguments args) {
+  TALLYMESH_TRY(const auto utc, utc_text(args[0]));
   const auto ms = contracts::datetime_from_text(utc).value_or(0);
   return checked_datum(kind::integer, rounded({ms, 3}, 0, rounding::down));
 }

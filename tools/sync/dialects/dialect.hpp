@@ -151,7 +151,7 @@ public:
   virtual trigger_set triggers(const capture& source) const = 0;
   /// Drops the table's triggers and creates the new ones, so that no change is missed.
   virtual statements replace_triggers(const local_table& present,
-                                      const trigger_set& wanted) const = 0;
+                                      const trigger_set& required) const = 0;
   /// For the applier's session: switches these on, which have a `definition`.
   virtual result<statements> enable_triggers(database::session&,
                                              const std::vector<application_trigger>&) const {

@@ -392,11 +392,11 @@ public:
 
   /// TRUNCATE fires no trigger. An empty table that refers to this one makes it fail.
   statements replace_triggers(const local_table& present,
-                              const trigger_set& wanted) const override {
+                              const trigger_set& required) const override {
     const auto on = table(present.name);
     const auto guard = derived_name(present.name) + "_use_delete_not_truncate";
     statements all{"drop table if exists " + guard};
-    if (!wanted.names.empty() && !present.key.empty()) {
+    if (!required.names.empty() && !present.key.empty()) {
       const auto columns = join(present.key, identifier);
       all.push_back("create table " + guard + " engine = InnoDB select " + columns + " from "
                     + on + " where false");
@@ -408,12 +408,12 @@ public:
         all.push_back("drop trigger " + identifier(name));
     if (present.columns.empty()) return all;
     all.push_back("lock tables " + on + " write"
-                  + (wanted.names.empty() ? "" : ", tally_outbox write"));
-    if (!wanted.names.empty())
+                  + (required.names.empty() ? "" : ", tally_outbox write"));
+    if (!required.names.empty())
       append(all, {"drop trigger if exists " + outbox_guard, create_outbox_guard});
     for (const auto& name : present.triggers)
       all.push_back("drop trigger " + identifier(name));
-    append(all, wanted.create);
+    append(all, required.create);
     all.push_back("unlock tables");
     return all;
   }

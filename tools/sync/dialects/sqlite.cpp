@@ -314,11 +314,11 @@ public:
   }
 
   statements replace_triggers(const local_table& present,
-                              const trigger_set& wanted) const override {
+                              const trigger_set& required) const override {
     statements all{words.begin};
     for (const auto& name : present.all_triggers)
       all.push_back("drop trigger " + identifier(name));
-    append(all, wanted.create);
+    append(all, required.create);
     all.push_back("commit");
     return all;
   }

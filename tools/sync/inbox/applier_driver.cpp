@@ -389,7 +389,7 @@ applier_driver::own_operations(std::span<const chain_event> events) {
 
 result<std::vector<row_change>>
 applier_driver::local_changes(std::span<const chain_event> events) {
-  TALLYMESH_TRY(const auto own, own_operations(events));
+  TALLYMESH_TRY(const auto local_operations, own_operations(events));
   std::vector<row_change> changes;
   for (const auto& event : events) {
     const auto* bound = plan_.receiver_of(event.table);
@@ -399,8 +399,8 @@ applier_driver::local_changes(std::span<const chain_event> events) {
       continue;
     auto change = local_change_in(*bound, event);
     if (!change) continue;
-    change->is_own =
-        change->action != change_action::erase && own.contains(change->transaction);
+    change->is_own = change->action != change_action::erase
+                     && local_operations.contains(change->transaction);
     changes.push_back(std::move(*change));
   }
   return changes;

@@ -47,11 +47,11 @@ private:
       TALLYMESH_TRY(skipped_, all_unsent(local_, plan_, out_.height));
     }
     TALLYMESH_TRY(
-        const auto held,
+        const auto waiting_rows,
         local_.rows(
             "select row_key from " + sql.inbox
             + (options_.with_held ? " where " + status_in(inbox_status::waiting) : "")));
-    for (const auto& row : held)
+    for (const auto& row : waiting_rows)
       skipped_.insert(row_key::from_text(row[0]));
     TALLYMESH_CHECK(local_.session().execute(
         "select " + bound_.rows_as_json(sql), [&](database::session::row row) {

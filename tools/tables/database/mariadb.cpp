@@ -114,15 +114,16 @@ public:
     if (code == MYSQL_NO_DATA) return false;
     if (code != 0 && code != MYSQL_DATA_TRUNCATED) return failure();
     for (std::size_t i = 0; i < columns_.size(); ++i) {
-      auto& held = columns_[i];
-      if (held.is_null == 0 && held.length >= held.buffer.size()) {
-        held.buffer.resize(2 * held.length);
+      auto& fetched = columns_[i];
+      if (fetched.is_null == 0 && fetched.length >= fetched.buffer.size()) {
+        fetched.buffer.resize(2 * fetched.length);
         auto target = binding(i);
         if (mysql_stmt_fetch_column(statement_.get(), &target, i, 0) != 0) return failure();
         TALLYMESH_CHECK(bind_columns());
       }
-      row[i] = held.is_null != 0 ? cell()
-                                 : mariadb_cell(fields_[i], {held.buffer.data(), held.length});
+      row[i] = fetched.is_null != 0
+                   ? cell()
+                   : mariadb_cell(fields_[i], {fetched.buffer.data(), fetched.length});
     }
     return true;
   }
@@ -258,12 +259,12 @@ private:
 
 result<handle<MYSQL, mysql_close>> mariadb_link(std::string_view settings,
                                                 const std::string& password) {
-  TALLYMESH_TRY(auto given, mariadb_settings(settings));
+  TALLYMESH_TRY(auto parameters, mariadb_settings(settings));
   const auto text = [&](const char* key) {
-    return given[key].empty() ? nullptr : given[key].c_str();
+    return parameters[key].empty() ? nullptr : parameters[key].c_str();
   };
   std::uint16_t port = 0;
-  if (const std::string_view digits = given["port"]; !digits.empty())
+  if (const std::string_view digits = parameters["port"]; !digits.empty())
     if (std::from_chars(digits.begin(), digits.end(), port).ptr != digits.end() || port == 0)
       return make_error(errc::bad_config, "--db: expected a port from 1 to 65535");
   handle<MYSQL, mysql_close> session(mysql_init(nullptr));

@@ -13,12 +13,12 @@ namespace tallymesh::tally::database {
 namespace {
 
 template <SQLSMALLINT type>
-void odbc_release(SQLHANDLE held) {
+void odbc_release(SQLHANDLE handle) {
   if constexpr (type == SQL_HANDLE_DBC) {
-    SQLEndTran(type, held, SQL_ROLLBACK);
-    SQLDisconnect(held);
+    SQLEndTran(type, handle, SQL_ROLLBACK);
+    SQLDisconnect(handle);
   }
-  SQLFreeHandle(type, held);
+  SQLFreeHandle(type, handle);
 }
 
 template <SQLSMALLINT type>

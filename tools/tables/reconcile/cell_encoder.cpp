@@ -19,7 +19,7 @@ bool cell_encoder::read(std::size_t field, const text::text_row& row) {
   const auto& declared = part_.fields[field];
   const auto column = rules_[field].column;
   auto& out = given_[field].content;
-  auto& held = converted_[field];
+  auto& buffer = converted_[field];
   std::string_view cell;
   out = {};
   if (!is_mapped_ && row.type(column) == text::cell_type::untyped) { // needs no copy
@@ -30,13 +30,13 @@ bool cell_encoder::read(std::size_t field, const text::text_row& row) {
     auto read = read_cell(rules_[field], declared.kind, row);
     if (read && !*read) return true;
     if (!read || (*read)->empty()) return false;
-    cell = held.data.emplace<std::string>(std::move(**read));
+    cell = buffer.data.emplace<std::string>(std::move(**read));
   }
   out = cell;
   if (declared.kind == contracts::field_kind::text) return true;
   auto typed = contracts::value_from_text(declared, cell);
   if (!typed) return false;
-  out = held = std::move(*typed);
+  out = buffer = std::move(*typed);
   return true;
 }
 

@@ -72,15 +72,15 @@ public:
     TALLYMESH_CHECK(read_local());
     begin();
     for (const auto& row : outcome_.differences) {
-      const auto wanted = wanted_in(outcome_, row);
-      if (wanted.empty()) continue;
+      const auto corrected = wanted_in(outcome_, row);
+      if (corrected.empty()) continue;
       local_cells cells(types_.size());
       if (row.type == row_difference::kind::different) {
         TALLYMESH_CHECK(check_same_row(outcome_, table_, row, own_[row.line].object));
         cells = std::move(own_[row.line].cells);
       }
       ++(row.type == row_difference::kind::different ? out_.changed : out_.added);
-      TALLYMESH_CHECK(correct(cells, wanted, row.key));
+      TALLYMESH_CHECK(correct(cells, corrected, row.key));
       TALLYMESH_CHECK(adapt_to_database(cells));
       add(cells);
     }
@@ -128,34 +128,34 @@ private:
     }
   }
 
-  result<std::string> written(const used_column& column, const value& held) const {
+  result<std::string> written(const used_column& column, const value& content) const {
     const auto type = types_[column.number];
-    if (type <= cell_type::text) return column.form.write(held.to_text());
-    if (type == cell_type::datetime) return held.to_text();
-    if (const auto* flag = held.as<bool>();
+    if (type <= cell_type::text) return column.form.write(content.to_text());
+    if (type == cell_type::datetime) return content.to_text();
+    if (const auto* flag = content.as<bool>();
         flag && type == cell_type::number && !column.form.rule().values)
       return *flag ? "1" : "0";
     auto plain = column.form.rule();
     plain.order = day_order::ymd;
     plain.decimal_comma = false;
-    auto text = column_form(plain).write(held.to_text());
+    auto text = column_form(plain).write(content.to_text());
     if (text && type == cell_type::local_datetime && text->ends_with('Z'))
       return make_error(errc::bad_config, "its local time occurs twice");
     return text;
   }
 
-  result<void> correct(local_cells& cells, const new_values& wanted,
+  result<void> correct(local_cells& cells, const new_values& corrected,
                        const std::string& key) const {
-    for (const auto& [name, held] : wanted)
+    for (const auto& [name, content] : corrected)
       for (const auto& column : columns_) {
         if (column.form.rule().field != name || column.form.rule().column.empty()) continue;
         cells[column.number].reset();
-        if (held.is_null()) continue;
-        auto text = written(column, held);
-        if (!text) return failure(name, held, key, text.error().context);
+        if (content.is_null()) continue;
+        auto text = written(column, content);
+        if (!text) return failure(name, content, key, text.error().context);
         cells[column.number] = std::move(*text);
       }
-    return check(cells, wanted, key);
+    return check(cells, corrected, key);
   }
 
   /// A database would store the hexadecimal digits of bytes as they are.
@@ -174,7 +174,7 @@ private:
   }
 
   /// Whether the mapping reads the row as the chain has it.
-  result<void> check(const local_cells& cells, const new_values& wanted,
+  result<void> check(const local_cells& cells, const new_values& corrected,
                      const std::string& key) const {
     text::text_row typed;
     for (std::size_t i = 0; i < cells.size(); ++i) {
@@ -189,19 +189,19 @@ private:
               contracts::read_fields(table_, row.object, reader_.has_blank_cells(), found);
           !valid)
         problem = valid.error().context;
-    for (const auto& [name, held] : wanted) {
+    for (const auto& [name, content] : corrected) {
       const auto* read = find(found, name);
-      if ((read == nullptr ? value() : *read) == held) continue;
+      if ((read == nullptr ? value() : *read) == content) continue;
       if (problem.empty())
         problem = "the file would mean "
                   + (read == nullptr || read->is_null() ? "that it is missing"
                                                         : configs::in_quotes(read->to_text()));
-      return failure(name, held, key, problem);
+      return failure(name, content, key, problem);
     }
     return {};
   }
 
-  error failure(const std::string& field, const value& held, const std::string& key,
+  error failure(const std::string& field, const value& content, const std::string& key,
                 const std::string& why) const {
     std::string place = field;
     for (const auto& each : columns_)
@@ -211,8 +211,8 @@ private:
     return error{errc::bad_config,
                  "no corrections: " + place + " cannot be written for row " + key
                      + ", where the chain has "
-                     + (held.is_null() ? "no value" : configs::in_quotes(held.to_text())) + ": "
-                     + why,
+                     + (content.is_null() ? "no value" : configs::in_quotes(content.to_text()))
+                     + ": " + why,
                  "no_corrections"};
   }
 
@@ -248,31 +248,32 @@ private:
 
 result<corrections> json_corrections(const reconcile_result& outcome,
                                      const contracts::table& table, row_reader reader) {
-  std::map<std::size_t, json::object> own;
+  std::map<std::size_t, json::object> local_objects;
   for (const auto& each : outcome.differences)
-    if (each.type == row_difference::kind::different) own[each.line];
+    if (each.type == row_difference::kind::different) local_objects[each.line];
   for (;;) {
     TALLYMESH_TRY(const auto row, reader.next());
     if (!row) break;
-    const auto kept = own.find(row->line);
-    if (kept == own.end()) continue;
+    const auto kept = local_objects.find(row->line);
+    if (kept == local_objects.end()) continue;
     TALLYMESH_TRY(auto parsed, parse_json(row->object));
     kept->second = std::move(parsed.as_object());
   }
   corrections out;
   for (const auto& row : outcome.differences) {
-    const auto wanted = wanted_in(outcome, row);
-    if (wanted.empty()) continue;
+    const auto corrected = wanted_in(outcome, row);
+    if (corrected.empty()) continue;
     ++(row.type == row_difference::kind::different ? out.changed : out.added);
-    auto object =
-        row.type == row_difference::kind::different ? std::move(own[row.line]) : json::object();
+    auto object = row.type == row_difference::kind::different
+                      ? std::move(local_objects[row.line])
+                      : json::object();
     if (row.type == row_difference::kind::different)
       TALLYMESH_CHECK(check_same_row(outcome, table, row, json::serialize(object)));
-    for (const auto& [name, held] : wanted)
-      if (held.is_null())
+    for (const auto& [name, content] : corrected)
+      if (content.is_null())
         object.erase(name);
       else
-        object[name] = json_of(held);
+        object[name] = json_of(content);
     out.text += json::serialize(object) + "\n";
   }
   return out;

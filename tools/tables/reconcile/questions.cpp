@@ -76,15 +76,15 @@ std::vector<question> questions_of(const reconcile_result& compared, const std::
     all.push_back(std::move(each));
   std::ranges::stable_sort(all, std::greater(), [](const auto& x) { return x.rows.size(); });
   std::map<std::string, std::size_t> causes; // by node
-  std::vector<question> chosen;
+  std::vector<question> selected;
   for (auto& each : all)
     if (++causes[each.node] <= max_causes_for_node)
-      chosen.push_back(std::move(each));
+      selected.push_back(std::move(each));
     else
       left_out[not_asked::rare_cause] += each.rows.size();
   for (const auto& [why, count] : left_out)
     std::cerr << "not asked about " << rows_text(count) << ": " << to_string(why) << '\n';
-  return chosen;
+  return selected;
 }
 
 /// The first rows, as many as a discrepancy can name in a line each.
@@ -181,21 +181,22 @@ result<opened_discrepancies> open_discrepancies(const gateway& own_node,
                       "--open names your own node; name another one, or none");
   if (compared.is_equal()) std::cerr << "nothing differs, so nobody is asked\n";
   opened_discrepancies out;
-  for (const auto& each : questions_of(compared, options.node, home, out.left_out)) {
+  for (const auto& question : questions_of(compared, options.node, home, out.left_out)) {
     const client::operation open{"reconciliation", "open",
-                                 open_arguments(compared, each, options.days)};
+                                 open_arguments(compared, question, options.days)};
     TALLYMESH_TRY(const auto receipt, options.secret.empty()
                                           ? perform(client, open)
                                           : perform_once(client, open, options.secret));
     if (!receipt.ok)
-      return error{errc::conflict, each.node + " is not asked: " + receipt.explanation(),
+      return error{errc::conflict, question.node + " is not asked: " + receipt.explanation(),
                    receipt.detail == "too_many" ? "too_many_discrepancies" : ""};
     const auto id = receipt.event_text("discrepancy");
-    std::cerr << "asked " << printable(each.node) << ", discrepancy " << printable(id) << ": "
-              << printable(each.cause) << " (" << rows_text(each.rows.size()) << ")\n";
-    out.all.push_back({id, each.node, each.cause, each.rows.size()});
+    std::cerr << "asked " << printable(question.node) << ", discrepancy " << printable(id)
+              << ": " << printable(question.cause) << " (" << rows_text(question.rows.size())
+              << ")\n";
+    out.all.push_back({id, question.node, question.cause, question.rows.size()});
     if (!options.attaches_values) continue;
-    TALLYMESH_TRY(const auto incomplete, attach_values(own_node, compared.table, each, id));
+    TALLYMESH_TRY(const auto incomplete, attach_values(own_node, compared.table, question, id));
     out.not_attached += incomplete;
   }
   return out;

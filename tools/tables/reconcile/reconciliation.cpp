@@ -95,8 +95,8 @@ private:
     wanted_rows.insert(wanted_rows.end(), request_.where.begin(), request_.where.end());
     for (const auto& [name, text] : wanted_rows) {
       TALLYMESH_TRY(const auto field, field_named(name));
-      TALLYMESH_TRY(auto wanted, contracts::value_from_text(*field, text));
-      if (wanted.is_null())
+      TALLYMESH_TRY(auto typed_value, contracts::value_from_text(*field, text));
+      if (typed_value.is_null())
         return make_error(errc::bad_config, "--where needs a value for " + name);
       if (field->is_encrypted) // rows with an unreadable value would be skipped silently
         return error{errc::bad_config, "cannot select by " + name + ", because it is encrypted",
@@ -105,10 +105,10 @@ private:
         return error{errc::forbidden,
                      "cannot select by " + name + ", because you may not read it in all rows",
                      "bad_selection"};
-      if (const auto* other = find(where_, name); other != nullptr && *other != wanted)
+      if (const auto* other = find(where_, name); other != nullptr && *other != typed_value)
         return make_error(errc::bad_config, "no row can have two values of " + name
                                                 + "; compare once for each value");
-      put(where_, name, std::move(wanted));
+      put(where_, name, std::move(typed_value));
     }
     for (const auto& [name, text] : request_.tolerance) {
       TALLYMESH_TRY(const auto field, field_named(name));
@@ -234,21 +234,21 @@ private:
     bool is_complete = row.problem.empty();
     auto fault = row.fault;
     auto parsed = parse_json(row.object);
-    for (const auto& [name, given] :
+    for (const auto& [name, input] :
          parsed && parsed->is_object() ? std::move(parsed->get_object()) : json::object()) {
       const auto* field = table_->find_field(name);
       value_map one;
       const auto fits = contracts::read_fields(
-          *table_, json::serialize(json::object{{name, given}}), blank_is_missing, one);
+          *table_, json::serialize(json::object{{name, input}}), blank_is_missing, one);
       if (!fits && field != nullptr && fits.error().context == problem)
         fault = {field->kind == contracts::field_kind::one_of ? "unknown_choice"
                                                               : "does_not_fit",
                  field->name};
       if (fits)
         put(fields, name, std::move(one[0].second));
-      else if (field != nullptr && is_number_field(*field) && given.is_string()
-               && is_decimal_text(given.get_string()))
-        put(fields, name, std::string(given.get_string()));
+      else if (field != nullptr && is_number_field(*field) && input.is_string()
+               && is_decimal_text(input.get_string()))
+        put(fields, name, std::string(input.get_string()));
       else
         is_complete = false;
     }
@@ -269,22 +269,22 @@ private:
     const auto remote = table_of(node, node_rows);
     auto first =
         std::async(std::launch::async, [&] { return ask_about_all(remote, question); });
-    local_rows own(*table_, question.subject);
-    TALLYMESH_CHECK(read_local(reader, own));
-    own.finish();
+    local_rows local(*table_, question.subject);
+    TALLYMESH_CHECK(read_local(reader, local));
+    local.finish();
     TALLYMESH_TRY(auto answer, await_node(std::move(first), node_rows));
-    const bool same_sums = answer.all == own.all();
+    const bool same_sums = answer.all == local.all();
     auto search = std::async(std::launch::async, [&] {
-      return find_difference(own, remote, question, std::move(answer));
+      return find_difference(local, remote, question, std::move(answer));
     });
     TALLYMESH_TRY(const auto found, await_node(std::move(search), node_rows));
-    if (!same_sums && found.only_own.empty() && found.only_chain.empty()
-        && own.repeated().empty())
+    if (!same_sums && found.only_local.empty() && found.only_chain.empty()
+        && local.repeated().empty())
       return make_error(errc::conflict, "the sums differ, but no row does; compare again");
     out_.height = found.height, out_.chain = found.rows;
-    out_.yours = own.size() + own.repeated().size() + out_.count(kind::unreadable);
-    out_.equal = own.size() - found.only_own.size();
-    TALLYMESH_CHECK(compare_fields(found, own));
+    out_.yours = local.size() + local.repeated().size() + out_.count(kind::unreadable);
+    out_.equal = local.size() - found.only_local.size();
+    TALLYMESH_CHECK(compare_fields(found, local));
     if (out_.height == 0) return {};
     TALLYMESH_TRY(const auto block, client_.block(out_.height));
     out_.time_ms = block.time_ms;
@@ -443,8 +443,8 @@ private:
   }
 
   /// Reads the file once more, for the values of the rows that differ.
-  result<void> compare_fields(const table_difference& found, local_rows& own) {
-    const auto& repeated = own.repeated();
+  result<void> compare_fields(const table_difference& found, local_rows& local) {
+    const auto& repeated = local.repeated();
     std::vector<comparison::fingerprint> seen;
     std::map<bytes_view, bytes_view, contracts::bytes_less> chain;
     for (const auto& each : found.only_chain)
@@ -459,7 +459,7 @@ private:
       difference.key = key_of(row);
       difference.type = is_in(repeated, line) ? kind::repeated : kind::only_yours;
       const auto key = contracts::key_of(*table_, row);
-      const auto print = own.hash(row);
+      const auto print = local.hash(row);
       if (!key || !print) return;
       if (difference.type == kind::only_yours) seen.push_back(*print);
       const auto at = chain.find(*key);
@@ -470,17 +470,18 @@ private:
       local_rows_.emplace(line, row);
       out_.differences.push_back(std::move(difference));
     };
-    if (!found.only_own.empty() || !repeated.empty()) {
+    if (!found.only_local.empty() || !repeated.empty()) {
       TALLYMESH_TRY(auto reader, row_reader::open(request_.source));
       TALLYMESH_CHECK(each_local(
           reader,
           [&](std::size_t line) {
-            return is_in(found.only_own, line) || is_in(repeated, line);
+            return is_in(found.only_local, line) || is_in(repeated, line);
           },
           compare, [](const input_row&, const std::string&) {}));
     }
     std::ranges::sort(seen);
-    if (own.lines_of(seen) != found.only_own || out_.count(kind::repeated) != repeated.size())
+    if (local.lines_of(seen) != found.only_local
+        || out_.count(kind::repeated) != repeated.size())
       return make_error(errc::conflict,
                         request_.source.name()
                             + ": the rows or their order changed during the comparison; use "
@@ -510,17 +511,17 @@ private:
   result<void> explain() {
     progress bar("reading histories", std::min(out_.differences.size(), max_histories));
     std::size_t read = 0;
-    for (auto& each : out_.differences) {
-      if (each.type == kind::unreadable || each.type == kind::repeated) continue;
+    for (auto& difference : out_.differences) {
+      if (difference.type == kind::unreadable || difference.type == kind::repeated) continue;
       if (read == max_histories) {
         ++out_.not_explained;
         continue;
       }
-      TALLYMESH_CHECK(explain(each));
-      each.is_explained = true;
-      each.may_be_hidden =
-          each.type == kind::only_yours && !each.last
-          && !may_read(*table_, hidden_.reader.actor(), owners_in(*table_, each.encoded_key));
+      TALLYMESH_CHECK(explain(difference));
+      difference.is_explained = true;
+      difference.may_be_hidden = difference.type == kind::only_yours && !difference.last
+                                 && !may_read(*table_, hidden_.reader.actor(),
+                                              owners_in(*table_, difference.encoded_key));
       bar.update(++read);
     }
     return {};
@@ -554,16 +555,16 @@ private:
     if (!answer && answer.error().code == errc::not_found)
       return {}; // it was never on the chain
     if (!answer) return answer.error();
-    const auto own = local_rows_.find(difference.line);
+    const auto local_row = local_rows_.find(difference.line);
     for (const auto& each : answer->changes) {
       chain_change change{static_cast<std::int64_t>(each.height), each.time_ms, each.author,
                           each.action, each.operation};
       if (change.action == "delete" && each.erased) change.action = "erase";
       if (static_cast<block_height>(change.height) > out_.height) continue;
       if (!difference.last) difference.last = change;
-      if (own == local_rows_.end()) return {};
+      if (local_row == local_rows_.end()) return {};
       const auto before = state_in(each.before.json, difference.fields);
-      if (before && differing(own->second, *before).empty()) {
+      if (before && differing(local_row->second, *before).empty()) {
         difference.outdated_since = std::move(change);
         return {};
       }

@@ -237,20 +237,20 @@ json::value summary_json(const reconcile_result& outcome) {
 
 json::value as_json(const reconcile_result& outcome) {
   json::array rows;
-  for (const auto& each : outcome.differences) {
+  for (const auto& difference : outcome.differences) {
     json::array fields;
-    for (const auto& field : each.fields)
+    for (const auto& field : difference.fields)
       fields.push_back({{"field", field.field},
                         {"yours", json_of(field.yours)},
                         {"chain", json_of(field.chain)},
                         {"cause", to_string(field.why)}});
-    rows.push_back({{"what", title_of(each.type)},
-                    {"key", each.key},
-                    {"line", each.line},
+    rows.push_back({{"what", title_of(difference.type)},
+                    {"key", difference.key},
+                    {"line", difference.line},
                     {"fields", std::move(fields)},
-                    {"problem", each.problem},
-                    {"last", json_of(each.last)},
-                    {"outdated_since", json_of(each.outdated_since)}});
+                    {"problem", difference.problem},
+                    {"last", json_of(difference.last)},
+                    {"outdated_since", json_of(difference.outdated_since)}});
   }
   auto out = summary_json(outcome);
   out.get_object()["differences"] = std::move(rows);

@@ -15,11 +15,11 @@ constexpr std::size_t max_differences = 20'000;
 using prints = std::vector<comparison::fingerprint>;
 
 /// Compares with each row of the table.
-result<void> read_all(local_rows& own, const remote_table& table, table_difference& out) {
-  const auto mine = own.fingerprints();
+result<void> read_all(local_rows& local, const remote_table& table, table_difference& out) {
+  const auto mine = local.fingerprints();
   prints equal;
   TALLYMESH_CHECK(table.read(out.height, [&](const keyed_row& row) {
-    const auto print = own.hash(row.row);
+    const auto print = local.hash(row.row);
     if (!print) return;
     if (std::binary_search(mine.begin(), mine.end(), *print))
       equal.push_back(*print);
@@ -30,26 +30,27 @@ result<void> read_all(local_rows& own, const remote_table& table, table_differen
   prints alone;
   std::set_difference(mine.begin(), mine.end(), equal.begin(), equal.end(),
                       std::back_inserter(alone));
-  out.only_own = own.lines_of(alone);
+  out.only_local = local.lines_of(alone);
   return {};
 }
 
-result<void> read_differing(local_rows& own, const remote_table& table,
+result<void> read_differing(local_rows& local, const remote_table& table,
                             comparison::question question,
                             const std::vector<comparison::set_difference::member>& differing,
                             table_difference& out) {
   prints alone;
-  std::vector<std::uint64_t> wanted;
+  std::vector<std::uint64_t> fingerprints;
   question.first = question.count = 0;
   for (const auto& [print, is_theirs] : differing)
     if (is_theirs)
-      wanted.push_back(print.high);
+      fingerprints.push_back(print.high);
     else
       alone.push_back(print);
   std::sort(alone.begin(), alone.end());
-  out.only_own = own.lines_of(alone);
-  std::sort(wanted.begin(), wanted.end());
-  for (std::span rest(wanted); !rest.empty(); rest = rest.subspan(question.wanted.size())) {
+  out.only_local = local.lines_of(alone);
+  std::sort(fingerprints.begin(), fingerprints.end());
+  for (std::span rest(fingerprints); !rest.empty();
+       rest = rest.subspan(question.wanted.size())) {
     const auto part = rest.first(std::min(rest.size(), comparison::max_wanted));
     question.wanted.assign(part.begin(), part.end());
     TALLYMESH_TRY(auto answer, ask_about_all(table, question));
@@ -59,7 +60,7 @@ result<void> read_differing(local_rows& own, const remote_table& table,
 }
 
 /// Compares with the fingerprint of each row of the table.
-result<void> read_fingerprints(local_rows& own, const remote_table& table,
+result<void> read_fingerprints(local_rows& local, const remote_table& table,
                                const comparison::question& question, table_difference& out) {
   auto all = question;
   all.first = all.count = 0;
@@ -67,14 +68,14 @@ result<void> read_fingerprints(local_rows& own, const remote_table& table,
   TALLYMESH_TRY(auto answer, ask_about_all(table, std::move(all)));
   auto& theirs = answer.fingerprints;
   std::ranges::sort(theirs);
-  const auto mine = own.fingerprints();
+  const auto mine = local.fingerprints();
   std::vector<comparison::set_difference::member> differing;
   for (const auto& each : theirs)
     if (!std::ranges::binary_search(mine, each)) differing.push_back({each, true});
-  if (differing.size() > theirs.size() / 2) return read_all(own, table, out);
+  if (differing.size() > theirs.size() / 2) return read_all(local, table, out);
   for (const auto& each : mine)
     if (!std::ranges::binary_search(theirs, each)) differing.push_back({each, false});
-  return read_differing(own, table, question, differing, out);
+  return read_differing(local, table, question, differing, out);
 }
 
 } // namespace
@@ -106,19 +107,19 @@ result<comparison::answer> ask_about_all(const remote_table& table,
   return all;
 }
 
-result<table_difference> find_difference(local_rows& own, const remote_table& table,
+result<table_difference> find_difference(local_rows& local, const remote_table& table,
                                          comparison::question question,
                                          comparison::answer first) {
   table_difference out{first.height, first.all.rows, {}, {}};
-  if (first.all == own.all()) return out;
+  if (first.all == local.all()) return out;
   question.height = first.height;
-  const auto more = static_cast<std::int64_t>(first.all.rows - own.size());
+  const auto more = static_cast<std::int64_t>(first.all.rows - local.size());
   if (static_cast<std::size_t>(std::abs(more)) > max_differences) {
-    TALLYMESH_CHECK(read_fingerprints(own, table, question, out));
+    TALLYMESH_CHECK(read_fingerprints(local, table, question, out));
     return out;
   }
   comparison::set_difference difference;
-  auto mine = own.symbols(question.first, question.count);
+  auto mine = local.symbols(question.first, question.count);
   for (auto got = std::move(first);;) {
     difference.add(mine, got.symbols);
     if (difference.is_complete()) break;
@@ -126,15 +127,15 @@ result<table_difference> find_difference(local_rows& own, const remote_table& ta
     const auto total =
         std::max<std::size_t>(1.7 * difference.estimate(), question.first * 5 / 4);
     if (total > 1.7 * max_differences) {
-      TALLYMESH_CHECK(read_fingerprints(own, table, question, out));
+      TALLYMESH_CHECK(read_fingerprints(local, table, question, out));
       return out;
     }
     question.count = static_cast<std::uint32_t>(total) - question.first;
     auto asked = std::async(std::launch::async, [&] { return ask_about_all(table, question); });
-    mine = own.symbols(question.first, question.count);
+    mine = local.symbols(question.first, question.count);
     TALLYMESH_TRY(got, asked.get());
   }
-  TALLYMESH_CHECK(read_differing(own, table, std::move(question), difference.found(), out));
+  TALLYMESH_CHECK(read_differing(local, table, std::move(question), difference.found(), out));
   return out;
 }
 

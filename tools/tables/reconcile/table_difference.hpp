@@ -18,9 +18,9 @@ struct remote_table {
 
 struct table_difference {
   block_height height = 0;
-  std::size_t rows = 0;              ///< of the table
-  std::vector<keyed_row> only_chain; ///< rows without an equal in the own data
-  std::vector<std::size_t> only_own; ///< lines without an equal in the table; sorted
+  std::size_t rows = 0;                ///< of the table
+  std::vector<keyed_row> only_chain;   ///< rows without an equal in the own data
+  std::vector<std::size_t> only_local; ///< lines without an equal in the table; sorted
 };
 
 /// What to ask first: it suffices if up to some 18 rows differ, and takes 1.3 KB.
@@ -31,8 +31,8 @@ comparison::question first_question(comparison::terms terms, std::optional<block
 result<comparison::answer> ask_about_all(const remote_table& table,
                                          comparison::question question);
 
-/// `first`: the question and its answer. `own` is finished. Errors: those of `table`.
-result<table_difference> find_difference(local_rows& own, const remote_table& table,
+/// `first`: the question and its answer. `local` is finished. Errors: those of `table`.
+result<table_difference> find_difference(local_rows& local, const remote_table& table,
                                          comparison::question question,
                                          comparison::answer first);
 

@@ -37,7 +37,7 @@ result<hidden_parts> hidden_parts_of(client::connection& client,
   TALLYMESH_TRY(const auto session, client.whoami());
   out.reader = client::principal_of(session);
   const auto reader = out.reader.actor();
-  const auto own = own_rows_of(table, table.readers, reader);
+  const auto reader_rows = own_rows_of(table, table.readers, reader);
   auto limits = table.hidden;
   for (const auto& each : table.encrypted)
     limits.emplace_back(each.number, each.readers);
@@ -50,7 +50,7 @@ result<hidden_parts> hidden_parts_of(client::connection& client,
     const bool is_in_own = covers_author(readers, reader);
     if (!is_in_own && !covered_in_part(readers, reader))
       in_all.insert(table.fields[number].name);
-    else if (may_read(table, reader) || !std::ranges::all_of(own, is_visible)
+    else if (may_read(table, reader) || !std::ranges::all_of(reader_rows, is_visible)
              || (covers_author(table.readers, reader) && !is_in_own))
       in_some.insert(table.fields[number].name);
   }

@@ -15,15 +15,15 @@ using configs::day_order, configs::reading_as;
 
 named_cell member_cell(const json::key_value_pair& member) {
   named_cell out{std::string(member.key()), {}};
-  const auto& held = member.value();
-  if (held.is_number()) out.type = text::cell_type::number;
-  if (held.is_double()) {
+  const auto& content = member.value();
+  if (content.is_number()) out.type = text::cell_type::number;
+  if (content.is_double()) {
     char digits[400];
     const auto written =
-        std::to_chars(digits, std::end(digits), held.get_double(), std::chars_format::fixed);
+        std::to_chars(digits, std::end(digits), content.get_double(), std::chars_format::fixed);
     out.text.assign(digits, written.ptr);
-  } else if (!held.is_null()) {
-    out.text = shown(held);
+  } else if (!content.is_null()) {
+    out.text = shown(content);
   }
   return out;
 }

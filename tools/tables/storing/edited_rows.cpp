@@ -31,17 +31,17 @@ static json::value text_or_null(const value* held) {
   return held == nullptr || held->is_null() ? json::value() : json::value(held->to_text());
 }
 
-/// The fields of `given` that have other values in `stored`. A hidden field, which is null
+/// The fields of `edited` that have other values in `stored`. A hidden field, which is null
 /// there, counts as edited; the node then refuses its condition.
-static value_map edits_of(value_map given, const value_map& stored, bool blank_is_missing) {
-  std::erase_if(given, [&](const auto& field) {
-    const auto* held = find(stored, field.first);
-    if (held == nullptr) return field.second.is_null();
-    if (held->is_null() || !unreadable_cause(*held).empty()) return false;
-    return *held == field.second
-           || (blank_is_missing && field.second.is_null() && held->to_text().empty());
+static value_map edits_of(value_map edited, const value_map& stored, bool blank_is_missing) {
+  std::erase_if(edited, [&](const auto& field) {
+    const auto* stored_value = find(stored, field.first);
+    if (stored_value == nullptr) return field.second.is_null();
+    if (stored_value->is_null() || !unreadable_cause(*stored_value).empty()) return false;
+    return *stored_value == field.second
+           || (blank_is_missing && field.second.is_null() && stored_value->to_text().empty());
   });
-  return given;
+  return edited;
 }
 
 bool edited_rows::reduce(client::input_row& row, bool blank_is_missing) {

@@ -42,8 +42,8 @@ result<bool> row_groups::add(const std::string& value, client::input_row row) {
   const auto number = by_value_.try_emplace(value, groups_.size()).first->second;
   if (number == groups_.size()) groups_.emplace_back();
   if (row.key_hash != 0) {
-    const row_place own{number, groups_[number].size()};
-    if (const auto [known, is_new] = by_key_.try_emplace(row.key_hash, own); !is_new) {
+    const row_place place{number, groups_[number].size()};
+    if (const auto [known, is_new] = by_key_.try_emplace(row.key_hash, place); !is_new) {
       const auto& earlier = groups_[known->second.group][known->second.row];
       if (known->second.group != number)
         return make_error(errc::bad_config, "lines " + std::to_string(earlier.line) + " and "
@@ -51,7 +51,7 @@ result<bool> row_groups::add(const std::string& value, client::input_row row) {
                                                 + " have the same key, but another " + field_
                                                 + "; nothing was stored");
       if (earlier.object == row.object) return false;
-      known->second = own;
+      known->second = place;
     }
   }
   groups_[number].push_back(std::move(row));

@@ -150,15 +150,15 @@ result<std::vector<proven_erasure>> check_certificate(const json::value& file,
   json::array covered;
   std::set<std::pair<std::string, std::int64_t>> seen;
   std::set<std::string> used_lists;
-  for (const auto& each : all) {
+  for (const auto& entry : all) {
     TALLYMESH_TRY(auto proven,
-                  prove(each, place_in({all.data(), all.size()}, out.size()), lists));
-    if (!seen.emplace(proven.order.node, number_at(each, "number")).second
+                  prove(entry, place_in({all.data(), all.size()}, out.size()), lists));
+    if (!seen.emplace(proven.order.node, number_at(entry, "number")).second
         || (!out.empty() && proven.order.id != out[0].order.id))
       return malformed_certificate("expected the erasures of one operation, each once");
     out.push_back(std::move(proven));
-    covered.push_back(signed_part(each));
-    used_lists.insert(text_at(each, "signers"));
+    covered.push_back(signed_part(entry));
+    used_lists.insert(text_at(entry, "signers"));
   }
   if (used_lists.size() != list_at(*members, "signers").size()
       || file_json(anchor, std::move(covered), *members) != file)

@@ -65,17 +65,17 @@ result<trust_anchor> load_anchor(const std::filesystem::path& genesis, std::stri
 result<std::vector<std::string>> confirm_handovers(const std::vector<handover>& claimed,
                                                    const trust_anchor& anchor,
                                                    const std::string& noun) {
-  const auto& own = anchor.handovers;
-  std::vector<std::string> trusted{own.empty()
-                                       ? "genesis"
-                                       : "genesis, and " + anchor.epochs_file + " up to epoch "
-                                             + std::to_string(own.back().next.epoch)};
+  const auto& known_handovers = anchor.handovers;
+  std::vector<std::string> trusted{
+      known_handovers.empty() ? "genesis"
+                              : "genesis, and " + anchor.epochs_file + " up to epoch "
+                                    + std::to_string(known_handovers.back().next.epoch)};
   for (const auto& each : anchor.mesh.recoveries)
     trusted.push_back("the recovery " + each.fingerprint() + " in genesis");
   for (std::size_t i = 0; i < claimed.size(); ++i) {
     const auto epoch = std::to_string(claimed[i].next.epoch);
-    if (i < own.size()) {
-      if (claimed[i].proof.blocks[0]->id == own[i].proof.blocks[0]->id) continue;
+    if (i < known_handovers.size()) {
+      if (claimed[i].proof.blocks[0]->id == known_handovers[i].proof.blocks[0]->id) continue;
       return make_error(errc::conflict, "invalid " + noun + ": its handover to epoch " + epoch
                                             + " contradicts " + anchor.epochs_file
                                             + "; old keys have signed another history");

@@ -41,22 +41,22 @@ void write_to_postgres(PGconn* server, const subscriber_write& write) {
 
 } // namespace
 
-figures measure_concurrent_index(const large_settings& chosen) {
+figures measure_concurrent_index(const large_settings& parameters) {
   workspace space(SIGQUIT, true); // PostgreSQL refuses to run as root
   create_cluster(space, "data", "");
   const auto address = start_server(space, "data");
   const auto server = connect_postgres(address);
-  copy_subscribers(server.get(), chosen.rows);
+  copy_subscribers(server.get(), parameters.rows);
   std::vector<pg_connection> writers;
   while (writers.size() < steady_writes::clients)
     writers.push_back(connect_postgres(address));
   steady_writes writes([&](std::size_t client, std::uint64_t number) {
-    write_to_postgres(writers[client].get(), {number, chosen.rows});
+    write_to_postgres(writers[client].get(), {number, parameters.rows});
   });
   const auto start_s = now_s();
   checked(PQexec(
       server.get(),
-      ("CREATE INDEX CONCURRENTLY ON subscribers (" + chosen.indexed_field + ")").c_str()));
+      ("CREATE INDEX CONCURRENTLY ON subscribers (" + parameters.indexed_field + ")").c_str()));
   const auto seconds = now_s() - start_s;
   auto out = writes.take();
   out["seconds"] = seconds;

@@ -25,11 +25,11 @@ constexpr std::uint64_t disk_bytes_per_row = 1100;
 /// Up to this size, each account stays within its half of the default budget (S34.3).
 constexpr std::uint64_t max_rows_in_default_budget = 10'000'000;
 
-void check_free_space(const large_settings& chosen) {
+void check_free_space(const large_settings& parameters) {
   const auto directory = fs::temp_directory_path();
-  const auto needed = chosen.rows * chosen.nodes * disk_bytes_per_row;
+  const auto needed = parameters.rows * parameters.nodes * disk_bytes_per_row;
   if (const auto available = fs::space(directory).available; available < needed)
-    fail(grouped(chosen.rows) + " rows need about " + cli::bytes_text(needed) + ", but "
+    fail(grouped(parameters.rows) + " rows need about " + cli::bytes_text(needed) + ", but "
          + directory.string() + " has " + cli::bytes_text(available)
          + "; set TMPDIR, or lower --rows");
 }
@@ -43,20 +43,21 @@ client::receipt succeeded(client::connection& client, const client::operation& r
 /// A mesh with the loaded table, under steady writes.
 class large_mesh {
 public:
-  explicit large_mesh(const large_settings& chosen)
-      : chosen_(chosen), mesh_(start_mesh(chosen.programs, chosen.nodes, request_kind::store)),
+  explicit large_mesh(const large_settings& parameters)
+      : parameters_(parameters),
+        mesh_(start_mesh(parameters.programs, parameters.nodes, request_kind::store)),
         gateways_(value_of(find_gateways({.mesh = mesh_->directory()}))),
         clients_(clients_of(gateways_, {.timeout = 120s})),
         readers_(clients_of(
             value_of(find_gateways({.mesh = mesh_->directory(), .consistency = "bounded"})))) {
-    if (chosen.rows > max_rows_in_default_budget)
+    if (parameters.rows > max_rows_in_default_budget)
       run_tally("raising the budgets", {"node", "budget", "*", "1024GiB"});
     activate("installing the contract");
   }
 
   figures load() {
     const auto start_s = now_s();
-    submit_all("loading", subscriber_table, false, chosen_.rows,
+    submit_all("loading", subscriber_table, false, parameters_.rows,
                [](std::uint64_t number) { return subscriber(number).to_json(); });
     mesh_->wait_for_replicas();
     const auto seconds = now_s() - start_s;
@@ -81,8 +82,9 @@ public:
 
   void check_nodes() {
     writes_->stop();
-    if (chosen_.nodes > 1) run_tally("checking the nodes", {"compare", "--timeout", "3600"});
-    const auto expected = chosen_.rows + inserted_ - erased_;
+    if (parameters_.nodes > 1)
+      run_tally("checking the nodes", {"compare", "--timeout", "3600"});
+    const auto expected = parameters_.rows + inserted_ - erased_;
     const auto tables = value_of(clients_[0].tables());
     std::uint64_t found = 0;
     for (const auto& each : tables)
@@ -94,7 +96,7 @@ public:
 private:
   figures run(const std::string& task) {
     if (task == "idle") {
-      const auto end_s = now_s() + chosen_.idle_s;
+      const auto end_s = now_s() + parameters_.idle_s;
       wait_until(
           "the time without a task", [&] { return now_s() >= end_s; }, INFINITY);
     }
@@ -105,7 +107,7 @@ private:
     if (task != "field" && task != "index" && task != "migrate") return {};
     ++contract_.version;
     contract_.has_email |= task == "field";
-    if (task == "index") contract_.indexed_field = chosen_.indexed_field;
+    if (task == "index") contract_.indexed_field = parameters_.indexed_field;
     contract_.migrates = task == "migrate";
     return activate(task);
   }
@@ -122,7 +124,7 @@ private:
 
   /// On the thread of that client.
   void write(std::size_t client, std::uint64_t number) {
-    const subscriber_write next(number, chosen_.rows);
+    const subscriber_write next(number, parameters_.rows);
     auto fields = next.is_insert ? value_of(parse_json(next.row.to_json())).as_object()
                                  : json::object{{"id", next.row.id},
                                                 {"balance", std::stoll(next.row.balance)}};
@@ -169,7 +171,7 @@ private:
   }
 
   void run_tally(const std::string& title, std::vector<std::string> arguments) {
-    arguments.insert(arguments.begin(), fs::absolute(chosen_.programs) / "tally");
+    arguments.insert(arguments.begin(), fs::absolute(parameters_.programs) / "tally");
     arguments.insert(arguments.end(), {"--mesh", mesh_->directory()});
     const auto child = space_.start(arguments);
     follow(title, 10ms, [&]() -> std::optional<std::string> {
@@ -211,11 +213,11 @@ private:
 
   /// Even rows, spread over the table. The steady writes change odd ones.
   std::string erased_key(std::uint64_t i) const {
-    return subscriber(i * (chosen_.rows / 2) / erased_ * 2).id;
+    return subscriber(i * (parameters_.rows / 2) / erased_ * 2).id;
   }
 
   void erase() {
-    erased_ = std::min(max_erased_rows, chosen_.rows / 10);
+    erased_ = std::min(max_erased_rows, parameters_.rows / 10);
     const auto orders =
         submit_all("ordering erasures", {"crm", "erase"}, true, erased_, [&](std::uint64_t i) {
           return R"({"table":"subscribers","key":[")" + erased_key(i)
@@ -245,9 +247,9 @@ private:
   }
 
   void check_migrated_rows() {
-    const auto count = std::min(sampled_rows, chosen_.rows / 10 + 1);
+    const auto count = std::min(sampled_rows, parameters_.rows / 10 + 1);
     for (std::uint64_t i = 0; i < count; ++i) {
-      const subscriber loaded(i * (chosen_.rows - 1) / (count - 1));
+      const subscriber loaded(i * (parameters_.rows - 1) / (count - 1));
       const auto row = find(loaded.id);
       if (!row || row->text("phone") != country_code + loaded.phone
           || row->text("plan") != loaded.plan)
@@ -259,9 +261,9 @@ private:
   void check_index() {
     const auto& field = contract_.indexed_field;
     const auto column = field == "phone" ? &subscriber::phone : &subscriber::province;
-    auto value = subscriber(chosen_.rows / 2).*column;
+    auto value = subscriber(parameters_.rows / 2).*column;
     std::vector<std::string> expected, found;
-    for (std::uint64_t number = 0; number < chosen_.rows; ++number)
+    for (std::uint64_t number = 0; number < parameters_.rows; ++number)
       if (const subscriber row(number); row.*column == value) expected.push_back(row.id);
     if (field == "phone" && contract_.migrates) value = country_code + value;
     const auto listed = clients_.back().each_row(subscriber_table_name, {{field, value}},
@@ -284,7 +286,7 @@ private:
 
   double disk_mib() { return mesh_->used().disk_bytes / gateways_.size() / (1 << 20); }
 
-  const large_settings chosen_;
+  const large_settings parameters_;
   const std::unique_ptr<mesh_database> mesh_;
   const std::vector<gateway> gateways_;
   std::vector<client::connection> clients_, readers_, writers_;
@@ -298,18 +300,18 @@ private:
 
 } // namespace
 
-void measure_large(const large_settings& chosen, const std::vector<std::string>& tasks,
+void measure_large(const large_settings& parameters, const std::vector<std::string>& tasks,
                    const std::function<void(const std::string&, const figures&)>& report) {
-  check_free_space(chosen);
+  check_free_space(parameters);
   std::optional<large_mesh> mesh;
   for (const auto& task : split(all_large_tasks)) {
-    if (std::ranges::count(tasks, task) == 0 || (task == "compare" && chosen.nodes == 1))
+    if (std::ranges::count(tasks, task) == 0 || (task == "compare" && parameters.nodes == 1))
       continue;
     if (task == "postgres") {
-      report(task, measure_concurrent_index(chosen));
+      report(task, measure_concurrent_index(parameters));
       continue;
     }
-    if (!mesh) report("load", mesh.emplace(chosen).load());
+    if (!mesh) report("load", mesh.emplace(parameters).load());
     report(task, mesh->measure(task));
   }
   if (mesh) mesh->check_nodes();

@@ -14,10 +14,10 @@ struct large_settings {
 };
 
 /// Runs these tasks in the order of `all_large_tasks`, and calls `report` after each one.
-void measure_large(const large_settings& chosen, const std::vector<std::string>& tasks,
+void measure_large(const large_settings& parameters, const std::vector<std::string>& tasks,
                    const std::function<void(const std::string& task, const figures&)>& report);
 
 /// CREATE INDEX CONCURRENTLY in one PostgreSQL server, with the same rows and writes.
-figures measure_concurrent_index(const large_settings& chosen);
+figures measure_concurrent_index(const large_settings& parameters);
 
 } // namespace tallymesh::tally::bench

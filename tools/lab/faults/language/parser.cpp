@@ -434,34 +434,36 @@ void parser::finish() {
   if (!has_heal_)
     return fail(line_ + 1, 1, "the script does not end in healing: write 'at 12s heal'");
   std::size_t repetitions = 0;
-  for (const auto& each : script_.statements) {
-    if (each.type == statement::kind::at && each.when >= script_.heal)
-      return fail(each.line, 1,
+  for (const auto& parsed_statement : script_.statements) {
+    if (parsed_statement.type == statement::kind::at && parsed_statement.when >= script_.heal)
+      return fail(parsed_statement.line, 1,
                   "this comes after healing at " + duration_text(script_.heal)
                       + ": write an earlier time");
-    if (each.does.kind == verb::restore && each.does.time_span >= first_time(each))
-      return fail(each.line, 1,
-                  "at " + duration_text(first_time(each)) + " there is no copy of "
-                      + duration_text(each.does.time_span)
+    if (parsed_statement.does.kind == verb::restore
+        && parsed_statement.does.time_span >= first_time(parsed_statement))
+      return fail(parsed_statement.line, 1,
+                  "at " + duration_text(first_time(parsed_statement)) + " there is no copy of "
+                      + duration_text(parsed_statement.does.time_span)
                       + " yet: write an earlier time after 'from'");
-    if (const auto until = looked_at_until(each); until > script_.heal)
-      return fail(each.line, 1,
+    if (const auto until = looked_at_until(parsed_statement); until > script_.heal)
+      return fail(parsed_statement.line, 1,
                   "this is looked at until " + duration_text(until) + ", and after healing at "
                       + duration_text(script_.heal)
                       + " it holds anyway: write a shorter time, or heal later");
-    if (each.type == statement::kind::every)
-      repetitions += static_cast<std::size_t>(script_.heal / each.when) + 1;
-    if (each.type == statement::kind::load && each.puts.from >= script_.heal)
-      return fail(each.line, 1,
+    if (parsed_statement.type == statement::kind::every)
+      repetitions += static_cast<std::size_t>(script_.heal / parsed_statement.when) + 1;
+    if (parsed_statement.type == statement::kind::load
+        && parsed_statement.puts.from >= script_.heal)
+      return fail(parsed_statement.line, 1,
                   "this load begins after healing at " + duration_text(script_.heal)
                       + ": write an earlier time");
-    if (each.type == statement::kind::load && each.puts.is_shared
-        && !script_.home_of(each.puts))
+    if (parsed_statement.type == statement::kind::load && parsed_statement.puts.is_shared
+        && !script_.home_of(parsed_statement.puts))
       return fail(
-          each.line, 1,
+          parsed_statement.line, 1,
           "all nodes of this load are Byzantine, so nothing is guaranteed: add another");
     if (repetitions > script_limits::repetitions)
-      return fail(each.line, 1,
+      return fail(parsed_statement.line, 1,
                   "repeated more than " + std::to_string(script_limits::repetitions)
                       + " times before healing: write a longer time");
   }
@@ -476,19 +478,19 @@ void parser::check_members() {
   auto next = script_.founders();
   std::vector<bool> votes(next, true);
   votes.resize(script_.nodes);
-  for (const auto& each : timeline(script_)) {
-    const auto verb = each.does->kind;
+  for (const auto& scheduled : timeline(script_)) {
+    const auto verb = scheduled.does->kind;
     if (!changes_members(verb)) continue;
-    const auto node = each.does->sets[0][0].number;
+    const auto node = scheduled.does->sets[0][0].number;
     if (verb == verb::add && node != next++)
-      return fail(each.origin->line, 1,
+      return fail(scheduled.origin->line, 1,
                   "new nodes get the next number: add the last nodes, each once and in order");
     if (verb != verb::add && !votes[node])
-      return fail(each.origin->line, 1,
+      return fail(scheduled.origin->line, 1,
                   "this node is no voter at that time: write another one");
     votes[node] = verb != verb::remove;
     if (script_.founders() < 4 || std::ranges::count(votes, true) < 4)
-      return fail(each.origin->line, 1,
+      return fail(scheduled.origin->line, 1,
                   "a mesh that changes needs 4 voters at all times: write more nodes");
   }
 }

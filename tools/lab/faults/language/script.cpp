@@ -335,22 +335,23 @@ std::string explain(const script& script) {
     text +=
         "  " + head + std::string(head.size() < 22 ? 22 - head.size() : 1, ' ') + tail + '\n';
   };
-  for (const auto& each : script.statements) {
-    auto tail = in_words(each.does);
-    if (each.does.lasting) tail += ", for " + duration_text(*each.does.lasting);
-    if (each.type == kind::link) line("from the start", tail);
-    if (each.type == kind::at) line("at " + duration_text(each.when), tail);
-    if (each.type == kind::load)
-      line(duration_text(each.puts.from) + " to "
-               + duration_text(each.puts.until.value_or(script.heal)),
-           std::to_string(each.puts.rate_per_s) + " operations a second of "
-               + std::to_string(each.puts.size_bytes) + " bytes, "
-               + (each.puts.is_shared ? "each submitted under one id to " : "submitted to ")
-               + in_words(each.puts.at));
-    if (each.type == kind::every)
-      line("every " + duration_text(each.when),
-           tail + (each.from ? ", from " + duration_text(*each.from) : "")
-               + (each.until ? ", until " + duration_text(*each.until) : ""));
+  for (const auto& statement : script.statements) {
+    auto tail = in_words(statement.does);
+    if (statement.does.lasting) tail += ", for " + duration_text(*statement.does.lasting);
+    if (statement.type == kind::link) line("from the start", tail);
+    if (statement.type == kind::at) line("at " + duration_text(statement.when), tail);
+    if (statement.type == kind::load)
+      line(
+          duration_text(statement.puts.from) + " to "
+              + duration_text(statement.puts.until.value_or(script.heal)),
+          std::to_string(statement.puts.rate_per_s) + " operations a second of "
+              + std::to_string(statement.puts.size_bytes) + " bytes, "
+              + (statement.puts.is_shared ? "each submitted under one id to " : "submitted to ")
+              + in_words(statement.puts.at));
+    if (statement.type == kind::every)
+      line("every " + duration_text(statement.when),
+           tail + (statement.from ? ", from " + duration_text(*statement.from) : "")
+               + (statement.until ? ", until " + duration_text(*statement.until) : ""));
   }
   line("at " + duration_text(script.heal), "healing: all lines work, all nodes run");
   for (const auto& each : script.statements) {

@@ -180,22 +180,22 @@ void lines::state::run() {
       all.push_back({each.number, POLLIN, 0});
     const auto now = line_time();
     duration wait = std::chrono::milliseconds(500);
-    for (auto& each : connections) {
-      short near = 0, far = each.connecting ? POLLOUT : 0;
+    for (auto& pipe : connections) {
+      short near = 0, far = pipe.connecting ? POLLOUT : 0;
       const auto watch = [&](flow& x, short& in, short& out) {
         if (!x.ended && x.bytes < x.limit_bytes) in |= POLLIN;
-        if (x.held.empty() || each.connecting || look(x.which).cuts > 0) return;
+        if (x.held.empty() || pipe.connecting || look(x.which).cuts > 0) return;
         const auto left = x.timing.next_arrival() - now;
         if (left <= left.zero())
           out |= POLLOUT;
         else
           wait = std::min(wait, left);
       };
-      watch(each.out, near, far);
-      watch(each.back, far, near);
+      watch(pipe.out, near, far);
+      watch(pipe.back, far, near);
       // A closed socket is always ready, so it is left out while nothing is due.
-      all.push_back({near != 0 ? each.near : -1, near, 0});
-      all.push_back({far != 0 ? each.far : -1, far, 0});
+      all.push_back({near != 0 ? pipe.near : -1, near, 0});
+      all.push_back({far != 0 ? pipe.far : -1, far, 0});
     }
     const timespec limit{0, std::chrono::nanoseconds(wait).count()};
     if (::ppoll(all.data(), all.size(), &limit, nullptr) < 0 && errno != EINTR) return;

@@ -633,15 +633,15 @@ void real_run::flood(const act& x, std::uint16_t node) {
 }
 
 void real_run::crash_at(const act& x, const node_numbers& targets) {
-  for (const auto each : targets) {
-    auto& control = mesh_->control(each);
+  for (const auto target : targets) {
+    auto& control = mesh_->control(target);
     auto& counter = x.moment == crash_moment::before_persist  ? control.before_sync
                     : x.moment == crash_moment::after_persist ? control.after_sync
                     : x.moment == crash_moment::before_send   ? control.before_send
                                                               : control.after_send;
     counter = static_cast<std::int32_t>(x.count);
-    may_die_.insert(each);
-    armed_.insert(each);
+    may_die_.insert(target);
+    armed_.insert(target);
   }
   later(x.lasting, [this, targets] {
     for (const auto each : targets)
@@ -935,17 +935,18 @@ std::vector<std::string> simulation_only(const script& script) {
   if (script.nodes > 1 && script.nodes < 4)
     refuse(script.nodes_line, script.nodes_column,
            "a real mesh has 1 node or 4 and more: write n1..n4");
-  for (const auto& each : script.statements) {
-    if (each.does.kind == verb::converged || each.does.kind == verb::quiet)
-      refuse_word(each, to_string(each.does.kind),
+  for (const auto& statement : script.statements) {
+    if (statement.does.kind == verb::converged || statement.does.kind == verb::quiet)
+      refuse_word(statement, to_string(statement.does.kind),
                   "on real processes this is checked only after healing: delete this line");
-    if (each.does.kind == verb::recover)
-      refuse_word(each, "recover", "on real processes, tests/end_to_end/recover does this");
-    if (changes_members(each.does.kind) && !script.byzantine().empty())
-      refuse_word(each, to_string(each.does.kind),
+    if (statement.does.kind == verb::recover)
+      refuse_word(statement, "recover",
+                  "on real processes, tests/end_to_end/recover does this");
+    if (changes_members(statement.does.kind) && !script.byzantine().empty())
+      refuse_word(statement, to_string(statement.does.kind),
                   "on real processes, Byzantine nodes need fixed keys: delete this line");
-    if (each.does.kind == verb::line && each.does.quality.duplicated_ppm > 0)
-      refuse_word(each, "duplicate",
+    if (statement.does.kind == verb::line && statement.does.quality.duplicated_ppm > 0)
+      refuse_word(statement, "duplicate",
                   "TCP delivers everything once between real nodes: delete this");
   }
   return found;

@@ -41,8 +41,8 @@ decimal_digits digits_in(std::string_view number) {
 /// The shortest decimal number that means the same double: files have 1.1000000000000001 for
 /// 1.1. DATA.md explains the exception.
 decimal_digits shortest_digits(std::string_view stored, double value) {
-  auto own = digits_in(stored);
-  if (own.digits.size() <= typed_digits) return own;
+  auto written = digits_in(stored);
+  if (written.digits.size() <= typed_digits) return written;
   char text[32];
   constexpr auto scientific = std::chars_format::scientific;
   auto* end = std::to_chars(text, std::end(text), value, scientific, typed_digits - 1).ptr;
@@ -51,7 +51,7 @@ decimal_digits shortest_digits(std::string_view stored, double value) {
   if (is_residue) return rounded;
   end = std::to_chars(text, std::end(text), value, scientific).ptr;
   const auto shortest = digits_in({text, end});
-  return shortest.digits.size() < own.digits.size() ? shortest : own;
+  return shortest.digits.size() < written.digits.size() ? shortest : written;
 }
 
 std::string plain_text(decimal_digits number) {

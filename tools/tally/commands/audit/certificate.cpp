@@ -41,11 +41,12 @@ result<std::string> own_prefix(client::connection& client, const std::string& fu
   if (table == nullptr || table->owner_fields == 0) return std::string(); // the order decides
   TALLYMESH_TRY(const auto session, client.whoami());
   const auto account = client::principal_of(session);
-  const auto own = own_rows_of(*table, table->readers, account.actor());
-  if (own.empty() || may_read(*table, account.actor())) return std::string();
+  const auto reader_rows = own_rows_of(*table, table->readers, account.actor());
+  if (reader_rows.empty() || may_read(*table, account.actor())) return std::string();
   std::string prefix;
-  append_key_part(prefix, true, own[0][0].second.to_text());
-  if (own.size() == 1 && own[0][0].first == table->fields[table->key[0]].name) return prefix;
+  append_key_part(prefix, true, reader_rows[0][0].second.to_text());
+  if (reader_rows.size() == 1 && reader_rows[0][0].first == table->fields[table->key[0]].name)
+    return prefix;
   return make_error(
       errc::bad_config,
       "you may read the rows where " + own_values_text(table->readers, account.actor())

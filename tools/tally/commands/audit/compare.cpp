@@ -62,17 +62,17 @@ void print_comparison(const std::vector<node_digest>& nodes, const node_comparis
   columns.push_back({"records", true});
   columns.push_back({"execution"});
   std::vector<std::vector<cell>> lines;
-  for (const auto& each : nodes) {
+  for (const auto& node : nodes) {
     auto& line = lines.emplace_back();
-    line.emplace_back(each.node);
-    line.emplace_back(each.failure ? "-" : grouped(each.height));
+    line.emplace_back(node.node);
+    line.emplace_back(node.failure ? "-" : grouped(node.height));
     for (const auto& name : tables)
-      line.emplace_back(records_of(each, name));
+      line.emplace_back(records_of(node, name));
     std::uint64_t sum = 0;
-    for (const auto& [name, state] : each.tables)
+    for (const auto& [name, state] : node.tables)
       sum += state.records;
-    line.emplace_back(each.failure ? "-" : grouped(sum));
-    line.emplace_back(each.failure ? "-" : each.execution.substr(0, 12));
+    line.emplace_back(node.failure ? "-" : grouped(sum));
+    line.emplace_back(node.failure ? "-" : node.execution.substr(0, 12));
   }
   print_table(std::cout, columns, lines);
   std::cout << '\n';
@@ -86,16 +86,16 @@ void print_comparison(const std::vector<node_digest>& nodes, const node_comparis
 
 json::value as_json(const std::vector<node_digest>& nodes, const node_comparison& verdict) {
   json::array list;
-  for (const auto& each : nodes) {
+  for (const auto& node : nodes) {
     json::array tables;
-    for (const auto& [name, state] : each.tables)
+    for (const auto& [name, state] : node.tables)
       tables.push_back({{"table", name}, {"records", state.records}, {"digest", state.digest}});
-    list.push_back({{"node", each.node},
-                    {"height", each.height},
-                    {"salt_digest", each.salt_digest},
-                    {"execution", each.execution},
+    list.push_back({{"node", node.node},
+                    {"height", node.height},
+                    {"salt_digest", node.salt_digest},
+                    {"execution", node.execution},
                     {"tables", std::move(tables)}});
-    if (each.failure) list.back().get_object()["error"] = each.failure->context;
+    if (node.failure) list.back().get_object()["error"] = node.failure->context;
   }
   json::array differences;
   for (const auto& each : verdict.differences)

@@ -70,23 +70,25 @@ exit_code run_list(const discrepancy_options& options, const invocation& args) {
   client::connection client(at->target);
   const auto all = list_table(client, all_discrepancies);
   if (!all) return report(all.error());
-  json::array chosen;
+  json::array selected;
   std::vector<std::vector<cell>> lines;
-  for (const auto& each : *all) {
-    if (!is_selected(options, each) || number_at(each, "opened_ms") > *before_ms) continue;
-    chosen.push_back(each);
+  for (const auto& discrepancy : *all) {
+    if (!is_selected(options, discrepancy) || number_at(discrepancy, "opened_ms") > *before_ms)
+      continue;
+    selected.push_back(discrepancy);
     lines.push_back(
-        {text_at(each, "id"), text_at(each, "subject"),
-         grouped(static_cast<std::uint64_t>(number_at(each, "rows"))), text_at(each, "cause"),
-         text_at(each, "from") + " asks " + text_at(each, "to"),
-         text_at(each, text_at(each, "state") == "answered" ? "answer" : "state"),
-         waits_for(each),
+        {text_at(discrepancy, "id"), text_at(discrepancy, "subject"),
+         grouped(static_cast<std::uint64_t>(number_at(discrepancy, "rows"))),
+         text_at(discrepancy, "cause"),
+         text_at(discrepancy, "from") + " asks " + text_at(discrepancy, "to"),
+         text_at(discrepancy, text_at(discrepancy, "state") == "answered" ? "answer" : "state"),
+         waits_for(discrepancy),
          duration_text(
-             std::chrono::milliseconds(wall_clock_ms() - number_at(each, "opened_ms"))),
-         due_text(each)});
+             std::chrono::milliseconds(wall_clock_ms() - number_at(discrepancy, "opened_ms"))),
+         due_text(discrepancy)});
   }
   if (args.json())
-    print_json(chosen);
+    print_json(selected);
   else if (lines.empty() && args.output == output_format::table)
     std::cout << ((options.state + options.party + options.older_than).empty()
                       ? "no open discrepancies\n"
@@ -202,14 +204,14 @@ exit_code show_discrepancy(const discrepancy_options& options, const invocation&
 
 exit_code run_act(const discrepancy_options& options, const invocation& args,
                   const char* action) {
-  json::object given{{"id", options.id}};
-  if (!options.answer.empty()) given["answer"] = options.answer;
-  if (!options.note.empty()) given["note"] = options.note;
+  json::object arguments{{"id", options.id}};
+  if (!options.answer.empty()) arguments["answer"] = options.answer;
+  if (!options.note.empty()) arguments["note"] = options.note;
   std::string operations;
   for (const auto& each : options.operations)
     operations += each;
-  if (!operations.empty()) given["operations"] = operations;
-  return act(options.where, "reconciliation", action, std::move(given), args);
+  if (!operations.empty()) arguments["operations"] = operations;
+  return act(options.where, "reconciliation", action, std::move(arguments), args);
 }
 
 exit_code run_close(const discrepancy_options& options, const invocation& args) {

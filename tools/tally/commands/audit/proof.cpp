@@ -56,16 +56,16 @@ void add_change_lines(const json::value& operation, proof_lines& lines) {
 void print_proof(const json::value& proven, const proof_basis& basis) {
   proof_lines lines{{"block", "height " + std::to_string(number_at(proven, "height")) + ", "
                                   + time_text(number_at(proven, "time_ms"))}};
-  for (const auto& each : list_at(proven, "operations")) {
-    const auto key = text_at(each, "author_key");
-    lines.push_back({"operation", text_at(each, "id")});
-    lines.push_back({"author", text_at(each, "author")
+  for (const auto& operation : list_at(proven, "operations")) {
+    const auto key = text_at(operation, "author_key");
+    lines.push_back({"operation", text_at(operation, "id")});
+    lines.push_back({"author", text_at(operation, "author")
                                    + (key.empty() ? ", by the word of its node: no signature "
                                                     "of the account"
                                                   : ", signed with the account's key " + key)});
-    add_request_lines(each, lines);
-    add_result_lines(each, lines);
-    add_change_lines(each, lines);
+    add_request_lines(operation, lines);
+    add_result_lines(operation, lines);
+    add_change_lines(operation, lines);
   }
   basis.add_to(lines);
   print_table(std::cout, {{"what"}, {"value"}}, lines);

@@ -132,15 +132,15 @@ void add_votes(command& group) {
       {"withdraw", "Withdraw your own proposal.",
        [](const auto& o, const auto& t) { return run_vote(o, t, "withdraw", "withdrawn"); }},
   };
-  for (const auto& each : votes) {
+  for (const auto& vote : votes) {
     const auto options = std::make_shared<contract_options>();
-    auto& subcommand = add_contract_command(group, each.name, each.help,
-                                            {"tally contract " + std::string(each.name)
+    auto& subcommand = add_contract_command(group, vote.name, vote.help,
+                                            {"tally contract " + std::string(vote.name)
                                              + " 0193f2b04c8a7d6e5f40312233445566 --node coop"},
-                                            options, each.run);
+                                            options, vote.run);
     subcommand.argument("PROPOSAL", options->proposal,
                         "ID of the proposal; see `tally contract status`");
-    if (std::string_view(each.name) != "withdraw")
+    if (std::string_view(vote.name) != "withdraw")
       subcommand.option("--reason", options->reason, "Reason; stays on the chain");
   }
 }

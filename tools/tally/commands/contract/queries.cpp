@@ -165,16 +165,16 @@ exit_code run_history(const contract_options& options, const invocation& args) {
     if (text_at(each, "proposal").empty())
       lines.push_back({"0", "genesis: version " + std::to_string(number_at(each, "version")),
                        text_at(each, "digest").substr(0, 12), "-", "-"});
-  for (const auto& each : *proposals) {
-    const auto details = with_votes(client, each);
+  for (const auto& proposal : *proposals) {
+    const auto details = with_votes(client, proposal);
     if (!details) return report(details.error());
     std::string voters;
     for (const auto& vote : list_at(*details, "node_votes"))
       if (const auto* yes = member(vote, "approve"); yes != nullptr && *yes == true)
         voters += (voters.empty() ? "" : ", ") + text_at(vote, "account");
-    lines.push_back({std::to_string(number_at(each, "decided_height")), proposal_line(each),
-                     text_at(each, "digest", "-").substr(0, 12), text_at(each, "proposer"),
-                     voters});
+    lines.push_back({std::to_string(number_at(proposal, "decided_height")),
+                     proposal_line(proposal), text_at(proposal, "digest", "-").substr(0, 12),
+                     text_at(proposal, "proposer"), voters});
     all.push_back(*details);
   }
   if (lines.empty()) {
@@ -281,7 +281,7 @@ result<std::vector<std::string>> unasked_members(const place& where,
 exit_code run_verify(const contract_options& options, const invocation& args) {
   const auto source = read_contract_file(options.file);
   if (!source) return report(source.error());
-  const auto wanted = hash(digest_kind::contract, as_bytes(*source)).hex();
+  const auto file_digest = hash(digest_kind::contract, as_bytes(*source)).hex();
   const auto gateways = find_gateways(options.where);
   if (!gateways) return report(gateways.error());
   auto clients = clients_of(*gateways);
@@ -293,7 +293,7 @@ exit_code run_verify(const contract_options& options, const invocation& args) {
   std::vector<std::vector<cell>> lines;
   for (std::size_t i = 0; i < answers.size(); ++i) {
     const auto reported = answers[i] ? answers[i]->digest : std::string();
-    const bool match = reported == wanted;
+    const bool match = reported == file_digest;
     if (match)
       ++same;
     else if (answers[i] || answers[i].error().code == errc::not_found)
@@ -319,7 +319,7 @@ exit_code run_verify(const contract_options& options, const invocation& args) {
       knows == nullptr ? json::value() : proposal_in_force(*knows, options.name);
   if (!proposal) return report(proposal.error());
   if (args.json()) {
-    print_json({{"file_digest", wanted},
+    print_json({{"file_digest", file_digest},
                 {"same", verified},
                 {"nodes", nodes},
                 {"not_asked", json::array(unasked->begin(), unasked->end())},

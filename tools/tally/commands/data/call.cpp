@@ -25,15 +25,15 @@ result<json::object> arguments_of(const action_call& options) {
     json::error_code failed;
     json::parse_options strict;
     strict.max_depth = 16;
-    const auto given = json::parse(options.json, failed, {}, strict);
-    if (failed || !given.is_object())
+    const auto parsed = json::parse(options.json, failed, {}, strict);
+    if (failed || !parsed.is_object())
       return make_error(
           errc::bad_config,
           "--json is not a JSON object; example: --json '{\"order_id\": \"A17\"}'");
     if (const auto key = repeated_key(options.json))
       return make_error(errc::bad_config,
                         "--json has the key " + std::string(key->substr(0, 64)) + " twice");
-    arguments = given.get_object();
+    arguments = parsed.get_object();
   }
   TALLYMESH_CHECK(add_assignments(arguments, options.parameters));
   return arguments;

@@ -78,13 +78,13 @@ std::string row_text(const json::object& row) {
 /// A line for each field that differs: its name and both values. A new or deleted row is one
 /// line, unless a field is chosen.
 std::vector<std::vector<cell>> fields_of(const api::row_change& change,
-                                         const std::string& chosen) {
+                                         const std::string& only_field) {
   static const json::object nothing;
   const auto *before = change.before.json.if_object(), *after = change.after.json.if_object();
   if (change.erased) return {{"erased", cell::missing(), cell::missing()}};
-  if (chosen.empty() && before == nullptr && after != nullptr)
+  if (only_field.empty() && before == nullptr && after != nullptr)
     return {{"new row", cell::missing(), row_text(*after)}};
-  if (chosen.empty() && after == nullptr && before != nullptr)
+  if (only_field.empty() && after == nullptr && before != nullptr)
     return {{"deleted row", row_text(*before), cell::missing()}};
   const auto &old = before == nullptr ? nothing : *before,
              &now = after == nullptr ? nothing : *after;
@@ -94,7 +94,7 @@ std::vector<std::vector<cell>> fields_of(const api::row_change& change,
     // Nobody can tell here whether an unreadable value has changed.
     const bool is_same =
         a != nullptr && b != nullptr && *a == *b && unreadable_cause(*a).empty();
-    if ((!chosen.empty() && name != chosen) || is_same) return;
+    if ((!only_field.empty() && name != only_field) || is_same) return;
     lines.push_back({std::string(name), a == nullptr ? cell::missing() : shown(*a),
                      b == nullptr ? cell::missing() : shown(*b)});
   };

@@ -48,11 +48,12 @@ exit_code run_order(const erase_options& options, const invocation& args) {
 result<std::vector<json::value>> orders_with_id(client::connection& client,
                                                 const std::string& id) {
   TALLYMESH_TRY(const auto session, client.whoami());
-  TALLYMESH_TRY(auto own,
+  TALLYMESH_TRY(auto account_orders,
                 list_table(client, "erasure.erasures", {{"id", id}, {"node", session.home}}));
-  std::erase_if(
-      own, [&](const json::value& order) { return text_at(order, "author") != session.name; });
-  if (!own.empty()) return own;
+  std::erase_if(account_orders, [&](const json::value& order) {
+    return text_at(order, "author") != session.name;
+  });
+  if (!account_orders.empty()) return account_orders;
   return list_table(client, "erasure.erasures", {{"id", id}});
 }
 
@@ -100,28 +101,28 @@ bool is_complete(const std::vector<proven_erasure>& all) {
 
 json::array as_json(const std::vector<proven_erasure>& all) {
   json::array out;
-  for (const auto& each : all) {
+  for (const auto& proven : all) {
     json::array erased_by, missing;
-    for (const auto& name : each.erased_by)
+    for (const auto& name : proven.erased_by)
       erased_by.emplace_back(name);
-    for (const auto& name : each.missing)
+    for (const auto& name : proven.missing)
       missing.emplace_back(name);
-    out.push_back(json::object{{"operation", each.order.id.hex()},
-                               {"table", each.order.table},
-                               {"row_key", to_hex(each.order.key)},
-                               {"reason", each.order.reason},
-                               {"ordered_by", each.order.author + "@" + each.order.node},
-                               {"height", each.order.height},
+    out.push_back(json::object{{"operation", proven.order.id.hex()},
+                               {"table", proven.order.table},
+                               {"row_key", to_hex(proven.order.key)},
+                               {"reason", proven.order.reason},
+                               {"ordered_by", proven.order.author + "@" + proven.order.node},
+                               {"height", proven.order.height},
                                {"erased_by", std::move(erased_by)},
                                {"missing", std::move(missing)}});
-    each.basis.add_to(out.back().get_object());
+    proven.basis.add_to(out.back().get_object());
   }
   return out;
 }
 
 void print(const std::vector<proven_erasure>& all) {
-  for (const auto& each : all) {
-    const auto& erasure = each.order;
+  for (const auto& proven : all) {
+    const auto& erasure = proven.order;
     std::vector<std::vector<cell>> lines{
         {"operation", erasure.id.hex()},
         {"table", erasure.table},
@@ -131,10 +132,10 @@ void print(const std::vector<proven_erasure>& all) {
                            + std::to_string(erasure.height) + ", "
                            + time_text(erasure.time_ms)},
         {"erased by",
-         cell(each.erased_by.empty() ? "-" : joined(each.erased_by), colour::green)},
-        {"missing", cell(each.missing.empty() ? "-" : joined(each.missing),
-                         each.missing.empty() ? colour::none : colour::red)}};
-    each.basis.add_to(lines);
+         cell(proven.erased_by.empty() ? "-" : joined(proven.erased_by), colour::green)},
+        {"missing", cell(proven.missing.empty() ? "-" : joined(proven.missing),
+                         proven.missing.empty() ? colour::none : colour::red)}};
+    proven.basis.add_to(lines);
     print_table(std::cout, {{"what"}, {"value"}}, lines);
   }
 }

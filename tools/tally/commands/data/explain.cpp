@@ -24,16 +24,16 @@ void print_rights(const api::access_report& answer) {
   std::cout << ", by contract " << contract << " version " << answer.version << '\n';
   if (!answer.active) std::cout << "This account is disabled, so it has no rights.\n";
   std::vector<std::vector<cell>> lines;
-  for (const auto& each : answer.rights) {
-    const bool yes = each.given;
-    const auto line = each.line;
+  for (const auto& right : answer.rights) {
+    const bool yes = right.given;
+    const auto line = right.line;
     const auto place = line == 0 ? contract + ": not declared, so nobody has it"
                                  : contract + ":" + std::to_string(line);
-    const auto where = each.only_where.value_or(""), role = each.needs_role.value_or("");
+    const auto where = right.only_where.value_or(""), role = right.needs_role.value_or("");
     const auto given = yes ? (where.empty() ? "yes" : "where " + where)
                            : (role.empty() ? "no" : "no: needs the role " + role);
-    lines.push_back({printable(each.right), printable(given),
-                     yes ? printable(each.by.value_or("")) : "", place});
+    lines.push_back({printable(right.right), printable(given),
+                     yes ? printable(right.by.value_or("")) : "", place});
   }
   print_table(std::cout, {{"right"}, {"given"}, {"by"}, {"line"}}, lines);
 }

@@ -27,16 +27,16 @@ struct export_options {
 std::string json_line(const value_map& row, const std::vector<std::string>& columns) {
   json::object out;
   for (const auto& name : columns) {
-    const auto* held = find(row, name);
-    if (held == nullptr || held->is_null()) continue;
-    if (const auto cause = unreadable_cause(*held); !cause.empty())
+    const auto* content = find(row, name);
+    if (content == nullptr || content->is_null()) continue;
+    if (const auto cause = unreadable_cause(*content); !cause.empty())
       out[name].emplace_object()[contracts::encryption::unreadable_member] = cause;
-    else if (const auto* number = held->as<std::int64_t>())
+    else if (const auto* number = content->as<std::int64_t>())
       out[name] = *number;
-    else if (const auto* flag = held->as<bool>())
+    else if (const auto* flag = content->as<bool>())
       out[name] = *flag;
     else
-      out[name] = held->to_text();
+      out[name] = content->to_text();
   }
   return json::serialize(out);
 }
@@ -44,12 +44,12 @@ std::string json_line(const value_map& row, const std::vector<std::string>& colu
 std::string csv_line(const value_map& row, const std::vector<std::string>& columns) {
   std::string out;
   for (const auto& name : columns) {
-    const auto* held = find(row, name);
+    const auto* content = find(row, name);
     if (&name != columns.data()) out += ',';
-    if (held == nullptr) continue;
+    if (content == nullptr) continue;
     // `tally store` refuses this mark, while an empty cell would remove the value.
-    out += unreadable_cause(*held).empty() ? csv_cell(held->to_text())
-                                           : std::string(unreadable_mark);
+    out += unreadable_cause(*content).empty() ? csv_cell(content->to_text())
+                                              : std::string(unreadable_mark);
   }
   return out;
 }

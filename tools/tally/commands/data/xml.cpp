@@ -68,22 +68,22 @@ result<std::string> fault_of(const xml_options& options, const std::string& send
 }
 
 /// As if the operation had been executed in block 1.
-std::string answer_text(const xml::exchange& given, configs::answer_code code,
+std::string answer_text(const xml::exchange& exchange, configs::answer_code code,
                         const std::string& outcome) {
   xml::verdict verdict;
   verdict.code = code;
   verdict.outcome = verdict.reason = outcome;
   verdict.height = 1;
   verdict.time_ms = wall_clock_ms();
-  return given.answer(verdict).text;
+  return exchange.answer(verdict).text;
 }
 
-json::object answers_of(const xml::exchange& given, const std::string& fault) {
+json::object answers_of(const xml::exchange& exchange, const std::string& fault) {
   json::object out;
-  if (given.refused()) {
-    auto why = *given.refused();
+  if (exchange.refused()) {
+    auto why = *exchange.refused();
     why.time_ms = wall_clock_ms();
-    out["refused"] = given.answer(why).text;
+    out["refused"] = exchange.answer(why).text;
     return out;
   }
   if (!fault.empty()) {
@@ -92,15 +92,15 @@ json::object answers_of(const xml::exchange& given, const std::string& fault) {
     verdict.time_ms = wall_clock_ms();
     verdict.outcome = "bad_body";
     verdict.reason = fault;
-    out["refused"] = given.answer(verdict).text;
+    out["refused"] = exchange.answer(verdict).text;
     return out;
   }
-  out["done"] = answer_text(given, configs::answer_code::done, "done");
+  out["done"] = answer_text(exchange, configs::answer_code::done, "done");
   std::string reason = "forbidden";
-  for (const auto& [name, code] : given.transaction()->codes)
+  for (const auto& [name, code] : exchange.transaction()->codes)
     if (name != "done" && name != "*") reason = name;
   out["refused by the contract: " + reason] =
-      answer_text(given, configs::answer_code::refused, reason);
+      answer_text(exchange, configs::answer_code::refused, reason);
   return out;
 }
 
@@ -113,29 +113,29 @@ exit_code run_check(const xml_options& options, const invocation& args) {
   if (!sample) return report(sample.error());
   const auto sender = sender_of(options, *map->messages());
   const auto request = request_in(*sample);
-  const xml::exchange given(map->messages(), sender, request.content_type, request.body);
+  const xml::exchange exchange(map->messages(), sender, request.content_type, request.body);
   std::string fault;
-  if (given.refused()) {
-    fault = given.refused()->reason;
+  if (exchange.refused()) {
+    fault = exchange.refused()->reason;
   } else {
-    auto checked = fault_of(options, sender, given.operation());
+    auto checked = fault_of(options, sender, exchange.operation());
     if (!checked) return report(checked.error());
     fault = std::move(*checked);
   }
-  const auto answers = answers_of(given, fault);
+  const auto answers = answers_of(exchange, fault);
   if (args.json()) {
     json::object out{{"sender", sender}, {"refused", fault}, {"answers", answers}};
-    if (!given.refused()) out["operation"] = contracts::to_json(given.operation());
+    if (!exchange.refused()) out["operation"] = contracts::to_json(exchange.operation());
     print_json(out);
     return fault.empty() ? exit_code::ok : exit_code::differs;
   }
   std::cout << "sender       " << printable(sender) << '\n';
-  if (given.transaction() != nullptr)
-    std::cout << "transaction  " << printable(given.transaction()->name) << '\n';
-  if (!given.refused())
+  if (exchange.transaction() != nullptr)
+    std::cout << "transaction  " << printable(exchange.transaction()->name) << '\n';
+  if (!exchange.refused())
     std::cout << "operation    "
-              << printable(json::serialize(contracts::to_json(given.operation()))) << '\n';
-  for (const auto& each : given.unused())
+              << printable(json::serialize(contracts::to_json(exchange.operation()))) << '\n';
+  for (const auto& each : exchange.unused())
     std::cout << "not used     " << printable(each) << '\n';
   if (!fault.empty()) std::cout << "refused      " << printable(fault) << '\n';
   for (const auto& each : answers)

@@ -256,15 +256,15 @@ exit_code run_statement(const settle_options& options, const invocation& args) {
     return exit_code::ok;
   }
   std::vector<std::vector<cell>> lines;
-  for (const auto& each : *entries) {
-    const auto state = text_at(each, "state");
-    lines.push_back({text_at(each, "payer"), std::to_string(number_at(each, "number")),
-                     text_at(each, "payee"), book->money(each, "amount"),
-                     text_at(each, "row", text_at(each, "reference", "-")),
-                     time_text(number_at(each, "time_ms")),
-                     cell(text_at(each, "kind") == "payment" ? "payment received" : state,
+  for (const auto& entry : *entries) {
+    const auto state = text_at(entry, "state");
+    lines.push_back({text_at(entry, "payer"), std::to_string(number_at(entry, "number")),
+                     text_at(entry, "payee"), book->money(entry, "amount"),
+                     text_at(entry, "row", text_at(entry, "reference", "-")),
+                     time_text(number_at(entry, "time_ms")),
+                     cell(text_at(entry, "kind") == "payment" ? "payment received" : state,
                           state == "disputed" ? colour::red : colour::none),
-                     text_at(each, "reason", "")});
+                     text_at(entry, "reason", "")});
   }
   print_table(std::cout,
               {{"payer"},
