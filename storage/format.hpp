@@ -5,6 +5,6 @@
 
 namespace tallymesh::storage {
 
-constexpr std::uint32_t store_format = 16;
+constexpr std::uint32_t store_format = 17;
 
 } // namespace tallymesh::storage

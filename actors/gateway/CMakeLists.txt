@@ -26,7 +26,7 @@ add_library(tallymesh_api STATIC
   queries/unwrapped_keys.cpp
   queries/whole_tables.cpp
   encryption/author_keys.cpp
-  encryption/custody.cpp
+  encryption/key_management.cpp
   encryption/encryptor.cpp
   events/event_reader.cpp
   events/event_source.cpp

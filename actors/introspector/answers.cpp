@@ -279,8 +279,8 @@ result<folded_rows> fold_rows(const storage::ledger& ledger, const std::string& 
   constexpr std::size_t at_once = 16;
   folded_rows out;
   while (out.count < limit) {
-    const auto wanted = std::min(at_once, limit - out.count);
-    TALLYMESH_TRY(const auto page, ledger.rows(table, after, wanted));
+    const auto slice_rows = std::min(at_once, limit - out.count);
+    TALLYMESH_TRY(const auto page, ledger.rows(table, after, slice_rows));
     for (const auto& row : page) {
       const auto one = hash(digest_kind::record, {salt, row.key, row.row});
       out.all = hash(digest_kind::table, {out.all.raw, one.raw});
@@ -292,7 +292,7 @@ result<folded_rows> fold_rows(const storage::ledger& ledger, const std::string& 
     }
     out.count += page.size();
     if (!page.empty()) after = out.last = page.back().key;
-    if (page.size() < wanted) break;
+    if (page.size() < slice_rows) break;
   }
   return out;
 }
@@ -453,16 +453,16 @@ result<bool> find_deferred(const node::context& context, const operation_id& id,
   std::size_t read_bytes = 0;
   TALLYMESH_TRY(const auto usage, context.ledger->usage());
   for (const auto& node : usage)
-    for (const auto& each : node.backlog) {
+    for (const auto& waiting : node.backlog) {
       if (read_bytes > max_bytes) {
         out.unsure = "too many operations are deferred to search them";
         return false;
       }
-      TALLYMESH_TRY(const auto batch, context.batches->get(each.tip));
+      TALLYMESH_TRY(const auto batch, context.batches->get(waiting.tip));
       read_bytes += batch->body.size();
       const auto& operations = batch->content.operations;
       const auto found = std::ranges::find(operations, id, &operation::id);
-      if (!each.contains(found - operations.begin())) continue;
+      if (!waiting.contains(found - operations.begin())) continue;
       out.where = "deferred";
       return true;
     }

@@ -129,15 +129,15 @@ result<void, refusal> refuse_if_too_many(transaction& tx, std::string_view kind,
     TALLYMESH_TRY(auto all, tx.find("mesh.proposals", 2,
                                     value_list{std::string(tx.facts().author.node), state},
                                     max_open_of_node + 1));
-    for (const auto& each : all) {
-      if (has_expired(tx, each)) {
-        TALLYMESH_CHECK(close(tx, each, {"refused", "timed_out"}));
+    for (const auto& earlier : all) {
+      if (has_expired(tx, earlier)) {
+        TALLYMESH_CHECK(close(tx, earlier, {"refused", "timed_out"}));
         continue;
       }
       ++of_node;
-      if (text_in(each, "proposer") != self) continue;
+      if (text_in(earlier, "proposer") != self) continue;
       ++of_account;
-      if (text_in(each, "kind") == kind && text_in(each, "contract") == contract)
+      if (text_in(earlier, "kind") == kind && text_in(earlier, "contract") == contract)
         return refused("already_open");
     }
   }

@@ -167,10 +167,10 @@ return {
       fields = { version = name, prices = digest },
       read   = anyone,
     },
-    -- Votes on changes that are not decided yet. `motion` is the digest of the arguments.
+    -- Votes on changes that are not decided yet. `arguments_digest` is the digest of the arguments.
     node_votes = {
       key    = { "action", "subject", "node" },
-      fields = { action = name, subject = name, node = name, motion = digest, time_ms = int64 },
+      fields = { action = name, subject = name, node = name, arguments_digest = digest, time_ms = int64 },
       read   = anyone,
     },
     -- The nodes that were asked to sign a certificate, a line each: number, name and link key.

@@ -234,13 +234,13 @@ struct vote_count {
 
 /// S20.1: the author's vote and the equal ones among `rows`.
 result<vote_count, refusal> count_votes(transaction& tx, const std::vector<value_map>& rows,
-                                        const digest& motion) {
+                                        const digest& arguments_digest) {
   const auto& mesh = tx.rules().mesh();
   std::set<std::string_view> agree{tx.facts().author.node};
   for (const auto& each : rows) {
     const auto& node = text_in(each, "node");
     const auto cast_ms = number_in(each, "time_ms");
-    if (raw_in<digest>(each, "motion") != motion || !is_voter(mesh, node)
+    if (raw_in<digest>(each, "arguments_digest") != arguments_digest || !is_voter(mesh, node)
         || tx.facts().time_ms > cast_ms + vote_lifetime_ms)
       continue;
     TALLYMESH_TRY(const auto voter, row_of(tx, node));
@@ -271,9 +271,9 @@ result<void, refusal> cast_vote(transaction& tx, const std::string& action, deci
   if (find(arguments, "address") && !is_address(text_in(arguments, "address")))
     return refused("bad_address");
   remove_false_flags(arguments);
-  const auto motion = motion_of(arguments);
+  const auto arguments_digest = arguments_digest_of(arguments);
   TALLYMESH_TRY(const auto rows, tx.range(votes_table, {action, subject}, limits::max_members));
-  TALLYMESH_TRY(auto counted, count_votes(tx, rows, motion));
+  TALLYMESH_TRY(auto counted, count_votes(tx, rows, arguments_digest));
   if (alone) counted = {1, 1};
   const bool decided = counted.votes >= counted.needed;
   // Each vote is tried as if it decided, so that already the first one gets a refusal.
@@ -289,11 +289,12 @@ result<void, refusal> cast_vote(transaction& tx, const std::string& action, deci
     TALLYMESH_CHECK(seal(tx));
   } else {
     tx.rewind(before);
-    TALLYMESH_CHECK(tx.put(votes_table, make_row({{"action", action},
-                                                  {"motion", raw_value(motion)},
-                                                  {"node", std::string(account.node)},
-                                                  {"subject", subject},
-                                                  {"time_ms", tx.facts().time_ms}})));
+    TALLYMESH_CHECK(
+        tx.put(votes_table, make_row({{"action", action},
+                                      {"arguments_digest", raw_value(arguments_digest)},
+                                      {"node", std::string(account.node)},
+                                      {"subject", subject},
+                                      {"time_ms", tx.facts().time_ms}})));
   }
   return tx.emit("node_vote", make_row({{"decided", decided},
                                         {"needed", static_cast<std::int64_t>(counted.needed)},
@@ -370,7 +371,7 @@ result<void, refusal> perform(transaction& tx, std::string_view action,
   return refuse(outcome::unknown_action, action);
 }
 
-digest motion_of(value_map arguments) {
+digest arguments_digest_of(value_map arguments) {
   remove_false_flags(arguments);
   return hash(digest_kind::record, encode(arguments));
 }

@@ -16,8 +16,8 @@ constexpr std::int64_t max_blocks_behind = 1000;
 result<void, refusal> perform(transaction& tx, std::string_view action,
                               const value_map& arguments);
 
-/// The field `motion` of mesh.node_votes, for a vote with these arguments.
-digest motion_of(value_map arguments);
+/// The field `arguments_digest` of mesh.node_votes, for a vote with these arguments.
+digest arguments_digest_of(value_map arguments);
 
 /// S30.6: what a recovery block does. It replaces a voter set that is only sealed.
 result<void, refusal> recover(transaction& tx, const recovery_terms& terms);

@@ -28,17 +28,17 @@ struct argument_finder {
       return add_native(*declared, action_name == "store", arguments);
     const auto* action = declared->find_action(action_name);
     if (action == nullptr) return;
-    for (const auto& each : action->encrypted) {
-      auto* argument = member_of(arguments, each.param);
+    for (const auto& parameter : action->encrypted) {
+      auto* argument = member_of(arguments, parameter.param);
       if (argument == nullptr || argument->is_null()) continue;
-      const auto& to = *declared->find_table(each.table);
+      const auto& to = *declared->find_table(parameter.table);
       if (auto key = key_of(to, arguments))
         found.push_back({&to,
-                         to.find_encrypted(each.field),
+                         to.find_encrypted(parameter.field),
                          std::move(*key),
                          argument,
                          {},
-                         each.param,
+                         parameter.param,
                          step});
     }
   }
@@ -134,16 +134,18 @@ value_map owners_of_scope(const table& declared, bytes_view scope_key) {
   return {};
 }
 
-std::optional<std::string> upgrade_obstacle(const contract& now, const contract& next) {
+std::optional<std::string> upgrade_failed_precondition(const contract& now,
+                                                       const contract& next) {
   for (const auto& before : now.tables)
     if (const auto* after = next.find_table(before.name))
-      if (auto obstacle = changed_encryption(before.full_name, before.fields, after->fields))
-        return obstacle;
+      if (auto failed_precondition =
+              changed_encryption(before.full_name, before.fields, after->fields))
+        return failed_precondition;
   for (const auto& before : now.actions)
     if (const auto* after = next.find_action(before.name))
-      if (auto obstacle =
+      if (auto failed_precondition =
               changed_encryption(now.name + "." + before.name, before.params, after->params))
-        return obstacle;
+        return failed_precondition;
   return std::nullopt;
 }
 

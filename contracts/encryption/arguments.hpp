@@ -42,6 +42,7 @@ bytes scope_key_of(const table& declared, bytes_view row_key);
 value_map owners_of_scope(const table& declared, bytes_view scope_key);
 
 /// Why `next` cannot replace `now`; nothing if it can. No node can convert encrypted values.
-std::optional<std::string> upgrade_obstacle(const contract& now, const contract& next);
+std::optional<std::string> upgrade_failed_precondition(const contract& now,
+                                                       const contract& next);
 
 } // namespace tallymesh::contracts::encryption

@@ -113,8 +113,9 @@ private:
       if (each.check_upgrade != nullptr)
         if (const auto good = each.check_upgrade(before, next.declared); !good)
           return refused(activation_fault::closed_rows, good.error().context);
-    if (auto obstacle = encryption::upgrade_obstacle(before, next.declared))
-      return refused(activation_fault::encryption_changed, std::move(*obstacle));
+    if (auto failed_precondition =
+            encryption::upgrade_failed_precondition(before, next.declared))
+      return refused(activation_fault::encryption_changed, std::move(*failed_precondition));
     assign_slots(before, next.declared);
     auto rules = tx_.rules().with(std::move(next));
     if (!rules) return refused(activation_fault::contradicts_others, rules.error().context);

@@ -160,11 +160,11 @@ result<void, refusal> check_expected(transaction& tx, const table& table, bytes_
   TALLYMESH_CHECK(tx.charge_validation(table.fields));
   TALLYMESH_TRY(const auto values, convert_expected(table, *fields));
   TALLYMESH_TRY(const auto encoded, key_of(table, key));
-  TALLYMESH_TRY(const auto held, tx.held(table, encoded));
+  TALLYMESH_TRY(const auto present, tx.held(table, encoded));
   const bool must_exist = word == nullptr || *word == "present";
-  if (held.row.has_value() != must_exist) return refuse(outcome::conflict, table.name);
+  if (present.row.has_value() != must_exist) return refuse(outcome::conflict, table.name);
   if (values.empty()) return {};
-  TALLYMESH_TRY(const auto row, tx.decoded(*held.row));
+  TALLYMESH_TRY(const auto row, tx.decoded(*present.row));
   for (const auto& [name, each] : values)
     if (const auto* stored = find(row, name); stored ? *stored != each : !each.is_null())
       return refuse(outcome::conflict, name);

@@ -65,7 +65,7 @@ local function settle(ctx, record, price)
 end
 
 -- Why the settlement would be refused, or nil.
-local function obstacle(ctx, price, period, currency)
+local function failed_precondition(ctx, price, period, currency)
   if price.own then return nil end
   if not period or period.state ~= "open" then return "no_open_period" end
   if not currency then return "no_currency" end
@@ -168,7 +168,7 @@ return {
         local waiting = ctx.find("usage", { state = "reported", month = p.month }, { limit = p.count })
         for _, record in ipairs(waiting) do
           local price, problem = price_of(ctx, record)
-          problem = problem or obstacle(ctx, price, period, currency)
+          problem = problem or failed_precondition(ctx, price, period, currency)
           if problem then set_aside(ctx, record.record_id, problem) else settle(ctx, record, price) end
         end
         return #waiting

@@ -146,16 +146,17 @@ static std::optional<std::string> beyond_rights(const contract_set& rules,
                                                 const actor& account) {
   const actor code{.account = {}, .node = {}, .at = {}, .contract = running};
   for (const auto& [name, entry] : rules.contracts()) {
-    const bool own = name == running; // a contract can read and write all of its own tables
+    const bool is_running =
+        name == running; // a contract can read and write all of its own tables
     for (const auto& table : entry.declared.tables) {
       const bool writes = runs
-                          && (own || may_store(table, code) || may_delete(table, code)
+                          && (is_running || may_store(table, code) || may_delete(table, code)
                               || may_erase(table, code) || may_distribute(table, code));
       const auto only_for_code = [&](const std::vector<grantee>& list) {
-        return (own || writes || covered(list, code)) && !covered(list, account);
+        return (is_running || writes || covered(list, code)) && !covered(list, account);
       };
       if (only_for_code(table.readers)) return table.full_name;
-      if (!own && !writes && !may_read(table, code)) continue;
+      if (!is_running && !writes && !may_read(table, code)) continue;
       for (const auto& [field, list] : table.hidden)
         if (only_for_code(list)) return table.full_name + "." + table.fields[field].name;
       if (!writes) continue;
@@ -166,7 +167,7 @@ static std::optional<std::string> beyond_rights(const contract_set& rules,
         if (!may_read(*rules.find_table(each.table), account)) return each.table;
     }
     for (const auto& action : entry.declared.actions)
-      if (!own && covered(action.may, code) && !covered(action.may, account))
+      if (!is_running && covered(action.may, code) && !covered(action.may, account))
         return name + "." + action.name;
   }
   return std::nullopt;

@@ -175,8 +175,8 @@ struct trace {
   /// read all of that contract
   std::optional<std::string> call;
   /// With calls=true, for a vote that is stored in mesh.node_votes: its arguments, by the
-  /// digest in the field motion
-  std::optional<named<row_fields>> motions;
+  /// digest in the field arguments_digest
+  std::optional<named<row_fields>> vote_arguments;
   std::vector<change> changes;
   /// Changes that would make the response exceed 4 MiB. The histories of the rows have them
   std::uint64_t changes_left_out = 0;
@@ -185,7 +185,8 @@ BOOST_DESCRIBE_STRUCT(trace::block_summary, (), (height, view, digest, time_ms, 
 BOOST_DESCRIBE_STRUCT(trace::batch_summary, (), (lane, seq))
 BOOST_DESCRIBE_STRUCT(trace::change, (), (table, key, before, after, erased))
 BOOST_DESCRIBE_STRUCT(trace, (),
-                      (receipt, block, batch, author, call, motions, changes, changes_left_out))
+                      (receipt, block, batch, author, call, vote_arguments, changes,
+                       changes_left_out))
 
 struct proof_request {
   static constexpr std::size_t max_bytes = 64'000;

@@ -148,20 +148,20 @@ block_tree::block_tree(const execution& executed)
   std::uint32_t next = 0;
   for (std::uint32_t i = 0; i < receipts.size(); ++i) {
     prefetch_after(receipts, i);
-    const auto& each = receipts[i];
-    for (; next < changes.size() && changes[next].position < each.position; ++next)
+    const auto& listed = receipts[i];
+    for (; next < changes.size() && changes[next].position < listed.position; ++next)
       rest(change_hashes_[next]);
     const auto first = next;
-    while (next < changes.size() && changes[next].position == each.position)
+    while (next < changes.size() && changes[next].position == listed.position)
       ++next;
     change_ranges_.emplace_back(first, next);
-    const auto request = hasher.request(salt_of(salt_use::request, i), each.request);
+    const auto request = hasher.request(salt_of(salt_use::request, i), listed.request);
     const auto details =
-        hasher.details(salt_of(salt_use::details, i), each, digest_of_events(each));
+        hasher.details(salt_of(salt_use::details, i), listed, digest_of_events(listed));
     const auto changes_root = tree_root(std::span(change_hashes_).subspan(first, next - first));
     receipt_hashes_.push_back(
-        hasher.receipt(each, next - first, request, details, changes_root));
-    rest(each.height, each.lane, each.seq, each.changes);
+        hasher.receipt(listed, next - first, request, details, changes_root));
+    rest(listed.height, listed.lane, listed.seq, listed.changes);
   }
   for (; next < changes.size(); ++next)
     rest(change_hashes_[next]);

@@ -264,7 +264,7 @@ class Screens(unittest.TestCase):
             "sync.state": schemas["sync_status"]["properties"]["state"]["enum"],
             "sync.decision": schemas["sync_report"]["properties"]["decisions"]["items"]["properties"]["state"]["enum"],
             "effect": choices("lifecycle", "kind"),
-            "motion": listed("contracts/builtin/membership.cpp", r"decisions\[\](.*?);", '"(.+?)"'),
+            "membership": listed("contracts/builtin/membership.cpp", r"decisions\[\](.*?);", '"(.+?)"'),
             "proposal.kind": choices("lifecycle", "kind"), "phase": choices("lifecycle", "phase"),
             "proposal.state": listed("contracts/builtin/lifecycle.lua", r'one_of\{("verifying".*?)\}', r'"(\w+)"'),
         }
@@ -730,7 +730,7 @@ class Administration(unittest.TestCase):
         browser.fill("[name=fingerprint]", fingerprint)
         self.submit()
         votes = mesh.get("/v1/tables/mesh.node_votes/rows?action=add_node&subject=east")["rows"]
-        self.assertEqual((len(votes), len({x["row"]["motion"] for x in votes})), (2, 1))
+        self.assertEqual((len(votes), len({x["row"]["arguments_digest"] for x in votes})), (2, 1))
 
     def test_an_account_is_added_changed_and_disabled(self):
         account = lambda: next(x for x in mesh.get("/v1/accounts") if x["account"] == "li-na@hq")

@@ -123,12 +123,12 @@ private:
     bound.receives = table.receives() && bound.declared != nullptr
                      && may_see_some(bound.declared->readers, account_);
     if (table.receives()) out_.receivers.insert(table.chain);
-    const auto obstacle = table.sends() ? plan_capture(bound) : plan_mirror(bound);
-    if (obstacle.empty()) {
+    const auto failed_precondition = table.sends() ? plan_capture(bound) : plan_mirror(bound);
+    if (failed_precondition.empty()) {
       if (!bound.fields.empty()) add(std::move(bound));
       return {};
     }
-    out_.obstacles.push_back(table.local + ": " + obstacle);
+    out_.failed_preconditions.push_back(table.local + ": " + failed_precondition);
     out_.can_send = out_.can_send && !table.sends();
     if (state_.contains(state_key::receives + table.local)
         && !state_.contains(state_key::missed + table.local))
@@ -168,16 +168,18 @@ private:
                      + "; see `tally account explain`";
   }
 
-  /// R2.1. Returns the obstacle.
+  /// R2.1. Returns the failed precondition.
   std::string check_triggers(binding& bound) {
     std::set<std::string> silent, firing, unlisted;
     bool can_be_silenced = !rights_.replica_grant.empty();
     for (const auto& trigger : bound.table.application_triggers) {
-      const auto& [name, fires_on_replica, overwritten, obstacle, definition] = trigger;
+      const auto& [name, fires_on_replica, overwritten, failed_precondition, definition] =
+          trigger;
       const bool is_allowed = is_listed(bound.settings.triggers, name),
                  is_enabled = is_allowed && !definition.empty();
       const bool fires = fires_on_replica || !rights_.may_act_as_replica || is_enabled;
-      if (fires && !obstacle.empty()) return "its trigger " + name + " " + obstacle;
+      if (fires && !failed_precondition.empty())
+        return "its trigger " + name + " " + failed_precondition;
       if (is_enabled) out_.enabled_triggers.push_back(trigger);
       (fires ? firing : silent).insert(name);
       if (fires && !is_allowed) {
@@ -228,7 +230,7 @@ private:
     }
   }
 
-  /// Returns the obstacle.
+  /// Returns the failed precondition.
   std::string plan_mirror(binding& bound) {
     const auto& name = bound.settings.local;
     const auto& sql_name = bound.table.sql_name;
@@ -241,7 +243,8 @@ private:
       if (key.parent_table == sql_name)
         return "the foreign key " + key.name
                + " refers to it, and a mirror loses rows without asking; drop that key";
-    if (auto obstacle = check_triggers(bound); !obstacle.empty()) return obstacle;
+    if (auto failed_precondition = check_triggers(bound); !failed_precondition.empty())
+      return failed_precondition;
     if (!bound.receives && !is_ours) return unreadable(bound);
     if (!bound.receives) {
       out_.notes.push_back(name + " is empty: " + unreadable(bound));
@@ -380,7 +383,8 @@ private:
       return "the column " + column.name
              + " has no time zone; add one to its [[table]], such as zone = \"Asia/Shanghai\"";
     if (needs_zone) shared.rule.zone = "Z";
-    if (auto obstacle = check_field(bound, shared); !obstacle.empty()) return obstacle;
+    if (auto failed_precondition = check_field(bound, shared); !failed_precondition.empty())
+      return failed_precondition;
     bound.fields.push_back(std::move(shared));
     return {};
   }
@@ -418,7 +422,8 @@ private:
     if (!rules) return rules.error().context;
     std::ranges::sort(*rules, {}, &configs::field_rule::field);
     for (const auto& rule : *rules)
-      if (auto obstacle = bind_rule(bound, rule); !obstacle.empty()) return obstacle;
+      if (auto failed_precondition = bind_rule(bound, rule); !failed_precondition.empty())
+        return failed_precondition;
     const auto shared = bound.shared_fields();
     for (const auto number : bound.declared->key)
       if (const auto& name = bound.declared->fields[number].name; !shared.contains(name))
@@ -457,12 +462,12 @@ private:
       return unreadable(bound)
              + ". Without this right, old values cannot be checked: set on_conflict = "
                "\"local\"";
-    return bound.receives ? rights_.obstacle : "";
+    return bound.receives ? rights_.failed_precondition : "";
   }
 
-  std::string table_obstacle(const local_table& table,
-                             const std::vector<std::string>& allowed) const {
-    if (!table.obstacle.empty()) return table.obstacle;
+  std::string table_failed_precondition(const local_table& table,
+                                        const std::vector<std::string>& allowed) const {
+    if (!table.failed_precondition.empty()) return table.failed_precondition;
     if (const auto& functions = table.foreign_functions;
         !std::ranges::all_of(functions, std::bind_front(is_listed, allowed))) // R5.1
       return "it uses functions of another user, who could act as this account through them. "
@@ -485,11 +490,12 @@ private:
     return state_.text(state_key::captured + bound.settings.local) == bound.settings.chain;
   }
 
-  /// Returns the obstacle.
+  /// Returns the failed precondition.
   std::string plan_capture(binding& bound) {
     const auto& name = bound.settings.local;
     if (bound.declared == nullptr) return unreadable(bound);
-    if (auto obstacle = missing_right(bound); !obstacle.empty()) return obstacle;
+    if (auto failed_precondition = missing_right(bound); !failed_precondition.empty())
+      return failed_precondition;
     if (bound.table.columns.empty()) {
       if (!bound.receives || bound.settings.columns.empty() || is_loaded(bound))
         return "there is no such table";
@@ -499,13 +505,16 @@ private:
         !known.empty() && known != bound.table.sql_name)
       return "this name meant " + known + ", and now means " + bound.table.sql_name
              + "; rename one of them";
-    if (auto obstacle = table_obstacle(bound.table, bound.settings.functions);
-        !obstacle.empty())
-      return obstacle;
+    if (auto failed_precondition =
+            table_failed_precondition(bound.table, bound.settings.functions);
+        !failed_precondition.empty())
+      return failed_precondition;
     if (is_created(bound)) plan_created_table(bound);
-    if (auto obstacle = bind_columns(bound); !obstacle.empty()) return obstacle;
-    if (auto obstacle = bound.receives ? check_triggers(bound) : ""; !obstacle.empty())
-      return obstacle;
+    if (auto failed_precondition = bind_columns(bound); !failed_precondition.empty())
+      return failed_precondition;
+    if (auto failed_precondition = bound.receives ? check_triggers(bound) : "";
+        !failed_precondition.empty())
+      return failed_precondition;
     if (is_created(bound)) plan_indexes(sql_, bound, out_);
 
     set_state(state_key::table + name, bound.table.sql_name);
@@ -680,7 +689,7 @@ bool plan::is_loaded(const sync_state& state) const {
 }
 
 std::string plan::problem(const std::string& file) const {
-  auto all = obstacles;
+  auto all = failed_preconditions;
   if (!grants.empty())
     all.push_back("the user of the database lacks rights; an administrator can grant them with "
                   "`tally sync check "

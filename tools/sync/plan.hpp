@@ -15,13 +15,14 @@ struct set_up_step {
 };
 
 struct plan {
-  std::vector<binding> tables;        ///< without those that have an obstacle
-  std::vector<std::string> obstacles; ///< those of a mirror stop only that mirror
+  std::vector<binding> tables; ///< without those that have a failed precondition
+  std::vector<std::string> failed_preconditions; ///< those of a mirror stop only that mirror
   bool can_send = true;
   std::vector<std::string> notes;
   /// By table, its columns that are named like a field, and are in neither list of the file.
   std::map<std::string, std::vector<std::string>> undecided;
-  std::set<std::string> receivers; ///< tables of the chain, also those with an obstacle
+  std::set<std::string>
+      receivers; ///< tables of the chain, also those with a failed precondition
 
   std::set<std::string> grants;       ///< an administrator must run these before anything works
   std::set<std::string> later_grants; ///< without these, only some rows are rejected
@@ -38,7 +39,7 @@ struct plan {
 
   /// Changes whenever the tables that receive must be loaded again.
   std::string load_version;
-  /// Changes whenever anything in `tables` or `obstacles` does.
+  /// Changes whenever anything in `tables` or `failed_preconditions` does.
   std::string version;
 
   const binding* of_local(std::string_view local) const;

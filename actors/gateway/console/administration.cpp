@@ -42,9 +42,9 @@ result<void> check_node_vote(const query_context& context, const std::string& ac
                                     .conditions = {condition::from_text("action", action),
                                                    condition::from_text("subject", subject)},
                                     .page = {max_page_rows}}));
-  const auto motion = membership::motion_of(arguments);
+  const auto arguments_digest = membership::arguments_digest_of(arguments);
   for (const auto& vote : votes.rows)
-    if (raw_in<digest>(vote.fields, "motion") == motion
+    if (raw_in<digest>(vote.fields, "arguments_digest") == arguments_digest
         && text_in(vote.fields, "node") != context.reader.node
         && number_in(vote.fields, "time_ms") + membership::vote_lifetime_ms > wall_clock_ms())
       return {};

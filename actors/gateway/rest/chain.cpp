@@ -44,24 +44,26 @@ result<api::block> block_at(const backend& node, block_height height) {
 
 /// mesh.node_votes has only a digest of what a node has voted for. Returns the arguments that
 /// have such a digest, and no others.
-std::optional<api::named<api::row_fields>> motions_of(const backend& node,
-                                                      const operation_trace& trace) {
+std::optional<api::named<api::row_fields>> vote_arguments_of(const backend& node,
+                                                             const operation_trace& trace) {
   std::set<std::string> digests;
   for (const auto& change : trace.changes)
     if (change.table == "mesh.node_votes" && change.after)
-      if (const auto* motion = find(*change.after, "motion")) digests.insert(motion->to_text());
+      if (const auto* arguments_digest = find(*change.after, "arguments_digest"))
+        digests.insert(arguments_digest->to_text());
   if (digests.empty()) return std::nullopt;
   executed_operations operations(node, std::size_t{8} << 20);
   const auto* found = operations.find(trace.receipt);
   if (found == nullptr) return std::nullopt;
-  api::named<api::row_fields> motions;
+  api::named<api::row_fields> vote_arguments;
   for (const auto& step : steps_of(*found)) {
     if (step.contract != "mesh") continue;
     auto arguments = step.arguments.decoded();
-    const auto motion = contracts::membership::motion_of(arguments).hex();
-    if (digests.erase(motion) > 0) motions.push_back({motion, {std::move(arguments)}});
+    const auto arguments_digest = contracts::membership::arguments_digest_of(arguments).hex();
+    if (digests.erase(arguments_digest) > 0)
+      vote_arguments.push_back({arguments_digest, {std::move(arguments)}});
   }
-  return motions;
+  return vote_arguments;
 }
 
 } // namespace
@@ -121,7 +123,8 @@ result<api::trace> get_trace(const call& handled) {
                  .author = account_name(context.mesh(), trace.receipt.author),
                  .call = if_set(trace.call),
                  .changes_left_out = trace.changes_left_out};
-  if (handled.find("calls") == "true") out.motions = motions_of(context.node, trace);
+  if (handled.find("calls") == "true")
+    out.vote_arguments = vote_arguments_of(context.node, trace);
   for (auto& change : trace.changes)
     out.changes.push_back({.table = change.table,
                            .key = published_key(std::move(change.key)),

@@ -1,5 +1,5 @@
 // The keys of encrypted fields, and disclosures of single values.
-#include "actors/gateway/encryption/custody.hpp"
+#include "actors/gateway/encryption/key_management.hpp"
 #include "actors/gateway/rest/forms.hpp"
 
 #include <algorithm>

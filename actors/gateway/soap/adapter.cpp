@@ -16,16 +16,17 @@ static result<freshness> freshness_of(const call& handled, const message& receiv
                                       const contracts::contract& contract,
                                       const std::string& table) {
   const auto& declared = *contract.find_table(table.substr(table.find('.') + 1));
-  url_parameters given;
+  url_parameters named_parameters;
   for (const auto& each : received.operation().children) {
     if (!is_freshness_element(declared, each.name)) continue;
     const auto kind =
         each.name == "min_height" ? contracts::field_kind::int64 : contracts::field_kind::text;
     if (auto text = plain_text(kind, received.target(each)); !text.empty())
-      given.query.emplace_back(each.name, std::move(text));
+      named_parameters.query.emplace_back(each.name, std::move(text));
   }
-  given.query.insert(given.query.end(), handled.query.begin(), handled.query.end());
-  return given.freshness();
+  named_parameters.query.insert(named_parameters.query.end(), handled.query.begin(),
+                                handled.query.end());
+  return named_parameters.freshness();
 }
 
 result<response> adapter::get_wsdl(const call& handled) {

@@ -11,7 +11,7 @@ operation_id id_of(const digest& chain, node_index self, const owed& debt,
       static_cast<std::uint8_t>(attempt),       static_cast<std::uint8_t>(attempt >> 8),
       static_cast<std::uint8_t>(attempt >> 16), static_cast<std::uint8_t>(attempt >> 24)};
   const auto sum =
-      hash(digest_kind::record, {as_bytes("steward"), chain.raw, as_bytes(debt.contract),
+      hash(digest_kind::record, {as_bytes("maintenance"), chain.raw, as_bytes(debt.contract),
                                  as_bytes(debt.action), as_bytes(debt.purpose), numbers});
   operation_id id;
   std::copy_n(sum.raw.begin(), id.raw.size(), id.raw.begin());

@@ -128,17 +128,18 @@ BOOST_AUTO_TEST_CASE(declarations_that_cannot_work_are_refused) {
 }
 
 BOOST_AUTO_TEST_CASE(a_new_version_can_only_widen_an_encrypted_field) {
-  const auto obstacle = [](const std::string& now, const std::string& next) {
-    return encryption::upgrade_obstacle(parse(crm_with(now), "a").value(),
-                                        parse(crm_with(next), "b").value())
+  const auto failed_precondition = [](const std::string& now, const std::string& next) {
+    return encryption::upgrade_failed_precondition(parse(crm_with(now), "a").value(),
+                                                   parse(crm_with(next), "b").value())
         .has_value();
   };
   const std::string phone = R"(encrypted(text{max=20}, {"level1"}))";
-  BOOST_TEST(!obstacle(phone, R"(optional(encrypted(text{max=30}, {"level2", own})))"));
-  BOOST_TEST(obstacle(phone, R"(encrypted(text{max=19}, {"level1"}))"));
-  BOOST_TEST(obstacle(phone, R"(encrypted(bytes{max=20}, {"level1"}))"));
-  BOOST_TEST(obstacle(phone, "text{max=20}"));
-  BOOST_TEST(obstacle("text{max=20}", phone));
+  BOOST_TEST(
+      !failed_precondition(phone, R"(optional(encrypted(text{max=30}, {"level2", own})))"));
+  BOOST_TEST(failed_precondition(phone, R"(encrypted(text{max=19}, {"level1"}))"));
+  BOOST_TEST(failed_precondition(phone, R"(encrypted(bytes{max=20}, {"level1"}))"));
+  BOOST_TEST(failed_precondition(phone, "text{max=20}"));
+  BOOST_TEST(failed_precondition("text{max=20}", phone));
 }
 
 BOOST_AUTO_TEST_CASE(lua_can_store_a_value_only_at_its_place) {

@@ -20,7 +20,8 @@ struct process_options {
   bool force = false;
 };
 
-result<std::vector<gateway>> chosen(const process_options& options, with_retired which) {
+result<std::vector<gateway>> selected_gateways(const process_options& options,
+                                               with_retired which) {
   place where;
   where.is_about_nodes = true;
   where.mesh = options.directory.empty() ? options.mesh : options.directory;
@@ -76,7 +77,7 @@ result<void> wait_ready(starting& node, std::chrono::steady_clock::time_point en
 }
 
 exit_code run_up(const process_options& options, const invocation& args) {
-  auto gateways = chosen(options, with_retired::no);
+  auto gateways = selected_gateways(options, with_retired::no);
   if (!gateways) return report(gateways.error());
   std::vector<starting> all;
   for (auto& each : *gateways) {
@@ -118,7 +119,7 @@ exit_code run_up(const process_options& options, const invocation& args) {
 }
 
 exit_code run_down(const process_options& options, const invocation& args) {
-  auto gateways = chosen(options, with_retired::yes);
+  auto gateways = selected_gateways(options, with_retired::yes);
   if (!gateways) return report(gateways.error());
   std::vector<std::pair<gateway, std::optional<node_process>>> all;
   for (auto& each : *gateways) {

@@ -135,12 +135,12 @@ result<bool> node_change::vote(std::string_view action, const json::object& argu
                        "command within 7 days");
 }
 
-bool node_change::wait(const std::function<std::string()>& obstacle) {
+bool node_change::wait(const std::function<std::string()>& awaited) {
   std::string waits_for, shown_last;
   auto next_line = std::chrono::steady_clock::now() + 2s;
   const bool done = poll_until(std::chrono::seconds(options_.timeout_s), 100ms, [&] {
     const auto asked = refresh();
-    waits_for = asked ? obstacle() : "an answer from " + asked.error().context;
+    waits_for = asked ? awaited() : "an answer from " + asked.error().context;
     if (const auto at = std::chrono::steady_clock::now();
         !waits_for.empty() && waits_for != shown_last && at >= next_line) {
       std::cerr << "Waiting for " << printable(shown_last = waits_for) << " ...\n";

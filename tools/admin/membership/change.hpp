@@ -38,8 +38,8 @@ public:
                  const std::function<std::vector<std::string>()>& encryption = {});
   /// Votes with each voter of this machine, until the change is decided.
   result<bool> vote(std::string_view action, const json::object& arguments);
-  /// `obstacle` names what is still missing, or returns an empty text.
-  bool wait(const std::function<std::string()>& obstacle);
+  /// `awaited` names what is still missing, or returns an empty text.
+  bool wait(const std::function<std::string()>& awaited);
   /// Prints `line`, or adds the field to the JSON result.
   void note(const char* field, const std::string& content, const std::string& line);
   /// `status`: in_force, planned, voting, waiting or refused.

@@ -97,7 +97,7 @@ public:
           "waiting",
           fmt::format("Decided, but a mesh needs 4 voters: add {} more, and keep all running",
                       fewest_voters - planned));
-    return wait([&] { return obstacle_to_work(); })
+    return wait([&] { return awaited_for_work(); })
            && end("in_force", name_ + (votes ? " votes" : " observes"));
   }
 
@@ -125,7 +125,7 @@ public:
     };
     if (!show_plan(make_plan, encryption)) return false;
     if (const auto done = admit(invitation, "rekey_node", {}); !done || !*done) return done;
-    return wait([&] { return obstacle_to_work(); })
+    return wait([&] { return awaited_for_work(); })
            && end("in_force",
                   name_ + " works with new keys, and its old keys are no longer valid");
   }
@@ -142,7 +142,7 @@ public:
       if (const auto done = vote("remove_node", {{"name", name_}, {"force", options_.force}});
           !done || !*done)
         return done;
-    if (!wait([&] { return obstacle_to_leaving(); })) return false;
+    if (!wait([&] { return awaited_for_leaving(); })) return false;
     if (role() != "retired") return end("refused", "the voters have taken the removal back");
     if (is_here())
       TALLYMESH_CHECK(configs::replace_file(
@@ -199,7 +199,7 @@ public:
     // Links to the old address stay up, so they prove nothing about the new one.
     const auto try_address = [&](const std::string& advice) {
       if (accepts_connections(*address))
-        return wait([&] { return obstacle_to_work(); }) && end("in_force", moved);
+        return wait([&] { return awaited_for_work(); }) && end("in_force", moved);
       return end("waiting", "Decided: " + moved
                                 + ", but this host cannot connect to that address. " + advice
                                 + ", then repeat this command");
@@ -213,7 +213,7 @@ public:
       return try_address("Restart it there");
     TALLYMESH_CHECK(stop());
     TALLYMESH_CHECK(start());
-    return wait([&] { return obstacle_to_work(); }) && end("in_force", moved);
+    return wait([&] { return awaited_for_work(); }) && end("in_force", moved);
   }
 
 private:
@@ -408,7 +408,7 @@ private:
     return {};
   }
 
-  std::string obstacle_to_work() {
+  std::string awaited_for_work() {
     const auto x = subject();
     if (started_ && !node_process::find(directory_))
       return name_ + ", which has stopped; see " + log_file(directory_).string();
@@ -423,7 +423,7 @@ private:
   }
 
   /// S28.4.
-  std::string obstacle_to_leaving() const {
+  std::string awaited_for_leaving() const {
     if (role() == "leaving")
       return "the other voters to offer new keys; keep " + name_ + " running";
     const auto last = subject().last_epoch.value_or(0);

@@ -45,8 +45,9 @@ result<std::vector<std::string>> vms_of_chain(client::connection& client, const 
   return std::vector(all.begin(), all.end());
 }
 
-std::vector<std::string> upgrade_obstacles(const api::status& status,
-                                           const std::vector<std::string>& needed_vms) {
+std::vector<std::string>
+upgrade_failed_preconditions(const api::status& status,
+                             const std::vector<std::string>& needed_vms) {
   std::vector<std::string> found;
   if (const auto format = status.store_format; format != storage::store_format)
     found.push_back(fmt::format("its stores have format {}, not {}, so it must start with an "
@@ -73,7 +74,7 @@ json::object check_takeover(const gateway& node, const result<api::status>& stat
     return {{"node", node.node},
             {"ready", false},
             {"finding", "unknown, because it does not answer: " + status.error().context}};
-  auto found = upgrade_obstacles(*status, vms);
+  auto found = upgrade_failed_preconditions(*status, vms);
   if (!node.directory.empty())
     if (const auto read = check_node_files(node.directory); !read)
       found.push_back(read.error().context);
@@ -204,12 +205,12 @@ result<exit_code> select_vm(const upgrade_options& options, const invocation& ar
                                                                  {"prices", vm.prices.hex()}}));
     if (!decided) return change.code();
   }
-  const auto obstacle = [&] {
+  const auto awaited = [&] {
     return now.answer.vm != vm.version ? "a quorum of voters that carry this VM"
            : now.answer.sealed         ? "the next epoch to begin"
                                        : "";
   };
-  if (change.wait(obstacle))
+  if (change.wait(awaited))
     change.end("in_force", fmt::format("epoch {} runs contracts with \"{}\"", now.answer.epoch,
                                        vm.version));
   return change.code();

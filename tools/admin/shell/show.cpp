@@ -168,15 +168,16 @@ void print_actors(std::ostream& out, shell_session& session, const tree_report& 
     double rate, share;
   };
   std::vector<row> rows;
-  for (const auto& each : tree.actors) {
-    session.remember_actor(each.name);
-    row actor{line_of(each), 0, 0};
-    const auto age = static_cast<double>(tree.now_ms - each.since_ms) / 1000;
+  for (const auto& listed : tree.actors) {
+    session.remember_actor(listed.name);
+    row actor{line_of(listed), 0, 0};
+    const auto age = static_cast<double>(tree.now_ms - listed.since_ms) / 1000;
     const auto over = before != nullptr ? seconds : std::max(age, 0.001);
-    const auto [handled, busy] = earlier[each.name];
-    actor.rate = static_cast<double>(std::max<std::int64_t>(each.handled - handled, 0)) / over;
+    const auto [handled, busy] = earlier[listed.name];
+    actor.rate =
+        static_cast<double>(std::max<std::int64_t>(listed.handled - handled, 0)) / over;
     actor.share =
-        static_cast<double>(std::max<std::int64_t>(each.busy_us - busy, 0)) / 10'000 / over;
+        static_cast<double>(std::max<std::int64_t>(listed.busy_us - busy, 0)) / 10'000 / over;
     rows.push_back(actor);
   }
   std::stable_sort(rows.begin(), rows.end(), [&](const row& a, const row& b) {
@@ -254,19 +255,21 @@ bool show_tree(shell_session& session, const words&) {
     for (std::size_t i = 0; i < actors.size(); ++i) {
       const auto& actor = actors[i];
       session.remember_actor(actor.name);
-      const auto own = actor.family;
-      const bool root = own == "node";
+      const auto family_name = actor.family;
+      const bool root = family_name == "node";
       const bool last_of_all = i + 1 == actors.size();
-      const bool alone = std::ranges::count(actors, own, &actor_report::family) == 1;
+      const bool alone = std::ranges::count(actors, family_name, &actor_report::family) == 1;
       std::string branch;
       if (!root) {
-        if (!alone && own != family)
-          lines.push_back({std::string("|-- ") + own + " (restart together)", "", "", "", ""});
-        branch = alone ? (last_of_all ? "`-- " : "|-- ")
-                       : (i + 1 < actors.size() && actors[i + 1].family == own ? "|   |-- "
-                                                                               : "|   `-- ");
+        if (!alone && family_name != family)
+          lines.push_back(
+              {std::string("|-- ") + family_name + " (restart together)", "", "", "", ""});
+        branch =
+            alone ? (last_of_all ? "`-- " : "|-- ")
+                  : (i + 1 < actors.size() && actors[i + 1].family == family_name ? "|   |-- "
+                                                                                  : "|   `-- ");
       }
-      family = own;
+      family = family_name;
       const auto line = line_of(actor);
       lines.push_back({branch + actor.name,
                        {line.state, line.with},

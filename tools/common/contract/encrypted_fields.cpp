@@ -106,8 +106,9 @@ std::vector<std::string> encryption_differences(const contracts::contract& befor
                         + decrypting_nodes_text(each));
     }
   }
-  if (const auto obstacle = contracts::encryption::upgrade_obstacle(before, after))
-    lines.push_back("warning: the mesh would refuse this upgrade: " + *obstacle);
+  if (const auto failed_precondition =
+          contracts::encryption::upgrade_failed_precondition(before, after))
+    lines.push_back("warning: the mesh would refuse this upgrade: " + *failed_precondition);
   return lines;
 }
 

@@ -163,15 +163,15 @@ static result<std::string> verify_epochs(const place& where, client::connection&
 static result<json::array> open_votes(client::connection& client, const overview& now) {
   constexpr std::int64_t lifetime_ms = std::chrono::days(7) / 1ms;
   TALLYMESH_TRY(const auto rows, list_table(client, "mesh.node_votes"));
-  std::map<std::array<std::string, 3>, json::array> motions;
+  std::map<std::array<std::string, 3>, json::array> proposals;
   for (const auto& x : rows)
     if (number_at(x, "time_ms") > now.answer.now_ms - lifetime_ms
         && is_voter(now.node(text_at(x, "node"))))
-      motions[{text_at(x, "action"), text_at(x, "subject"), text_at(x, "motion")}].emplace_back(
-          text_at(x, "node"));
+      proposals[{text_at(x, "action"), text_at(x, "subject"), text_at(x, "arguments_digest")}]
+          .emplace_back(text_at(x, "node"));
   json::array out;
-  for (const auto& [motion, supporters] : motions)
-    out.push_back({{"action", motion[0]}, {"subject", motion[1]}, {"nodes", supporters}});
+  for (const auto& [proposal, supporters] : proposals)
+    out.push_back({{"action", proposal[0]}, {"subject", proposal[1]}, {"nodes", supporters}});
   return out;
 }
 

@@ -63,15 +63,15 @@ comparison compare(const options& parameters, const workload& workload, const st
                 << parameters.runs << ", " << each.system << ": "
                 << rounded(each.runs.back()["operations_per_s"]) << " operations/s\n";
     }
-  for (auto& each : out.systems) {
-    each.median = median_of(each.runs);
-    if (rate == "max") saturated[each.system] = each.median["operations_per_s"];
+  for (auto& system : out.systems) {
+    system.median = median_of(system.runs);
+    if (rate == "max") saturated[system.system] = system.median["operations_per_s"];
     auto& baseline = out.systems[0].median;
-    if (&each.median == &baseline) continue;
-    each.median["throughput_ratio"] =
-        baseline["operations_per_s"] / each.median["operations_per_s"];
+    if (&system.median == &baseline) continue;
+    system.median["throughput_ratio"] =
+        baseline["operations_per_s"] / system.median["operations_per_s"];
     if (baseline.contains("p50_ms"))
-      each.median["p50_ratio"] = baseline["p50_ms"] / each.median["p50_ms"];
+      system.median["p50_ratio"] = baseline["p50_ms"] / system.median["p50_ms"];
   }
   return out;
 }

@@ -37,7 +37,7 @@ public:
   outcome run();
 
   std::uint64_t seed() const { return options_.seed; }
-  const options& chosen() const { return options_; }
+  const options& run_options() const { return options_; }
   const signing_domain& domain() const { return domain_; }
   /// All nodes, with those that may be added later.
   std::uint16_t size() const { return size_; }

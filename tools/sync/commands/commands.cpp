@@ -69,7 +69,7 @@ struct examined {
     const auto is_original = check.look();
     if (!is_original && is_original.error().code != errc::bad_config)
       return is_original.error();
-    if (!is_original) planned.obstacles.push_back(is_original.error().context);
+    if (!is_original) planned.failed_preconditions.push_back(is_original.error().context);
     return {};
   }
 };
@@ -127,8 +127,9 @@ outcome check(const settings& file, const invocation& args, bool as_sql) {
     print_plan(file, planned, args);
     return planned.problem(file.path).empty() ? exit_code::ok : exit_code::differs;
   }
-  if (!planned.obstacles.empty())
-    return make_error(errc::bad_config, join(planned.obstacles, std::identity(), "; "));
+  if (!planned.failed_preconditions.empty())
+    return make_error(errc::bad_config,
+                      join(planned.failed_preconditions, std::identity(), "; "));
   TALLYMESH_TRY(const auto script, script_of(both.local.sql(), planned));
   std::cout << script;
   return exit_code::ok;
@@ -237,12 +238,13 @@ outcome init(init_options options, const invocation& args) {
   const auto& planned = ready.planned;
   print_plan(written, planned, args);
   if (!args.json())
-    std::cout << (!planned.obstacles.empty() ? "\ncorrect this, then: tally sync check "
+    std::cout << (!planned.failed_preconditions.empty()
+                      ? "\ncorrect this, then: tally sync check "
                   : planned.grants.empty()
                       ? "\nnext: tally sync run "
                       : "\nnext, for an administrator of the database: tally sync check --sql ")
               << printable(file.path) << '\n';
-  return planned.obstacles.empty() ? exit_code::ok : exit_code::differs;
+  return planned.failed_preconditions.empty() ? exit_code::ok : exit_code::differs;
 }
 
 void add_init(command& parent) {
@@ -457,7 +459,7 @@ outcome undo(const settings& file, const undo_options& options, const invocation
     return exit_code::ok;
   }
   TALLYMESH_TRY(auto both, examined::open(file));
-  // An obstacle can be a trigger that has no consent.
+  // A failed precondition can be a trigger that has no consent.
   if (const auto problem = both.planned.problem(file.path); !problem.empty())
     return make_error(errc::bad_config, problem);
   TALLYMESH_TRY(const auto copies,

@@ -79,7 +79,7 @@ public:
       : file_(file), local_(std::move(local)), chain_(std::move(node)) {}
 
   /// Creates what is missing, and does the initial loads in both directions.
-  result<void> start(bool refuses_obstacles) {
+  result<void> start(bool refuses_failed_preconditions) {
     TALLYMESH_CHECK(lock_database(local_));
     if (const auto self = chain_.node.whoami();
         !self && self.error().code == errc::forbidden && is_absent_or_forbidden(self.error())) {
@@ -87,7 +87,7 @@ public:
       if (has_emptied) log_line("emptied the mirrors, because the account may no longer read");
     }
     TALLYMESH_CHECK(claim_origin());
-    TALLYMESH_CHECK(set_up(refuses_obstacles));
+    TALLYMESH_CHECK(set_up(refuses_failed_preconditions));
     TALLYMESH_TRY(const bool was_recovered, notice_recovery(local_, chain_, plan_));
     if (was_recovered)
       log_line("the mesh was recovered: sending lost changes again, and loading all tables");
@@ -181,11 +181,12 @@ private:
     return {};
   }
 
-  result<void> set_up(bool refuses_obstacles) {
+  result<void> set_up(bool refuses_failed_preconditions) {
     TALLYMESH_TRY(plan_, make_plan(file_, local_, chain_));
     TALLYMESH_TRY(const auto state, local_.state());
     if (const auto problem = plan_.problem(file_.path);
-        !problem.empty() && (refuses_obstacles || !state.is_set_up() || !plan_.grants.empty()))
+        !problem.empty()
+        && (refuses_failed_preconditions || !state.is_set_up() || !plan_.grants.empty()))
       return make_error(errc::bad_config, problem);
     if (plan_.set_up.empty()) return {};
     for (const auto& step : plan_.set_up) {
@@ -391,10 +392,13 @@ private:
     }
     TALLYMESH_CHECK(maintain_tables());
     TALLYMESH_CHECK(start_comparison());
-    const auto obstacles = plan_.problem(file_.path);
+    const auto failed_preconditions = plan_.problem(file_.path);
     const auto problem =
-        obstacles.empty() ? delay_ : (plan_.can_send ? "" : "nothing is sent: ") + obstacles;
-    report_state(obstacles.empty() ? process_state::running : process_state::failing, problem);
+        failed_preconditions.empty()
+            ? delay_
+            : (plan_.can_send ? "" : "nothing is sent: ") + failed_preconditions;
+    report_state(failed_preconditions.empty() ? process_state::running : process_state::failing,
+                 problem);
     TALLYMESH_CHECK(take_decisions());
     const auto news = !problem.empty() ? problem
                       : last_status_.needs_person()

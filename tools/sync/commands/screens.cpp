@@ -172,17 +172,18 @@ void print_plan(const settings& file, const plan& planned, const invocation& arg
   for (const auto* steps : {&planned.set_up, &planned.with_load, &planned.after_load})
     for (const auto& step : *steps)
       if (!step.description.empty()) descriptions.push_back(step.description);
-  auto obstacles = planned.obstacles, notes = planned.notes;
+  auto failed_preconditions = planned.failed_preconditions, notes = planned.notes;
   for (const auto& grant : planned.grants)
-    obstacles.push_back("an administrator must run this, or all of `tally sync check "
-                        + file.path + " --sql`: " + grant);
+    failed_preconditions.push_back(
+        "an administrator must run this, or all of `tally sync check " + file.path
+        + " --sql`: " + grant);
   for (const auto& [table, columns] : planned.undecided)
     notes.push_back(table + ": named like fields, but neither in columns nor in local_columns: "
                     + joined(columns));
   if (args.json())
     return print_json(json::object{{"steps", json_list(descriptions)},
                                    {"notes", json_list(notes)},
-                                   {"obstacles", json_list(obstacles)}});
+                                   {"failed_preconditions", json_list(failed_preconditions)}});
   std::vector<std::vector<cell>> lines;
   for (const auto& bound : planned.tables)
     lines.push_back({bound.settings.local,
@@ -194,8 +195,9 @@ void print_plan(const settings& file, const plan& planned, const invocation& arg
     print_table(std::cout, {{"database"}, {""}, {"chain"}, {"columns", true}}, lines);
   print_lines("`tally sync run` will:", descriptions);
   print_lines("notes:", notes);
-  print_lines(painted(colour::red, "in the way:"), obstacles);
-  if (descriptions.empty() && obstacles.empty()) std::cout << "\nthe database is set up\n";
+  print_lines(painted(colour::red, "in the way:"), failed_preconditions);
+  if (descriptions.empty() && failed_preconditions.empty())
+    std::cout << "\nthe database is set up\n";
 }
 
 void print_status(const settings& file, const status& now, const process_view& process,

@@ -41,7 +41,7 @@ struct application_trigger {
   std::string name;
   bool fires_on_replica = true;
   std::vector<std::string> overwritten{}; ///< columns that it sets in each update, if known
-  std::string obstacle{};                 ///< why it must not fire
+  std::string failed_precondition{};      ///< why it must not fire
   std::string definition{}; ///< only where one trigger can be switched on for our session
 
   bool operator==(const application_trigger&) const = default;
@@ -78,10 +78,10 @@ struct local_table {
   bool has_mark =
       false; ///< a constraint named derived_name(name) shows that we have created it
   bool is_partitioned = false;
-  std::string obstacle{};    ///< why its triggers would miss changes
-  std::string fingerprint{}; ///< changes when rows could have changed without a trigger
-  bool is_empty = false;     ///< only set where TRUNCATE leaves no other trace
-  bool is_foreign = false;   ///< it belongs to a user whom we have no reason to trust
+  std::string failed_precondition{}; ///< why its triggers would miss changes
+  std::string fingerprint{};         ///< changes when rows could have changed without a trigger
+  bool is_empty = false;             ///< only set where TRUNCATE leaves no other trace
+  bool is_foreign = false;           ///< it belongs to a user whom we have no reason to trust
   /// Statements that give us the rights; empty if we have them.
   std::string read_grant{}, write_grant{};
 

@@ -65,9 +65,9 @@ struct phrases {
 /// What the user of the session can do.
 struct session_rights {
   bool may_act_as_replica = false, is_superuser = false;
-  std::string replica_grant{}; ///< empty if no statement can allow it
-  std::string obstacle{};      ///< why it cannot write to the application's tables safely
-  std::string limitation{};    ///< what it cannot see, and how to allow it
+  std::string replica_grant{};       ///< empty if no statement can allow it
+  std::string failed_precondition{}; ///< why it cannot write to the application's tables safely
+  std::string limitation{};          ///< what it cannot see, and how to allow it
 };
 
 class dialect {

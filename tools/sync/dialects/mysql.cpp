@@ -181,7 +181,8 @@ public:
     if (tables.empty()) return found;
     found.has_mark = tables[0][2] == "1";
     found.is_foreign = tables[0][0] == "1"; // a view could run its creator's code
-    if (found.is_foreign) found.obstacle = "it is not an InnoDB table without partitions";
+    if (found.is_foreign)
+      found.failed_precondition = "it is not an InnoDB table without partitions";
     if (found.triggers.empty()) return found;
     // TRUNCATE without foreign_key_checks changes the id, which only some users may see.
     const auto ids = rows_of(session, "select table_id from " + innodb_catalog("tables")
@@ -250,8 +251,9 @@ public:
     };
     session_rights found;
     if (is_forbidden("tally_no_such_table"))
-      found.obstacle = "foreign keys that refer to it could be invisible; grant SELECT on the "
-                       "whole database";
+      found.failed_precondition =
+          "foreign keys that refer to it could be invisible; grant SELECT on the "
+          "whole database";
     if (is_forbidden(innodb_catalog("foreign")))
       found.limitation = "foreign keys from other databases can be invisible; to check deletes "
                          "against them, run: grant process on *.* to "
@@ -503,7 +505,7 @@ private:
                                          + text(row[3]) + ") > 0 and engine <> 'InnoDB'"));
       for (const auto& other : others)
         if (has_word(row[3], other[0]))
-          trigger.obstacle =
+          trigger.failed_precondition =
               "names " + other[0]
               + ", whose changes cannot be rolled back; convert that table to InnoDB";
       for (const auto& column : table.columns)

@@ -263,12 +263,13 @@ public:
     if (tables.empty()) return found;
     found.sql_name = tables[0][1];
     if (tables[0][2] == "t")
-      found.obstacle =
+      found.failed_precondition =
           "it is a view, or other tables inherit from it; capture the tables themselves";
     if (tables[0][9] == "t")
-      found.obstacle = "row-level security could hide rows from this user; an administrator "
-                       "can run: alter role "
-                       + user_ + " bypassrls";
+      found.failed_precondition =
+          "row-level security could hide rows from this user; an administrator "
+          "can run: alter role "
+          + user_ + " bypassrls";
     found.is_foreign = tables[0][3] == "t";
     found.read_grant = tables[0][4];
     found.write_grant = tables[0][5];

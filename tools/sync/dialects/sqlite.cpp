@@ -153,7 +153,8 @@ public:
       const bool is_ours = is_derived_name(object);
       if (type == "table") found.sql_name = table(object);
       if (type == "view" || row[3] == "1")
-        found.obstacle = "it is a view or a virtual table; capture the tables themselves";
+        found.failed_precondition =
+            "it is a view or a virtual table; capture the tables themselves";
       // Only where it is needed, because it also overrides the statements in triggers.
       if (type == "table" && to_lower(row[4]).find("conflict") != row[4].npos)
         found.conflict_clause = " or abort";

@@ -46,14 +46,14 @@ static value_map edits_of(value_map edited, const value_map& stored, bool blank_
 
 bool edited_rows::reduce(client::input_row& row, bool blank_is_missing) {
   if (!row.problem.empty()) return true;
-  value_map given;
-  if (const auto read = contracts::read_fields(*table_, row.object, blank_is_missing, given);
+  value_map in_file;
+  if (const auto read = contracts::read_fields(*table_, row.object, blank_is_missing, in_file);
       !read) {
     row.problem = read.error().context;
     return true;
   }
   row.expect = R"("absent")";
-  const auto key = contracts::key_of(*table_, given);
+  const auto key = contracts::key_of(*table_, in_file);
   if (!key) return true; // the node says what is wrong with it
   auto& known = rows_[std::string(as_text(*key))];
   if (known.line > 0) {
@@ -64,7 +64,7 @@ bool edited_rows::reduce(client::input_row& row, bool blank_is_missing) {
   const auto exported =
       known.exported.empty() ? value_map() : contracts::stored_row(known.exported);
   const auto edits =
-      known.exported.empty() ? given : edits_of(given, exported, blank_is_missing);
+      known.exported.empty() ? in_file : edits_of(in_file, exported, blank_is_missing);
   if (edits.empty()
       || (known.newest
           && edits_of(edits, contracts::stored_row(*known.newest), blank_is_missing).empty()))
@@ -73,7 +73,7 @@ bool edited_rows::reduce(client::input_row& row, bool blank_is_missing) {
   json::object fields, expected;
   for (const auto number : table_->key)
     fields[table_->fields[number].name] =
-        text_or_null(find(given, table_->fields[number].name));
+        text_or_null(find(in_file, table_->fields[number].name));
   for (const auto& [name, edited] : edits) {
     if (const auto* held = find(exported, name); held && !unreadable_cause(*held).empty()) {
       row.problem = name + " was " + unreadable_text(unreadable_cause(*held))

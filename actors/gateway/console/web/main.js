@@ -13,7 +13,7 @@ import { Discrepancies, Discrepancy } from './screens/discrepancies.js';
 import { Find } from './screens/find.js';
 import { Login, Switch } from './screens/login.js';
 import { Mesh, Partner } from './screens/mesh.js';
-import { Motion } from './screens/motions.js';
+import { MembershipProposal } from './screens/membership.js';
 import { Overview } from './screens/overview.js';
 import { Proposal, Proposals } from './screens/proposals.js';
 import { Record } from './screens/record.js';
@@ -33,7 +33,7 @@ const screens = new Map(Object.entries({
   admin: [Proposals, 'admin'],
   proposals: [Proposals, 'admin'],
   proposal: [Proposal, 'admin'],
-  motion: [Motion, 'admin'],
+  membership: [MembershipProposal, 'admin'],
   accounts: [Accounts, 'admin'],
   account: [Account, 'admin'],
   syncs: [Syncs, 'admin'],

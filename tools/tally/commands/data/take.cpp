@@ -9,15 +9,15 @@ namespace {
 
 struct take_options {
   place where;
-  subscription wanted;
+  subscription selection;
   std::uint64_t timeout_s = 120;
 };
 
 exit_code run_take(take_options& options) {
   const auto at = find_gateway(options.where);
   if (!at) return report(at.error());
-  options.wanted.give_up = std::chrono::seconds(options.timeout_s);
-  const auto done = subscriber(options.wanted, at->target).run();
+  options.selection.give_up = std::chrono::seconds(options.timeout_s);
+  const auto done = subscriber(options.selection, at->target).run();
   return done ? exit_code::ok : report(done.error());
 }
 
@@ -34,9 +34,9 @@ void add_take(command& program) {
                "interrupted. Without it, rows\ncan be printed again after an interruption.",
                {"tally delivery take --node coop --to inbox.ndjson --follow",
                 "tally delivery take --node coop --table orders.orders"});
-  take.option("--to", options->wanted.file, "Append new rows to this file");
-  take.option("--table", options->wanted.table, "Only rows of this table: contract.table");
-  take.flag("--follow", options->wanted.follow, "Keep waiting for new rows");
+  take.option("--to", options->selection.file, "Append new rows to this file");
+  take.option("--table", options->selection.table, "Only rows of this table: contract.table");
+  take.flag("--follow", options->selection.follow, "Keep waiting for new rows");
   take.timeout_option(options->timeout_s, "How long to wait for a node that does not answer", 1,
                       86'400);
   options->where.declare(take, true);

@@ -9,7 +9,7 @@ import { Bar } from '../parts/icons.js';
 import { compareSources, Differences, Source } from '../parts/source.js';
 import { to } from '../routes.js';
 import { html, useRef } from '../ui.js';
-import { awaitsVote, loadMotions, motionLine, motionTask } from './motions.js';
+import { awaitsVote, loadMembershipProposals, membershipLine, membershipTask } from './membership.js';
 
 const maxLines = 100;
 const tones = { accepted: 'good', refused: 'bad', withdrawn: 'plain' };
@@ -36,8 +36,8 @@ function mayVote(rule, mesh) {
 
 /** What waits for the vote of this account. Each task is a function, because the language can change. */
 export async function loadVotingTasks() {
-  const [voting, motions] = await Promise.all([rowsOf('mesh.proposals', { state: 'voting' }), live.session.admin ? loadMotions() : []]);
-  const tasks = motions.filter(awaitsVote).map((x) => () => motionTask(x));
+  const [voting, onNodes] = await Promise.all([rowsOf('mesh.proposals', { state: 'voting' }), live.session.admin ? loadMembershipProposals() : []]);
+  const tasks = onNodes.filter(awaitsVote).map((x) => () => membershipTask(x));
   const open = voting.filter(isOpen);
   if (open.length === 0) return tasks;
   const [rules, mesh] = await Promise.all([rowsOf('mesh.rules'), get('/v1/nodes')]);
@@ -62,11 +62,11 @@ async function loadProposals() {
 }
 
 export function Proposals() {
-  const loaded = useLoad(() => Promise.all([loadMotions(), loadProposals()]), (lists) => lists.flat().slice(0, maxLines).map((x) => x.id));
+  const loaded = useLoad(() => Promise.all([loadMembershipProposals(), loadProposals()]), (lists) => lists.flat().slice(0, maxLines).map((x) => x.id));
   return html`
     <${AdminPage} tab="proposals">
-      <${Loaded} from=${loaded}>${([motions, all]) => html`
-        ${motions.length > 0 && html`<${Card} title=${t('proposals.nodes')}>${motions.map(motionLine)}<//>`}
+      <${Loaded} from=${loaded}>${([onNodes, all]) => html`
+        ${onNodes.length > 0 && html`<${Card} title=${t('proposals.nodes')}>${onNodes.map(membershipLine)}<//>`}
         <${Card} title=${t('proposals.contracts')}>
           ${all.length === 0 && html`<${Empty} hint=${t('proposals.hint')}>${t('proposals.none')}<//>`}
           ${all.slice(0, maxLines).map((x) => html`

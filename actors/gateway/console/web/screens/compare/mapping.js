@@ -24,7 +24,7 @@ const same = (text) => [text, text];
 const fieldOptions = (table, names) => names.map((name) => [name, labelOf(table, name)]);
 
 /** Why the comparison cannot start yet, if there is a reason. */
-export function obstacleOf({ table, rules, where }) {
+export function failedPreconditionOf({ table, rules, where }) {
   if (!table) return t('compare.need_table');
   if (!rules) return null;
   const names = (fields) => ({ names: list(fields.map((name) => isolated(labelOf(table, name)))) });

@@ -4,7 +4,7 @@ import { Page, Problem } from '../../parts/basics.js';
 import { Name } from '../../parts/values.js';
 import { html } from '../../ui.js';
 import { DropZone } from './drop.js';
-import { Mapping, obstacleOf } from './mapping.js';
+import { Mapping, failedPreconditionOf } from './mapping.js';
 import { Findings, Verdict } from './result.js';
 import { save } from './saved.js';
 import { Steps } from './steps.js';
@@ -33,7 +33,7 @@ export function Compare() {
   const work = useWork();
   const { file, preview, result, table, pinned, running, failed, checked, step } = work;
   if (!file) return html`<${Page} title=${t('compare.title')}><${DropZone} /><//>`;
-  const obstacle = preview && !preview.fault && !result && obstacleOf(work);
+  const failedPrecondition = preview && !preview.fault && !result && failedPreconditionOf(work);
   const isBusy = Boolean(running);
   const begin = () => {
     save(work);
@@ -42,11 +42,11 @@ export function Compare() {
   const actions = result ? html`
     <button disabled=${isBusy} onClick=${() => update({ result: null, failed: null })}>${t('compare.change')}</button>
     <button disabled=${isBusy} onClick=${compare}>${t('compare.again')}</button>` : html`
-    <button class="primary" disabled=${isBusy || !checked || Boolean(obstacle)} onClick=${begin}>${t('compare.start')}</button>`;
+    <button class="primary" disabled=${isBusy || !checked || Boolean(failedPrecondition)} onClick=${begin}>${t('compare.start')}</button>`;
   return html`
     <${Page} title=${t('compare.title')} about=${html`<${Name}>${file.name}<//> · ${size(file.size)}`} back=${['#/', t('overview')]} actions=${actions}>
       ${failed && html`<${Failed} ...${failed} />`}
-      ${obstacle && html`<p class="notice warn" role="status" translate=${false}>${obstacle}</p>`}
+      ${failedPrecondition && html`<p class="notice warn" role="status" translate=${false}>${failedPrecondition}</p>`}
       ${result ? html`
         <${Verdict} table=${table} result=${result} where=${pinned.where} />
         <${Steps} work=${work} />

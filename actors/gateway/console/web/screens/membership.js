@@ -11,19 +11,19 @@ import { html } from '../ui.js';
 const lifetimeMs = 7 * 86400000;
 const fewestVoters = 4;
 
-const hrefOf = (x) => to(['motion', x.action, x.subject, x.motion]);
-const titleOf = (x) => t(x.subject === '*' ? 'motion.all_budgets' : `motion.${x.action}`, x);
+const hrefOf = (x) => to(['membership', x.action, x.subject, x.arguments_digest]);
+const titleOf = (x) => t(x.subject === '*' ? 'membership.all_budgets' : `membership.${x.action}`, x);
 const supportersOf = (x) => list(x.votes.map((vote) => vote.node));
 const countOf = (x) => t('votes.of', { n: x.votes.length, needed: x.mesh.quorum });
 
 export const awaitsVote = ({ mesh, votes }) =>
   live.session.admin && isVoter(mesh, live.session.home) && !votes.some((x) => x.node === live.session.home);
-export const motionTask = (x) => ({ href: hrefOf(x), icon: 'admin', text: t('task.vote', { title: titleOf(x) }), note: supportersOf(x) });
-export const motionLine = (x) => html`
+export const membershipTask = (x) => ({ href: hrefOf(x), icon: 'admin', text: t('task.vote', { title: titleOf(x) }), note: supportersOf(x) });
+export const membershipLine = (x) => html`
   <${Line} href=${hrefOf(x)} note=${supportersOf(x)} end=${html`<${Badge} tone="warn">${countOf(x)}<//>`}>${titleOf(x)}<//>`;
 
-/** Lists {id, action, subject, motion, votes, mesh}: one for each set of equal votes that still count. */
-export async function loadMotions() {
+/** Lists {id, action, subject, arguments_digest, votes, mesh}: one for each set of equal votes that still count. */
+export async function loadMembershipProposals() {
   const all = await rowsOf('mesh.node_votes');
   if (all.length === 0) return [];
   const mesh = await get('/v1/nodes');
@@ -32,11 +32,11 @@ export async function loadMotions() {
 }
 
 /** The table has only their digest. The node compares it with the operation of a vote. */
-async function argumentsOf({ action, subject, motion, votes }) {
+async function argumentsOf({ action, subject, arguments_digest, votes }) {
   for (const { node } of votes) {
     const [vote] = (await get(`${rowPath('mesh.node_votes', [action, subject, node])}/history`, { limit: 1 })).changes;
-    const { motions } = await get(`/v1/operations/${vote.operation}/trace`, { author: vote.author, calls: true });
-    if (motions?.[motion]) return motions[motion];
+    const { vote_arguments: known } = await get(`/v1/operations/${vote.operation}/trace`, { author: vote.author, calls: true });
+    if (known?.[arguments_digest]) return known[arguments_digest];
   }
 }
 
@@ -48,23 +48,23 @@ async function fingerprintOf({ name: node, tier, address, link_key, observer }) 
   return Array.from(new Uint8Array(digest, 0, 16), (x) => x.toString(16).padStart(2, '0')).join('');
 }
 
-async function loadMotion(id) {
-  const found = (await loadMotions()).find((x) => x.id === id);
+async function loadMembershipProposal(id) {
+  const found = (await loadMembershipProposals()).find((x) => x.id === id);
   if (!found) return {};
   const [given, keys] = await Promise.all([argumentsOf(found), found.action === 'remove_node' && get('/v1/encryption').catch(() => null)]);
   return { ...found, given, keys, fingerprint: found.action === 'add_node' && given && crypto.subtle && await fingerprintOf(given) };
 }
 
 /** The key of a text that says why `tally node` would not vote now. */
-function obstacleTo({ action, subject, mesh }) {
+function failedPreconditionTo({ action, subject, mesh }) {
   const others = mesh.nodes.filter((x) => x.node !== subject);
-  if (mesh.nodes.filter((x) => x.votes).length < mesh.quorum) return 'motion.no_quorum';
-  if (action === 'move_node' && others.filter((x) => x.votes).length < mesh.quorum) return 'motion.too_few_alive';
-  if (action === 'add_node' && others.some((x) => x.role === 'candidate' && !x.up)) return 'motion.stopped_candidates';
+  if (mesh.nodes.filter((x) => x.votes).length < mesh.quorum) return 'membership.no_quorum';
+  if (action === 'move_node' && others.filter((x) => x.votes).length < mesh.quorum) return 'membership.too_few_alive';
+  if (action === 'add_node' && others.some((x) => x.role === 'candidate' && !x.up)) return 'membership.stopped_candidates';
   if (action !== 'remove_node' || mesh.nodes.find((x) => x.node === subject)?.role !== 'voter') return null;
   const left = others.filter((x) => x.role === 'voter');
   if (left.length < fewestVoters) return 'code.refused_by_contract.too_few_voters';
-  return left.filter((x) => x.votes).length < left.length - Math.floor((left.length - 1) / 3) ? 'motion.too_few_alive' : null;
+  return left.filter((x) => x.votes).length < left.length - Math.floor((left.length - 1) / 3) ? 'membership.too_few_alive' : null;
 }
 
 /** For the votes that a session cannot cast. The contract has checked names and addresses. */
@@ -79,13 +79,13 @@ function factsOf({ action, subject, mesh, given = {} }) {
   const changed = (before, after) => (before && before !== after ? html`${code(before)} → ${code(after)}` : code(after));
   const node = mesh.nodes.find((x) => x.node === subject);
   return [
-    action === 'add_node' && given.name && [t('motion.role'), t(given.observer ? 'motion.observer' : 'motion.voter')],
-    given.tier && [t('motion.tier'), code(given.tier)],
-    given.address && [t('motion.address'), changed(node?.address, given.address)],
-    given.link_key && [t('motion.key'), code(given.link_key)],
-    given.bytes_per_day && [t('motion.budget'), `${size(Number(given.bytes_per_day))} (${number(given.bytes_per_day)} B)`],
-    given.version && [t('motion.vm'), changed(mesh.vm, given.version)],
-    given.prices && [t('motion.prices'), code(given.prices)],
+    action === 'add_node' && given.name && [t('membership.role'), t(given.observer ? 'membership.observer' : 'membership.voter')],
+    given.tier && [t('membership.tier'), code(given.tier)],
+    given.address && [t('membership.address'), changed(node?.address, given.address)],
+    given.link_key && [t('membership.key'), code(given.link_key)],
+    given.bytes_per_day && [t('membership.budget'), `${size(Number(given.bytes_per_day))} (${number(given.bytes_per_day)} B)`],
+    given.version && [t('membership.vm'), changed(mesh.vm, given.version)],
+    given.prices && [t('membership.prices'), code(given.prices)],
   ].filter(Boolean);
 }
 
@@ -95,47 +95,47 @@ function Change({ of: x }) {
   const soleFields = (x.keys?.fields ?? []).filter(({ nodes }) => nodes.some((each) => each.node === x.subject && each.alone > 0));
   return html`
     <div class="commands">
-      <p>${t(`motion.${x.action}.about`, x)}</p>
-      ${!x.given && html`<${Warning}>${t('motion.unknown')}<//>`}
-      ${x.given?.force && html`<${Warning}>${t('motion.force', x)}<//>`}
-      ${x.keys === null && html`<${Warning}>${t('motion.keys_unknown', x)}<//>`}
-      ${soleFields.map(({ field }) => html`<${Warning}>${withCode(t('motion.sole_keys', { ...x, field }))}<//>`)}
+      <p>${t(`membership.${x.action}.about`, x)}</p>
+      ${!x.given && html`<${Warning}>${t('membership.unknown')}<//>`}
+      ${x.given?.force && html`<${Warning}>${t('membership.force', x)}<//>`}
+      ${x.keys === null && html`<${Warning}>${t('membership.keys_unknown', x)}<//>`}
+      ${soleFields.map(({ field }) => html`<${Warning}>${withCode(t('membership.sole_keys', { ...x, field }))}<//>`)}
       ${facts.length > 0 && html`<${Facts} of=${facts} />`}
     </div>`;
 }
 
 function OwnVote({ of: x }) {
-  const [command, obstacle] = [commandFor(x), obstacleTo(x)];
-  if (command) return html`<p>${withCode(t(`motion.${x.action}.command`, x))}</p><${Shell} line=${atThisNode(command)} />`;
-  if (obstacle) return html`<${Warning}>${t(obstacle)}<//>`;
+  const [command, failedPrecondition] = [commandFor(x), failedPreconditionTo(x)];
+  if (command) return html`<p>${withCode(t(`membership.${x.action}.command`, x))}</p><${Shell} line=${atThisNode(command)} />`;
+  if (failedPrecondition) return html`<${Warning}>${t(failedPrecondition)}<//>`;
   const isNew = x.action === 'add_node';
   const digits = ({ fingerprint = '' }) => fingerprint.toLowerCase().replace(/[\s-]/g, '');
   const isConfirmed = (values) => !isNew || digits(values) === x.fingerprint;
   const Form = ({ values, set }) => html`
     <${Change} of=${x} />
     ${isNew && html`
-      <label>${t('motion.fingerprint', x)}
+      <label>${t('membership.fingerprint', x)}
         <input name="fingerprint" autocomplete="off" onInput=${(event) => set('fingerprint', event.target.value)} />
-        ${digits(values).length >= 32 && !isConfirmed(values) && html`<small class="fault" role="alert">${t('motion.fingerprint.other')}</small>`}
+        ${digits(values).length >= 32 && !isConfirmed(values) && html`<small class="fault" role="alert">${t('membership.fingerprint.other')}</small>`}
       </label>`}`;
   // A vote counts only with votes that have the same arguments.
   return x.given && html`
     <div class="actions">
       <${Action} primary label=${t('vote.approve')} call="mesh.${x.action}" signed=${isGuest()} args=${(values) => (isConfirmed(values) ? x.given : null)}
-        about=${t('motion.approve.about', { node: live.session.home, title: titleOf(x) })} Form=${Form} />
+        about=${t('membership.approve.about', { node: live.session.home, title: titleOf(x) })} Form=${Form} />
     </div>
-    ${isNew && html`<p class="muted">${withCode(t('motion.welcome', x))}</p>`}`;
+    ${isNew && html`<p class="muted">${withCode(t('membership.welcome', x))}</p>`}`;
 }
 
-export function Motion({ parts: [action, subject, motion] }) {
-  const loaded = useLoad(() => loadMotion(hrefOf({ action, subject, motion })));
+export function MembershipProposal({ parts: [action, subject, arguments_digest] }) {
+  const loaded = useLoad(() => loadMembershipProposal(hrefOf({ action, subject, arguments_digest })));
   return html`
     <${Page} title=${loaded.data?.id ? titleOf(loaded.data) : t('proposal')} back=${['#/proposals', t('proposals')]}>
-      <${Loaded} from=${loaded}>${(x) => (!x.id ? html`<${Card}><${Empty} hint=${t('motion.ended.hint')}>${t('motion.ended')}<//><//>` : html`
+      <${Loaded} from=${loaded}>${(x) => (!x.id ? html`<${Card}><${Empty} hint=${t('membership.ended.hint')}>${t('membership.ended')}<//><//>` : html`
         <${Card} title=${t('effect')}><div class="change"><${Change} of=${x} /></div><//>
         <${Card} title=${t('votes')} actions=${html`<${Badge} tone="warn">${countOf(x)}<//>`}>
-          <${Facts} of=${x.votes.map((vote) => [html`<${Name}>${vote.node}<//>`, t('motion.until', { time: time(Number(vote.time_ms) + lifetimeMs) })])} />
-          ${awaitsVote(x) && html`<div class="change commands"><${OwnVote} of=${x} /><p class="muted">${t('motion.against')}</p></div>`}
+          <${Facts} of=${x.votes.map((vote) => [html`<${Name}>${vote.node}<//>`, t('membership.until', { time: time(Number(vote.time_ms) + lifetimeMs) })])} />
+          ${awaitsVote(x) && html`<div class="change commands"><${OwnVote} of=${x} /><p class="muted">${t('membership.against')}</p></div>`}
         <//>`)}
       <//>
     <//>`;

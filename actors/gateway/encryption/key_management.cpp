@@ -1,4 +1,4 @@
-#include "actors/gateway/encryption/custody.hpp"
+#include "actors/gateway/encryption/key_management.hpp"
 
 #include "actors/gateway/encryption/author_keys.hpp"
 #include "contracts/encryption/unreadable.hpp"
