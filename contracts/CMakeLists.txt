@@ -68,6 +68,7 @@ add_library(tallymesh_contracts STATIC
   ${CMAKE_CURRENT_BINARY_DIR}/builtin/sources.cpp
 )
 tallymesh_target(tallymesh_contracts)
+tallymesh_split_unity(tallymesh_contracts "^lua/")
 target_link_libraries(tallymesh_contracts PUBLIC tallymesh_messages PRIVATE lua::cxx PkgConfig::sodium)
 
 # What clients may read, and their operations and rows in JSON.

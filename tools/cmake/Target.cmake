@@ -31,6 +31,15 @@ function(tallymesh_target name)
   endif()
 endfunction()
 
+# Splits the unity file of a large target in two: the sources whose path matches REGEX, and the others.
+function(tallymesh_split_unity name regex)
+  get_target_property(sources ${name} SOURCES)
+  set_target_properties(${name} PROPERTIES UNITY_BUILD_MODE GROUP)
+  set_source_files_properties(${sources} PROPERTIES UNITY_GROUP first)
+  list(FILTER sources INCLUDE REGEX "${regex}")
+  set_source_files_properties(${sources} PROPERTIES UNITY_GROUP second)
+endfunction()
+
 # A program that asks for memory as a node does: with jemalloc, which costs a node a tenth less processor
 # time than the C library's malloc (actors/runtime/README.md). Sanitizers bring their own.
 function(tallymesh_allocator name)
