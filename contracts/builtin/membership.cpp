@@ -14,7 +14,6 @@ namespace {
 using member = mesh_facts::node;
 
 constexpr std::string_view votes_table = "mesh.node_votes";
-constexpr std::size_t fewest_voters = 4;
 
 refusal refused(std::string_view code) { return refuse(outcome::refused_by_contract, code); }
 
@@ -151,7 +150,7 @@ result<void, refusal> remove_node(transaction& tx, mesh_facts mesh,
   x->role = x->votes() ? node_role::leaving : node_role::retired;
   x->offered.reset();
   if (in_next_voter_set) {
-    if (count(mesh, node_role::leaving) > 0 && projected(mesh, false).voters() < fewest_voters)
+    if (count(mesh, node_role::leaving) > 0 && projected(mesh, false).voters() < min_voters)
       return refused("too_few_voters"); // S19.3
     TALLYMESH_CHECK(clear_needless_offers(tx, mesh));
   }

@@ -8,6 +8,8 @@
 namespace tallymesh::contracts::membership {
 
 constexpr std::int64_t vote_lifetime_ms = 7 * 86'400'000;
+/// Fewer cannot tolerate a faulty one.
+constexpr std::size_t min_voters = 4;
 /// S21.4: between two epochs that one node causes alone.
 constexpr std::int64_t epoch_pause_ms = 3'600'000;
 /// S21.2: a node that is further behind cannot offer a key.

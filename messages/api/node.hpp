@@ -113,6 +113,7 @@ struct mesh_member {
   std::optional<std::int64_t> last_epoch; ///< In which a retired node voted
   std::optional<std::string> state;       ///< As in /v1/mesh
   bool up = false;
+  bool voter = false;                 ///< It counts for the quorum
   bool votes = false;                 ///< It takes part in consensus now
   std::optional<std::int64_t> epoch;  ///< As the node last reported it
   std::optional<std::int64_t> height; ///< As the node last reported it
@@ -120,7 +121,7 @@ struct mesh_member {
 };
 BOOST_DESCRIBE_STRUCT(mesh_member, (),
                       (node, number, tier, role, address, link_key, last_epoch, state, up,
-                       votes, epoch, height, lag))
+                       voter, votes, epoch, height, lag))
 
 struct member_list : health {
   std::string chain;
@@ -130,8 +131,13 @@ struct member_list : health {
   std::string vm;
   std::optional<std::string> next_vm; ///< Decided, but not sealed
   std::vector<mesh_member> nodes;
+  std::int64_t vote_lifetime_ms = 0;     ///< So long a vote on a node counts
+  std::int64_t min_voters = 0;           ///< No removal may leave fewer
+  std::int64_t quorum_after_removal = 0; ///< If one more voter leaves
 };
-BOOST_DESCRIBE_STRUCT(member_list, (health), (chain, height, epoch, sealed, vm, next_vm, nodes))
+BOOST_DESCRIBE_STRUCT(member_list, (health),
+                      (chain, height, epoch, sealed, vm, next_vm, nodes, vote_lifetime_ms,
+                       min_voters, quorum_after_removal))
 
 struct diagnosis : health {
   struct finding {

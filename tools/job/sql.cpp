@@ -8,6 +8,15 @@ namespace tallymesh::tally::job {
 
 namespace {
 
+json::array notes_json(const sql::query_result& answer) {
+  json::array notes;
+  for (const auto& note : answer.notes)
+    notes.push_back({{"code", note.code},
+                     {"table", note.table},
+                     {"fields", json::array(note.fields.begin(), note.fields.end())}});
+  return notes;
+}
+
 using sql::kind, sql::kind_of, sql::query_result;
 
 constexpr std::size_t max_shown_rows = 1000, max_result_bytes = 4 << 20;
@@ -78,7 +87,7 @@ json::object first_rows_of(const query_result& answer) {
   json::object shown{{"columns", std::move(columns)},
                      {"rows", std::move(rows)},
                      {"count", answer.rows.size()},
-                     {"notes", json::array(answer.notes.begin(), answer.notes.end())}};
+                     {"notes", notes_json(answer)}};
   if (answer.height) shown["height"] = *answer.height;
   return shown;
 }

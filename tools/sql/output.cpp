@@ -88,7 +88,7 @@ void print_result(const query_result& answer, output_format format) {
   format == output_format::json ? print_as_json(answer) : print_as_table(answer, format);
   std::cout.flush();
   for (const auto& each : answer.notes)
-    std::cerr << printable(each) << '\n';
+    std::cerr << printable(each.text) << '\n';
   if (answer.height && format != output_format::json)
     std::cerr << counted(answer.rows.size(), "row") << " at height " << *answer.height
               << "; read " << counted(answer.rows_read, "row") << " in "

@@ -55,14 +55,17 @@ result<bool> has_changed_since(read_context& context, const std::string& table) 
          && static_cast<block_height>(number_at(state->fields, "height")) > context.height;
 }
 
-void add_notes(const table_schema& schema, bool has_star, std::vector<std::string>& notes) {
+void add_notes(const table_schema& schema, bool has_star, std::vector<result_note>& notes) {
   const auto name = schema.source.name();
-  if (!schema.has_all_rows) notes.push_back(name + " has only the rows that you may read");
+  if (!schema.has_all_rows)
+    notes.push_back({"own_rows", name, name + " has only the rows that you may read"});
   std::vector<std::string> hidden;
   for (const auto& each : schema.columns)
     if (each.readable_in != visibility::all_rows) hidden.push_back(each.name);
   if (has_star && !hidden.empty())
-    notes.push_back("* leaves out the hidden fields of " + name + ": " + joined(hidden));
+    notes.push_back({"left_out", name,
+                     "* leaves out the hidden fields of " + name + ": " + joined(hidden),
+                     hidden});
 }
 
 result<void> add_tables(query_state& state, read_context& context, const translation& query,
@@ -79,8 +82,9 @@ result<void> add_tables(query_state& state, read_context& context, const transla
     // An earlier version of the contract may have had other keys and indexes.
     TALLYMESH_TRY(const bool is_outdated, has_changed_since(context, source.table));
     if (is_outdated)
-      answer.notes.push_back("the contract has changed since this height; " + source.table
-                             + " has the columns of its present version");
+      answer.notes.push_back({"changed", source.table,
+                              "the contract has changed since this height; " + source.table
+                                  + " has the columns of its present version"});
     TALLYMESH_CHECK(add_virtual_table(state, {context, std::move(schema), !is_outdated}));
   }
   return {};

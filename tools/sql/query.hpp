@@ -9,12 +9,19 @@
 
 namespace tallymesh::tally::sql {
 
+/// Says what a result leaves out.
+struct result_note {
+  std::string code; ///< own_rows, left_out or changed
+  std::string table, text;
+  std::vector<std::string> fields{}; ///< that are left out
+};
+
 struct query_result {
   std::vector<std::string> columns;
   std::vector<std::vector<datum>> rows;
   std::optional<std::uint64_t> height; ///< nothing if the query reads no table
   std::uint64_t rows_read = 0, requests = 0;
-  std::vector<std::string> notes; ///< what the result leaves out
+  std::vector<result_note> notes;
 };
 
 /// The name of the error if SQLite gets no more memory.

@@ -2,6 +2,7 @@
 
 #include "actors/gateway/api/json_forms.hpp"
 #include "actors/machines/health/diagnosis.hpp"
+#include "contracts/builtin/membership.hpp"
 #include "messages/api/node.hpp"
 #include "storage/ledger/ledger.hpp"
 
@@ -58,6 +59,12 @@ public:
     if (mesh_->next_vm) out.next_vm = mesh_->next_vm->version;
     for (node_index i = 0; i < partners_.size(); ++i)
       out.nodes.push_back(member_at(i));
+    out.vote_lifetime_ms = contracts::membership::vote_lifetime_ms;
+    out.min_voters = contracts::membership::min_voters;
+    const auto left = std::ranges::count_if(
+                          out.nodes, [](const auto& member) { return member.role == "voter"; })
+                      - 1;
+    out.quorum_after_removal = left - (left - 1) / 3;
     return out;
   }
 
@@ -91,6 +98,7 @@ private:
             .last_epoch = if_set(node.last_epoch),
             .state = if_set(std::string(seen.is_expected ? state : "")),
             .up = seen.link.up,
+            .voter = node.votes(),
             .votes = node.votes() && seen.link.up && seen.height && seen.epoch == status_.epoch
                      && !seen.lacks_key && state != "silent" && state != "halted"
                      && state != "differs" && seen.lag.value_or(0) <= health::behind_blocks,

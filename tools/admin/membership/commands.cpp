@@ -21,8 +21,6 @@ using namespace std::chrono_literals;
 
 namespace {
 
-constexpr std::int64_t fewest_voters = 4;
-
 /// Waits up to 3 s for each address of the host.
 bool accepts_connections(const configs::endpoint& at) {
   addrinfo hints{}, *found = nullptr;
@@ -92,11 +90,11 @@ public:
         now().voters() + std::ranges::count_if(now().nodes(), [](const auto& each) {
           return each.role == "candidate";
         });
-    if (votes && planned < fewest_voters)
+    if (votes && planned < now().answer.min_voters)
       return end(
           "waiting",
-          fmt::format("Decided, but a mesh needs 4 voters: add {} more, and keep all running",
-                      fewest_voters - planned));
+          fmt::format("Decided, but a mesh needs {} voters: add {} more, and keep all running",
+                      now().answer.min_voters, now().answer.min_voters - planned));
     return wait([&] { return awaited_for_work(); })
            && end("in_force", name_ + (votes ? " votes" : " observes"));
   }
@@ -292,9 +290,10 @@ private:
       }
     if (role() != "voter") return out;
     const auto needed = out.voters - faulty_of(out.voters);
-    if (out.voters < fewest_voters)
-      out.refusal = "a mesh needs at least 4 voters; add one first, or replace a lost host "
-                    "with `tally node rekey`";
+    if (out.voters < now().answer.min_voters)
+      out.refusal = "a mesh needs at least " + std::to_string(now().answer.min_voters)
+                    + " voters; add one first, or replace a lost host "
+                      "with `tally node rekey`";
     else if (out.alive < needed)
       out.refusal = fmt::format("{} of the remaining voters must be alive, but only {} are; "
                                 "start or remove the missing ones first",

@@ -161,11 +161,11 @@ static result<std::string> verify_epochs(const place& where, client::connection&
 
 /// One entry for each change that has votes, with the nodes that have voted.
 static result<json::array> open_votes(client::connection& client, const overview& now) {
-  constexpr std::int64_t lifetime_ms = std::chrono::days(7) / 1ms;
+
   TALLYMESH_TRY(const auto rows, list_table(client, "mesh.node_votes"));
   std::map<std::array<std::string, 3>, json::array> proposals;
   for (const auto& x : rows)
-    if (number_at(x, "time_ms") > now.answer.now_ms - lifetime_ms
+    if (number_at(x, "time_ms") > now.answer.now_ms - now.answer.vote_lifetime_ms
         && is_voter(now.node(text_at(x, "node"))))
       proposals[{text_at(x, "action"), text_at(x, "subject"), text_at(x, "arguments_digest")}]
           .emplace_back(text_at(x, "node"));

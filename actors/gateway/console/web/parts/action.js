@@ -1,11 +1,14 @@
 // The dialog through which every operation is sent, and the message after it.
-import { newOperationId, perform } from '../api.js';
+import { get, newOperationId, perform } from '../api.js';
 import { t } from '../format.js';
-import { announce, live, useEvent } from '../live.js';
+import { announce, live, useEvent, useLoad } from '../live.js';
 import { toOperation } from '../routes.js';
 import { html, useLayoutEffect, useRef, useState } from '../ui.js';
 import { Problem, withCode } from './basics.js';
 import { Icon } from './icons.js';
+import { typeOf } from './values.js';
+
+const contractPauseMs = 30000;
 
 /**
  * A button that opens the dialog. The dialog keeps what the user saw at that moment.
@@ -18,8 +21,13 @@ import { Icon } from './icons.js';
 export const Action = ({ primary, ...action }) => html`
   <button class=${primary ? 'primary' : null} onClick=${() => announce('action', action)}>${action.label}</button>`;
 
-export const TextInput = ({ label, onText, ...rest }) => html`
-  <label>${label}<textarea rows="3" ...${rest} onInput=${(event) => onText(event.target.value.trim() || undefined)} /></label>`;
+/** `param` is [contract, action, parameter], whose declaration limits the length. */
+export function TextInput({ label, param: [contract, action, name], onText, ...rest }) {
+  const { data } = useLoad(() => get(`/v1/contracts/${contract}`), undefined, contractPauseMs);
+  const { max } = typeOf(data?.actions.find((x) => x.action === action).params[name]);
+  return html`
+    <label>${label}<textarea rows="3" maxlength=${max} ...${rest} onInput=${(event) => onText(event.target.value.trim() || undefined)} /></label>`;
+}
 
 const quoted = (text) => `'${text.replaceAll("'", "'\\''")}'`;
 

@@ -9,7 +9,7 @@ import { Icon } from './icons.js';
 /** At another node than its own, an account must sign its operations. */
 export const isGuest = () => live.session.home !== live.session.node;
 /** `mesh` is the response of /v1/nodes. */
-export const isVoter = (mesh, name) => mesh.nodes.some((x) => x.node === name && ['voter', 'leaving'].includes(x.role));
+export const isVoter = (mesh, name) => mesh.nodes.some((x) => x.node === name && x.voter);
 
 export { Name } from './values.js';
 export const Warning = ({ children }) => html`<div class="notice warn"><${Icon} name="warn" /><div class="grow">${children}</div></div>`;

@@ -91,13 +91,8 @@ export function columnsOf(table, result) {
 
 /** Translates what `tally sql` says about a result. */
 export function noteText(table, note) {
-  const title = (name) => (name === table.table ? titleOf(table) : name);
-  const [, partial] = note.match(/^(\S+) has only the rows that you may read$/) ?? [];
-  if (partial) return t('note.own_rows', { table: title(partial) });
-  const [, starred, fields] = note.match(/^\* leaves out the hidden fields of (\S+): (.*)/) ?? [];
-  if (starred) return t('note.left_out', { names: fields.split(', ').map((name) => labelOf(starred === table.table ? table : {}, name)).join(', ') });
-  const [, changed] = note.match(/^the contract has changed since this height; (\S+)/) ?? [];
-  return changed ? t('note.changed', { table: title(changed) }) : note;
+  const owner = note.table === table.table ? table : { table: note.table };
+  return t(`note.${note.code}`, { table: titleOf(owner), names: note.fields.map((name) => labelOf(owner, name)).join(', ') });
 }
 
 /** Saves all rows of `query` at the height of `result`, which has its columns. */

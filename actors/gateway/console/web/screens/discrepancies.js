@@ -87,7 +87,7 @@ export function Discrepancies({ parts: [tab] }) {
     <//>`;
 }
 
-const Note = ({ set }) => html`<${TextInput} label=${t('note.optional')} maxlength="1000" onText=${(text) => set('note', text)} />`;
+const Note = ({ set }) => html`<${TextInput} label=${t('note.optional')} param=${['reconciliation', 'answer', 'note']} onText=${(text) => set('note', text)} />`;
 
 const OperationId = ({ set }) => html`
   <label>${t('operation.id')}<input required pattern="[0-9a-f]{32}" onInput=${(event) => set('operations', event.target.value)} /></label>`;

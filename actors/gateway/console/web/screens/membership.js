@@ -8,9 +8,6 @@ import { Badge, Card, Empty, Facts, Line, Loaded, Page, withCode } from '../part
 import { to } from '../routes.js';
 import { html } from '../ui.js';
 
-const lifetimeMs = 7 * 86400000;
-const fewestVoters = 4;
-
 const hrefOf = (x) => to(['membership', x.action, x.subject, x.arguments_digest]);
 const titleOf = (x) => t(x.subject === '*' ? 'membership.all_budgets' : `membership.${x.action}`, x);
 const supportersOf = (x) => list(x.votes.map((vote) => vote.node));
@@ -27,7 +24,7 @@ export async function loadMembershipProposals() {
   const all = await rowsOf('mesh.node_votes');
   if (all.length === 0) return [];
   const mesh = await get('/v1/nodes');
-  const counting = all.filter((x) => Number(x.time_ms) + lifetimeMs > mesh.now_ms && isVoter(mesh, x.node));
+  const counting = all.filter((x) => Number(x.time_ms) + mesh.vote_lifetime_ms > mesh.now_ms && isVoter(mesh, x.node));
   return Array.from(Map.groupBy(counting, hrefOf), ([id, votes]) => ({ ...votes[0], id, votes, mesh }));
 }
 
@@ -63,8 +60,8 @@ function failedPreconditionTo({ action, subject, mesh }) {
   if (action === 'add_node' && others.some((x) => x.role === 'candidate' && !x.up)) return 'membership.stopped_candidates';
   if (action !== 'remove_node' || mesh.nodes.find((x) => x.node === subject)?.role !== 'voter') return null;
   const left = others.filter((x) => x.role === 'voter');
-  if (left.length < fewestVoters) return 'code.refused_by_contract.too_few_voters';
-  return left.filter((x) => x.votes).length < left.length - Math.floor((left.length - 1) / 3) ? 'membership.too_few_alive' : null;
+  if (left.length < mesh.min_voters) return 'code.refused_by_contract.too_few_voters';
+  return left.filter((x) => x.votes).length < mesh.quorum_after_removal ? 'membership.too_few_alive' : null;
 }
 
 /** For the votes that a session cannot cast. The contract has checked names and addresses. */
@@ -134,7 +131,7 @@ export function MembershipProposal({ parts: [action, subject, arguments_digest] 
       <${Loaded} from=${loaded}>${(x) => (!x.id ? html`<${Card}><${Empty} hint=${t('membership.ended.hint')}>${t('membership.ended')}<//><//>` : html`
         <${Card} title=${t('effect')}><div class="change"><${Change} of=${x} /></div><//>
         <${Card} title=${t('votes')} actions=${html`<${Badge} tone="warn">${countOf(x)}<//>`}>
-          <${Facts} of=${x.votes.map((vote) => [html`<${Name}>${vote.node}<//>`, t('membership.until', { time: time(Number(vote.time_ms) + lifetimeMs) })])} />
+          <${Facts} of=${x.votes.map((vote) => [html`<${Name}>${vote.node}<//>`, t('membership.until', { time: time(Number(vote.time_ms) + x.mesh.vote_lifetime_ms) })])} />
           ${awaitsVote(x) && html`<div class="change commands"><${OwnVote} of=${x} /><p class="muted">${t('membership.against')}</p></div>`}
         <//>`)}
       <//>

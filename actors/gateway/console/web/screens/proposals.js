@@ -187,7 +187,7 @@ function Votes({ of: x }) {
     ${action === 'approve' && x.digest && html`<p>${t('proposal.digest')} <code>${x.digest}</code></p>`}
     ${action === 'approve' && failed > 0 && html`<${Warning}>${t('vote.failed', { n: failed })}<//>`}
     ${action === 'approve' && x.state === 'verifying' && html`<${Warning}>${t('vote.unverified')}<//>`}
-    <${TextInput} label=${t('vote.reason')} maxlength="300" onText=${(text) => set('reason', text)} />`;
+    <${TextInput} label=${t('vote.reason')} param=${['mesh', 'reject', 'reason']} onText=${(text) => set('reason', text)} />`;
   const cast = ownVote(x.votes)?.approve;
   return [cast !== false && 'reject', cast !== true && isOpen(x) && 'approve'].filter(Boolean).map((action) => html`
     <${Action} key=${action} primary=${action === 'approve'} label=${t(`vote.${action}`)} call="mesh.${action}" signed=${isGuest()} Form=${Form(action)}

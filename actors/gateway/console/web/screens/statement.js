@@ -30,7 +30,7 @@ async function load([period, currency, a, b], known) {
 }
 
 const Reason = ({ set }) => html`
-  <${TextInput} label=${t('entry.reason')} maxlength="400" required onText=${(text) => set('reason', text)} />`;
+  <${TextInput} label=${t('entry.reason')} param=${['settlement', 'dispute', 'reason']} required onText=${(text) => set('reason', text)} />`;
 
 function entryActions(entry) {
   const { payer, number, currency, state } = entry;
