@@ -32,8 +32,8 @@ export function TextInput({ label, param: [contract, action, name], onText, ...r
 const quoted = (text) => `'${text.replaceAll("'", "'\\''")}'`;
 
 function Command({ contract, action, given }) {
-  const line = `tally call ${contract} ${action} --json ${quoted(JSON.stringify(given))} ` +
-    `--url ${quoted(location.origin)} --sign-with ${live.session.name}.key`;
+  const line = `tally call ${contract} ${action} --json ${quoted(JSON.stringify(given))} `
+    + `--url ${quoted(location.origin)} --sign-with ${live.session.name}.key`;
   return html`<p>${withCode(t('action.signed'))}</p>${given && html`<pre tabindex="0">${line}</pre>`}`;
 }
 

@@ -16,7 +16,7 @@ export default {
   'verdict.stale.hint': ['The state of the mesh is unknown. The console keeps trying to connect.',
     '网络状态未知，控制台正在尝试重新连接。'],
 
-  usage: ['Who uses the mesh', '网络使用情况'],
+  'usage': ['Who uses the mesh', '网络使用情况'],
   'links': ['Links between nodes', '节点间链路'],
   'links.about': ['Round trip times in milliseconds. Each row is what that node has measured and reported.', '往返时间，单位为毫秒。每一行由该节点自行测量并上报。'],
   'links.down': ['Link down', '链路中断'],
