@@ -1,11 +1,28 @@
 #include "messages/api/json.hpp"
 
 #include <boost/json/serialize.hpp>
+#include <cmath>
 
 namespace tallymesh::api {
 
 void write_tree(text::json_out& out, const boost::json::value& tree) {
-  out.literal(boost::json::serialize(tree));
+  if (const auto* members = tree.if_object()) {
+    out.begin_object();
+    for (const auto& member : *members)
+      write_tree(out.key(member.key()), member.value());
+    out.end_object();
+  } else if (const auto* elements = tree.if_array()) {
+    out.begin_array();
+    for (const auto& element : *elements)
+      write_tree(out, element);
+    out.end_array();
+  } else if (tree.is_string()) {
+    out.text(tree.get_string());
+  } else if (tree.is_double() && !std::isfinite(tree.get_double())) {
+    out.null(); // the parser reads 1e999, but not the Infinity that it becomes
+  } else {
+    out.literal(boost::json::serialize(tree));
+  }
 }
 
 error reader::failure() const {
@@ -21,7 +38,8 @@ bool reader::check_choice(std::string_view found, std::span<const std::string_vi
 }
 
 bool reader::check_digits(std::string_view found, std::size_t digits) {
-  return (found.size() == digits && found.find_first_not_of("0123456789abcdef") == found.npos)
+  return (found.size() == digits
+          && found.find_first_not_of("0123456789abcdefABCDEF") == found.npos)
          || expected(std::to_string(digits) + " hexadecimal characters");
 }
 

@@ -213,7 +213,10 @@ result<receipt> connection::submit(const operation& request) {
                         .body = body,
                         .timeout = receipt_timeout},
                        request.id, body == plain ? retry::at_first : retry::anywhere);
-  if (received && verifier) TALLYMESH_CHECK(verifier->check(*this, api::to_json(*received)));
+  if (!received || !verifier) return received;
+  const auto line = api::to_json(*received);
+  TALLYMESH_CHECK(api::parse<receipt>(line)); // the verifier skips what it cannot read
+  TALLYMESH_CHECK(verifier->check(*this, line));
   return received;
 }
 
@@ -314,7 +317,10 @@ result<event_page> connection::poll_events(const event_filter& filter,
                                            std::chrono::milliseconds wait) {
   auto query = parameters_of(filter);
   query.emplace_back("wait_ms", wait.count());
-  return read<event_page>("/v1/events/page", query, wait + options_.timeout);
+  auto page = read<event_page>("/v1/events/page", query, wait + options_.timeout);
+  if (page && page->next.empty())
+    return make_error(errc::malformed, target().url() + ": a page of events has no cursor");
+  return page;
 }
 
 result<api::webhook> connection::add_webhook(std::string_view url, const event_filter& filter) {

@@ -119,9 +119,9 @@ result<last_change> last_change_of(client::connection& node, const contracts::ta
   TALLYMESH_CHECK(each_change(node, declared, key, through, [&](const api::row_change& change) {
     const auto &before = change.before.json, &after = change.after.json;
     if (last.state == unknown) {
-      last = {after.is_object() ? present
-              : change.erased   ? erased
-                                : deleted,
+      last = {after.is_object()               ? present
+              : change.erased.value_or(false) ? erased
+                                              : deleted,
               after, change.height};
     }
     if (change.height <= since) return false;

@@ -34,7 +34,7 @@ public:
       return of_choices(T::choices);
     } else if constexpr (api::has_digits<T>) {
       return with(of_type("string"), "pattern",
-                  boost::json::string("^[0-9a-f]{" + std::to_string(T::digits) + "}$"));
+                  boost::json::string("^[0-9a-fA-F]{" + std::to_string(T::digits) + "}$"));
     } else if constexpr (std::same_as<T, std::string>) {
       return of_type("string");
     } else if constexpr (std::same_as<T, value>) {

@@ -39,7 +39,7 @@ std::optional<row_change> local_change_in(const binding& bound, const chain_even
   if (!key || !bound.has_constants(*key_parts, true)) return std::nullopt;
   row_change change{.key = *key, .transaction = event.author + " " + event.operation};
   const bool is_delete = event.action == "delete";
-  if (event.kind == "erase" || (is_delete && event.erased)) {
+  if (event.kind == "erase" || (is_delete && event.erased.value_or(false))) {
     change.action = change_action::erase;
     change.fields = bound.shared_fields();
     return change;

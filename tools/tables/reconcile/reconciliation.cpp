@@ -559,7 +559,7 @@ private:
     for (const auto& each : answer->changes) {
       chain_change change{static_cast<std::int64_t>(each.height), each.time_ms, each.author,
                           each.action, each.operation};
-      if (change.action == "delete" && each.erased) change.action = "erase";
+      if (change.action == "delete" && each.erased.value_or(false)) change.action = "erase";
       if (static_cast<block_height>(change.height) > out_.height) continue;
       if (!difference.last) difference.last = change;
       if (local_row == local_rows_.end()) return {};

@@ -81,7 +81,7 @@ std::vector<std::vector<cell>> fields_of(const api::row_change& change,
                                          const std::string& only_field) {
   static const json::object nothing;
   const auto *before = change.before.json.if_object(), *after = change.after.json.if_object();
-  if (change.erased) return {{"erased", cell::missing(), cell::missing()}};
+  if (change.erased.value_or(false)) return {{"erased", cell::missing(), cell::missing()}};
   if (only_field.empty() && before == nullptr && after != nullptr)
     return {{"new row", cell::missing(), row_text(*after)}};
   if (only_field.empty() && after == nullptr && before != nullptr)

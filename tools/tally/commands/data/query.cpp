@@ -56,7 +56,7 @@ void print_row(const json::value& row, std::vector<std::string> names) {
 
 /// One side of a change. If the row existed before and after, only the fields that differ.
 std::string row_text(const auto& change, const api::row_or_null& side) {
-  if (side.json.is_null()) return change.erased ? "erased" : "-";
+  if (side.json.is_null()) return change.erased.value_or(false) ? "erased" : "-";
   const auto& other = &side == &change.before ? change.after : change.before;
   std::string text;
   for (const auto& [name, field] : side.json.get_object()) {
