@@ -10,6 +10,7 @@
 #include <mutex>
 #include <set>
 #include <spdlog/sinks/base_sink.h>
+#include <spdlog/sinks/dist_sink.h>
 
 namespace tallymesh::tally {
 
@@ -150,6 +151,18 @@ private:
   std::function<void(const std::string&)> tell_;
 };
 
+/// Those of the default logger. That is replaced only once, because other threads use it
+/// without a lock.
+spdlog::sinks::dist_sink_mt& log_sinks() {
+  static const auto former = spdlog::default_logger(); // a thread may still be in it
+  static const auto sinks = [] {
+    auto shared = std::make_shared<spdlog::sinks::dist_sink_mt>();
+    spdlog::set_default_logger(std::make_shared<spdlog::logger>("shell", shared));
+    return shared;
+  }();
+  return *sinks;
+}
+
 } // namespace
 
 struct mesh_client::running_system {
@@ -177,9 +190,8 @@ mesh_client::mesh_client(const configs::genesis& mesh, const signing_key& key,
         {index, each.name, each.address.host, each.address.port, each.link_key});
   }
   // Collects the log lines of the links instead of printing them.
-  spdlog::set_default_logger(std::make_shared<spdlog::logger>(
-      "shell", std::make_shared<note_sink>(
-                   [state = state_](const std::string& line) { state->note(line); })));
+  log_sinks().set_sinks({std::make_shared<note_sink>(
+      [state = state_](const std::string& line) { state->note(line); })});
   running_ = std::make_unique<running_system>();
   running_->sink = running_->system.spawn(
       [](caf::event_based_actor* self, std::shared_ptr<shared_state> state) -> caf::behavior {
@@ -205,7 +217,7 @@ mesh_client::~mesh_client() {
       each.handle = nullptr;
   }
   running_.reset();
-  spdlog::set_default_logger(std::make_shared<spdlog::logger>("tally"));
+  log_sinks().set_sinks({});
 }
 
 bool mesh_client::is_up(node_index node) const {
