@@ -17,6 +17,15 @@ function(long_test_size name usual full)
   set(${name} ${usual} PARENT_SCOPE)
 endfunction()
 
+# Sets NAME to the turn of `tools/test`, counted from 0 to COUNT - 1.
+function(turn_among name count)
+  set(turn 0)
+  if(DEFINED ENV{TALLYMESH_TURN} AND NOT DEFINED ENV{TALLYMESH_FULL_TESTS})
+    math(EXPR turn "$ENV{TALLYMESH_TURN} % ${count}")
+  endif()
+  set(${name} ${turn} PARENT_SCOPE)
+endfunction()
+
 foreach(folder unit simulation faults fuzz model end_to_end console documents bench sanitizers)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})

@@ -19,4 +19,14 @@ inline std::uint64_t long_test_size(std::uint64_t full) {
   return std::max<std::uint64_t>(full / divisor, 1);
 }
 
+/// How many to skip, so that all of them come round over the turns of `tools/test`.
+inline std::uint64_t long_test_offset(std::uint64_t full) {
+  const auto* turn = std::getenv("TALLYMESH_TURN");
+  const auto size = long_test_size(full);
+  const auto turns = (full + size - 1) / size;
+  return turn == nullptr ? 0
+                         : std::min<std::uint64_t>(
+                             std::strtoull(turn, nullptr, 10) % turns * size, full - size);
+}
+
 } // namespace tallymesh

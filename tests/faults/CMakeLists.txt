@@ -26,11 +26,13 @@ set_tests_properties(faults_power_loss PROPERTIES RESOURCE_LOCK real_mesh)
 
 # Runs each script in the simulator with several seeds.
 long_test_size(fault_seeds 3 24)
+turn_among(turn 8)
+math(EXPR first_seed "1 + 3 * ${turn}")
 function(fault_scripts)
   foreach(path ${ARGN})
     cmake_path(GET path FILENAME name)
     add_test(NAME faults_${name} COMMAND tally faults run
-      ${CMAKE_CURRENT_SOURCE_DIR}/${path}.fault --seeds ${fault_seeds} --from 1 --jobs 1
+      ${CMAKE_CURRENT_SOURCE_DIR}/${path}.fault --seeds ${fault_seeds} --from ${first_seed} --jobs 1
       --keep ${CMAKE_CURRENT_BINARY_DIR}/failures)
     set_tests_properties(faults_${name} PROPERTIES LABELS faults TIMEOUT 300)
   endforeach()

@@ -35,6 +35,7 @@ constexpr std::uint32_t forgers =
 
 void check_seeds(std::uint16_t nodes, std::uint64_t seeds, std::uint64_t first = 1,
                  std::uint32_t strategies = strategy::all) {
+  first += tallymesh::long_test_offset(seeds);
   seeds = tallymesh::long_test_size(seeds);
   const auto all = run_seeds(nodes, seeds, first, strategies);
   BOOST_TEST(all.seeds == seeds);

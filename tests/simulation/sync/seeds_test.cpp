@@ -66,8 +66,8 @@ BOOST_AUTO_TEST_CASE(no_seed_violates_a_rule) {
     BOOST_TEST(run_seed(std::stoull(seed), reached, &std::cout) == "");
     return;
   }
-  const auto seeds = long_test_size(10'000);
-  for (std::uint64_t seed = 1; seed <= seeds; ++seed)
+  const auto seeds = long_test_size(10'000), skipped = long_test_offset(10'000);
+  for (std::uint64_t seed = skipped + 1; seed <= skipped + seeds; ++seed)
     if (!run_seed(seed, reached).empty()) BOOST_FAIL(trace_of(seed) << "\nin seed " << seed);
 
   for (const auto& [situation, count] : reached)

@@ -299,7 +299,8 @@ private:
 BOOST_AUTO_TEST_SUITE(settlement_histories)
 
 BOOST_AUTO_TEST_CASE(random_histories_match_a_simple_reference_model) {
-  for (std::uint64_t seed = 0; seed < tallymesh::long_test_size(10'000); ++seed) {
+  const auto first = tallymesh::long_test_offset(10'000);
+  for (auto seed = first; seed < first + tallymesh::long_test_size(10'000); ++seed) {
     history one(seed);
     one.run();
     BOOST_TEST_REQUIRE(!one.failed(), "seed " << seed);
