@@ -36,8 +36,9 @@ struct one_of : std::string {
   static constexpr std::array<std::string_view, sizeof...(Choices)> choices{Choices.letters...};
 
   one_of() : std::string(choices.front()) {}
-  template <std::convertible_to<std::string_view> Text>
-  one_of(const Text& choice) : std::string(std::string_view(choice)) {}
+  one_of(const char* choice) : std::string(choice) {}
+  one_of(std::string_view choice) : std::string(choice) {}
+  one_of(const std::string& choice) : std::string(choice) {}
 };
 
 /// So many bytes, as lower-case hexadecimal digits.

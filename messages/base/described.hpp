@@ -32,6 +32,8 @@ void for_each_member(Visit visit) {
   using namespace boost::describe;
   constexpr auto listed = boost::mp11::mp_size<describe_members<Struct, mod_public>>::value
                           + boost::mp11::mp_size<describe_bases<Struct, mod_public>>::value;
+  static_assert(can_initialize<Struct>(std::make_index_sequence<listed>()),
+                "the members cannot be counted");
   static_assert(!can_initialize<Struct>(std::make_index_sequence<listed + 1>()),
                 "a member is missing in BOOST_DESCRIBE_STRUCT");
   boost::mp11::mp_for_each<describe_members<Struct, mod_public | mod_inherited>>(visit);

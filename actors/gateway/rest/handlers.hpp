@@ -11,15 +11,23 @@
 
 namespace tallymesh::gateway::rest {
 
-// monitoring.cpp, metrics.cpp and mesh.cpp
-sync_handler<> is_alive, is_ready, get_metrics;
+// monitoring.cpp
+sync_handler<> is_alive, is_ready;
 sync_handler<api::status> get_status;
 sync_handler<api::usage> get_usage;
+
+// metrics.cpp
+sync_handler<> get_metrics;
+
+// mesh.cpp
 sync_handler<api::link_matrix> get_links;
 sync_handler<api::load_history> get_load;
 
-// operations.cpp and import.cpp
-async_handler<> submit_operations, get_receipt, import_operations;
+// import.cpp
+async_handler<> import_operations;
+
+// operations.cpp
+async_handler<> submit_operations, get_receipt;
 workload submission_workload(const call& handled);
 
 // tables.cpp
@@ -31,34 +39,43 @@ sync_handler<api::change_page> get_history, get_changes;
 sync_handler<api::digest_page> get_digests;
 sync_handler<api::search_result> get_search;
 
-// chain.cpp, proofs.cpp and contracts.cpp
+// chain.cpp
 sync_handler<api::block> get_block;
 sync_handler<api::block_page> get_blocks;
 sync_handler<api::epoch_page> get_epochs;
 sync_handler<api::trace> get_trace;
+
+// proofs.cpp
 sync_handler<api::proof_text> get_operation_proof, get_row_proof;
 body_handler<api::proof_text, api::proof_request> post_proofs;
+
+// contracts.cpp
 sync_handler<api::contract_list> get_contracts;
 sync_handler<api::contract_with_source> get_contract;
 
-// accounts.cpp and encryption.cpp
+// accounts.cpp
 sync_handler<api::session> get_session;
 sync_handler<api::account_list> get_accounts;
 sync_handler<api::new_token> renew_token;
+
+// encryption.cpp
 sync_handler<api::key_survey> get_encryption;
 sync_handler<api::share_page> get_share_plan;
 async_handler<api::share_page> post_share;
 sync_handler<api::disclosure> get_disclosure;
 body_handler<api::disclosure, api::disclosure_claim> check_disclosure;
 
-// discrepancies.cpp and syncs.cpp
+// discrepancies.cpp
 sync_handler<api::discrepancy_page> get_discrepancies;
 sync_handler<api::discrepancy_details> get_one_discrepancy;
 body_handler<api::nothing, api::comparison_report> post_comparison;
+sync_handler<api::nothing> delete_comparison;
+
+// syncs.cpp
 sync_handler<api::sync_list> get_syncs;
 body_handler<api::sync_requests, api::sync_report> post_sync;
 body_handler<response, api::sync_decision_request> post_sync_decision;
-sync_handler<api::nothing> delete_comparison, delete_sync;
+sync_handler<api::nothing> delete_sync;
 
 // deliveries.cpp
 async_handler<api::delivery_page> poll_deliveries;
