@@ -119,16 +119,16 @@ result<void> acknowledge_deliveries(const call_ptr& handled, const responder& re
 
 result<api::lateness> get_lateness(const call& handled) {
   TALLYMESH_TRY(const auto report, measure_lateness(handled.context(), handled.find("node")));
-  api::lateness out{.deliveries = published_rows(report.most_overdue)};
+  api::lateness lateness{.deliveries = published_rows(report.most_overdue)};
   for (const auto& node : report.nodes)
-    out.nodes.push_back({.node = node.node,
-                         .open = node.open,
-                         .late = node.late,
-                         .max_delay_ms = node.max_delay_ms,
-                         .complete = node.is_complete,
-                         .taken_late = node.taken_late,
-                         .taken_late_complete = node.is_taken_late_complete});
-  return out;
+    lateness.nodes.push_back({.node = node.node,
+                              .open = node.open,
+                              .late = node.late,
+                              .max_delay_ms = node.max_delay_ms,
+                              .complete = node.is_complete,
+                              .taken_late = node.taken_late,
+                              .taken_late_complete = node.is_taken_late_complete});
+  return lateness;
 }
 
 result<api::row_deliveries> get_row_deliveries(const call& handled) {

@@ -209,8 +209,8 @@ exit_code run_reconcile(const reconcile_options& options, const invocation& args
   const auto recorded =
       record(options,
              done && code == exit_code::failed
-                 ? make_error(errc::internal, "it was compared, but a file was not written or "
-                                              "a node not asked; see the output of the command")
+                 ? make_error(errc::internal, "the table was compared, but a later step "
+                                              "failed; see the output of the command")
                  : done,
              took);
   return recorded ? code : report(recorded.error());
