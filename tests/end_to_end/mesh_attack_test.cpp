@@ -95,10 +95,13 @@ public:
     BOOST_TEST(rounds_during > 0);
     wait_for_rounds(3);
     BOOST_TEST(own_memory_bytes(pid) < memory_before + memory_allowed_bytes);
-    const auto log_lines = static_cast<int>(std::ranges::count_if(
-        lines_of(log), [&](const auto& x) { return x.find(refusal) != std::string::npos; }));
-    BOOST_TEST(log_lines >= 1);
-    BOOST_TEST(log_lines <= max_told);
+    const auto log_lines = [&] {
+      return std::ranges::count_if(
+          lines_of(log), [&](const auto& x) { return x.find(refusal) != std::string::npos; });
+    };
+    // An attack that expects no answer can end before the node has accepted its connections.
+    BOOST_TEST(tally::poll_until(30s, 20ms, [&] { return log_lines() >= 1; }), refusal);
+    BOOST_TEST(log_lines() <= max_told);
     BOOST_TEST(lines_of(log).size() < 60u);
   }
 
