@@ -84,7 +84,7 @@ mesh_test(sql 120)
 function(sync_test name script)
   add_test(NAME end_to_end_sync_${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/sync/${script}
     $<TARGET_FILE_DIR:tallyd> ${CMAKE_CURRENT_SOURCE_DIR}/sync/trade.lua ${ARGN})
-  set_tests_properties(end_to_end_sync_${name} PROPERTIES LABELS end_to_end TIMEOUT 600)
+  set_tests_properties(end_to_end_sync_${name} PROPERTIES LABELS end_to_end TIMEOUT ${long_timeout_s})
 endfunction()
 foreach(database postgresql mariadb sqlite) # each test starts a database server, so it runs several groups
   sync_test(${database}_basics run ${database} basics level)
@@ -104,8 +104,7 @@ if(NOT TALLYMESH_SANITIZE) # too slow with so many rows
   add_dependencies(tests_end_to_end cut_power tallymesh_faults_preload)
   long_test_size(large_rows 24000 200000)
   long_test_size(large_faults 1 10) # in each task
-  long_test_size(large_timeout_s 400 3600)
-  mesh_test(large_tables ${large_timeout_s} $<TARGET_FILE:cut_power> ${large_rows} ${large_faults})
+  mesh_test(large_tables ${long_timeout_s} $<TARGET_FILE:cut_power> ${large_rows} ${large_faults})
 endif()
 foreach(scenario old_keys lying_node shared_operation_ids guessing public_salts)
   add_test(NAME end_to_end_certificates_${scenario} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/certificates
@@ -139,7 +138,7 @@ long_test_size(rows 2000 100000)
 foreach(scenario interfaces operations contracts faulty_author)
   add_test(NAME end_to_end_encryption_${scenario} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/encryption
     $<TARGET_FILE_DIR:tallyd> ${CMAKE_CURRENT_SOURCE_DIR}/encryption.lua ${scenario} ${rows})
-  set_tests_properties(end_to_end_encryption_${scenario} PROPERTIES LABELS end_to_end TIMEOUT 600)
+  set_tests_properties(end_to_end_encryption_${scenario} PROPERTIES LABELS end_to_end TIMEOUT ${long_timeout_s})
 endforeach()
 foreach(scenario readers_join_and_leave a_reader_loses_its_files)
   add_test(NAME end_to_end_encryption_keys_${scenario} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/encryption_keys

@@ -19,7 +19,7 @@ tallymesh_target(tallymesh_faults_power_loss)
 target_link_libraries(tallymesh_faults_power_loss PUBLIC tallymesh_faults tallymesh_faults_real
   tallymesh_machines tallymesh_storage tallymesh_configs)
 # On an idle machine it takes 15 s.
-tallymesh_test(faults_power_loss LABEL faults TIMEOUT_S 600 SOURCES power_loss_test.cpp
+tallymesh_test(faults_power_loss LABEL faults TIMEOUT_S ${long_timeout_s} SOURCES power_loss_test.cpp
   LINK tallymesh_faults_power_loss)
 add_dependencies(faults_power_loss tally tallyd)
 set_tests_properties(faults_power_loss PROPERTIES RESOURCE_LOCK real_mesh)
