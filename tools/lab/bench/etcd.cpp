@@ -33,7 +33,7 @@ std::string_view chars(const std::uint8_t* data, std::size_t size) {
 class etcd : public database {
 public:
   explicit etcd(std::size_t count) {
-    space_.run({"etcd", "--version"});
+    space_.require("etcd", "etcd-server");
     std::vector<std::string> peers;
     std::string cluster;
     for (std::size_t i = 0; i < count; ++i) {

@@ -199,6 +199,14 @@ void workspace::run(const std::vector<std::string>& arguments) {
   wait_until(arguments[0], [&] { return has_succeeded(child, arguments[0]); });
 }
 
+void workspace::require(const std::string& program, const std::string& package) {
+  try {
+    run({program, "--version"});
+  } catch (const std::exception& failure) {
+    fail(std::string(failure.what()) + "; install the package " + package);
+  }
+}
+
 bool workspace::has_succeeded(pid_t child, const std::string& name) {
   int status = 0;
   if (::waitpid(child, &status, WNOHANG) != child) return false;

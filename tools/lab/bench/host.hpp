@@ -66,6 +66,8 @@ public:
   pid_t start(std::vector<std::string> arguments);
   /// Waits until the program has succeeded.
   void run(const std::vector<std::string>& arguments);
+  /// Fails unless `program` runs, and names the Debian package that has it.
+  void require(const std::string& program, const std::string& package);
   /// False while the child runs. Throws if it has failed.
   bool has_succeeded(pid_t child, const std::string& name);
   void stop(pid_t child);
