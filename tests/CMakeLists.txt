@@ -17,7 +17,7 @@ function(long_test_size name usual full)
   set(${name} ${usual} PARENT_SCOPE)
 endfunction()
 
-long_test_size(long_timeout_s 600 3600) # of a test that has such a size
+long_test_size(long_timeout_s 600 3600) # the time limit of a test that --full makes longer
 
 # Sets NAME to the turn of `tools/test`, counted from 0 to COUNT - 1.
 function(turn_among name count)

@@ -104,7 +104,8 @@ if(NOT TALLYMESH_SANITIZE) # too slow with so many rows
   add_dependencies(tests_end_to_end cut_power tallymesh_faults_preload)
   long_test_size(large_rows 24000 200000)
   long_test_size(large_faults 1 10) # in each task
-  mesh_test(large_tables ${long_timeout_s} $<TARGET_FILE:cut_power> ${large_rows} ${large_faults})
+  long_test_size(large_timeout_s 400 3600)
+  mesh_test(large_tables ${large_timeout_s} $<TARGET_FILE:cut_power> ${large_rows} ${large_faults})
 endif()
 foreach(scenario old_keys lying_node shared_operation_ids guessing public_salts)
   add_test(NAME end_to_end_certificates_${scenario} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/certificates
