@@ -11,6 +11,7 @@ add_library(tallymesh_contracts STATIC
   model/contract_set.cpp
   model/mesh_facts.cpp
   model/table_change.cpp
+  rows/canonical.cpp
   rows/dates.cpp
   rows/given.cpp
   rows/index_change.cpp

@@ -33,6 +33,12 @@ result<std::string> read_time(const field_rule& rule, std::string_view text) {
     if (!time.civil.is_midnight()) return error{errc::malformed, "is not a date", "not_a_date"};
     return time.civil.date_text();
   }
+  if (rule.as == reading_as::local_datetime) {
+    if (time.offset_s)
+      return error{errc::malformed, "has an offset from UTC, but the field has no zone",
+                   "not_a_date"};
+    return time.civil.text();
+  }
   TALLYMESH_TRY(const auto utc, to_utc(time, rule.zone));
   return utc.text() + "Z";
 }
@@ -98,6 +104,7 @@ result<std::string> convert_text(const field_rule& rule, std::string_view text) 
     return error{errc::malformed, "is not a number", "not_a_number"};
   case reading_as::date:
   case reading_as::datetime:
+  case reading_as::local_datetime:
     return read_time(rule, text);
   }
   return std::string(text);

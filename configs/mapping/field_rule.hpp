@@ -26,6 +26,7 @@ enum class reading_as {
   number,
   date,
   datetime,
+  local_datetime,
 };
 /// What an empty text means.
 enum class blank_as {

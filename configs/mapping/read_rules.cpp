@@ -75,7 +75,8 @@ field_rule read_rule(reading& state, const std::string& name, const std::string&
               {{"text", reading_as::text},
                {"number", reading_as::number},
                {"date", reading_as::date},
-               {"datetime", reading_as::datetime}});
+               {"datetime", reading_as::datetime},
+               {"local_datetime", reading_as::local_datetime}});
   rule.choice("order", out.order, presence::optional,
               {{"ymd", day_order::ymd}, {"dmy", day_order::dmy}, {"mdy", day_order::mdy}});
   rule.choice("decimal", out.decimal_comma, presence::optional, {{".", false}, {",", true}});

@@ -108,14 +108,14 @@ cctz::civil_second to_cctz(const civil_time& time) {
                             time.second);
 }
 
-civil_time from_cctz(const cctz::civil_second& time, int millisecond) {
+civil_time from_cctz(const cctz::civil_second& time, int microsecond) {
   return {static_cast<int>(time.year()),
           time.month(),
           time.day(),
           time.hour(),
           time.minute(),
           time.second(),
-          millisecond};
+          microsecond};
 }
 
 std::optional<cctz::time_zone> find_zone(const std::string& zone) {
@@ -150,7 +150,8 @@ std::string civil_time::text() const {
   append_digits(out += 'T', hour, 2);
   append_digits(out += ':', minute, 2);
   append_digits(out += ':', second, 2);
-  append_digits(out += '.', millisecond, 3);
+  append_digits(out += '.', microsecond / 1000, 3);
+  if (microsecond % 1000 != 0) append_digits(out, microsecond % 1000, 3);
   return out;
 }
 
@@ -171,13 +172,13 @@ result<written_time> parse_time(std::string_view text, day_order order) {
     out.offset_s = scan_offset_s(in);
     if (!out.offset_s || !in.at_end()) return fault("has unknown text after its time");
   }
-  if (fraction.find_first_not_of('0', 3) != fraction.npos)
-    return fault("is finer than a millisecond; round it in the export or the query");
-  for (std::size_t i = 0; i < 3; ++i)
-    out.civil.millisecond =
-        out.civil.millisecond * 10 + (i < fraction.size() ? fraction[i] - '0' : 0);
+  if (fraction.find_first_not_of('0', 6) != fraction.npos)
+    return fault("is finer than a microsecond; round it in the export or the query");
+  for (std::size_t i = 0; i < 6; ++i)
+    out.civil.microsecond =
+        out.civil.microsecond * 10 + (i < fraction.size() ? fraction[i] - '0' : 0);
   // The library makes 2 March of 30 February.
-  if (out.civil.year == 0 || from_cctz(to_cctz(out.civil), out.civil.millisecond) != out.civil)
+  if (out.civil.year == 0 || from_cctz(to_cctz(out.civil), out.civil.microsecond) != out.civil)
     return fault("is a day or time that does not exist");
   return out;
 }
@@ -186,7 +187,7 @@ bool is_time_zone(const std::string& zone) { return find_zone(zone).has_value();
 
 result<civil_time> to_utc(const written_time& time, const std::string& zone) {
   const auto local = to_cctz(time.civil);
-  if (time.offset_s) return from_cctz(local - *time.offset_s, time.civil.millisecond);
+  if (time.offset_s) return from_cctz(local - *time.offset_s, time.civil.microsecond);
   const auto rules = find_zone(zone);
   if (!rules)
     return make_error(errc::malformed, "has no time zone; name one in a mapping: "
@@ -199,7 +200,7 @@ result<civil_time> to_utc(const written_time& time, const std::string& zone) {
     return error{errc::malformed,
                  "occurs twice in " + zone + ": the clocks were put back; add its UTC offset",
                  "unclear_time"};
-  return from_cctz(cctz::convert(found.pre, cctz::utc_time_zone()), time.civil.millisecond);
+  return from_cctz(cctz::convert(found.pre, cctz::utc_time_zone()), time.civil.microsecond);
 }
 
 int utc_offset_s(const std::string& zone, std::int64_t unix_s) {
@@ -209,7 +210,7 @@ int utc_offset_s(const std::string& zone, std::int64_t unix_s) {
 
 written_time from_utc(const civil_time& utc, const std::string& zone) {
   const int offset_s = utc_offset_s(zone, to_cctz(utc) - cctz::civil_second());
-  return {from_cctz(to_cctz(utc) + offset_s, utc.millisecond), offset_s};
+  return {from_cctz(to_cctz(utc) + offset_s, utc.microsecond), offset_s};
 }
 
 } // namespace tallymesh::configs

@@ -13,12 +13,12 @@ enum class day_order { ymd, dmy, mdy };
 
 /// What a calendar and a clock show.
 struct civil_time {
-  int year = 1970, month = 1, day = 1, hour = 0, minute = 0, second = 0, millisecond = 0;
+  int year = 1970, month = 1, day = 1, hour = 0, minute = 0, second = 0, microsecond = 0;
 
-  bool is_midnight() const { return hour + minute + second + millisecond == 0; }
+  bool is_midnight() const { return hour + minute + second + microsecond == 0; }
   /// "2026-11-05"
   std::string date_text() const;
-  /// "2026-11-05T08:30:00.000"
+  /// "2026-11-05T08:30:00.000", with six decimals if it needs them.
   std::string text() const;
   bool operator==(const civil_time&) const = default;
 };

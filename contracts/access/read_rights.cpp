@@ -100,7 +100,8 @@ bool read_rights::may_read_arguments(const operation& executed, const receipt& r
   if (result.author == reader.id()) return true;
   // Only then the changes have all that the arguments have.
   return executed.action == "store" && !map_view(executed.arguments).has("expect")
-         && result.result == outcome::done && result.changes > 0 && sees_all_changes;
+         && !map_view(executed.arguments).has("add") && result.result == outcome::done
+         && result.changes > 0 && sees_all_changes;
 }
 
 bool read_rights::may_try(const table& declared, const value_map& row, bool row_exists) const {
@@ -264,6 +265,7 @@ bool visible_rows::has_whole(const change& changed) {
 std::optional<value_map> visible_rows::fields(row_identity row, bytes_view content) {
   if (!may_have(row.key)) return std::nullopt;
   auto visible = stored_row(content);
+  rename_fields(table_.renamed, visible);
   const bool is_owner = author_matters_ && (concerns_reader(visible) || is_own(row.created));
   const auto& granted = rights_on(row.key, visible);
   if (!granted.may_read && !is_owner) return std::nullopt;

@@ -25,6 +25,10 @@ result<shared_bytes, refusal> convert_row(code_runner* runner, const contract_en
         return refuse(outcome::wrong_type, name);
     }
   }
+  rename_fields(to.renamed, fields);
+  for (const auto& each : to.fields) // an existing row keeps what it lacks, if it may
+    if (each.optional && !each.default_value.is_null() && find(fields, each.name) == nullptr)
+      put(fields, each.name, value());
   TALLYMESH_TRY(auto converted, merge(to, fields, std::nullopt));
   const auto new_key = key_of(to, fields);
   if (!new_key || order_of(*new_key, key) != 0) return changed_key();

@@ -73,10 +73,11 @@ result<void> engine::prepare(const contract_set& rules) {
 
 namespace {
 
-/// The arguments of native store and delete: the table, a row or key, and perhaps `expect`.
+/// The arguments of native store and delete: the table, a row or key, and perhaps `expect` and
+/// `add`.
 struct subject {
   const table& where;
-  bytes_view content, expected; ///< encoded; `expected` can be empty
+  bytes_view content, expected, added; ///< encoded; the last two can be empty
 };
 
 /// `T`: the type of the argument `first`.
@@ -90,6 +91,7 @@ result<subject, refusal> subject_of(const contract& contract, map_view arguments
     next.next();
     return encoded;
   };
+  const auto added = first == "row" ? take("add") : bytes_view();
   const auto expected = take("expect"), content = take(first), table = take("table");
   if (content.empty() || table.empty() || next.at() != nullptr)
     return refuse(outcome::malformed_arguments, "");
@@ -98,7 +100,7 @@ result<subject, refusal> subject_of(const contract& contract, map_view arguments
   const auto table_name = as_text(content_of(table));
   const auto* found = contract.find_table(table_name);
   if (found == nullptr) return refuse(outcome::unknown_table, table_name);
-  return subject{*found, content, expected};
+  return subject{*found, content, expected, added};
 }
 
 /// A calling contract can pass what has no valid encoding.
@@ -140,24 +142,38 @@ result<value_map, refusal> convert_expected(const table& table, const value_map&
   return converted;
 }
 
-/// `key`: a row or the values of a key. Reads the row only if the caller may read all that
-/// `expected` names; otherwise the outcome would confirm guesses.
-template <class Key>
-result<void, refusal> check_expected(transaction& tx, const table& table, bytes_view expect,
-                                     const Key& key, const value_map& owners) {
-  static const value_map no_fields;
-  TALLYMESH_TRY(const auto expected, decode_argument(expect, "expect"));
-  const auto* word = expected.as<std::string>();
-  const auto* fields = word != nullptr ? &no_fields : expected.as<value_map>();
-  if (fields == nullptr || (word != nullptr && *word != "absent" && *word != "present"))
-    return refuse(outcome::malformed_arguments, "expect");
+/// A condition or an addition reads the row, so its outcome would confirm guesses.
+result<void, refusal> check_may_see(transaction& tx, const table& table,
+                                    const value_map& fields, const value_map& owners) {
   const auto actor = acting(tx.facts());
   TALLYMESH_CHECK(tx.charge_rights(table.readers));
   TALLYMESH_CHECK(tx.charge_hiding(table, 1));
   if (!may_read(table, actor, owners)) return refuse(outcome::forbidden, table.name);
-  if (const auto* hidden = first_hidden(table, given_fields(*fields), actor, owners))
+  if (const auto* hidden = first_hidden(table, given_fields(fields), actor, owners))
     return refuse(outcome::forbidden, hidden->name);
-  TALLYMESH_CHECK(tx.charge_validation(table.fields));
+  return tx.charge_validation(table.fields);
+}
+
+/// Each name that is replaced moves the fields behind it.
+result<void, refusal> replace_aliases(transaction& tx, const table& table, value_map& fields) {
+  const auto names = std::min(fields.size(), table.aliases.size());
+  TALLYMESH_CHECK(tx.charge(prices.comparison * fields.size() * names));
+  rename_fields(table.aliases, fields);
+  return {};
+}
+
+/// `key`: a row or the values of a key.
+template <class Key>
+result<void, refusal> check_expected(transaction& tx, const table& table, bytes_view expect,
+                                     const Key& key, const value_map& owners) {
+  value_map no_fields;
+  TALLYMESH_TRY(auto expected, decode_argument(expect, "expect"));
+  const auto* word = expected.as<std::string>();
+  auto* fields = word != nullptr ? &no_fields : expected.as<value_map>();
+  if (fields == nullptr || (word != nullptr && *word != "absent" && *word != "present"))
+    return refuse(outcome::malformed_arguments, "expect");
+  TALLYMESH_CHECK(replace_aliases(tx, table, *fields));
+  TALLYMESH_CHECK(check_may_see(tx, table, *fields, owners));
   TALLYMESH_TRY(const auto values, convert_expected(table, *fields));
   TALLYMESH_TRY(const auto encoded, key_of(table, key));
   TALLYMESH_TRY(const auto present, tx.held(table, encoded));
@@ -171,16 +187,52 @@ result<void, refusal> check_expected(transaction& tx, const table& table, bytes_
   return {};
 }
 
+/// Puts the sums of the stored values and those of `add` into `row`.
+result<void, refusal> add_numbers(transaction& tx, const table& table, bytes_view add,
+                                  const value_map& owners, value_map& row) {
+  TALLYMESH_TRY(auto decoded, decode_argument(add, "add"));
+  auto* addends = decoded.as<value_map>();
+  if (addends == nullptr) return refuse(outcome::malformed_arguments, "add");
+  TALLYMESH_CHECK(replace_aliases(tx, table, *addends));
+  TALLYMESH_CHECK(check_may_see(tx, table, *addends, owners));
+  TALLYMESH_TRY(const auto key, key_of(table, row));
+  TALLYMESH_TRY(const auto present, tx.held(table, key));
+  const auto stored = present.row ? row_view(*present.row) : row_view();
+  for (const auto& [name, given] : *addends) {
+    const auto* declared = table.find_field(name);
+    if (declared == nullptr) return refuse(outcome::unknown_field, name);
+    if (!declared->is_exact_number() || declared->is_encrypted)
+      return refuse(outcome::wrong_type, name);
+    if (find(row, name) != nullptr) return refuse(outcome::malformed_arguments, name);
+    TALLYMESH_CHECK(
+        tx.charge(prices.visited + prices.comparison * (row.size() + stored.size())));
+    TALLYMESH_TRY(const auto addend, convert(addend_of(*declared), given));
+    auto sum = sum_of(*declared, present.row ? stored.value_of(name) : declared->default_value,
+                      addend);
+    if (!sum) return refuse(outcome::out_of_range, name);
+    put(row, name, std::move(*sum));
+  }
+  return {};
+}
+
 result<value, refusal> store_row(transaction& tx, const contract& contract, map_view given) {
   TALLYMESH_TRY(const auto about, subject_of<value_map>(contract, given, "row"));
   const auto& table = about.where;
   const map_view encoded_row(entries_of(about.content));
-  const given_fields fields(encoded_row);
-  const given_row row = fields;
   const auto owners = owners_among(table, encoded_row);
   const auto actor = acting(tx.facts());
   TALLYMESH_CHECK(tx.charge_rights(table.storers));
   if (!may_store(table, actor, owners)) return refuse(outcome::forbidden, table.name);
+  value decoded; // most rows are used as they are encoded
+  if (!about.added.empty() || !table.aliases.empty()) {
+    TALLYMESH_TRY(decoded, decode_argument(about.content, "row"));
+    TALLYMESH_CHECK(replace_aliases(tx, table, *decoded.as<value_map>()));
+  }
+  if (!about.added.empty())
+    TALLYMESH_CHECK(add_numbers(tx, table, about.added, owners, *decoded.as<value_map>()));
+  const auto fields =
+      decoded.is_null() ? given_fields(encoded_row) : given_fields(*decoded.as<value_map>());
+  const given_row row = fields;
   // A calling contract could pass only ciphertexts of other places, which do not open here.
   for (const auto& each :
        tx.facts().caller.empty() ? std::span<const encrypted_field>() : table.encrypted)
@@ -203,7 +255,7 @@ result<value, refusal> store_row(transaction& tx, const contract& contract, map_
 
 result<value, refusal> delete_row(transaction& tx, const contract& contract, map_view given) {
   TALLYMESH_TRY(const auto about, subject_of<value_list>(contract, given, "key"));
-  const auto& [table, encoded_key, expected] = about;
+  const auto& [table, encoded_key, expected, added] = about;
   TALLYMESH_TRY(const auto decoded_key, decode_argument(encoded_key, "key"));
   const auto& key = *decoded_key.as<value_list>();
   const auto owners = owners_in(table, key);

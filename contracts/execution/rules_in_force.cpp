@@ -102,10 +102,13 @@ result<void, refusal> store_tables(transaction& tx, const contract& version) {
     const value_list key{table.full_name, raw_value(version.source)};
     TALLYMESH_TRY(const auto stored, tx.get(layouts_table, key));
     bool is_plain = !table.conversion;
-    for (std::size_t i = 0; i < table.slots.size(); ++i)
-      is_plain = is_plain && table.slots[i] == i;
+    bytes slots; // after a restart, `table.slots` is empty if they are the positions
+    for (std::size_t i = 0; i < table.indexes.size(); ++i) {
+      slots.push_back(table.slot(i));
+      is_plain = is_plain && slots[i] == i;
+    }
     if (is_plain && !stored) continue;
-    auto row = make_row({{"digest", key[1]}, {"slots", table.slots}, {"table", key[0]}});
+    auto row = make_row({{"digest", key[1]}, {"slots", slots}, {"table", key[0]}});
     for (const auto* name : {"migrates", "since_height", "since_index", "until_height"})
       put(row, name, value());
     if (const auto& conversion = table.conversion) {

@@ -24,9 +24,13 @@ result<void, refusal> transaction::charge(std::uint64_t gas) {
 }
 
 result<void, refusal> transaction::charge_validation(const std::vector<field>& fields) {
+  constexpr std::size_t conversion_steps = 60;
   std::size_t steps = 0;
-  for (const auto& each : fields)
+  for (const auto& each : fields) {
     steps += 4 + each.choices.size();
+    if (each.has_canonical_text()) steps += conversion_steps;
+    if (!each.default_value.is_null()) steps += conversion_steps;
+  }
   return charge(prices.comparison * steps);
 }
 
@@ -387,6 +391,7 @@ result<bool, refusal> transaction::put(const table& to, given_row row, same_valu
 
 result<bool, refusal> transaction::put(opened_row at, given_row row, same_values then) {
   const auto& to = *at.definition;
+  if (to.is_dropped) return refuse(outcome::unknown_table, to.name);
   if (!erased_.empty() && erased_.contains({&to, at.key}))
     return refuse(outcome::wrong_state, to.name);
   TALLYMESH_CHECK(charge_validation(to.fields));
@@ -394,6 +399,8 @@ result<bool, refusal> transaction::put(opened_row at, given_row row, same_values
   TALLYMESH_CHECK(merged.apply(row, at.before.row));
   const auto& after = merged.after();
   if (then == same_values::keep && at.before.row == after) return false;
+  // Also with the same values: `write_again` is for authors who must not learn that.
+  if (to.is_append_only && at.exists()) return refuse(outcome::wrong_state, to.name);
   if (after.size() > limits::max_row_bytes) return refuse(outcome::too_large, to.name);
   TALLYMESH_CHECK(may_change(to, at.key));
   TALLYMESH_CHECK(check_constraints(to, at.key, after));

@@ -173,12 +173,16 @@ result<void> typed_json(const contracts::field& field, const json::value& input,
     if (field.kind == contracts::field_kind::int64 && std::abs(number) >= beyond_int64)
       return beyond_range(field, number < 0);
     auto refused = wrong(field, kind_of(input));
-    if (field.kind == contracts::field_kind::decimal)
+    if (field.kind != contracts::field_kind::int64
+        && (field.is_exact_number() || field.is_float()))
       refused.context += "; write decimals as strings: \"12.50\"";
     return refused;
   }
   default:
-    return wrong(field, kind_of(input));
+    return wrong(field, std::string(kind_of(input))
+                            + (field.kind == contracts::field_kind::json
+                                   ? "; write its text as a string"
+                                   : ""));
   }
   if (out.is_null() && field.optional) return {}; // removes the field
   const auto fitting = contracts::convert_in_place(field, out);
@@ -192,24 +196,38 @@ result<void> typed_json(const contracts::field& field, const json::value& input,
   return {};
 }
 
+/// An alias keeps its name, so that an operation stays the same when it is sent again.
+result<const contracts::field*> written_field(const contracts::table& table,
+                                              std::string_view name) {
+  if (const auto* field = table.find_field(name)) return field;
+  const auto* renamed = table.find_renamed(name);
+  if (table.aliases.contains(name)) return renamed;
+  return make_refusal(outcome::unknown_field,
+                      table.full_name + " has no field " + in_quotes(name)
+                          + (renamed ? "; it is now " + in_quotes(renamed->name) : ""));
+}
+
 result<void> typed_fields(const contracts::table& table, const json::object& fields,
                           bool blank_is_missing, value_map& out) {
-  boost::container::small_vector<std::pair<const contracts::field*, const json::value*>, 24>
+  boost::container::small_vector<
+      std::pair<const contracts::field*, const json::key_value_pair*>, 24>
       given;
   for (const auto& member : fields) {
-    const auto* field = table.find_field(member.key());
-    if (!field)
-      return make_refusal(outcome::unknown_field,
-                          table.full_name + " has no field " + in_quotes(member.key()));
-    given.emplace_back(field, &member.value());
+    TALLYMESH_TRY(const auto* field, written_field(table, member.key()));
+    given.emplace_back(field, &member);
   }
   std::ranges::sort(given); // the fields of a table are sorted by name, as a map must be
   out.clear();
   out.reserve(given.size());
-  for (const auto& [field, member] : given) {
-    TALLYMESH_CHECK(typed_json(*field, *member, blank_is_missing,
-                               out.emplace_back(field->name, value()).second));
+  for (std::size_t i = 0; i < given.size(); ++i) {
+    const auto& [field, member] = given[i];
+    if (i > 0 && given[i - 1].first == field)
+      return make_refusal(outcome::malformed_arguments,
+                          name_of(*field) + " is also given under its old name");
+    TALLYMESH_CHECK(typed_json(*field, member->value(), blank_is_missing,
+                               out.emplace_back(member->key(), value()).second));
   }
+  if (!table.aliases.empty()) std::ranges::sort(out, {}, &value_map::value_type::first);
   return {};
 }
 
@@ -364,7 +382,7 @@ private:
     return {};
   }
 
-  /// Reads the argument "table", exactly these others, and perhaps "expect".
+  /// Reads the argument "table", exactly these others, and perhaps "expect" and "add".
   result<void>
   read_table(std::initializer_list<std::pair<std::string_view, const json::value**>> others) {
     const auto expected = [&] {
@@ -382,6 +400,8 @@ private:
         table = &member.value();
       else if (name == "expect" && (out_.action == "store" || out_.action == "delete"))
         expect_ = &member.value();
+      else if (name == "add" && out_.action == "store")
+        add_ = &member.value();
       else if (at != others.end())
         *at->second = &member.value();
       else
@@ -398,6 +418,9 @@ private:
       return make_refusal(outcome::unknown_table, "contract " + in_quotes(out_.contract)
                                                       + " has no table "
                                                       + in_quotes(std::string_view(*name)));
+    if (table_->is_dropped && out_.action != "erase")
+      return make_refusal(outcome::unknown_table,
+                          table_->full_name + " was dropped; its rows can only be erased");
     return {};
   }
 
@@ -425,6 +448,34 @@ private:
     return {};
   }
 
+  result<void> read_add(const value_map& row) {
+    if (add_ == nullptr || add_->is_null()) return {};
+    TALLYMESH_CHECK(check_right(table_->readers, "use add, which needs the right to read",
+                                table_->name, &row));
+    if (!add_->is_object())
+      return make_refusal(
+          outcome::malformed_arguments,
+          R"("add" must be an object with numbers, such as {"balance": "-12.50"})");
+    value_map addends;
+    for (const auto& member : add_->get_object()) {
+      TALLYMESH_TRY(const auto* field, written_field(*table_, member.key()));
+      if (!field->is_exact_number() || field->is_encrypted)
+        return make_refusal(outcome::wrong_type, "add: " + name_of(*field) + " is "
+                                                     + field->type_text()
+                                                     + ", not an int64 or a decimal in clear");
+      if (find(row, member.key()) != nullptr)
+        return make_refusal(outcome::malformed_arguments,
+                            "add: " + name_of(*field) + " is also in \"row\"; take one out");
+      value addend;
+      if (const auto typed = typed_json(addend_of(*field), member.value(), false, addend);
+          !typed)
+        return within("add", typed.error());
+      put(addends, std::string(member.key()), std::move(addend));
+    }
+    put(typed_, "add", std::move(addends));
+    return {};
+  }
+
   error bad_key(const contracts::refusal& why) const {
     return make_refusal(why.why, "the key of " + table_->full_name + ": "
                                      + std::string(describe(why.why)) + " (" + why.detail
@@ -444,6 +495,7 @@ private:
     if (auto key = contracts::key_of(*table_, row); !key) return bad_key(key.error());
     TALLYMESH_CHECK(check_right(table_->storers, "store into", table_->name, &row));
     TALLYMESH_CHECK(read_expect(row));
+    TALLYMESH_CHECK(read_add(row));
     typed_.reserve(2);
     put(typed_, "row", std::move(row));
     put(typed_, "table", table_->name);
@@ -540,7 +592,7 @@ private:
   operation& out_;
   value_map typed_;
   const json::object* arguments_ = nullptr;
-  const json::value* expect_ = nullptr;
+  const json::value *expect_ = nullptr, *add_ = nullptr;
   const contracts::contract* contract_ = nullptr;
   const contracts::table* table_ = nullptr;
 };
@@ -838,6 +890,7 @@ result<void> read_fields(const contracts::table& table, std::string_view object,
   const auto* fields = tree.if_object();
   if (failure || !fields) return make_error(errc::malformed, "expected a JSON object");
   TALLYMESH_CHECK(typed_fields(table, *fields, blank_is_missing, out));
+  rename_fields(table.aliases, out);
   for (const auto& [name, each] : out)
     if (each.as<value_list>()) return wrong(*table.find_field(name), "a ciphertext");
   return {};

@@ -71,10 +71,10 @@ static digest digest_with(std::uint64_t table_number, const vm_limits& limits) {
                   prices.index, prices.byte, prices.event, prices.call, prices.value,
                   prices.comparison, prices.signature, default_operation_gas, activation_gas,
                   migration_gas, at_once_gas, step_gas, step_entry_gas, max_migrated_row_gas});
-  const auto bounds =
-      numbers_of({limits.file.source_bytes, limits.file.memory_bytes, limits.file.churn_bytes,
-                  limits.file.piece_bytes, limits.file.jump_words, limits.file.steps,
-                  limits.run_bytes, limits.piece_bytes, limits.stack_bytes, limits.test_gas});
+  const auto bounds = numbers_of(
+      {limits.file.source_bytes, limits.file.memory_bytes, limits.file.churn_bytes,
+       limits.file.piece_bytes, limits.file.jump_words, limits.file.steps, limits.run_bytes,
+       limits.piece_bytes, limits.stack_bytes, limits.test_gas, max_tables, max_fields_in_all});
   return hash(digest_kind::contract,
               {as_bytes("vm"), as_bytes(version), as_bytes(local_numbers), as_bytes(host),
                as_bytes(bounds)});

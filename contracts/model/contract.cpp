@@ -40,6 +40,11 @@ std::vector<const field*> in_declared_order(const std::vector<field>& fields) {
 const field* table::find_field(std::string_view sought) const {
   return find_named(fields, sought);
 }
+const field* table::find_renamed(std::string_view sought) const {
+  const auto found = renamed.find(sought);
+  return find_field(found == renamed.end() ? sought : found->second);
+}
+
 const encrypted_field* table::find_encrypted(std::string_view sought) const {
   const auto found = std::ranges::find_if(
       encrypted, [&](const auto& each) { return fields[each.number].name == sought; });
@@ -217,6 +222,27 @@ bool are_comparable(field_kind a, field_kind b) {
   return a == b || (is_plain_text(a) && is_plain_text(b));
 }
 
+field decimal_field(int precision, int scale) {
+  field type{.kind = field_kind::long_decimal,
+             .scale = static_cast<std::uint8_t>(scale),
+             .max = precision};
+  if (precision > max_short_digits) return type;
+  type.kind = field_kind::decimal;
+  for (type.max = 0; precision > 0; --precision)
+    type.max = type.max * 10 + 9;
+  type.min = -type.max;
+  return type;
+}
+
+/// 0 unless its limits are those of a precision.
+static std::size_t precision_of(const field& type) {
+  const auto digits = std::to_string(type.max);
+  const bool is_such = type.kind == field_kind::decimal
+                       && digits.find_first_not_of('9') == digits.npos && type.min == -type.max
+                       && digits.size() >= type.scale;
+  return is_such ? digits.size() : 0;
+}
+
 static std::string options_text(const field& field) {
   std::string options;
   const auto add = [&](std::string_view name, const std::string& text) {
@@ -231,6 +257,7 @@ static std::string options_text(const field& field) {
     options = field.members.front().type_text();
     [[fallthrough]];
   case field_kind::text:
+  case field_kind::json:
   case field_kind::bytes:
     add("max", std::to_string(field.max));
     if (field.min > 0) add("min", std::to_string(field.min));
@@ -241,7 +268,10 @@ static std::string options_text(const field& field) {
       const auto text = decimal{units, field.scale}.to_text();
       return field.scale == 0 ? text : '"' + text + '"';
     };
+    const auto precision = precision_of(field);
+    if (precision > 0) add("precision", std::to_string(precision));
     if (field.kind == field_kind::decimal) add("scale", std::to_string(field.scale));
+    if (precision > 0) break;
     if (field.min != std::numeric_limits<std::int64_t>::min()) add("min", limit(field.min));
     if (field.max != std::numeric_limits<std::int64_t>::max()) add("max", limit(field.max));
     break;
@@ -250,17 +280,28 @@ static std::string options_text(const field& field) {
     for (const auto& choice : field.choices)
       options += (options.empty() ? "\"" : ", \"") + choice + '"';
     break;
+  case field_kind::long_decimal:
+    add("precision", std::to_string(field.max));
+    add("scale", std::to_string(field.scale));
+    break;
+  case field_kind::datetime:
+    if (field.scale > 0) add("precision", std::to_string(field.scale));
+    break;
   case field_kind::boolean:
   case field_kind::date:
-  case field_kind::datetime:
+  case field_kind::local_datetime:
+  case field_kind::float32:
+  case field_kind::float64:
+  case field_kind::uuid:
     break;
   }
   return options;
 }
 
 std::string field::type_text() const {
-  static constexpr std::string_view names[] = {"text",   "int64", "decimal",  "bool", "bytes",
-                                               "one_of", "date",  "datetime", "list", "record"};
+  static constexpr std::string_view names[] = {
+      "text",           "int64",   "decimal", "bool",    "bytes", "one_of", "date", "datetime",
+      "local_datetime", "decimal", "float32", "float64", "uuid",  "json",   "list", "record"};
   auto text =
       std::string(names[static_cast<std::size_t>(kind)]) + "{" + options_text(*this) + "}";
   if (is_encrypted) text = "encrypted(" + text + ")";

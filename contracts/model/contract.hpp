@@ -26,10 +26,16 @@ enum class field_kind : std::uint8_t {
   boolean,
   bytes,
   one_of,
-  date,     ///< text: 2026-11-05
-  datetime, ///< text: 2026-11-05T08:30:00.000Z
-  list,     ///< only for parameters
-  record,   ///< only for parameters
+  date,           ///< text: 2026-11-05
+  datetime,       ///< text: 2026-11-05T08:30:00.000Z, or with six decimals
+  local_datetime, ///< text: 2026-11-05T16:30:00.000000
+  long_decimal,   ///< text with exactly `scale` decimals
+  float32,        ///< the shortest text that identifies it
+  float64,        ///< the same
+  uuid,           ///< text in lower case
+  json,           ///< text, as it was given
+  list,           ///< only for parameters
+  record,         ///< only for parameters
 };
 /// Whether a value can be the same in fields of both kinds, so that one can refer to the other.
 bool are_comparable(field_kind a, field_kind b);
@@ -38,9 +44,9 @@ struct field {
   std::string name;
   field_kind kind{};
   bool optional = false;
-  std::uint8_t scale = 0; ///< decimals of a decimal
-  /// Limits on an int64, on a decimal in units of its scale, on characters of a text, on
-  /// bytes, or on the elements of a list.
+  std::uint8_t scale = 0; ///< decimals of a decimal; 6 for a datetime with microseconds
+  /// Limits on an int64, on a decimal in units of its scale, on digits of a long decimal, on
+  /// characters of a text or of JSON, on bytes, or on the elements of a list.
   std::int64_t min = 0, max = 0;
   std::vector<std::string> choices; ///< of a one_of, in the file's order
   /// Of a record: ascending by name. Of a list: one, the type of its elements.
@@ -49,12 +55,28 @@ struct field {
   /// Rows and operations on the chain have a ciphertext, and all else describes the clear
   /// value.
   bool is_encrypted = false;
+  value default_value = {}; ///< for a new row that leaves the field out; null: none
 
   bool is_nested() const { return kind == field_kind::list || kind == field_kind::record; }
+  bool is_float() const { return kind == field_kind::float32 || kind == field_kind::float64; }
+  /// Whether it has integers or decimals, to which a store can add.
+  bool is_exact_number() const {
+    return kind == field_kind::int64 || kind == field_kind::decimal
+           || kind == field_kind::long_decimal;
+  }
+  /// Whether a value can be given in several notations, which are stored as one text.
+  bool has_canonical_text() const {
+    return kind >= field_kind::datetime && kind <= field_kind::uuid;
+  }
 
   /// As written in a contract file: "text{max=32}", "optional(encrypted(date{}))".
   std::string type_text() const;
 };
+
+constexpr int max_short_digits = 18, max_long_digits = 38;
+
+/// decimal{precision=…, scale=…}. `scale` <= `precision` <= max_long_digits.
+field decimal_field(int precision, int scale);
 
 /// `fields`: ascending by name. Null if none has this name.
 const field* find_field(const std::vector<field>& fields, std::string_view name);
@@ -143,6 +165,15 @@ struct row_conversion {
   }
 };
 
+using name_map = std::map<std::string, std::string, std::less<>>;
+
+/// What a table is called in databases. Only `tally sync` uses it.
+struct sql_names {
+  std::string table = {};  ///< empty: as in the contract
+  name_map columns = {};   ///< by field, those that are not named like it
+  std::string serial = {}; ///< the field whose values the database generates
+};
+
 struct table_change;
 
 struct table {
@@ -167,6 +198,12 @@ struct table {
   /// Equal for checks that are known to do the same. Comparable only within one process.
   std::optional<digest> check_code = {};
   std::uint32_t migrates_from = 0; ///< the version whose rows its `migrate` converts; 0: none
+  bool is_append_only = false;     ///< a row cannot change
+  bool is_dropped = false;         ///< its rows can only be erased
+  field_numbers counters = {};     ///< `tally sync` sends the differences of these
+  name_map renamed = {};           ///< by earlier name, the field
+  name_map aliases = {};           ///< those of `renamed` that writers may still use
+  sql_names sql = {};
 
   // These depend on earlier versions, so the file does not declare them.
   /// The number under which each index is stored. Empty: its position.
@@ -178,6 +215,8 @@ struct table {
     return slots.empty() ? static_cast<std::uint8_t>(index) : slots[index];
   }
   const field* find_field(std::string_view name) const;
+  /// Also by an earlier name.
+  const field* find_renamed(std::string_view name) const;
   /// Null unless the table has this field, and it is encrypted.
   const encrypted_field* find_encrypted(std::string_view name) const;
 };
@@ -198,6 +237,13 @@ struct action {
   std::vector<encrypted_param> encrypted = {};
 };
 
+/// Interleaved ranges of the keys that databases generate. Only `tally sync` uses them.
+struct serial_ranges {
+  std::uint32_t step = 0; ///< 0: there are none
+  std::vector<std::string> nodes =
+      {}; ///< the first has 1, 1 + step, …, the second 2, 2 + step, …
+};
+
 struct contract {
   std::string name;
   std::uint32_t version = 0;
@@ -207,6 +253,7 @@ struct contract {
   bool has_migrate = false;       ///< has a function that runs when this version is activated
   std::vector<std::string> tests; ///< names, ascending
   digest source;                  ///< of the file's bytes
+  serial_ranges serial_keys = {};
 
   const table* find_table(std::string_view name) const;
   const action* find_action(std::string_view name) const;
@@ -271,8 +318,11 @@ struct parse_options {
   bool builtin = false;
 };
 
-constexpr std::size_t max_tables = 64;
+constexpr std::size_t max_tables = 512;
 constexpr std::size_t max_fields = 256;
+constexpr std::size_t max_fields_in_all = 16 * 1024; ///< of all tables
+constexpr std::size_t max_default_bytes = 256;
+constexpr std::size_t max_sql_name_bytes = 256;
 constexpr std::size_t max_indexes = 8;
 constexpr std::size_t max_key_fields = 8;
 constexpr std::size_t max_choices = 256;

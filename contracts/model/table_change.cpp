@@ -27,7 +27,8 @@ bool table_change::has_other_entries(bytes_view key, change_place last) const {
 
 /// Whether a value of `a` can be stored differently in `b`.
 static bool is_encoded_anew(const field& a, const field& b) {
-  return (b.kind == field_kind::decimal || b.kind == field_kind::datetime)
+  return (b.kind == field_kind::decimal || b.has_canonical_text()
+          || a.kind == field_kind::long_decimal || a.is_float())
          && (a.kind != b.kind || a.scale != b.scale);
 }
 
@@ -42,12 +43,20 @@ static bool accepts_all_values(const field& a, const field& b) {
   return a.kind == b.kind && b.min <= a.min && b.max >= a.max;
 }
 
+/// Whether `y` of `b` gets the values that another field has in `a`.
+static bool takes_over_values(const table& a, const table& b, const field& y) {
+  return std::ranges::any_of(b.renamed, [&](const auto& each) {
+    return each.second == y.name && a.find_field(each.first) != nullptr;
+  });
+}
+
 /// Whether these fields give the same keys in both tables.
 static bool has_same_keys(const table& a, const field_numbers& in_a, const table& b,
                           const field_numbers& in_b) {
   return std::ranges::equal(in_a, in_b, [&](field_number i, field_number k) {
     const auto &x = a.fields[i], &y = b.fields[k];
-    return x.name == y.name && x.optional == y.optional && !is_encoded_anew(x, y);
+    return x.name == y.name && x.optional == y.optional && !is_encoded_anew(x, y)
+           && !takes_over_values(a, b, y);
   });
 }
 
@@ -114,12 +123,23 @@ void assign_slots(const contract& before, contract& after) {
       assign_slots(*old, each, each.migrates_from == before.version);
 }
 
+/// Whether a row of `a` can get other names, values or encodings in `b`.
+static bool converts_rows(const table& a, const table& b) {
+  const auto is_converted = [&](const field& x) {
+    const auto* y = b.find_renamed(x.name);
+    return y != nullptr && (y->name != x.name || is_encoded_anew(x, *y));
+  };
+  const auto gets_default = [&](const field& y) {
+    const auto* x = a.find_field(y.name);
+    return !y.optional && !y.default_value.is_null() && (x == nullptr || x->optional);
+  };
+  return std::ranges::any_of(a.fields, is_converted)
+         || std::ranges::any_of(b.fields, gets_default);
+}
+
 static table_plan plan_for(const table& before, const table& after, bool migrates) {
   table_plan plan{&before, &after, migrates};
-  plan.converts = migrates || std::ranges::any_of(before.fields, [&](const field& x) {
-                    const auto* y = after.find_field(x.name);
-                    return y != nullptr && is_encoded_anew(x, *y);
-                  });
+  plan.converts = migrates || converts_rows(before, after);
   plan.checks_values = plan.converts || !accepts_all_rows(before, after);
   plan.checks_constraints =
       has_new_constraints(before, after) || (plan.converts && after.has_check);

@@ -39,15 +39,15 @@ static std::optional<int> read_minutes(std::string_view text) {
   return hour * 60 + minute;
 }
 
-/// Returns the milliseconds of ".5" or ".500000", and removes it from the text.
+/// Returns the microseconds of ".5" or ".500000", and removes it from the text.
 static std::optional<int> take_fraction(std::string_view& text) {
   if (!text.starts_with('.')) return 0;
   const auto end = std::min(text.find_first_not_of("0123456789", 1), text.size());
   std::string digits(text.substr(1, end - 1));
   text.remove_prefix(end);
   if (digits.empty()) return std::nullopt;
-  if (digits.size() > 3 && digits.find_first_not_of('0', 3) != digits.npos) return std::nullopt;
-  digits.resize(3, '0');
+  if (digits.find_first_not_of('0', 6) != digits.npos) return std::nullopt;
+  digits.resize(6, '0');
   return number_of(digits);
 }
 
@@ -65,7 +65,7 @@ static std::optional<int> read_offset(std::string_view text) {
 
 bool is_date(std::string_view text) { return read_day(text).has_value(); }
 
-std::optional<std::int64_t> datetime_from_text(std::string_view text) {
+std::optional<std::int64_t> microseconds_from_text(std::string_view text) {
   const auto day = read_day(text.substr(0, day_form.size()));
   if (!day) return std::nullopt;
   text.remove_prefix(day_form.size());
@@ -77,9 +77,14 @@ std::optional<std::int64_t> datetime_from_text(std::string_view text) {
   const auto fraction = take_fraction(text);
   const auto offset = read_offset(text);
   if (!minute || second > 59 || !fraction || !offset) return std::nullopt;
-  const auto ms = ((*day * 24 * 60 + *minute - *offset) * 60 + second) * 1000 + *fraction;
-  if (ms < min_datetime_ms || ms > max_datetime_ms) return std::nullopt;
-  return ms;
+  const auto seconds = (*day * 24 * 60 + *minute - *offset) * 60 + second;
+  if (seconds * 1000 < min_datetime_ms || seconds * 1000 > max_datetime_ms) return std::nullopt;
+  return seconds * 1'000'000 + *fraction;
+}
+
+std::optional<std::int64_t> datetime_from_text(std::string_view text) {
+  const auto us = microseconds_from_text(text);
+  return us && *us % 1000 == 0 ? std::optional(*us / 1000) : std::nullopt;
 }
 
 static void append_padded(std::string& out, std::int64_t number, std::size_t digits) {
@@ -87,28 +92,53 @@ static void append_padded(std::string& out, std::int64_t number, std::size_t dig
   out.append(digits - text.size(), '0').append(text);
 }
 
-std::string datetime_text(std::int64_t ms) {
+std::string microseconds_text(std::int64_t us) {
   using namespace std::chrono;
-  const sys_time<milliseconds> time{milliseconds(ms)};
+  const sys_time<microseconds> time{microseconds(us)};
   const auto midnight = floor<days>(time);
   const year_month_day date(midnight);
   const hh_mm_ss clock(time - midnight);
   std::string text;
-  text.reserve(datetime_bytes);
+  text.reserve(datetime_bytes + 3);
   append_padded(text, int(date.year()), 4);
   append_padded(text += '-', unsigned(date.month()), 2);
   append_padded(text += '-', unsigned(date.day()), 2);
   append_padded(text += 'T', clock.hours().count(), 2);
   append_padded(text += ':', clock.minutes().count(), 2);
   append_padded(text += ':', clock.seconds().count(), 2);
-  append_padded(text += '.', clock.subseconds().count(), 3);
+  append_padded(text += '.', clock.subseconds().count(), 6);
   return text += 'Z';
+}
+
+std::string without_zero_microseconds(std::string text) {
+  constexpr auto start = datetime_bytes - 1;
+  if (text.size() >= start + 3 && text.compare(start, 3, "000") == 0) text.erase(start, 3);
+  return text;
+}
+
+std::string datetime_text(std::int64_t ms) {
+  return without_zero_microseconds(microseconds_text(ms * 1000));
+}
+
+std::optional<std::string> local_datetime_text(std::string_view text) {
+  auto as_utc = std::string(text) + 'Z';
+  if (text.size() > day_form.size() && text[day_form.size()] == ' ')
+    as_utc[day_form.size()] = 'T';
+  const auto us = microseconds_from_text(as_utc);
+  if (!us) return std::nullopt;
+  as_utc = microseconds_text(*us);
+  as_utc.pop_back();
+  return as_utc;
 }
 
 std::string date_fault(field_kind kind, std::string_view text) {
   const auto day = text.substr(0, day_form.size());
   if (has_form(day, day_form) && !read_day(day)) return std::string(day) + " is no day";
   if (kind == field_kind::date) return "write it like 2026-11-05";
+  if (kind == field_kind::local_datetime)
+    return "write it like 2026-11-05T16:30:00.000000, without an offset";
+  if (microseconds_from_text(text))
+    return "this time is finer than a millisecond; round it, or declare datetime{precision=6}";
   return "write it like 2026-11-05T08:30:00.000Z, or with an offset from UTC: "
          "2026-11-05T16:30:00+08:00";
 }

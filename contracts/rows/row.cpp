@@ -1,5 +1,6 @@
 #include "contracts/rows/row.hpp"
 
+#include "contracts/rows/canonical.hpp"
 #include "contracts/rows/dates.hpp"
 #include "contracts/rows/table_source.hpp"
 #include "messages/base/little_endian.hpp"
@@ -85,29 +86,29 @@ static result<std::int64_t, refusal> convert_decimal(const field& x, const given
   return number->units;
 }
 
-/// Returns milliseconds since 1970.
-static result<std::int64_t, refusal> convert_datetime(const field& x,
-                                                      const given_value& input) {
-  const auto* text = input.as<std::string_view>();
-  const auto ms = text ? datetime_from_text(*text) : std::nullopt;
-  if (!ms) return refuse(outcome::wrong_type, x.name);
-  return *ms;
+static result<value, refusal> convert_to_text(const field& x, const given_value& input) {
+  const bool is_number = x.is_float() || x.kind == field_kind::long_decimal;
+  std::string digits;
+  if (const auto* exact = input.as<decimal>(); exact && is_number) digits = exact->to_text();
+  if (const auto* whole = input.as<std::int64_t>(); whole && is_number)
+    digits = std::to_string(*whole);
+  const auto* given = input.as<std::string_view>();
+  const std::string_view text = given ? *given : digits;
+  if (auto canonical = canonical_text(x, text)) return value(std::move(*canonical));
+  return refuse(is_number && looks_like_number(text) ? outcome::out_of_range
+                                                     : outcome::wrong_type,
+                x.name);
 }
 
 /// Whether a value can be given in several forms, which are stored as one.
 static bool is_converted(const field& x) {
-  return x.kind == field_kind::decimal || x.kind == field_kind::datetime;
+  return x.kind == field_kind::decimal || x.has_canonical_text();
 }
 
-static result<std::int64_t, refusal> convert_to_units(const field& x,
-                                                      const given_value& input) {
-  return x.kind == field_kind::datetime ? convert_datetime(x, input)
-                                        : convert_decimal(x, input);
-}
-
-static value value_of_units(const field& x, std::int64_t units) {
-  if (x.kind == field_kind::datetime) return datetime_text(units);
-  return decimal{units, x.scale};
+static result<value, refusal> converted_value(const field& x, const given_value& input) {
+  if (x.has_canonical_text()) return convert_to_text(x, input);
+  TALLYMESH_TRY(const auto units, convert_decimal(x, input));
+  return value(decimal{units, x.scale});
 }
 
 /// Refuses a value that does not fit the field. Not for fields that convert their
@@ -125,9 +126,9 @@ static result<void, refusal> check_fit(const field& field, const given_value& in
   case field_kind::int64:
     if (const auto* number = input.as<std::int64_t>()) return unless(in_range(field, *number));
     break;
-  case field_kind::decimal:
-  case field_kind::datetime:
-    TALLYMESH_INVARIANT(!"this value is converted");
+  case field_kind::json:
+    if (const auto* text = input.as<std::string_view>(); text && is_json(*text))
+      return unless(is_utf8(*text) && has_valid_length(field, *text));
     break;
   case field_kind::boolean:
     if (input.as<bool>()) return {};
@@ -144,8 +145,7 @@ static result<void, refusal> check_fit(const field& field, const given_value& in
   case field_kind::date:
     if (const auto* text = input.as<std::string_view>(); text && is_date(*text)) return {};
     break;
-  case field_kind::list:
-  case field_kind::record:
+  default:
     break;
   }
   return refuse(outcome::wrong_type, field.name);
@@ -153,8 +153,7 @@ static result<void, refusal> check_fit(const field& field, const given_value& in
 
 result<void, refusal> convert_in_place(const field& x, value& given) {
   if (!is_converted(x)) return check_fit(x, given);
-  TALLYMESH_TRY(const auto units, convert_to_units(x, given));
-  given = value_of_units(x, units);
+  TALLYMESH_TRY(given, converted_value(x, given));
   return {};
 }
 
@@ -164,14 +163,63 @@ result<value, refusal> convert(const field& x, const value& given) {
   return converted;
 }
 
+field addend_of(const field& x) {
+  const bool is_long = x.kind == field_kind::long_decimal;
+  return {.name = x.name,
+          .kind = x.kind,
+          .scale = x.scale,
+          .min = is_long ? 0 : INT64_MIN,
+          .max = is_long ? max_long_digits : INT64_MAX};
+}
+
+std::optional<value> sum_of(const field& x, const value& left, const value& right, int sign) {
+  const auto units_of = [&](const value& number) {
+    return number.is_null() ? 0 : units_from_text(number.to_text(), x.scale);
+  };
+  const auto first = units_of(left), second = units_of(right);
+  int128 units = 0;
+  if (!first || !second || __builtin_add_overflow(*first, sign * *second, &units))
+    return std::nullopt;
+  auto sum = value_from_text(addend_of(x), units_text(units, x.scale));
+  return sum ? std::optional(std::move(*sum)) : std::nullopt;
+}
+
+void rename_fields(const name_map& new_names, value_map& row) {
+  for (std::size_t i = 0; !new_names.empty() && i < row.size();) {
+    const auto renamed = new_names.find(row[i].first);
+    if (renamed == new_names.end() || find(row, renamed->second) != nullptr) {
+      ++i;
+      continue;
+    }
+    auto content = std::move(row[i].second);
+    row.erase(row.begin() + static_cast<std::ptrdiff_t>(i));
+    put(row, renamed->second, std::move(content));
+  }
+}
+
+std::size_t max_content_bytes(const field& x) {
+  constexpr std::size_t uuid_bytes = 36;
+  switch (x.kind) {
+  case field_kind::text:
+  case field_kind::json:
+    return 4 * static_cast<std::size_t>(x.max);
+  case field_kind::bytes:
+    return static_cast<std::size_t>(x.max);
+  case field_kind::one_of:
+    return limits::max_name_bytes;
+  case field_kind::long_decimal:
+    return static_cast<std::size_t>(x.max) + 3; // "-0."
+  case field_kind::uuid:
+    return uuid_bytes;
+  default:
+    return datetime_bytes + (x.scale > 0 || x.kind == field_kind::local_datetime ? 3 : 0);
+  }
+}
+
 bool is_ciphertext_size(const field& x, std::size_t size_bytes) {
-  const auto max_clear_bytes = x.kind == field_kind::text ? 4 * static_cast<std::size_t>(x.max)
-                               : x.kind == field_kind::bytes  ? static_cast<std::size_t>(x.max)
-                               : x.kind == field_kind::one_of ? limits::max_name_bytes
-                                                              : datetime_bytes;
   return size_bytes > ciphertext_overhead_bytes
          && (size_bytes - ciphertext_overhead_bytes) % padding_bytes == 0
-         && size_bytes <= ciphertext_overhead_bytes + max_clear_bytes + padding_bytes;
+         && size_bytes <= ciphertext_overhead_bytes + max_content_bytes(x) + padding_bytes;
 }
 
 /// All nodes must get the same result without keys, so only the length can be checked.
@@ -202,16 +250,9 @@ static std::optional<value> read_text(const field& field, std::string_view text)
   case field_kind::bytes:
     if (auto raw = from_hex(text)) return value(std::move(*raw));
     return std::nullopt;
-  case field_kind::text:
-  case field_kind::one_of:
-  case field_kind::date:
-  case field_kind::decimal: // `convert` parses these
-  case field_kind::datetime:
-  case field_kind::list: // and refuses these
-  case field_kind::record:
-    break;
+  default: // `convert` parses or refuses it
+    return value(std::string(text));
   }
-  return value(std::string(text));
 }
 
 result<value> value_from_text(const field& x, std::string_view text) {
@@ -221,7 +262,7 @@ result<value> value_from_text(const field& x, std::string_view text) {
       given ? convert(x, *given) : result<value, refusal>(refuse(outcome::wrong_type, x.name));
   if (converted) return std::move(*converted);
   auto message = "field " + x.name + " must be " + x.type_text();
-  if (x.kind == field_kind::date || x.kind == field_kind::datetime)
+  if (x.kind >= field_kind::date && x.kind <= field_kind::local_datetime)
     message += ": " + date_fault(x.kind, text);
   return make_error(errc::malformed, std::move(message));
 }
@@ -290,8 +331,7 @@ public:
   void given(const row_merge::forms& form, const field& declared) {
     if (form.origin != row_merge::source::converted)
       scalar(*form.given);
-    else if (declared.kind == field_kind::datetime)
-      scalar(datetime_text(form.units));
+
     else
       exact({form.units, declared.scale});
   }
@@ -306,24 +346,34 @@ std::size_t encoded_bytes_of(const given_value& x) {
   if (const auto* content = x.as<bytes_view>()) return 1 + 4 + content->size();
   return x.as<bool>() != nullptr ? 1 + 1 : 1 + 8;
 }
-std::size_t converted_bytes(const field& x) {
-  return x.kind == field_kind::datetime ? 1 + 4 + datetime_bytes : 1 + 8 + 1;
-}
+constexpr std::size_t encoded_decimal_bytes = 1 + 8 + 1;
 
 } // namespace
 
+const given_value* row_merge::keep(value content) {
+  auto& [kept, view] = made_.emplace_front(std::move(content), given_value());
+  return &(view = kept);
+}
+
 /// Validates a given field, or a missing one.
-result<void, refusal> row_merge::take_given(const field& declared, forms& form) const {
+result<void, refusal> row_merge::take_given(const field& declared, forms& form) {
+  if (form.given == nullptr && !replaces_ && !declared.default_value.is_null())
+    form.given = keep(declared.default_value);
   if (form.given == nullptr || form.given->is_null()) {
     if (!declared.optional) return refuse(outcome::missing_field, declared.name);
     return {};
   }
-  if (is_converted(declared) && !declared.is_encrypted) {
-    TALLYMESH_TRY(form.units, convert_to_units(declared, *form.given));
+  if (declared.kind == field_kind::decimal && !declared.is_encrypted) {
+    TALLYMESH_TRY(form.units, convert_decimal(declared, *form.given));
     form.origin = source::converted;
     return {};
   }
   form.origin = source::given;
+  if (declared.has_canonical_text() && !declared.is_encrypted) {
+    TALLYMESH_TRY(auto canonical, convert_to_text(declared, *form.given));
+    form.given = keep(std::move(canonical));
+    return {};
+  }
   return (declared.is_encrypted ? check_ciphertext : check_fit)(declared, *form.given);
 }
 
@@ -332,7 +382,7 @@ void row_merge::count(const field& declared, const forms& form) {
   if (form.origin == source::kept)
     size = form.before.size();
   else if (form.origin == source::converted)
-    size = converted_bytes(declared);
+    size = encoded_decimal_bytes;
   else if (form.origin == source::given)
     size = encoded_bytes_of(*form.given);
   same_places_ = same_places_ && size == form.before.size();
@@ -482,6 +532,12 @@ static void put_ordered(key_in_making& out, bytes_view raw) {
   out.push_back(terminator);
 }
 
+/// While rows are converted to a new version, a field for numbers can have any text.
+static void put_text(key_in_making& out, const field& field, std::string_view text) {
+  const auto number = field.has_canonical_text() ? ordered_number(field, text) : std::nullopt;
+  number ? append(out, *number) : put_ordered(out, as_bytes(text));
+}
+
 static void put_value(key_in_making& out, const field& field, const given_value& input) {
   if (field.optional) out.push_back(input.is_null() ? absent_mark : present_mark);
   if (input.is_null()) {
@@ -496,7 +552,7 @@ static void put_value(key_in_making& out, const field& field, const given_value&
   else if (const auto* exact = input.as<decimal>())
     put_ordered(out, exact->units);
   else if (const auto* text = input.as<std::string_view>())
-    put_ordered(out, as_bytes(*text));
+    put_text(out, field, *text);
   else if (const auto* raw = input.as<bytes_view>())
     put_ordered(out, *raw);
   else
@@ -516,8 +572,8 @@ static result<void, refusal> put_converted(key_in_making& out, const field& x,
                                            const given_value& input) {
   if (input.is_null()) return refuse(outcome::missing_field, x.name);
   if (is_converted(x)) {
-    TALLYMESH_TRY(const auto units, convert_to_units(x, input));
-    put_value(out, x, value_of_units(x, units));
+    TALLYMESH_TRY(const auto converted, converted_value(x, input));
+    put_value(out, x, converted);
     return {};
   }
   TALLYMESH_CHECK(check_fit(x, input));
@@ -571,6 +627,7 @@ static void put_encoded(key_in_making& out, const field& field, bytes_view encod
   case value_kind<decimal>:
     return put_ordered(out, integer_of(encoded));
   case value_kind<std::string>:
+    return put_text(out, field, as_text(content_of(encoded)));
   case value_kind<bytes>:
     return put_ordered(out, content_of(encoded));
   default:
@@ -591,6 +648,22 @@ static short_bytes make_index_key(const table& x, std::span<const field_number> 
 bytes index_key(const table& x, std::span<const field_number> index, const row_view& row) {
   return to_bytes(make_index_key(
       x, index, [&](field_number number) { return row.find(x.fields[number].name); }));
+}
+
+/// The maximum size of a field in a key. Escaping doubles bytes.
+static std::size_t widest_key_bytes(const field& x) {
+  if (x.kind == field_kind::long_decimal) return 17;
+  if (x.is_exact_number() || x.is_float() || x.kind == field_kind::boolean) return 9;
+  return max_content_bytes(x)
+             * (x.kind == field_kind::bytes || x.kind == field_kind::one_of ? 2 : 1)
+         + 2;
+}
+
+bool is_wide_index(const table& x, std::span<const field_number> index) {
+  std::size_t size = 0;
+  for (const auto number : index)
+    size += widest_key_bytes(x.fields[number]);
+  return size > limits::max_ordered_index_key_bytes;
 }
 
 /// Entries with longer keys are ordered only by the first bytes. A range query would have to
@@ -679,12 +752,20 @@ static std::optional<value> take_key_value(const field& field, bytes_view& raw) 
   case field_kind::decimal:
     if (const auto units = take_number(raw)) return value(decimal{*units, field.scale});
     return std::nullopt;
+  case field_kind::long_decimal:
+  case field_kind::float32:
+  case field_kind::float64:
+    if (auto text = take_ordered_number(field, raw)) return value(std::move(*text));
+    return std::nullopt;
   case field_kind::bytes:
     if (auto content = take_text(raw)) return value(std::move(*content));
     return std::nullopt;
   case field_kind::text:
   case field_kind::one_of:
   case field_kind::date:
+  case field_kind::local_datetime:
+  case field_kind::uuid:
+  case field_kind::json:
   case field_kind::datetime:
     if (const auto content = take_text(raw); content && is_utf8(as_text(*content)))
       return value(std::string(as_text(*content)));

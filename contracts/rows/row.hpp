@@ -8,6 +8,7 @@
 #include "messages/encoding/value.hpp"
 #include "messages/results/receipt.hpp"
 
+#include <forward_list>
 #include <span>
 
 namespace tallymesh::contracts {
@@ -25,14 +26,28 @@ struct refusal {
 [[noreturn]] void throw_exception_from_error(const refusal& failure,
                                              const boost::source_location&);
 
-/// Converts a value to the field's type: an int64 or a text can become a decimal, and a
-/// datetime becomes UTC. Refusals: wrong_type, out_of_range.
+/// Converts a value to the field's type: an int64 or a text can become a decimal, and
+/// other values get their canonical text. Refusals: wrong_type, out_of_range.
 result<value, refusal> convert(const field& x, const value& given);
 /// `given` stays as it is if it is refused.
 result<void, refusal> convert_in_place(const field& x, value& given);
 
 /// The same for what an operation on the chain gives: an encrypted field takes a ciphertext.
 result<value, refusal> convert_stored(const field& x, const value& given);
+
+/// The type of what a store adds to the field: the same without limits.
+field addend_of(const field& x);
+
+/// `left` plus `sign` times `right`, as a value of addend_of(x). Null counts as 0. Nothing if
+/// that does not fit, or one of them is no such number.
+std::optional<value> sum_of(const field& x, const value& left, const value& right,
+                            int sign = 1);
+
+/// Gives the fields of a row their new names, unless the row has such a field too.
+void rename_fields(const name_map& new_names, value_map& row);
+
+/// The length of the longest text of a value, or of its bytes.
+std::size_t max_content_bytes(const field& x);
 
 /// A ciphertext has this overhead, and its value with 1 to `padding_bytes` of padding.
 constexpr std::size_t ciphertext_overhead_bytes = 80, padding_bytes = 32;
@@ -53,9 +68,9 @@ public:
   row_merge(const row_merge&) = delete;
   row_merge& operator=(const row_merge&) = delete;
 
-  /// Null removes an optional field. Without `before`, all required fields must be given.
-  /// Called once; the arguments must outlive this object. Refusals: unknown_field,
-  /// missing_field, wrong_type, out_of_range, key_too_long (of an index).
+  /// Null removes an optional field. Without `before`, all required fields must be given or
+  /// have a default. Called once; the arguments must outlive this object. Refusals:
+  /// unknown_field, missing_field, wrong_type, out_of_range, key_too_long (of an index).
   result<void, refusal> apply(given_row input, const std::optional<shared_bytes>& before);
 
   const shared_bytes& after() const { return after_; }
@@ -64,8 +79,7 @@ public:
   /// Moves `after` out. Nothing else may be called afterwards.
   shared_bytes take() { return std::move(after_); }
 
-  /// Where a field's new value comes from; `converted`: a given decimal or datetime, in
-  /// `units`.
+  /// Where a field's new value comes from; `converted`: a given decimal, in `units`.
   enum class source : std::uint8_t { none, kept, given, converted };
   /// The encoded values of one declared field; empty if the row does not have it.
   struct forms {
@@ -77,7 +91,8 @@ public:
 
 private:
   result<void, refusal> gather(given_row input, const std::optional<shared_bytes>& before);
-  result<void, refusal> take_given(const field& declared, forms& form) const;
+  result<void, refusal> take_given(const field& declared, forms& form);
+  const given_value* keep(value content);
   void count(const field& declared, const forms& form);
   void write_whole(std::uint8_t* to);
   void write_over(bytes_view before, std::uint8_t* to);
@@ -89,7 +104,8 @@ private:
   std::uint32_t present_ = 0; ///< fields
   std::size_t size_ = 4;      ///< of the encoded row
   shared_bytes after_;
-  boost::container::small_vector<forms, 24> forms_; ///< as the table's fields
+  boost::container::small_vector<forms, 24> forms_;       ///< as the table's fields
+  std::forward_list<std::pair<value, given_value>> made_; ///< defaults and canonical texts
 };
 
 /// Returns only the encoded row. Also refuses unsorted names (malformed_arguments).
@@ -111,6 +127,9 @@ result<bytes, refusal> key_of(const table& x, std::initializer_list<given_value>
 /// come from `convert`; null only for optional fields.
 bytes encode_key(const table& x, std::span<const field_number> fields,
                  std::span<const value> values);
+/// Whether a key of this index can be too long, so that its row is refused.
+bool is_wide_index(const table& x, std::span<const field_number> index);
+
 /// The index key of a stored row. Missing optional fields sort first.
 bytes index_key(const table& x, std::span<const field_number> index, const row_view& row);
 /// Errors: malformed.

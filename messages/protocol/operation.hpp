@@ -69,7 +69,7 @@ struct operation {
   std::string
       action; ///< an action of the contract, or "store", "delete", "erase", "distribute"
   /// store: {"table": text, "row": map}; delete: {"table": text, "key": list of values};
-  /// both can have "expect": a map, "absent" or "present"
+  /// both can have "expect": a map, "absent" or "present"; a store also "add": a map of numbers
   encoded_map arguments;
   std::string author;              ///< an account, without its node
   std::int64_t valid_until_ms = 0; ///< last valid block time, milliseconds since 1970

@@ -12,11 +12,11 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   const encryption::data_key key;
   const bytes input(data, data + size);
   const auto valid = encrypt(key, where, input, {});
-  for (auto kind = 0; kind <= static_cast<int>(field_kind::datetime); ++kind) {
+  for (auto kind = 0; kind <= static_cast<int>(field_kind::json); ++kind) {
     const field type{.kind = static_cast<field_kind>(kind),
                      .optional = true,
                      .scale = 2,
-                     .max = 100,
+                     .max = kind == static_cast<int>(field_kind::long_decimal) ? 38 : 100,
                      .choices = {"a"}};
     if (is_ciphertext_size(type, size))
       TALLYMESH_INVARIANT(!encryption::decrypt({}, where, type, input));

@@ -32,9 +32,9 @@ tallymesh_test(unit_maintenance LABEL unit SANITIZE LINK tallymesh_machines SOUR
 tallymesh_test(unit_peer_link_tls LABEL unit SOURCES actors/peer_link_tls_test.cpp
   LINK tallymesh_peer_link OpenSSL::SSL OpenSSL::Crypto)
 
-tallymesh_test(unit_contracts LABEL unit SANITIZE TIMEOUT_S 600 LINK tallymesh_machines
+tallymesh_test(unit_contracts LABEL unit SANITIZE TIMEOUT_S 600 LINK tallymesh_machines tallymesh_json
   SOURCES contracts/contract_parser_test.cpp contracts/contract_row_test.cpp contracts/contract_machine_test.cpp
-    contracts/contract_quotas_test.cpp
+    contracts/contract_quotas_test.cpp contracts/contract_types_test.cpp
           contracts/contract_transaction_test.cpp contracts/contract_activation_test.cpp contracts/contract_engine_test.cpp contracts/contract_explain_test.cpp
           contracts/contract_rules_in_force_test.cpp contracts/encryption_test.cpp contracts/membership_test.cpp actors/execution_fetch_test.cpp)
 target_compile_definitions(unit_contracts PRIVATE TALLYMESH_SOURCE_DIR="${CMAKE_SOURCE_DIR}")

@@ -272,13 +272,18 @@ const std::string& zone() { return chosen_zone(); }
 void set_zone(std::string name) { chosen_zone() = std::move(name); }
 
 std::string local_datetime(const std::string& utc) {
-  const auto ms = contracts::datetime_from_text(utc);
-  const int offset_s = ms ? configs::utc_offset_s(zone(), *ms / 1000 - (*ms % 1000 < 0)) : 0;
-  const auto local_ms = ms.value_or(0) + offset_s * std::int64_t{1000};
+  const auto us = contracts::microseconds_from_text(utc);
+  const auto seconds =
+      std::chrono::floor<std::chrono::seconds>(std::chrono::microseconds(us.value_or(0)))
+          .count();
+  const int offset_s = us ? configs::utc_offset_s(zone(), seconds) : 0;
+  const auto local_ms = (seconds + offset_s) * 1000;
   if (offset_s == 0 || offset_s % 60 != 0 || local_ms < contracts::min_datetime_ms
       || local_ms > contracts::max_datetime_ms)
     return utc;
-  auto text = contracts::datetime_text(local_ms);
+  auto text = contracts::microseconds_text(*us + offset_s * std::int64_t{1'000'000});
+  if (utc.size() <= contracts::datetime_bytes)
+    text = contracts::without_zero_microseconds(text);
   text.back() = offset_s < 0 ? '-' : '+';
   return text + contracts::datetime_text(std::abs(offset_s) * 1000).substr(11, 5);
 }

@@ -12,9 +12,13 @@ table_view::table_view(const api::table_list& tables, std::string_view name) {
     if (summary.table != name) continue;
     for (const auto& [field, type] : summary.fields) {
       fields_.emplace_back(field);
-      if (type == "datetime{}" || type == "optional(datetime{})"
-          || type == "encrypted(datetime{})" || type == "optional(encrypted(datetime{}))")
-        times_.emplace_back(field);
+      const auto is = [&, &text = type](const std::string& time) {
+        return text == time || text == "optional(" + time + ")"
+               || text == "encrypted(" + time + ")"
+               || text == "optional(encrypted(" + time + "))";
+      };
+      if (is("datetime{precision=6}")) fine_times_.emplace_back(field);
+      if (is("datetime{}") || is("datetime{precision=6}")) times_.emplace_back(field);
     }
   }
 }
@@ -47,19 +51,21 @@ result<std::int64_t> moment_of(std::string_view text, int days_later) {
   civil.month = static_cast<int>(unsigned(date.month()));
   civil.day = static_cast<int>(unsigned(date.day()));
   TALLYMESH_TRY(const auto utc, configs::to_utc(time, zone()));
-  if (const auto ms = contracts::datetime_from_text(utc.text() + "Z")) return *ms;
+  if (const auto us = contracts::microseconds_from_text(utc.text() + "Z")) return *us;
   return make_error(errc::malformed, "is outside the years 1 to 9999");
 }
 
 /// `relation`: eq, lt, lte, gt or gte.
 static result<void> add_time_condition(client::parameters& out, const std::string& field,
-                                       const std::string& relation, const std::string& text) {
+                                       const std::string& relation, const std::string& text,
+                                       bool has_microseconds) {
   const auto add = [&](const std::string& name, int days_later) -> result<void> {
-    const auto ms = moment_of(text, days_later);
-    if (!ms)
+    const auto us = moment_of(text, days_later);
+    if (!us)
       return make_error(errc::bad_config,
-                        "--where " + field + ": " + text + " " + ms.error().context);
-    out.emplace_back(field + "." + name, contracts::datetime_text(*ms));
+                        "--where " + field + ": " + text + " " + us.error().context);
+    out.emplace_back(field + "." + name,
+                     contracts::without_zero_microseconds(contracts::microseconds_text(*us)));
     return {};
   };
   const auto time = configs::parse_time(text, configs::day_order::ymd);
@@ -69,7 +75,9 @@ static result<void> add_time_condition(client::parameters& out, const std::strin
       time && time->civil.is_midnight() && digits <= 8 && text.find(':') == text.npos;
   // Databases write "for ever" as the last day, which has no next one.
   if (is_day && relation == "lte" && moment_of(text, 0) && !moment_of(text, 1)) {
-    out.emplace_back(field + ".lte", contracts::datetime_text(contracts::max_datetime_ms));
+    out.emplace_back(field + ".lte",
+                     contracts::microseconds_text(contracts::max_datetime_ms * 1000
+                                                  + (has_microseconds ? 999 : 0)));
     return {};
   }
   if (!is_day || relation == "lt" || relation == "gte") return add(relation, 0);
@@ -96,7 +104,8 @@ result<client::parameters> table_view::conditions(const std::vector<std::string>
     if (text.empty() || std::ranges::count(times_, field) == 0)
       out.emplace_back(field + "." + relation, text);
     else
-      TALLYMESH_CHECK(add_time_condition(out, field, relation, text));
+      TALLYMESH_CHECK(add_time_condition(out, field, relation, text,
+                                         std::ranges::count(fine_times_, field) > 0));
   }
   return out;
 }

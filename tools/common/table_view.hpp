@@ -30,10 +30,10 @@ public:
   void name_zone() const;
 
 private:
-  std::vector<std::string> fields_, times_;
+  std::vector<std::string> fields_, times_, fine_times_; ///< the last have microseconds
 };
 
-/// Milliseconds since 1970 of a day or a time, which is in the zone unless it has an offset.
+/// Microseconds since 1970 of a day or a time, which is in the zone unless it has an offset.
 /// `days_later`: on the calendar. Errors: malformed.
 result<std::int64_t> moment_of(std::string_view text, int days_later = 0);
 

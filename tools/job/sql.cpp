@@ -52,8 +52,7 @@ json::array values_of(const std::vector<sql::datum>& row) {
     else if (type == kind::boolean)
       values.emplace_back(sql::number_of(datum).units != 0);
     else
-      values.emplace_back(is_number(type) ? sql::to_text(datum)
-                                          : valid_utf8(sql::content_of(datum)));
+      values.emplace_back(valid_utf8(sql::json_text(datum)));
   }
   return values;
 }

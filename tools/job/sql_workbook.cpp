@@ -20,7 +20,11 @@ void write_datum(sheet& out, sql::datum_view datum, const json::value* labels) {
   if (type == kind::integer || type == kind::decimal)
     return out.number(written, written.find('.') == written.npos ? "0" : "#,##0");
   if (type == kind::date && out.moment(written + "T00:00:00.000", "yyyy-mm-dd")) return;
-  if (type == kind::time
+  const bool has_microseconds =
+      written.find_first_not_of("0123456789", contracts::datetime_bytes - 1)
+          > contracts::datetime_bytes - 1
+      && written.size() >= contracts::datetime_bytes;
+  if ((type == kind::time || type == kind::local_time) && !has_microseconds
       && out.moment(written.substr(0, contracts::datetime_bytes - 1),
                     written.find(".000") == written.npos ? "yyyy-mm-dd hh:mm:ss.000"
                                                          : "yyyy-mm-dd hh:mm:ss"))

@@ -15,10 +15,8 @@ void write_value(text::json_out& out, datum_view value) {
     out.null();
   else if (type == kind::boolean)
     out.boolean(number_of(value).units != 0);
-  else if (is_number(type))
-    out.text(to_text(value));
   else
-    out.text(content_of(value));
+    out.text(json_text(value));
 }
 
 void print_as_json(const query_result& answer) {

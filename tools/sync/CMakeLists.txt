@@ -1,16 +1,22 @@
 add_subdirectory(machines)
 
-add_library(tallymesh_sync_dialects STATIC dialects/dialect.cpp dialects/mysql.cpp dialects/postgresql.cpp dialects/sqlite.cpp)
+add_library(tallymesh_sync_dialects STATIC
+  dialects/cascades.cpp dialects/dialect.cpp dialects/field_types.cpp dialects/mysql.cpp dialects/postgresql.cpp dialects/sqlite.cpp)
 tallymesh_target(tallymesh_sync_dialects)
-target_link_libraries(tallymesh_sync_dialects PUBLIC tallymesh_database tallymesh_sync_machines)
+target_link_libraries(tallymesh_sync_dialects PUBLIC tallymesh_contracts tallymesh_database tallymesh_sync_machines)
 
 # Plans, and carries out the effects of the machines.
 add_library(tallymesh_sync STATIC
+  adoption/contract_text.cpp
+  adoption/next_version.cpp
+  adoption/table_drafts.cpp
   binding.cpp
   chain.cpp
+  columns.cpp
   created_tables.cpp
   inbox/applier_driver.cpp
   inbox/comparison.cpp
+  inbox/keyless.cpp
   inbox/mirror_writer.cpp
   inbox/repair.cpp
   inbox/replica.cpp
@@ -28,7 +34,9 @@ tallymesh_target(tallymesh_sync)
 target_link_libraries(tallymesh_sync PUBLIC tallymesh_tables tallymesh_sync_dialects)
 
 tallymesh_subprogram(sync SOURCES
+  commands/adoption.cpp
   commands/commands.cpp
+  commands/common.cpp
   commands/main.cpp
   commands/origin.cpp
   commands/process.cpp

@@ -1,5 +1,6 @@
 #include "tools/sync/binding.hpp"
 
+#include "contracts/rows/canonical.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/base/ascii.hpp"
 #include "messages/text/json_out.hpp"
@@ -7,6 +8,7 @@
 #include "tools/tables/source/cells.hpp"
 
 #include <algorithm>
+#include <charconv>
 
 namespace tallymesh::tally::sync {
 
@@ -18,6 +20,11 @@ using database::cell_type;
 /// In SQLite's JSON, only floats and bytes have a mark.
 database::cell dynamic_cell(const bound_field& bound, const json::value& input) {
   if (member(input, "hex")) return {cell_type::bytes, to_lower(text_at(input, "hex"))};
+  if (member(input, "float") && bound.field->is_float()) {
+    auto text = text_at(input, "float");
+    if (text.ends_with("e+999")) text = text.starts_with('-') ? "-Inf" : "Inf";
+    return database::text_cell(text);
+  }
   if (member(input, "float")) return database::float_cell(text_at(input, "float"), true);
   const auto text = shown(input);
   const auto kind = bound.field->kind;
@@ -27,10 +34,43 @@ database::cell dynamic_cell(const bound_field& bound, const json::value& input) 
   return database::text_cell(text);
 }
 
+/// Whether the field takes the database's own text, also for NaN, infinity and 0000-00-00.
+bool is_verbatim(const bound_field& bound) {
+  const auto& [field, rule, column, former] = bound;
+  if (rule.as > configs::reading_as::text || rule.values) return false;
+  if (column.kind == column_kind::float4 || column.kind == column_kind::float8)
+    return field->is_float();
+  return field->kind == field_kind::text
+         && (column.kind == column_kind::number
+             || (column.kind >= column_kind::date && column.kind <= column_kind::datetime));
+}
+
+/// MySQL and SQLite do not read every short text as the nearest float.
+database::cell float_literal(const std::string& text, bool is_single, bool is_sqlite) {
+  if (text.ends_with("Infinity") && is_sqlite)
+    return {cell_type::number, text.starts_with('-') ? "-9e999" : "9e999"};
+  float single = 0;
+  double number = 0;
+  std::from_chars(text.data(), text.data() + text.size(), single);
+  std::from_chars(text.data(), text.data() + text.size(), number);
+  if (text.ends_with("Infinity") || text == "NaN" || (!is_single && !is_sqlite))
+    return {cell_type::text, text};
+  char digits[32];
+  return {is_sqlite ? cell_type::number : cell_type::text,
+          {digits, std::to_chars(digits, std::end(digits), is_single ? single : number,
+                                 std::chars_format::scientific, 19)
+                       .ptr}};
+}
+
 database::cell captured_cell(const bound_field& bound, const json::value& input) {
   if (input.is_null()) return {};
   const auto whole = shown(input);
   std::string_view text = whole;
+  if (is_verbatim(bound)
+      && bound.column.kind == column_kind::float4) // MySQL writes it as a double
+    return database::text_cell(
+        contracts::canonical_text({.kind = field_kind::float32}, text).value_or(whole));
+  if (is_verbatim(bound)) return database::text_cell(text);
   switch (bound.column.kind) {
   case column_kind::dynamic:
     return dynamic_cell(bound, input);
@@ -76,6 +116,29 @@ std::string local_text(const configs::field_rule& rule, const value& content) {
   return scaled ? std::to_string(scaled->units) : text;
 }
 
+/// A UUID of version 7, which a restored database derives again.
+std::string row_id_of(const entry& change, const std::string& instance) {
+  auto id =
+      operation_id_of({.number = change.number, .created_ms = change.created_ms}, instance);
+  id = id.substr(0, 12) + "7" + id.substr(12, 3) + "8" + id.substr(15, 15);
+  for (const int place : {20, 16, 12, 8})
+    id.insert(place, 1, '-');
+  return id;
+}
+
+void add_differences(const binding& bound, entry& change) {
+  if (!change.before || !change.after || change.before->key != change.after->key) return;
+  for (const auto& name : bound.rules.counters) {
+    const auto *old = find(change.before->values, name),
+               *now = find(change.after->values, name);
+    if (!old || !now || old->is_null() || now->is_null() || *old == *now
+        || change.after->opaque.contains(name) || change.after->unchecked.contains(name))
+      continue;
+    if (auto difference = contracts::sum_of(*bound.declared->find_field(name), *now, *old, -1))
+      change.differences.emplace_back(name, std::move(*difference));
+  }
+}
+
 /// "2026-11-05 16:30:00.000" in the zone; UTC if there is none.
 std::string wall_time(const std::string& utc, const std::string& zone) {
   auto text = utc.substr(0, utc.size() - 1);
@@ -102,6 +165,12 @@ database::cell cell_for(const bound_field& bound, const value_map& row) {
     return {cell_type::bytes, std::move(text)};
   if (kind == field_kind::boolean && (is_dynamic || column == column_kind::number))
     return number_cell(text == "true" ? 1 : 0);
+  if (bound.field->is_float() && !bound.rule.values
+      && (is_dynamic || column == column_kind::float4))
+    return float_literal(text, bound.field->kind == field_kind::float32 && !is_dynamic,
+                         is_dynamic);
+  if (kind == field_kind::local_datetime && column == column_kind::local_datetime)
+    std::ranges::replace(text, 'T', ' ');
   if (kind == field_kind::datetime && column == column_kind::datetime)
     return {cell_type::text, wall_time(text, "")};
   if (kind == field_kind::datetime
@@ -129,7 +198,7 @@ std::string irreversibility(const bound_field& bound) {
     return column.type.find(word) != column.type.npos;
   };
   const bool holds_text =
-      column.kind == column_kind::text || column.kind == column_kind::padded_text
+      column.kind <= column_kind::padded_text
       || (column.kind == column_kind::dynamic
           && (is_declared("char") || is_declared("text") || rule.decimal_comma
               || rule.order != configs::day_order::ymd));
@@ -167,6 +236,7 @@ row_image binding::read(std::string_view row_json) const {
     if (image.problem.empty())
       image.problem = "column " + bound.column.name + ": " + typed.error().context;
   }
+  if (rules.is_keyless) return image;
   if (auto key = row_key_of(*declared, image.values)) {
     image.key = std::move(*key);
     image.opaque = opaque_fields(*declared, account, image.values);
@@ -176,6 +246,49 @@ row_image binding::read(std::string_view row_json) const {
     image.problem = key.error().context;
   }
   return image;
+}
+
+link_ids ids_of(const std::vector<link>& links, const value_map& row) {
+  link_ids ids;
+  for (const auto& [target, fields] : links) {
+    auto name = target;
+    const auto append = [&](const std::string& field) {
+      const auto* content = find(row, field);
+      if (content != nullptr) name += '\0' + content->to_text();
+      return content != nullptr && !content->is_null();
+    };
+    if (std::ranges::all_of(fields, append))
+      ids.insert(hash(digest_kind::record, as_bytes(name)).short_hex());
+  }
+  return ids;
+}
+
+void binding::complete(entry& change) const {
+  change.table = &rules;
+  if (rules.is_keyless && change.before) {
+    change.problem = make_error(
+        errc::malformed,
+        settings.local + " has no key, so only its inserts are shared; discard this change");
+  } else if (rules.is_keyless) {
+    put(change.after->values, row_id_field, row_id_of(change, instance));
+    change.after->key = row_key_of(*declared, change.after->values).value();
+  }
+  for (auto* image : {&change.before, &change.after}) {
+    if (!*image) continue;
+    (*image)->identities = ids_of(identities, (*image)->values);
+    (*image)->parents = ids_of(parents, (*image)->values);
+    for (const auto& [field, last_entry] : backfills)
+      if (change.number <= last_entry && change.action != entry_action::backfill)
+        (*image)->unchecked.insert(field);
+  }
+  // The row of another organisation gets its value from there.
+  if (change.action == entry_action::backfill
+      && !may_store(*declared, account.actor(), change.after->values))
+    std::erase_if(change.after->values, [&](const auto& field) {
+      return std::ranges::count(rules.key, field.first) == 0;
+    });
+  add_differences(*this, change);
+  change.derive_keys();
 }
 
 value_map binding::project(const value_map& row) const {
@@ -237,8 +350,11 @@ std::vector<const bound_field*> binding::columns() const {
 }
 
 capture binding::capture() const {
-  sync::capture source{
-      table, settings.chain, {}, true, fields.size() == declared->fields.size()};
+  sync::capture source{table,
+                       settings.chain,
+                       {},
+                       true,
+                       rules.is_keyless || fields.size() == declared->fields.size()};
   for (const auto* bound : columns())
     source.columns.push_back(bound->column);
   return source;
@@ -261,6 +377,7 @@ std::string binding::fingerprint() const {
 }
 
 std::string binding::key_condition(const dialect& sql, const value_map& key) const {
+  if (rules.is_keyless) return "false";
   std::string all;
   for (const auto& bound : fields)
     if (bound.column.is_key && !bound.column.name.empty())

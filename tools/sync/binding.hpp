@@ -3,8 +3,7 @@
 #pragma once
 
 #include "configs/mapping/field_rule.hpp"
-#include "contracts/access/principal.hpp"
-#include "tools/sync/local_database.hpp"
+#include "tools/sync/columns.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -17,6 +16,17 @@ struct bound_field {
   std::vector<std::string> former_columns{}; ///< old entries of the outbox can have these
 };
 
+/// Fields whose values name a row (R7.2).
+struct link {
+  std::string target; ///< the table and the fields that are referred to
+  std::vector<std::string> fields;
+
+  bool operator==(const link&) const = default;
+};
+
+/// Leaves out links whose values are missing.
+link_ids ids_of(const std::vector<link>& links, const value_map& row);
+
 struct binding {
   table_settings settings;
   contract_ptr contract;
@@ -27,6 +37,16 @@ struct binding {
   bool fires_triggers = false;     ///< of the application, when changes are applied
   contracts::principal account{};
   captured_table rules{};
+  std::vector<link> identities{}; ///< by which other shared rows refer to its rows
+  std::vector<link> parents{};
+  /// By field that was shared later than the others, the last entry of its backfill.
+  std::map<std::string, std::uint64_t> backfills{};
+  std::optional<serial_range> range{}; ///< none: we may not move its sequences
+  std::string instance{};              ///< of this database
+  std::string load_version{};          ///< changes whenever the table must be loaded again
+
+  /// Derives all else of a captured change from its number, its time and its images.
+  void complete(entry& change) const;
 
   /// Reads a row as dialect::row_json writes it. A field whose column is not there is left out.
   row_image read(std::string_view row_json) const;
@@ -48,7 +68,7 @@ struct binding {
   /// The rest of a SELECT for the rows as JSON.
   std::string rows_as_json(const dialect& sql) const;
   /// A condition that selects the row with this key, and perhaps others that the database
-  /// takes for equal.
+  /// takes for equal. It selects none in a table without a key.
   std::string key_condition(const dialect& sql, const value_map& key) const;
   /// Changes whenever the shared values could have changed without an entry in the outbox.
   std::string fingerprint() const;

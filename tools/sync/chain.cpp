@@ -22,6 +22,7 @@ result<void> chain_view::refresh() {
 
 result<contract_ptr> chain_view::contract_of(const std::string& target) {
   const auto name = contract_in(target);
+  if (draft_ && draft_->name == name) return draft_;
   if (!digests_.contains(name)) { // it can be new
     TALLYMESH_CHECK(refresh());
   }
@@ -96,6 +97,7 @@ result<chain_event> chain_event_of(client::event event) {
   } else if (out.kind == "contract") {
     TALLYMESH_TRY(const auto installed, api::from_json<api::contract_event>(std::move(data)));
     out.contract = installed.contract;
+    out.version = installed.version;
   }
   return out;
 }
@@ -122,7 +124,7 @@ result<last_change> last_change_of(client::connection& node, const contracts::ta
       last = {after.is_object()               ? present
               : change.erased.value_or(false) ? erased
                                               : deleted,
-              after, change.height};
+              after, change.height, change.author};
     }
     if (change.height <= since) return false;
     if (before.is_object()) last.past.push_back(before);

@@ -15,6 +15,9 @@ public:
 
   /// Asks for the account and for the versions of the contracts.
   result<void> refresh();
+  /// Takes a draft for the version in force, to see what it would need.
+  void assume(contract_ptr draft) { draft_ = std::move(draft); }
+
   /// `target`: "contract.name". Null if there is none.
   result<contract_ptr> contract_of(const std::string& target);
   /// Null if there is none. It is valid until the next call.
@@ -29,6 +32,7 @@ private:
   std::map<std::string, std::string> digests_;
   std::map<std::string, contract_ptr> parsed_;
   std::set<std::string> frozen_;
+  contract_ptr draft_;
 };
 
 /// `is_latest`: a quorum confirms it.
@@ -47,6 +51,7 @@ result<void> each_change(client::connection& node, const contracts::table& decla
 struct chain_event : api::change_event {
   std::string id, kind;
   std::string contract; ///< that has a new version
+  std::int64_t version = 0;
 };
 /// Errors: malformed.
 result<chain_event> chain_event_of(client::event event);
@@ -59,6 +64,7 @@ struct last_change {
   chain_row::presence state = chain_row::presence::unknown;
   json::value row{};
   std::uint64_t height = 0;
+  std::string author{};
   std::vector<json::value> past{}; ///< what changes after the height `since` have replaced
 };
 result<last_change> last_change_of(client::connection& node, const contracts::table& declared,

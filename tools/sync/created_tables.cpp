@@ -21,6 +21,17 @@ std::string label_text(const contracts::table& declared, std::string_view subjec
   return valid_utf8(all.substr(0, max_comment_bytes));
 }
 
+/// An application can write to a table that is no mirror, so it gets defaults and serial keys.
+std::string definition_of(const dialect& sql, const binding& bound, const bound_field& shared) {
+  const auto& [field, rule, column, former] = shared;
+  if (!bound.settings.sends()) return sql.definition(column);
+  if (field->name == bound.declared->sql.serial && column.is_key)
+    return sql.serial_definition(column);
+  if (field->default_value.is_null()) return sql.definition(column);
+  return sql.definition(column) + " default ("
+         + sql.literal(cell_for(shared, {{field->name, field->default_value}})) + ")";
+}
+
 /// By name, the lists of their columns.
 std::map<std::string, std::string> indexes_of(const dialect& sql, const binding& bound) {
   std::map<std::string, std::string> all;
@@ -60,7 +71,8 @@ result<statements> create_service_tables(local_database& local) {
                      + ",\n  local_table varchar(128), operation_id varchar(32), request "
                      + text + ", row_key " + key + ", old_key " + key
                      + ",\n  decision varchar(16), is_split smallint not null default 0, "
-                       "attempts integer not null default 0",
+                       "attempts integer not null default 0,\n  links "
+                     + text + ", last_dependent bigint",
                  {"status, number", "height"},
                  sql.words.outbox_options},
                 {"tally_inbox",
@@ -102,31 +114,34 @@ result<statements> create_service_tables(local_database& local) {
   return all;
 }
 
-std::string usable_name(const std::string& name, const std::vector<contracts::field>& others) {
-  constexpr std::size_t max_name_bytes = 63; // of PostgreSQL
-  constexpr std::string_view system_columns[] = {
-      "tableoid", "xmin",      "xmax",      "cmin",        "cmax",
-      "ctid",     "db_row_id", "db_trx_id", "db_roll_ptr", "fts_doc_id"};
-  const auto lower = to_lower(name);
-  const bool is_ambiguous =
-      lower != name && std::ranges::any_of(others, [&](const auto& other) {
-        return other.name != name && equals_ignoring_case(other.name, name);
-      });
-  if (!is_ambiguous && name.size() <= max_name_bytes
-      && std::ranges::count(system_columns, lower) == 0)
-    return name;
-  return name.substr(0, max_name_bytes - 13) + "$"
-         + derived_name(name).substr(6); // no field has a $
-}
-
 bound_field with_new_column(const dialect& sql, const contracts::table& declared,
                             const contracts::field& field) {
   auto column = sql.column_for(declared, field);
   column.name = usable_name(field.name, declared.fields);
   column.comment = label_text(declared, field.name);
   column.is_key = std::ranges::count(declared.key, &field - declared.fields.data()) > 0;
-  const auto zone = column.kind == column_kind::local_datetime ? "Z" : "";
+  const auto zone = column.kind == column_kind::local_datetime
+                            && field.kind == contracts::field_kind::datetime
+                        ? "Z"
+                        : "";
   return {&field, {.field = field.name, .column = column.name, .zone = zone}, column};
+}
+
+bound_field with_adopted_column(const dialect& sql, const contracts::table& declared,
+                                const contracts::field& field) {
+  auto added = with_new_column(sql, declared, field);
+  added.rule.column = added.column.name = column_name_of(declared, field);
+  // Applications of SQLite compute with decimals. Its floats keep 15 digits exactly.
+  constexpr std::int64_t float_limit = 1'000'000'000'000'000;
+  if (added.column.kind == column_kind::dynamic && field.kind == contracts::field_kind::decimal
+      && field.min > -float_limit && field.max < float_limit)
+    added.column.type = "numeric(15," + std::to_string(field.scale) + ")";
+  return added;
+}
+
+std::string add_column(const dialect& sql, const local_table& table,
+                       const local_column& column) {
+  return "alter table " + table.sql_name + " add column " + sql.definition(column);
 }
 
 std::vector<std::string> key_columns(const binding& bound) {
@@ -146,14 +161,20 @@ set_up_step create_table(const dialect& sql, binding& bound) {
   for (const auto* field : in_declared_order(bound.declared->fields))
     if (const auto* shared = bound.column_of(field->name))
       table.columns.push_back(shared->column);
-  const auto definition = [&](const auto& column) { return sql.definition(column); };
-  const auto mark = bound.settings.sends()
-                        ? ""
-                        : ",\n  constraint " + derived_name(table.name) + " check ("
-                              + identifier(table.key.front()) + " is not null)";
+  std::vector<std::string> parts;
+  for (const auto* field : in_declared_order(bound.declared->fields))
+    if (const auto* shared = bound.column_of(field->name))
+      parts.push_back(definition_of(sql, bound, *shared));
+  if (!table.key.empty()) parts.push_back("primary key (" + join(table.key, identifier) + ")");
+  if (const auto* serial = bound.column_of(bound.declared->sql.serial);
+      bound.settings.sends() && serial && serial->column.is_key && table.key.size() > 1)
+    parts.push_back("unique (" + identifier(serial->column.name)
+                    + ")"); // the key also has the owner
+  if (!bound.settings.sends())
+    parts.push_back("constraint " + derived_name(table.name) + " check ("
+                    + identifier(table.key.front()) + " is not null)");
   statements all{"create table " + table.sql_name + " (\n  "
-                 + join(table.columns, definition, ",\n  ") + ",\n  primary key ("
-                 + join(table.key, identifier) + ")" + mark + ")" + sql.words.table_options};
+                 + join(parts, std::identity(), ",\n  ") + ")" + sql.words.table_options};
   append(all, sql.take_table(table.sql_name, false));
   if (const auto label = label_text(*bound.declared, ""); !label.empty())
     append(all, sql.comment_table(table, label));
@@ -191,7 +212,7 @@ void plan_mirror_columns(const dialect& sql, binding& bound, plan& planned) {
   for (const auto& column : needed) {
     const auto* present = table.find(column.name);
     const bool is_new = present == nullptr || present->type != column.type;
-    if (is_new) all.push_back(alter + " add column " + sql.definition(column));
+    if (is_new) all.push_back(add_column(sql, table, column));
     if (auto comment = sql.comment(table, column);
         !comment.empty() && (is_new ? "" : present->comment) != column.comment)
       planned.after_load.push_back({{}, std::move(comment)});

@@ -7,21 +7,24 @@
 namespace tallymesh::tally::sync {
 
 /// Of tally_outbox and the other tables tally_*.
-inline const std::string service_format = "2";
+inline const std::string service_format = "3";
 inline const std::vector<std::string> service_tables{
     "tally_outbox", "tally_inbox", "tally_undo", "tally_history", "tally_state"};
 
 /// Those that are missing. Errors: those of the database; bad_config, if a name is taken.
 result<statements> create_service_tables(local_database& local);
 
-/// A name that all databases take, and that differs from those of `others` even if case is
-/// ignored. Normally `name` itself.
-std::string usable_name(const std::string& name,
-                        const std::vector<contracts::field>& others = {});
-
 /// With a column that holds each value of the field.
 bound_field with_new_column(const dialect& sql, const contracts::table& declared,
                             const contracts::field& field);
+/// For a table of the application, which gets the name that the column has elsewhere.
+bound_field with_adopted_column(const dialect& sql, const contracts::table& declared,
+                                const contracts::field& field);
+
+/// "alter table …"
+std::string add_column(const dialect& sql, const local_table& table,
+                       const local_column& column);
+
 /// In the order of the chain's key.
 std::vector<std::string> key_columns(const binding& bound);
 

@@ -20,9 +20,15 @@ inline const std::string chain = "chain", ///< the mesh
     recoveries = "recoveries",         ///< those of the mesh that were dealt with
     erased_through = "erased_through", ///< the height of the last erasure that was purged
     loaded_for = "loaded_for",         ///< plan::load_version
-    position = "position",             ///< the id of the last event that is applied
-    height = "height",                 ///< of the mirrors
-    local_height = "local_height",     ///< of the other tables; it can be lower after a load
+    history_for = "history_for",       ///< the same of the tables in tally_history
+    loaded = "loaded:",                ///< binding::load_version
+    catalog = "catalog:",     ///< see recorded_catalog. The triggers of PostgreSQL read it too
+    backfill = "backfill:",   ///< followed by ":" and a field; "pending", or its last entry
+    fill = "fill:",           ///< the same; the column is still to get the values of the chain
+    unmatched = "unmatched:", ///< its initial load can have rows that the chain has (R7.5)
+    position = "position",    ///< the id of the last event that is applied
+    height = "height",        ///< of the mirrors
+    local_height = "local_height", ///< of the other tables; it can be lower after a load
     deletes_sent = "deletes_sent", deletes_applied = "deletes_applied", ///< delete_meter
     mirror = "mirror:", created = "created:", ///< its table on the chain, if we have created it
     captured = "captured:",                   ///< the same, once its rows are in the outbox

@@ -1,11 +1,14 @@
 #include "tools/sync/plan.hpp"
 
 #include "configs/mapping/mapping.hpp"
+#include "contracts/lua/loading/explain_access.hpp"
 #include "messages/base/clock.hpp"
 #include "tools/client/declaration.hpp"
 #include "tools/sync/created_tables.hpp"
+#include "tools/sync/dialects/cascades.hpp"
 
 #include <algorithm>
+#include <sstream>
 
 namespace tallymesh::tally::sync {
 
@@ -24,22 +27,42 @@ std::vector<std::string> names_in(const auto& items) {
   return names;
 }
 
-bool may_see_some(const std::vector<contracts::grantee>& readers,
-                  const contracts::principal& account) {
-  return covered_in_part(readers, account.actor()) || covers_author(readers, account.actor());
+/// All of the declaration that decides which rows and values an account gets.
+std::string readable_part(const contracts::table& declared) {
+  const auto grantees = [](const std::vector<contracts::grantee>& list) {
+    return join(list, [](const contracts::grantee& grantee) {
+      const auto pair = [](const auto& owner) { return owner.first + "=" + owner.second; };
+      return contracts::text_of(grantee) + (grantee.nodes ? join(*grantee.nodes, pair) : "");
+    });
+  };
+  auto text = grantees(declared.readers)
+              + join(declared.key, [&](auto number) { return declared.fields[number].name; });
+  for (const auto& field : declared.fields)
+    text += field.name + field.type_text();
+  for (const auto& [number, readers] : declared.hidden)
+    text += "hidden " + declared.fields[number].name + grantees(readers);
+  for (const auto& [number, readers] : declared.encrypted)
+    text += "encrypted " + declared.fields[number].name + grantees(readers);
+  return text;
 }
 
-bool is_always_hidden(const contracts::table& declared, const contracts::field& field,
-                      const contracts::principal& account) {
-  return std::ranges::any_of(declared.hidden, [&](const auto& hidden) {
-    return &declared.fields[hidden.first] == &field && !may_see_some(hidden.second, account);
-  });
+/// The fields of these columns. Empty unless all are shared.
+std::vector<std::string> fields_of(const binding& bound, const foreign_key& key,
+                                   std::string foreign_key::part::*side) {
+  std::vector<std::string> names;
+  for (const auto& part : key.parts)
+    for (const auto& shared : bound.fields)
+      if (shared.column.name == part.*side) names.push_back(shared.field->name);
+  return names.size() == key.parts.size() ? names : std::vector<std::string>();
 }
 
-bool is_never_decrypted(const contracts::table& declared, const contracts::field& field,
-                        const contracts::principal& account) {
-  const auto* encrypted = declared.find_encrypted(field.name);
-  return encrypted != nullptr && !covered_in_part(encrypted->readers, account.actor());
+void add_link(binding& child, std::vector<std::string> from, binding& parent,
+              std::vector<std::string> to) {
+  if (from.empty() || to.empty()) return;
+  const auto target = parent.settings.chain + " " + joined(to);
+  for (auto [links, added] : {std::pair(&child.parents, link{target, std::move(from)}),
+                              {&parent.identities, {target, std::move(to)}}})
+    if (std::ranges::count(*links, added) == 0) links->push_back(std::move(added));
 }
 
 /// All rows of tally_state about a table that has left the file.
@@ -47,11 +70,14 @@ statements forget_table(local_database& local, const sync_state& state,
                         const std::string& table) {
   using namespace state_key;
   statements all;
-  for (const auto* prefix :
-       {&mirror, &captured, &state_key::table, &receives, &snapshot, &missed, &fingerprint,
-        &restored, &suspected, &comparing, &skipped, &differs, &accepted, &compared_ms})
+  for (const auto* prefix : {&mirror, &captured, &state_key::table, &receives, &snapshot,
+                             &missed, &fingerprint, &restored, &suspected, &comparing, &skipped,
+                             &differs, &accepted, &compared_ms, &loaded, &catalog, &unmatched})
     if (state.contains(*prefix + table))
       all.push_back(local.state_statement(*prefix + table, ""));
+  for (const auto& prefix : {backfill + table + ":", fill + table + ":"})
+    for (const auto& [field, content] : state.below(prefix))
+      all.push_back(local.state_statement(prefix + field, ""));
   return all;
 }
 
@@ -62,18 +88,32 @@ public:
         account_(client::principal_of(chain.self)) {}
 
   result<plan> run() {
-    TALLYMESH_TRY(head_, head_height(chain_.node, false));
+    TALLYMESH_TRY(out_.height, head_height(chain_.node, false));
     TALLYMESH_TRY(rights_, sql_.rights(local_.session()));
     TALLYMESH_TRY(out_.foreign_keys, sql_.foreign_keys(local_.session()));
     out_.acts_as_replica = rights_.may_act_as_replica;
     TALLYMESH_CHECK(plan_service_tables());
-    TALLYMESH_CHECK(plan_former_tables());
     for (const auto& table : file_.tables) {
+      TALLYMESH_TRY(const auto* declared, chain_.table(table.chain));
+      if (declared == nullptr || !declared->is_dropped || !table.sends())
+        tables_.push_back(table);
+      else
+        out_.notes.push_back(
+            table.local
+            + " keeps its rows and is no longer shared, because the contract has dropped "
+            + table.chain);
+    }
+    TALLYMESH_CHECK(plan_former_tables());
+    for (const auto& table : tables_) {
       TALLYMESH_CHECK(plan_table(table));
     }
     if (out_.receivers.empty() && state_.contains(state_key::position)) plan_end_of_receiving();
+    link_tables();
+    plan_triggers();
     plan_initial_load();
+    plan_backfills();
     plan_grants();
+    TALLYMESH_CHECK(notice_new_tables());
     if (!rights_.limitation.empty()
         && std::ranges::any_of(file_.tables, &table_settings::sends))
       out_.notes.push_back(rights_.limitation);
@@ -88,6 +128,11 @@ private:
     if (state_.text(name) != content)
       out_.set_up.push_back({{}, {local_.state_statement(name, content)}});
   }
+  void notice(const std::string& table, const std::string& text) {
+    auto& changes = out_.schema_changes[table];
+    changes += (changes.empty() ? "" : "; ") + text;
+  }
+
   void note(const binding& bound, const std::string& text) {
     out_.notes.push_back(bound.settings.local + ": " + text);
   }
@@ -101,13 +146,15 @@ private:
     append(all, tables);
     for (const auto& [name, content] :
          {std::pair(state_key::format, service_format),
-          {state_key::erased_through, std::to_string(head_)},
+          {state_key::erased_through, std::to_string(out_.height)},
           {state_key::recoveries, std::to_string(chain_.self.recoveries.size())},
           {state_key::instance, client::new_operation_id().substr(26)},
           {state_key::chain, chain_.self.chain}})
       all.push_back(local_.state_statement(name, content));
     if (is_atomic) all.push_back("commit");
-    out_.set_up.push_back({"create " + joined(service_tables), all});
+    out_.set_up.push_back({.description = "create " + joined(service_tables),
+                           .sql = all,
+                           .creates_tables = true});
     return {};
   }
 
@@ -123,7 +170,12 @@ private:
     bound.receives = table.receives() && bound.declared != nullptr
                      && may_see_some(bound.declared->readers, account_);
     if (table.receives()) out_.receivers.insert(table.chain);
-    const auto failed_precondition = table.sends() ? plan_capture(bound) : plan_mirror(bound);
+    const auto loads = out_.with_load.size();
+    TALLYMESH_TRY(const auto failed_precondition,
+                  table.sends() ? plan_capture(bound) : plan_mirror(bound));
+    // It misses changes meanwhile, or loses its values.
+    if (!failed_precondition.empty() || !bound.receives || out_.with_load.size() > loads)
+      set_state(state_key::loaded + table.local, "");
     if (failed_precondition.empty()) {
       if (!bound.fields.empty()) add(std::move(bound));
       return {};
@@ -149,6 +201,11 @@ private:
                                  !declared.references.empty() || !declared.unique.empty()};
     for (const auto number : declared.key)
       rules.key.push_back(declared.fields[number].name);
+    rules.may_store = covered_in_part(declared.storers, account_.actor());
+    rules.is_keyless = bound.settings.sends() && is_keyless(declared);
+    for (const auto number : declared.counters)
+      if (rules.may_read) rules.counters.insert(declared.fields[number].name);
+    bound.instance = state_.text(state_key::instance);
     const auto shared = bound.shared_fields(), opaque = opaque_fields(declared, account_, {});
     for (const auto& field : declared.fields) {
       if (!shared.contains(field.name))
@@ -201,6 +258,7 @@ private:
         note(bound, "these triggers fire for changes of the chain: " + names(firing));
       return {};
     }
+    out_.unlisted_triggers[bound.settings.local].assign(firing.begin(), firing.end());
     const auto consent =
         "add this to its [[table]]: triggers = [" + join(firing, text::json_quoted) + "]";
     if (!can_be_silenced)
@@ -286,30 +344,43 @@ private:
   // --- Tables of the application
 
   column_fields recorded_columns(const binding& bound) const {
-    return state_.below(state_key::column + bound.settings.local + ":");
+    return sync::recorded_columns(state_, bound.settings.local, *bound.declared);
   }
 
   /// A table that goes both ways is created if it is missing, and then gets the columns that
   /// the file lists.
-  void plan_created_table(binding& bound) {
+  result<void> plan_created_table(binding& bound) {
     const auto& name = bound.settings.local;
-    for (const auto& field : bound.declared->fields)
-      if (auto added = with_new_column(sql_, *bound.declared, field);
-          is_listed(bound.settings.columns, added.column.name)
-          && bound.table.find(added.column.name) == nullptr)
-        bound.fields.push_back(std::move(added));
+    const auto match =
+        match_columns(bound.settings, bound.table, *bound.declared, account_, state_);
+    for (const auto& [column, field] : match.shared)
+      if (bound.table.find(column) == nullptr) {
+        if (column.size() > 63 && local_.session().kind() == database::product::postgresql)
+          return make_error(errc::bad_config,
+                            name + ": PostgreSQL would shorten the name of the column " + column
+                                + "; create the table yourself, with a column named " + field);
+        auto& added = bound.fields.emplace_back(
+            with_adopted_column(sql_, *bound.declared, *bound.declared->find_field(field)));
+        added.column.name = column;
+      }
+    std::ranges::sort(bound.fields, {}, &bound_field::field);
+    const auto first = out_.set_up.size();
     set_state(state_key::created + name, bound.settings.chain);
     if (bound.table.columns.empty()) {
+      TALLYMESH_TRY(auto schema, sql_.create_schema(local_.session(), name));
+      if (!schema.empty()) out_.set_up.push_back({{}, std::move(schema)});
       out_.set_up.push_back(create_table(sql_, bound));
+      for (auto& step : std::span(out_.set_up).subspan(first))
+        step.creates_tables = true;
     } else {
       for (const auto& added : bound.fields) {
         out_.set_up.push_back({"add the column " + added.column.name + " to " + name,
-                               {"alter table " + bound.table.sql_name + " add column "
-                                + sql_.definition(added.column)}});
+                               {add_column(sql_, bound.table, added.column)}});
         bound.table.columns.push_back(added.column);
       }
     }
     bound.fields.clear();
+    return {};
   }
 
   /// R3.1. Errors: bad_config, not_found.
@@ -319,36 +390,82 @@ private:
     if (!table.map.empty()) {
       TALLYMESH_TRY(const auto map, configs::mapping::open(table.map));
       for (const auto& mapped : map.rules())
-        rules.push_back(mapped.rule);
+        if (const auto* field =
+                bound.declared->find_renamed(rules.emplace_back(mapped.rule).field))
+          rules.back().field = field->name;
       return rules;
     }
-    auto recorded = recorded_columns(bound);
-    for (const auto& field : bound.declared->fields)
-      if (const auto column = usable_name(field.name, bound.declared->fields);
-          column != field.name)
-        recorded.try_emplace(column, field.name);
-    auto fields = names_in(bound.declared->fields);
-    const auto shared = shared_columns(table.columns, fields, recorded);
-    for (const auto& column : table.columns) {
-      if (shared.contains(column))
-        rules.push_back({.field = shared.at(column), .column = column});
-      else if (recorded.contains(column))
-        note(bound, "the column " + column
-                        + " is not shared, because the contract has lost its field");
-      else
+    const auto match = match_columns(table, bound.table, *bound.declared, account_, state_);
+    for (const auto& [column, field] : match.shared)
+      rules.push_back({.field = field, .column = column});
+    for (const auto& column : match.fieldless) {
+      if (!recorded_columns(bound).contains(column))
         return make_error(errc::bad_config, "no field is named like the column " + column
                                                 + "; move it to local_columns, or use a `map`");
+      note(bound,
+           "the column " + column + " is not shared, because the contract has lost its field");
     }
-    for (const auto& rule : rules)
-      std::erase(fields, rule.field);
-    auto others = names_in(bound.table.columns);
-    std::erase_if(others, [&](const auto& column) {
-      return is_listed(table.columns, column) || is_listed(table.local_columns, column);
-    });
-    for (const auto& [column, field] : match_by_name(others, fields))
-      out_.undecided[table.local].push_back(column);
+    notice_columns(bound, match);
     return rules;
   }
+
+  // --- Changes of schemas
+
+  void notice_columns(const binding& bound, const column_match& match) {
+    const auto& name = bound.settings.local;
+    auto undecided = match.unlisted;
+    for (const auto& [column, field] : match.offered)
+      undecided.push_back(column);
+    if (!undecided.empty())
+      notice(name, "the file has these columns neither in columns nor in local_columns: "
+                       + joined(undecided));
+    auto recorded = catalog_in(state_, name);
+    for (const auto& [before, now] : match.renamed)
+      notice(name, "the column " + before + " is now called " + now);
+    const bool is_adopted = is_listed(file_.adopted, bound.contract->name);
+    for (const auto& [column, field] : match.shared) {
+      const auto* present = bound.table.find(column);
+      if (present == nullptr) continue;
+      if (is_adopted
+          && outgrown_type(*bound.declared->find_field(field), *present, recorded,
+                           local_.session().kind()))
+        notice(name, "the column " + column + " takes values that its field does not");
+      else if (!created_.contains(name)) // the catalog does not have it yet
+        recorded[column] = record_of(*present);
+    }
+    if (!recorded.empty()) set_state(state_key::catalog + name, catalog_text(recorded));
+    if (match.missing.empty() || !(is_adopted || is_listed(file_.joined, bound.contract->name)))
+      return;
+    notice(name, "it has no column for these fields: "
+                     + join(match.missing, &contracts::field::name));
+    for (const auto* field : match.missing) // R5.1: a person pastes these into a client
+      if (!is_created(bound)
+          && sql_.is_safe_in_script(column_name_of(*bound.declared, *field) + name)) {
+        std::istringstream start(out_.missing_columns.empty() && sql_.words.commits_definitions
+                                     ? sql_.words.script_start
+                                     : "");
+        for (std::string line; std::getline(start >> std::ws, line, ';');)
+          out_.missing_columns.push_back(line);
+        out_.missing_columns.push_back(add_column(
+            sql_, bound.table, with_adopted_column(sql_, *bound.declared, *field).column));
+      }
+  }
+
+  result<void> notice_new_tables() {
+    TALLYMESH_TRY(const auto names, file_.adopted.empty() ? std::vector<std::string>()
+                                                          : unlisted_tables(file_, local_));
+    for (const auto& name : names)
+      notice(name, "the file has this table neither as a [[table]] nor in local_tables");
+    for (const auto& name : file_.joined) {
+      TALLYMESH_TRY(const auto contract, chain_.contract_of(name));
+      for (const auto* declared : contract ? unlisted_tables(file_, *contract, account_)
+                                           : std::vector<const contracts::table*>())
+        notice(local_name_of(*declared), "the contract " + name + " has this new table");
+    }
+    return {};
+  }
+
+  // --- Columns
 
   std::string bind_rule(binding& bound, configs::field_rule rule) const {
     const auto& declared = *bound.declared;
@@ -392,9 +509,7 @@ private:
   std::string check_field(const binding& bound, const bound_field& shared) const {
     const auto& [field, rule, column, former] = shared;
     const std::string leave_out = "; do not share it";
-    if (!column.name.empty() && column.kind == column_kind::unsupported)
-      return "the column " + column.name + " has the type " + column.type
-             + ", which is not supported" + leave_out;
+
     const bool is_write_only = is_never_decrypted(*bound.declared, *field, account_);
     if (bound.receives && is_write_only)
       return "the field " + field->name + " is encrypted, and " + account_.node
@@ -425,37 +540,48 @@ private:
       if (auto failed_precondition = bind_rule(bound, rule); !failed_precondition.empty())
         return failed_precondition;
     const auto shared = bound.shared_fields();
+    const bool has_key = !is_keyless(*bound.declared);
+    if (!has_key && shared.contains(row_id_field))
+      return "no column can have the field " + row_id_field + "; remove it from the mapping";
     for (const auto number : bound.declared->key)
-      if (const auto& name = bound.declared->fields[number].name; !shared.contains(name))
+      if (const auto& name = bound.declared->fields[number].name;
+          has_key && !shared.contains(name))
         return "no column has the key field " + name
                + "; name one in `columns`, or in a `map` (see `tally map --help`)";
     const auto key = key_columns(bound);
     const auto is_within_key = [&](const auto& columns) {
       return std::ranges::all_of(columns, std::bind_front(is_listed, key));
     };
-    if (std::ranges::none_of(bound.table.unique_keys, is_within_key)) // R6.4
+    if (has_key && std::ranges::none_of(bound.table.unique_keys, is_within_key)) // R6.4
       return "two rows could have the same key on the chain; create a unique index on ("
              + joined(key) + ")";
 
     std::vector<std::string> unbound;
     for (const auto& field : bound.declared->fields)
-      if (!shared.contains(field.name))
-        unbound.push_back(field.name + (field.optional ? "" : " (needed for new rows)"));
+      if (!shared.contains(field.name) && (has_key || field.name != row_id_field))
+        unbound.push_back(field.name
+                          + (field.optional || !field.default_value.is_null()
+                                 ? ""
+                                 : " (needed for new rows)"));
     const auto columns = names_in(bound.capture().columns);
     auto unshared = names_in(bound.table.columns);
     std::erase_if(unshared, std::bind_front(is_listed, columns));
-    note(bound, "shared columns: " + joined(columns));
-    if (!unshared.empty())
-      note(bound, "columns that stay in the database: " + joined(unshared));
-    if (!unbound.empty()) note(bound, "fields without a column: " + joined(unbound));
+    for (const auto& [title, names] : {std::pair("shared columns", columns),
+                                       {"columns that stay in the database", unshared},
+                                       {"fields without a column", unbound}})
+      if (!names.empty())
+        out_.inventory.push_back(bound.settings.local + ": " + title + ": " + joined(names));
     return {};
   }
 
-  std::string missing_right(const binding& bound) const {
+  std::string missing_right(const binding& bound) {
     const auto account = account_.actor();
-    if (!covered_in_part(bound.declared->storers, account))
-      return chain_.self.account + " may not store in " + bound.settings.chain
-             + "; see `tally account explain`";
+    if (!covered_in_part(bound.declared->storers, account)) {
+      const auto text = chain_.self.account + " may not store in " + bound.settings.chain;
+      if (!bound.receives) return text + "; see `tally account explain`";
+      out_.inventory.push_back(bound.settings.local + ": " + text
+                               + ", so changes of the application are refused");
+    }
     if (bound.settings.receives() && !bound.receives) return unreadable(bound);
     if (bound.settings.on_conflict != conflict_rule::local
         && !covered_in_part(bound.declared->readers, account))
@@ -466,20 +592,72 @@ private:
   }
 
   std::string table_failed_precondition(const local_table& table,
-                                        const std::vector<std::string>& allowed) const {
+                                        const std::vector<std::string>& allowed) {
     if (!table.failed_precondition.empty()) return table.failed_precondition;
     if (const auto& functions = table.foreign_functions;
-        !std::ranges::all_of(functions, std::bind_front(is_listed, allowed))) // R5.1
+        !std::ranges::all_of(functions, std::bind_front(is_listed, allowed))) { // R5.1
+      out_.unlisted_functions[table.name] = functions;
       return "it uses functions of another user, who could act as this account through them. "
              "If you trust that user, add this to its [[table]]: functions = ["
              + join(functions, text::json_quoted) + "]";
-    for (const auto& key : out_.foreign_keys)
-      if (!sql_.words.captures_cascades && key.child_table == table.sql_name
-          && (key.on_delete != foreign_key::action::none || key.acts_on_update))
-        return "its foreign key " + key.name
-               + " changes rows without firing triggers; use RESTRICT instead of CASCADE or "
-                 "SET NULL";
+    }
+    const auto is_captured = [&](const std::string& sql_name) {
+      return std::ranges::any_of(tables_, [&](const auto& other) {
+        return other.sends() && sql_.table(other.local) == sql_name;
+      });
+    };
+    for (const auto& key : out_.foreign_keys) // R7.6
+      if (!sql_.words.captures_cascades && key.child_table == table.sql_name && key.acts()
+          && !is_captured(key.parent_table))
+        return "its foreign key " + key.name + " changes rows without firing triggers; share "
+               + key.parent_table + " too, or use RESTRICT instead of CASCADE or SET NULL";
     return {};
+  }
+
+  /// R7.4. Returns the failed precondition.
+  result<std::string> plan_serials(binding& bound) {
+    const auto& declared = *bound.declared;
+    const bool is_contested = covered_in_part(declared.storers, account_.actor())
+                              && has_other_writers(declared, account_.node);
+    const auto agreed = is_contested && !declared.sql.serial.empty()
+                            ? range_of(*bound.contract, account_.node)
+                            : serial_range();
+    bound.range = agreed;
+    for (const auto* shared : bound.columns()) {
+      const auto& column = shared->column;
+      if (!column.is_serial) continue;
+      if (!agreed)
+        return "it generates keys, and serial_keys in the contract has no range for "
+               + account_.node + "; propose a version with one";
+      if (agreed->step > 1 && agreed != file_.range)
+        return "the contract gives this database a range of keys; to agree, run `tally sync "
+               "accept "
+               + file_.path
+               + "`, or add this to [database]: serial_step = " + std::to_string(agreed->step)
+               + ", serial_offset = " + std::to_string(agreed->offset);
+      if (is_contested && agreed->step == 1 && bound.receives && column.is_key)
+        note(bound, "other organisations can generate the same keys, which would be conflicts; "
+                    "see serial_keys in CONTRACTS.md");
+      if (!bound.receives && agreed->step == 1) continue;
+      TALLYMESH_TRY(auto serial, sql_.plan_serial(local_.session(), column, *agreed));
+      if (!serial.failed_precondition.empty()) return serial.failed_precondition;
+      if (!serial.grant.empty()) {
+        (state_.contains(state_key::captured + bound.settings.local) ? out_.later_grants
+                                                                     : out_.grants)
+            .insert(serial.grant);
+        bound.range.reset();
+      }
+      if (serial.set_up.empty()) continue;
+      if (serial.needs_administrator)
+        out_.grants.insert(join(serial.set_up, std::identity(), "; "));
+      else
+        out_.set_up.push_back(
+            {"let " + bound.settings.local
+                 + " generate only keys of its range: " + std::to_string(agreed->offset)
+                 + " plus a multiple of " + std::to_string(agreed->step),
+             std::move(serial.set_up)});
+    }
+    return std::string();
   }
 
   bool is_created(const binding& bound) const {
@@ -491,14 +669,14 @@ private:
   }
 
   /// Returns the failed precondition.
-  std::string plan_capture(binding& bound) {
+  result<std::string> plan_capture(binding& bound) {
     const auto& name = bound.settings.local;
     if (bound.declared == nullptr) return unreadable(bound);
     if (auto failed_precondition = missing_right(bound); !failed_precondition.empty())
       return failed_precondition;
     if (bound.table.columns.empty()) {
       if (!bound.receives || bound.settings.columns.empty() || is_loaded(bound))
-        return "there is no such table";
+        return std::string("there is no such table");
       created_.insert(name);
     }
     if (const auto known = state_.text(state_key::table + name);
@@ -509,15 +687,21 @@ private:
             table_failed_precondition(bound.table, bound.settings.functions);
         !failed_precondition.empty())
       return failed_precondition;
-    if (is_created(bound)) plan_created_table(bound);
+    if (is_created(bound)) {
+      TALLYMESH_CHECK(plan_created_table(bound));
+    }
     if (auto failed_precondition = bind_columns(bound); !failed_precondition.empty())
       return failed_precondition;
     if (auto failed_precondition = bound.receives ? check_triggers(bound) : "";
         !failed_precondition.empty())
       return failed_precondition;
+    if (auto failed_precondition = plan_serials(bound);
+        !failed_precondition || !failed_precondition->empty())
+      return failed_precondition;
     if (is_created(bound)) plan_indexes(sql_, bound, out_);
 
     set_state(state_key::table + name, bound.table.sql_name);
+    note_new_fields(bound);
 
     for (const auto* shared : bound.columns())
       set_state(state_key::column + name + ":" + shared->column.name, shared->field->name);
@@ -525,24 +709,127 @@ private:
       set_state(state_key::receives + name, "");
     else if (!is_loaded(bound) || !state_.contains(state_key::receives + name))
       plan_first_snapshot(bound);
-    auto source = bound.capture();
-    source.is_atomic = file_.is_atomic;
+    return std::string();
+  }
 
-    const auto needed = sql_.triggers(source);
-    if (!std::ranges::is_permutation(needed.names, bound.table.triggers)) {
-      if (!is_loaded(bound)) set_state(state_key::captured + name, "(loading)");
-      out_.set_up.push_back({"create triggers on " + name,
+  /// R3.3
+  void note_new_fields(binding& bound) {
+    const auto& name = bound.settings.local;
+    const auto recorded = recorded_columns(bound);
+    for (const auto* shared : bound.columns()) {
+      const auto& field = shared->field->name;
+      const auto key = state_key::backfill + name + ":" + field;
+      const bool is_new =
+          is_loaded(bound) && !is_keyless(*bound.declared)
+          && std::ranges::count(recorded, field, &column_fields::value_type::second) == 0;
+      if (is_new) set_state(key, "pending");
+      if (is_new && bound.receives) set_state(state_key::fill + name + ":" + field, "pending");
+      if (is_new || state_.contains(key))
+        bound.backfills[field] =
+            is_new || state_.text(key) == "pending" ? UINT64_MAX : state_.number(key);
+    }
+  }
+
+  /// It needs no locks, because the changes around it have no condition on the field.
+  void plan_backfills() {
+    for (const auto& bound : out_.tables)
+      for (const auto& [field, last_entry] : bound.backfills) {
+        if (last_entry != UINT64_MAX) continue;
+        const auto& name = bound.settings.local;
+        const auto& column = bound.column_of(field)->column.name;
+        auto source = bound.capture();
+        std::erase_if(source.columns,
+                      [&](const auto& other) { return !other.is_key && other.name != column; });
+        statements all{sql_.words.begin};
+        if (bound.rules.may_store)
+          all.push_back("insert into " + sql_.outbox
+                        + " (local_table, target, action, arguments)\nselect " + sql_.text(name)
+                        + ", " + sql_.text(bound.settings.chain) + ", "
+                        + constant(entry_action::backfill) + ", "
+                        + sql_.row_json(source, "tally_row") + " from " + bound.table.sql_name
+                        + " tally_row where not (" + identifier(column) + " is null)");
+        append(all,
+               {"update " + sql_.state + " set value = (select coalesce(max(number), 0) from "
+                    + sql_.outbox
+                    + ") where name = " + sql_.text(state_key::backfill + name + ":" + field),
+                "commit"});
+        out_.set_up.push_back({bound.rules.may_store ? "put the values of " + name + "."
+                                                           + column + " into the outbox"
+                                                     : "",
+                               all,
+                               {},
+                               true});
+      }
+  }
+
+  /// R7.2: by the foreign keys of the database, and the references of the contract.
+  void link_tables() {
+    std::map<std::string, binding*> by_sql_name, by_chain;
+    for (auto& bound : out_.tables)
+      if (bound.settings.sends())
+        by_sql_name[bound.table.sql_name] = by_chain[bound.settings.chain] = &bound;
+    for (const auto& key : out_.foreign_keys)
+      if (by_sql_name.contains(key.child_table) && by_sql_name.contains(key.parent_table)) {
+        auto &child = *by_sql_name.at(key.child_table),
+             &parent = *by_sql_name.at(key.parent_table);
+        add_link(child, fields_of(child, key, &foreign_key::part::child), parent,
+                 fields_of(parent, key, &foreign_key::part::parent));
+      }
+    for (const auto& [name, child] : by_sql_name)
+      for (const auto& reference : child->declared->references) {
+        if (!by_chain.contains(reference.table)) continue;
+        std::vector<std::string> from;
+        for (const auto number : reference.fields)
+          from.push_back(child->declared->fields[number].name);
+        auto& parent = *by_chain.at(reference.table);
+        add_link(*child, std::move(from), parent, parent.rules.key);
+      }
+  }
+
+  void plan_triggers() {
+    std::vector<capture> sources;
+    for (const auto& bound : out_.tables)
+      if (bound.settings.sends()) sources.push_back(bound.capture());
+    for (auto& source : sources) {
+      source.is_atomic = file_.is_atomic;
+      if (sql_.words.captures_cascades) continue;
+      source.others = sources;
+      source.foreign_keys = out_.foreign_keys;
+    }
+    std::map<std::string, std::string>
+        of_parents; // R6.1: their triggers capture changes of a child
+    for (const auto& source : sources) {
+      const auto& bound = *out_.of_local(source.table.name);
+      for (const bool is_delete : {false, true})
+        for (const auto& path : cascade_paths(source, is_delete))
+          of_parents[path.reached->table.name] += joined(bound.table.triggers);
+      const auto needed = sql_.triggers(source);
+      if (std::ranges::is_permutation(needed.names, bound.table.triggers)) continue;
+      if (!is_loaded(bound)) set_state(state_key::captured + source.table.name, "(loading)");
+      out_.set_up.push_back({"create triggers on " + source.table.name,
                              sql_.replace_triggers(bound.table, needed),
                              sql_.trigger_grants(bound.table)});
+      // R7.6: the old ones may have followed a foreign key that no longer deletes.
+      if (std::ranges::any_of(bound.table.triggers, [](const auto& name) {
+            return name.ends_with("_before_delete");
+          }))
+        out_.set_up.back().sql.push_back(
+            "update " + sql_.outbox + " set status = " + constant(entry_status::paused)
+            + " where " + status_in(entry_status::pending) + " and "
+            + is_in("action", entry_action::remove)
+            + " and decision is null and operation_id is null and local_table <> "
+            + sql_.text(source.table.name));
     }
-    return {};
+    for (auto& bound : out_.tables)
+      bound.table.fingerprint += of_parents[bound.settings.local];
   }
 
   void plan_first_snapshot(const binding& bound) {
     const auto& name = bound.settings.local;
-    set_state(state_key::receives + name, std::to_string(head_));
+    set_state(state_key::receives + name, std::to_string(out_.height));
+    set_state(state_key::loaded + name, "");
     set_state(state_key::loaded_for, "");
-    if (is_loaded(bound)) set_state(state_key::missed + name, std::to_string(head_));
+    if (is_loaded(bound)) set_state(state_key::missed + name, std::to_string(out_.height));
   }
 
   /// Copies all new tables in one snapshot, which includes the changes captured before it.
@@ -552,13 +839,8 @@ private:
       if (bound.settings.sends() && !is_loaded(bound)) left.push_back(&bound);
     if (left.empty()) return;
     const auto names = join(left, [](const auto* bound) { return bound->settings.local; });
-    const auto refers_to = [](const binding& child, const binding& parent) {
-      return std::ranges::count(child.declared->references, parent.settings.chain,
-                                &contracts::reference::table)
-             > 0;
-    };
     auto all = sql_.words.begin_load;
-    for (const auto* bound : parents_first(left, refers_to)) {
+    for (const auto* bound : parents_first(left)) {
       const auto local = sql_.text(bound->settings.local);
       all.push_back("insert into " + sql_.outbox
                     + " (local_table, target, action, status, arguments)\nselect " + local
@@ -568,6 +850,9 @@ private:
       all.push_back("delete from " + sql_.outbox + " where " + status_in(entry_status::pending)
                     + " and operation_id is null and local_table = " + local
                     + " and target = " + sql_.text(bound->settings.chain));
+      if (bound->rules.is_keyless)
+        all.push_back(
+            local_.state_statement(state_key::unmatched + bound->settings.local, "pending"));
       all.push_back(local_.state_statement(state_key::captured + bound->settings.local,
                                            bound->settings.chain));
     }
@@ -577,7 +862,7 @@ private:
 
   result<void> plan_former_tables() {
     const auto is_now = [&](const std::string& name, bool sends) {
-      return std::ranges::any_of(file_.tables, [&](const auto& table) {
+      return std::ranges::any_of(tables_, [&](const auto& table) {
         return table.local == name && table.sends() == sends;
       });
     };
@@ -597,8 +882,9 @@ private:
 
   void plan_end_of_receiving() {
     out_.set_up.push_back({{}, {"delete from " + sql_.inbox, "delete from " + sql_.history}});
-    for (const auto* name : {&state_key::loaded_for, &state_key::height,
-                             &state_key::local_height, &state_key::position})
+    for (const auto* name :
+         {&state_key::loaded_for, &state_key::history_for, &state_key::height,
+          &state_key::local_height, &state_key::position})
       set_state(*name, "");
   }
 
@@ -631,14 +917,14 @@ private:
     auto loaded = chain_.identity() + joined(out_.emptied);
     auto all = out_.problem({}) + (out_.acts_as_replica ? "replica" : "");
     all += join(out_.enabled_triggers, &application_trigger::definition);
-    for (const auto& [table, columns] : out_.undecided)
-      all += joined(columns);
-    for (const auto& bound : out_.tables) {
-      auto described = bound.contract->source.hex() + bound.settings.chain
+    for (auto& bound : out_.tables) {
+      auto described = chain_.identity() + readable_part(*bound.declared) + bound.settings.chain
                        + bound.settings.local + (bound.settings.keeps_history ? "+" : "");
       for (const auto& [field, rule, column, former] : bound.fields)
         described += joined({field->name, column.name, column.type, rule.constant, rule.zone});
-      (bound.receives ? loaded : all) += described;
+      bound.load_version = derived_name(described);
+      (bound.receives ? loaded : all) += bound.load_version;
+      all += bound.contract->source.hex() + (bound.range ? "serial" : "");
       if (!bound.receives || !bound.settings.sends()) continue;
       for (const auto& column : bound.table.columns)
         all += column.name
@@ -659,10 +945,10 @@ private:
   chain_view& chain_;
   const sync_state state_;
   const contracts::principal account_;
-  std::uint64_t head_ = 0;
   session_rights rights_;
 
-  std::set<std::string> created_; ///< by this plan
+  std::set<std::string> created_;      ///< by this plan
+  std::vector<table_settings> tables_; ///< of the file, without dropped ones
 
   plan out_;
 };
@@ -697,17 +983,27 @@ std::string plan::problem(const std::string& file) const {
   return join(all, std::identity(), "; ");
 }
 
-std::vector<const binding*>
-parents_first(std::vector<const binding*> tables,
-              const std::function<bool(const binding&, const binding&)>& refers_to) {
-  for (auto next = tables.begin(); next != tables.end(); ++next) {
-    const auto free = std::find_if(next, tables.end(), [&](const binding* child) {
-      return std::none_of(next, tables.end(), [&](const binding* parent) {
-        return parent != child && refers_to(*child, *parent);
-      });
-    });
-    if (free != tables.end()) std::rotate(next, free, free + 1); // or they refer to each other
+bool refers_to(const binding& child, const binding& parent) {
+  return std::ranges::any_of(child.parents, [&](const link& reference) {
+    return std::ranges::count(parent.identities, reference.target, &link::target) > 0;
+  });
+}
+
+/// A table has fewer ancestors than its children, and as many as the tables of its cycle.
+std::vector<const binding*> parents_first(std::vector<const binding*> tables) {
+  std::map<const binding*, std::vector<const binding*>> parents;
+  for (const auto* child : tables)
+    std::ranges::copy_if(tables, std::back_inserter(parents[child]),
+                         [&](const auto* parent) { return refers_to(*child, *parent); });
+  std::map<const binding*, std::size_t> depths;
+  for (const auto* table : tables) {
+    std::vector ancestors{table};
+    for (std::size_t i = 0; i < ancestors.size(); ++i)
+      for (const auto* parent : parents[ancestors[i]])
+        if (std::ranges::count(ancestors, parent) == 0) ancestors.push_back(parent);
+    depths[table] = ancestors.size();
   }
+  std::ranges::stable_sort(tables, {}, [&](const binding* table) { return depths.at(table); });
   return tables;
 }
 
@@ -734,11 +1030,9 @@ result<void> propose_columns(table_settings& table, local_database& local, chain
   if (declared == nullptr) return {};
   const auto account = client::principal_of(chain.self);
   if (present.columns.empty() && table.receives())
-    for (const auto* field : in_declared_order(declared->fields))
-      if (!is_never_decrypted(*declared, *field, account)
-          && !is_always_hidden(*declared, *field, account))
-        table.columns.push_back(usable_name(field->name, declared->fields));
-  const auto matched = match_by_name(names_in(present.columns), names_in(declared->fields));
+    for (const auto* field : receivable_fields(*declared, account))
+      table.columns.push_back(column_name_of(*declared, *field));
+  const auto matched = match_columns({}, present, *declared, account, {}).offered;
   for (const auto& column : present.columns)
     (matched.contains(column.name) ? table.columns : table.local_columns)
         .push_back(column.name);

@@ -12,15 +12,21 @@ struct set_up_step {
   statements sql;
   statements grants{};     ///< an administrator runs these first
   bool reads_rows = false; ///< of the application, so no administrator may run it (R5.1)
+  bool creates_tables = false;
 };
 
 struct plan {
   std::vector<binding> tables; ///< without those that have a failed precondition
   std::vector<std::string> failed_preconditions; ///< those of a mirror stop only that mirror
   bool can_send = true;
+  std::vector<std::string> inventory; ///< what each table shares
   std::vector<std::string> notes;
-  /// By table, its columns that are named like a field, and are in neither list of the file.
-  std::map<std::string, std::vector<std::string>> undecided;
+  /// By table, how file, catalog and contract have grown apart. A person must decide about it.
+  std::map<std::string, std::string> schema_changes;
+  statements missing_columns; ///< they add the columns for new fields
+  /// By table, what its entry in the file would have to list.
+  std::map<std::string, std::vector<std::string>> unlisted_triggers, unlisted_functions;
+  std::uint64_t height = 0; ///< the contracts are not older
   std::set<std::string>
       receivers; ///< tables of the chain, also those with a failed precondition
 
@@ -54,10 +60,10 @@ struct plan {
 /// another mesh or format.
 result<plan> make_plan(const settings& file, local_database& local, chain_view& chain);
 
-/// `refers_to` gets a child and a parent.
-std::vector<const binding*>
-parents_first(std::vector<const binding*> tables,
-              const std::function<bool(const binding&, const binding&)>& refers_to);
+bool refers_to(const binding& child, const binding& parent);
+
+/// Tables that refer to each other come one after the other.
+std::vector<const binding*> parents_first(std::vector<const binding*> tables);
 
 /// Sets `columns` and `local_columns` by the names of the fields, for a new file.
 result<void> propose_columns(table_settings& table, local_database& local, chain_view& chain);

@@ -9,10 +9,7 @@ namespace {
 
 using configs::presence, configs::section;
 
-/// A stream of events can select 64, and one is that of the accounts.
-constexpr std::size_t max_synced_tables = 63;
-
-constexpr std::size_t max_listed_names = 2000;
+constexpr std::size_t max_synced_tables = 4096, max_listed_names = 10'000;
 
 template <class Enum>
 std::vector<std::pair<std::string_view, Enum>> choices() {
@@ -56,7 +53,8 @@ table_settings read_table(section& entries, const std::vector<table_settings>& e
   configs::read_zone(entries, out.zone);
   if (const auto name = table_name::from_text(out.chain); !name)
     entries.fail("chain", name.error().context);
-  if (to_lower(out.local).starts_with("tally_") || out.local.find('\0') != out.local.npos)
+  if (to_lower(out.local).starts_with("tally_") || out.local.find(".tally_") != out.local.npos
+      || out.local.find('\0') != out.local.npos)
     entries.fail("local", "names that begin with tally_ are reserved; choose another one");
   for (const auto* key : {"map", "zone", "on_conflict", "columns", "local_columns"})
     if (!out.sends() && entries.has(key)) entries.fail(key, "a mirror does not have this key");
@@ -102,20 +100,28 @@ std::string toml_list(std::string_view key, const std::vector<std::string>& text
 result<settings> parse_settings(std::string_view text, const std::string& path) {
   TALLYMESH_TRY(const auto document, configs::parse_toml(text, path));
   configs::reading state{path, {}};
-  section root(state, document, "", 1, {"name", "mesh", "database", "table"});
+  section root(state, document, "", 1,
+               {"name", "adopted", "joined", "mesh", "database", "table"});
   settings out{path};
+  out.text = text;
   root.name("name", out.name, true);
+  root.texts("adopted", out.adopted, max_listed_names);
+  root.texts("joined", out.joined, max_listed_names);
   read_mesh(root.table("mesh", {"directory", "node", "account", "url", "token_file", "ca_file",
                                 "key_file"}),
             out);
   auto database = root.table("database", {"connection", "password_file", "atomic",
-                                          "max_deletes", "keep_days", "verify_hours"});
+                                          "max_deletes", "keep_days", "verify_hours",
+                                          "serial_step", "serial_offset", "local_tables"});
   database.text("connection", out.connection, presence::required, 4096);
   database.path("password_file", out.password_file, presence::optional);
   database.flag("atomic", out.is_atomic);
   database.number("max_deletes", out.max_deletes, 0, 1'000'000'000);
   database.number("keep_days", out.keep_days, 0, 36'500);
   database.number("verify_hours", out.verify_hours, 0, 100'000);
+  database.number("serial_step", out.range.step, 1, 1000);
+  database.number("serial_offset", out.range.offset, 1, out.range.step);
+  database.texts("local_tables", out.local_tables, max_listed_names);
   for (auto& table :
        root.tables("table", max_synced_tables,
                    {"chain", "local", "direction", "on_conflict", "history", "map", "zone",
@@ -139,7 +145,14 @@ result<settings> load_settings(const std::string& path) {
 std::string to_toml(const settings& file) {
   const auto& mesh = file.mesh;
   auto text = "# Keeps a database in step with the chain. See `tally sync --help`.\n"
-              + toml_line("name", file.name, "in metrics and in `why`") + "\n[mesh]\n";
+              + toml_line("name", file.name, "in metrics and in `why`");
+  if (!file.adopted.empty())
+    text += toml_list("adopted", file.adopted,
+                      "these contracts follow the catalog of this database");
+  if (!file.joined.empty())
+    text +=
+        toml_list("joined", file.joined, "status says when these have new tables or fields");
+  text += "\n[mesh]\n";
   if (mesh.url.empty())
     text += toml_line("directory", mesh.mesh) + toml_line("node", mesh.node)
             + toml_line("account", file.token_file.empty() ? mesh.account : "");
@@ -151,6 +164,14 @@ std::string to_toml(const settings& file) {
           + " # more within ten minutes wait for a person\nkeep_days = "
           + std::to_string(file.keep_days)
           + " # finished entries of the outbox, and copies for undo\n";
+  if (!file.is_atomic) text += "atomic = false\n";
+  if (file.verify_hours != settings().verify_hours)
+    text += "verify_hours = " + std::to_string(file.verify_hours) + "\n";
+  if (file.range.step > 1)
+    text += "serial_step = " + std::to_string(file.range.step) + "\nserial_offset = "
+            + std::to_string(file.range.offset) + " # which keys this database generates\n";
+  if (!file.local_tables.empty())
+    text += toml_list("local_tables", file.local_tables, "these are not shared");
   for (const auto& table : file.tables) {
     text += "\n[[table]]\n" + toml_line("chain", table.chain) + toml_line("local", table.local)
             + toml_line("direction", name_of(table.way), "mirror, capture or both")
@@ -160,6 +181,9 @@ std::string to_toml(const settings& file) {
               + toml_list("local_columns", table.local_columns, "these stay in the database");
     if (!table.triggers.empty())
       text += toml_list("triggers", table.triggers, "these may fire for changes of the chain");
+    if (!table.functions.empty())
+      text += toml_list("functions", table.functions,
+                        "of other users: these may run with our rights");
     if (table.sends())
       text += toml_line("on_conflict", name_of(table.on_conflict),
                         "wait for a person, or who wins: chain, local");

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "tools/common/mesh.hpp"
+#include "tools/sync/dialects/catalog.hpp"
 #include "tools/sync/machines/rows.hpp"
 
 namespace tallymesh::tally::sync {
@@ -36,7 +37,12 @@ struct settings {
   std::uint64_t max_deletes = 500; ///< see delete_meter
   std::uint64_t keep_days = 3;     ///< finished entries of the outbox, and copies for undo
   std::uint64_t verify_hours = 24; ///< 0: tables are compared only for a cause
+  serial_range range;              ///< of the keys that this database generates
+  /// Contracts that follow this catalog, and contracts that it follows.
+  std::vector<std::string> adopted, joined;
+  std::vector<std::string> local_tables; ///< they are not shared, so no status names them
   std::vector<table_settings> tables;
+  std::string text; ///< as it was read
 };
 
 /// Errors: bad_config, with file and line.

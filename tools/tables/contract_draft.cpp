@@ -136,18 +136,9 @@ bool is_reserved(std::string_view name) {
 }
 
 std::string field_name(const std::string& column, const std::vector<column_profile>& others) {
-  std::string out;
-  for (const char c : column)
-    out += c == ' ' || c == '-' || c == '.' ? '_' : c;
-  const auto is_letter = [](char c) {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
-  };
-  const bool good = !out.empty() && out.size() <= 64 && is_letter(out[0])
-                    && std::all_of(out.begin(), out.end(), [&](char c) {
-                         return is_letter(c) || (c >= '0' && c <= '9') || c == '_';
-                       });
-  if (!good) out = "field_" + std::to_string(others.size() + 1);
-  while (is_reserved(out) || std::ranges::count(others, out, &column_profile::field) > 0)
+  auto out = field_name_for(column);
+  if (out.empty()) out = "field_" + std::to_string(others.size() + 1);
+  while (std::ranges::count(others, out, &column_profile::field) > 0)
     out = out.substr(0, 50) + "_" + std::to_string(others.size() + 1);
   return out;
 }
@@ -202,6 +193,18 @@ std::optional<field_draft> typed_field(const column_profile& profile) {
   return out;
 }
 
+/// The rows of a query do not show what its columns can hold, so only a key is required, and
+/// nothing is limited.
+std::string lenient_type(const column_profile& profile, const std::string& drafted,
+                         bool is_key) {
+  const auto limit = "{max=" + std::to_string(limits::max_operation_bytes) + "}";
+  const auto is = [&](std::string_view kind) { return drafted.find(kind) != drafted.npos; };
+  const auto type = is("text{") || is("one_of{") ? "text" + limit
+                    : is("bytes{")               ? "bytes" + limit
+                                                 : drafted;
+  return is_key || (type == drafted && profile.blank > 0) ? type : "optional(" + type + ")";
+}
+
 /// `can_map`: a mapping can change how the values are written.
 field_draft draft_field(const column_profile& profile, bool can_map,
                         std::vector<std::string>& unsure) {
@@ -236,16 +239,7 @@ std::string personal_data_in(const column_profile& profile) {
   if (is_most(profile.phone_numbers)) return "phone numbers";
   if (is_most(profile.identity_numbers)) return "identity numbers";
   if (profile.values > 0 && !is_most(profile.long_numbers)) return {}; // such as phone_model
-  auto name = to_lower(profile.name);
-  std::erase_if(name, [](char c) { return c == '_' || c == '-' || c == ' '; });
-  if (name == "tel" || name == "ssn")
-    return name == "tel" ? "phone numbers" : "identity numbers";
-  for (const auto* word : {"phone", "mobile", "msisdn", "手机", "电话"})
-    if (name.find(word) != name.npos) return "phone numbers";
-  for (const auto* word :
-       {"idcard", "identity", "nationalid", "passport", "身份证", "证件号", "护照"})
-    if (name.find(word) != name.npos) return "identity numbers";
-  return {};
+  return personal_data_named(profile.name);
 }
 
 /// Returns a comment for the contract file; empty if the column does not look personal.
@@ -300,6 +294,33 @@ find_key(const row_source& source, const std::vector<column_profile>& columns) {
 
 } // namespace
 
+std::string personal_data_named(std::string_view column) {
+  auto name = to_lower(column);
+  std::erase_if(name, [](char c) { return c == '_' || c == '-' || c == ' '; });
+  if (name == "tel" || name == "ssn")
+    return name == "tel" ? "phone numbers" : "identity numbers";
+  for (const auto* word : {"phone", "mobile", "msisdn", "手机", "电话"})
+    if (name.find(word) != name.npos) return "phone numbers";
+  for (const auto* word :
+       {"idcard", "identity", "nationalid", "passport", "身份证", "证件号", "护照"})
+    if (name.find(word) != name.npos) return "identity numbers";
+  return {};
+}
+
+std::string field_name_for(const std::string& column) {
+  std::string out;
+  for (const char c : column)
+    out += c == ' ' || c == '-' || c == '.' ? '_' : c;
+  const auto is_letter = [](char c) {
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
+  };
+  const bool good = !out.empty() && out.size() <= 64 && is_letter(out[0])
+                    && std::all_of(out.begin(), out.end(), [&](char c) {
+                         return is_letter(c) || (c >= '0' && c <= '9') || c == '_';
+                       });
+  return !good ? "" : is_reserved(out) ? out + "_" : out;
+}
+
 result<contract_draft> draft_contract(const std::string& name, const row_source& source) {
   TALLYMESH_CHECK(contract_template(name)); // checks the name
   std::vector<column_profile> columns;
@@ -335,9 +356,10 @@ result<contract_draft> draft_contract(const std::string& name, const row_source&
   const bool can_map = sample.has_columns && source.map.empty();
   bool needs_mapping = false;
   for (const auto& column : columns) {
-    const auto [type, reading] = draft_field(column, can_map, out.unsure);
-    fields +=
-        suggest_encryption(column, type, std::ranges::count(key, &column) > 0, out.unsure);
+    const bool is_key = std::ranges::count(key, &column) > 0;
+    auto [type, reading] = draft_field(column, can_map, out.unsure);
+    if (!source.query.sql.empty()) type = lenient_type(column, type, is_key);
+    fields += suggest_encryption(column, type, is_key, out.unsure);
     fields += "        " + column.field + " = " + type + ",";
     if (column.field != column.name) {
       fields += " -- " + printable(column.name);
@@ -352,6 +374,9 @@ result<contract_draft> draft_contract(const std::string& name, const row_source&
   }
   if (can_map && needs_mapping)
     out.mapping = "# Columns for " + name + ".rows.\n\n[fields]\n" + rules;
+  if (!source.query.sql.empty())
+    out.unsure.push_back("types: a query does not show their limits; `tally sync adopt` takes "
+                         "them from the catalog");
   out.unsure.push_back("rights: who may read, store and delete?");
   out.text = "-- " + name + ": what it is for, in a sentence.\n\nreturn {\n  contract = \""
              + name + "\", version = 1,\n\n  tables = {\n    rows = {\n      key    = { " + keys

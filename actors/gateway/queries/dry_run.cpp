@@ -23,8 +23,11 @@ store_subject subject_of(const query_context& context, const operation& tried) {
   const auto* contract = context.rules->find_contract(tried.contract);
   if (tried.action != "store" || !contract) return {};
   const map_view arguments(tried.arguments);
-  return {contract->find_table(arguments.value_of("table").to_text()),
-          std::move(*arguments.value_of("row").as<value_map>())};
+  if (arguments.has("add")) return {}; // its rights are checked only for the fields of `row`
+  store_subject subject{contract->find_table(arguments.value_of("table").to_text()),
+                        std::move(*arguments.value_of("row").as<value_map>())};
+  if (subject.table) contracts::rename_fields(subject.table->aliases, *subject.row);
+  return subject;
 }
 
 class dry_run {

@@ -76,6 +76,25 @@ json::object schema_of(const contracts::field& field, const label_scope& labels)
     out["example"] =
         decimal{std::clamp<std::int64_t>(1250, field.min, field.max), field.scale}.to_text();
     break;
+  case field_kind::long_decimal:
+    out["pattern"] = "^-?[0-9]{1,38}(\\.[0-9]{1,38})?$";
+    out["example"] = "0";
+    break;
+  case field_kind::float32:
+  case field_kind::float64:
+    out["example"] = "1.5";
+    break;
+  case field_kind::local_datetime:
+    out["example"] = "2026-11-05T16:30:00.000000";
+    break;
+  case field_kind::uuid:
+    out["format"] = "uuid";
+    out["example"] = "019a5f3c-7e40-7b1d-8c55-2f6d9e0a4b17";
+    break;
+  case field_kind::json:
+    out["maxLength"] = field.max;
+    out["example"] = "0";
+    break;
   case field_kind::bytes:
     out["pattern"] = "^([0-9a-f]{2})*$";
     out["maxLength"] = 2 * field.max;
@@ -103,7 +122,11 @@ json::object schema_of(const contracts::field& field, const label_scope& labels)
   case field_kind::record:
     break;
   }
-  out["description"] = field.type_text();
+  // Not as "default": generated clients would send it with each update, too.
+  out["description"] =
+      field.type_text()
+      + (field.default_value.is_null() ? ""
+                                       : "; new rows get " + field.default_value.to_text());
   return out;
 }
 
@@ -210,6 +233,10 @@ private:
                    {"properties",
                     {{"table", only(x.name)},
                      {"row", reference_to(row)},
+                     {"add",
+                      {{"type", "object"},
+                       {"description", "By field, a number that is added to its value"},
+                       {"additionalProperties", {{"type", "string"}}}}},
                      {"expect", reference_to("expect")}}},
                    {"required", {"table", "row"}}});
   }

@@ -21,7 +21,7 @@ static result<freshness> freshness_of(const call& handled, const message& receiv
     if (!is_freshness_element(declared, each.name)) continue;
     const auto kind =
         each.name == "min_height" ? contracts::field_kind::int64 : contracts::field_kind::text;
-    if (auto text = plain_text(kind, received.target(each)); !text.empty())
+    if (auto text = plain_text({.kind = kind}, received.target(each)); !text.empty())
       named_parameters.query.emplace_back(each.name, std::move(text));
   }
   named_parameters.query.insert(named_parameters.query.end(), handled.query.begin(),

@@ -1,6 +1,7 @@
 #include "actors/gateway/soap/answers.hpp"
 
 #include "actors/gateway/routing/route.hpp"
+#include "actors/gateway/soap/schema_values.hpp"
 #include "actors/gateway/soap/translation.hpp"
 #include "contracts/encryption/unreadable.hpp"
 #include "contracts/rows/dates.hpp"
@@ -104,7 +105,7 @@ void write_row(xml_out& out, const contracts::table& table,
     if (const auto cause = contracts::encryption::unreadable_cause(*content); !cause.empty())
       unreadable.emplace_back(field->name, cause);
     else
-      out.element(field->name, content->to_text());
+      out.element(field->name, schema_text(*field, *content));
   }
   const auto element = unreadable.empty() ? std::string() : encrypted_element(table);
   for (const auto& [name, cause] : unreadable)

@@ -34,8 +34,9 @@ std::string date_text(std::string text) {
   return text;
 }
 
-std::string datetime_text(std::string text) {
-  constexpr std::size_t milliseconds_end = seconds_end + 4;
+/// `decimals`: those that the field has.
+std::string datetime_text(std::string text, std::size_t decimals) {
+  const auto fraction_end = seconds_end + 1 + decimals;
   constexpr std::int64_t day_ms = 24 * 60 * 60 * 1000;
   if (text.size() <= seconds_end) return text;
   const auto zone = std::min(text.find_first_of("Z+-", seconds_end), text.size());
@@ -47,9 +48,9 @@ std::string datetime_text(std::string text) {
     return is_valid ? contracts::datetime_text(*start + day_ms) : text;
   }
   // .NET writes seven decimals.
-  if (text[seconds_end] == '.' && zone > milliseconds_end
-      && text.find_first_not_of(decimal_digits, seconds_end + 1) == zone)
-    text.erase(milliseconds_end, zone - milliseconds_end);
+  if (text[seconds_end] == '.' && zone > fraction_end
+      && std::min(text.find_first_not_of(decimal_digits, seconds_end + 1), text.size()) == zone)
+    text.erase(fraction_end, zone - fraction_end);
   return text;
 }
 
@@ -79,13 +80,14 @@ bool has_flag(const text::xml_element& element, std::string_view attribute) {
   return flag != nullptr && (trim(*flag) == "true" || trim(*flag) == "1");
 }
 
-std::string plain_text(contracts::field_kind kind, const text::xml_element& element) {
+std::string plain_text(const contracts::field& type, const text::xml_element& element) {
   using contracts::field_kind;
   const std::string text(trim(element.text));
-  switch (kind) {
+  switch (type.kind) {
   case field_kind::int64:
     return integer_text(text);
   case field_kind::decimal:
+  case field_kind::long_decimal:
     return decimal_text(text);
   case field_kind::boolean:
     return text == "1" ? "true" : text == "0" ? "false" : text;
@@ -94,7 +96,14 @@ std::string plain_text(contracts::field_kind kind, const text::xml_element& elem
   case field_kind::date:
     return date_text(text);
   case field_kind::datetime:
-    return datetime_text(text);
+    return datetime_text(text, type.scale > 0 ? 6 : 3);
+  case field_kind::local_datetime:
+    return datetime_text(text, 6);
+  case field_kind::float32:
+  case field_kind::float64:
+  case field_kind::uuid:
+    return text;
+  case field_kind::json:
   case field_kind::text:
   case field_kind::one_of:
   case field_kind::list:
@@ -102,6 +111,12 @@ std::string plain_text(contracts::field_kind kind, const text::xml_element& elem
     break;
   }
   return element.text;
+}
+
+std::string schema_text(const contracts::field& type, const value& content) {
+  const auto text = content.to_text();
+  if (!type.is_float() || !text.ends_with("Infinity")) return text;
+  return text.starts_with('-') ? "-INF" : "INF";
 }
 
 } // namespace tallymesh::gateway::soap

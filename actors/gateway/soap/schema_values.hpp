@@ -8,7 +8,10 @@
 namespace tallymesh::gateway::soap {
 
 /// The element's value in the form that contracts take. An invalid value stays invalid.
-std::string plain_text(contracts::field_kind kind, const text::xml_element& element);
+std::string plain_text(const contracts::field& type, const text::xml_element& element);
+
+/// The reverse, for a response.
+std::string schema_text(const contracts::field& type, const value& content);
 
 /// True if an attribute of the type xsd:boolean is there and true.
 bool has_flag(const text::xml_element& element, std::string_view attribute);

@@ -19,9 +19,9 @@ constexpr std::size_t max_value_bytes = 6 * limits::max_operation_bytes;
 constexpr std::size_t max_selecting_fields = 32;
 
 /// An unknown field is refused later.
-field_kind kind_of(const std::vector<contracts::field>& declared, std::string_view name) {
-  const auto found = std::ranges::find(declared, name, &contracts::field::name);
-  return found == declared.end() ? field_kind::text : found->kind;
+contracts::field type_of(const contracts::table& table, std::string_view name) {
+  const auto* found = table.find_field(name);
+  return found == nullptr ? contracts::field() : *found;
 }
 
 bool is_nil(const text::xml_element& element) { return has_flag(element, "nil"); }
@@ -121,7 +121,7 @@ private:
       return value(std::move(members));
     }
     if (!content.children.empty()) return value(value_map()); // refused with the field's name
-    return value(plain_text(type ? type->kind : field_kind::text, content));
+    return value(type ? plain_text(*type, content) : content.text);
   }
 
   /// A list is its element, repeated.
@@ -222,15 +222,16 @@ private:
       if (is_nil(content) || content.text.empty() || is_freshness_element(table, child.name))
         continue;
       if (child.name == last_change_element && table.find_field(child.name) == nullptr) {
-        query.with_last_change = plain_text(field_kind::boolean, content) == "true";
+        query.with_last_change = plain_text({.kind = field_kind::boolean}, content) == "true";
         continue;
       }
       if (parameters.query.size() >= max_selecting_fields || parameters.find(child.name))
         return make_error(errc::malformed, "too many elements, or '" + child.name.substr(0, 64)
                                                + "' is given twice");
-      const auto text = plain_text(child.name == "limit" ? field_kind::int64
-                                                         : kind_of(table.fields, child.name),
-                                   content);
+      const auto text =
+          plain_text(child.name == "limit" ? contracts::field{.kind = field_kind::int64}
+                                           : type_of(table, child.name),
+                     content);
       parameters.query.emplace_back(child.name, text);
       if (child.name != "limit" && child.name != "after")
         query.conditions.push_back(condition::from_text(child.name, text));
@@ -251,7 +252,7 @@ private:
       names += (names.empty() ? "" : ", ") + field.name;
       if (const auto* given = operation_.child(field.name);
           given && !is_nil(message_.target(*given)))
-        key.push_back(plain_text(field.kind, message_.target(*given)));
+        key.push_back(plain_text(field, message_.target(*given)));
     }
     if (key.size() == table.key.size() && operation_.children.size() == key.size() + others)
       return key;

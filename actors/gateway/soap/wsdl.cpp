@@ -18,6 +18,7 @@ std::string_view type_of(contracts::field_kind kind) {
   case contracts::field_kind::int64:
     return "xsd:long";
   case contracts::field_kind::decimal:
+  case contracts::field_kind::long_decimal:
     return "xsd:decimal";
   case contracts::field_kind::boolean:
     return "xsd:boolean";
@@ -26,7 +27,14 @@ std::string_view type_of(contracts::field_kind kind) {
   case contracts::field_kind::date:
     return "xsd:date";
   case contracts::field_kind::datetime:
+  case contracts::field_kind::local_datetime:
     return "xsd:dateTime";
+  case contracts::field_kind::float32:
+    return "xsd:float";
+  case contracts::field_kind::float64:
+    return "xsd:double";
+  case contracts::field_kind::uuid:
+  case contracts::field_kind::json:
   case contracts::field_kind::text:
   case contracts::field_kind::one_of:
   case contracts::field_kind::list:

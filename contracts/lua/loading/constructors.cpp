@@ -16,7 +16,7 @@ static constexpr char type_metatable[] = "field type"; // appears in Lua's error
 static constexpr std::int64_t int64_min = std::numeric_limits<std::int64_t>::min();
 static constexpr std::int64_t int64_max = std::numeric_limits<std::int64_t>::max();
 static constexpr std::int64_t max_length = limits::max_operation_bytes;
-static constexpr std::size_t max_types = max_tables * max_fields * 2;
+static constexpr std::size_t max_types = 2 * max_fields_in_all;
 
 // --- text for messages
 
@@ -68,8 +68,7 @@ bool is_identifier(std::string_view raw, bool field_name) {
   std::abort(); // luaL_error does not return
 }
 
-// --- constructors: text{…}, int64{…}, decimal{…}, bool{…}, bytes{…}, one_of{…}, date{…},
-// datetime{…}, list{…}, record{…}, optional(…)
+// --- constructors of types
 
 static made_types& types_of(lua_State* lua) {
   return *static_cast<made_types*>(lua_touserdata(lua, lua_upvalueindex(1)));
@@ -182,6 +181,10 @@ static int make_bytes(lua_State* lua) {
   return make_sized(lua, field_kind::bytes, "bytes", "bytes{max=64}");
 }
 
+static int make_json(lua_State* lua) {
+  return make_sized(lua, field_kind::json, "json", "json{max=1000}");
+}
+
 static int make_int64(lua_State* lua) {
   check_options(lua, "int64", {"min", "max", "optional"}, "int64{min=0}");
   field field{.kind = field_kind::int64, .optional = optional_option(lua)};
@@ -205,6 +208,22 @@ static int make_date(lua_State* lua) {
   return make_plain(lua, field_kind::date, "date", "date{}");
 }
 
+static int make_local_datetime(lua_State* lua) {
+  return make_plain(lua, field_kind::local_datetime, "local_datetime", "local_datetime{}");
+}
+
+static int make_float32(lua_State* lua) {
+  return make_plain(lua, field_kind::float32, "float32", "float32{}");
+}
+
+static int make_float64(lua_State* lua) {
+  return make_plain(lua, field_kind::float64, "float64", "float64{}");
+}
+
+static int make_uuid(lua_State* lua) {
+  return make_plain(lua, field_kind::uuid, "uuid", "uuid{}");
+}
+
 /// The function datetime(ctx.time), which returns a text.
 static int make_datetime_value(lua_State* lua) {
   spend_call(lua);
@@ -219,19 +238,28 @@ static int make_datetime_value(lua_State* lua) {
 static int make_datetime(lua_State* lua) {
   // datetime{} is a type, datetime(ctx.time) a value.
   if (lua_gettop(lua) > 0 && !lua_istable(lua, 1)) return make_datetime_value(lua);
-  return make_plain(lua, field_kind::datetime, "datetime", "datetime{}");
+  check_options(lua, "datetime", {"precision", "optional"}, "datetime{precision=6}");
+  const auto precision = whole_number_option(lua, "precision").value_or(3);
+  if (precision != 3 && precision != 6)
+    fail_at_line(lua, "the precision of datetime is 3 for milliseconds, or 6 for microseconds");
+  return make_type(lua, {.kind = field_kind::datetime,
+                         .optional = optional_option(lua),
+                         .scale = static_cast<std::uint8_t>(precision == 6 ? 6 : 0)});
 }
 
 /// Reads a limit of a decimal: a whole number, or a text such as "0.05". The Lua number 0.05 is
 /// refused, since it is only approximate.
 static std::optional<std::int64_t> decimal_option(lua_State* lua, const char* name,
-                                                  std::uint8_t scale) {
+                                                  const field& type) {
+  const auto scale = type.scale;
   lua_getfield(lua, 1, name);
   std::optional<decimal> limit;
   if (lua_isnil(lua, -1)) {
     lua_pop(lua, 1);
     return std::nullopt;
   }
+  if (type.kind == field_kind::long_decimal)
+    fail_at_line(lua, "a decimal of more than 18 digits has no min and max");
   if (lua_isinteger(lua, -1))
     limit = decimal::from_text(std::to_string(lua_tointeger(lua, -1)), scale);
   else if (lua_type(lua, -1) == LUA_TSTRING)
@@ -249,16 +277,25 @@ static std::optional<std::int64_t> decimal_option(lua_State* lua, const char* na
 static int make_decimal(lua_State* lua) {
   // decimal{scale=2} is a type, decimal("12.50", 2) a value.
   if (lua_gettop(lua) > 0 && !lua_istable(lua, 1)) return make_decimal_value(lua);
-  check_options(lua, "decimal", {"scale", "min", "max", "optional"}, "decimal{scale=2, min=0}");
-  field field{.kind = field_kind::decimal, .optional = optional_option(lua)};
-  const auto scale = whole_number_option(lua, "scale");
-  if (!scale || *scale < 0 || *scale > decimal::max_scale)
-    fail_at_line(
-        lua,
-        "decimal needs a scale from 0 to 18, the number of decimals: write decimal{scale=2}");
-  field.scale = static_cast<std::uint8_t>(*scale);
-  field.min = decimal_option(lua, "min", field.scale).value_or(int64_min);
-  field.max = decimal_option(lua, "max", field.scale).value_or(int64_max);
+  check_options(lua, "decimal", {"scale", "precision", "min", "max", "optional"},
+                "decimal{scale=2, min=0}");
+  const auto scale = whole_number_option(lua, "scale"),
+             precision = whole_number_option(lua, "precision");
+  if (precision && (*precision < 1 || *precision > max_long_digits))
+    fail_at_line(lua, "the precision of decimal is the number of all its digits, from 1 to 38");
+  if (const auto max_scale = precision.value_or(decimal::max_scale);
+      !scale || *scale < 0 || *scale > max_scale)
+    fail_at_line(lua, "decimal needs a scale from 0 to " + std::to_string(max_scale)
+                          + ", the number of decimals: write decimal{scale=2}");
+  auto field = precision ? decimal_field(static_cast<int>(*precision), static_cast<int>(*scale))
+                         : contracts::field{.kind = field_kind::decimal,
+                                            .scale = static_cast<std::uint8_t>(*scale),
+                                            .min = int64_min,
+                                            .max = int64_max};
+  field.optional = optional_option(lua);
+  const auto min = decimal_option(lua, "min", field), max = decimal_option(lua, "max", field);
+  field.min = std::max(field.min, min.value_or(field.min));
+  field.max = std::min(field.max, max.value_or(field.max));
   if (field.min > field.max) fail_at_line(lua, "decimal needs min <= max");
   return make_type(lua, std::move(field));
 }
@@ -294,6 +331,10 @@ std::optional<field> type_at(lua_State* lua, int at, const made_types& types) {
   if (function == &make_bool) return field{.kind = field_kind::boolean};
   if (function == &make_date) return field{.kind = field_kind::date};
   if (function == &make_datetime) return field{.kind = field_kind::datetime};
+  if (function == &make_local_datetime) return field{.kind = field_kind::local_datetime};
+  if (function == &make_float32) return field{.kind = field_kind::float32};
+  if (function == &make_float64) return field{.kind = field_kind::float64};
+  if (function == &make_uuid) return field{.kind = field_kind::uuid};
   if (function == &make_int64)
     return field{.kind = field_kind::int64, .min = int64_min, .max = int64_max};
   return std::nullopt;
@@ -427,8 +468,8 @@ static std::string advice_for(std::string_view name) {
       {"int", "int64{}"},
       {"int32", "int64{}"},
       {"number", "int64{} or decimal{scale=2}"},
-      {"float", "decimal{scale=2}"},
-      {"double", "decimal{scale=2}"},
+      {"float", "decimal{scale=2}, or float64 for measurements"},
+      {"double", "decimal{scale=2}, or float64 for measurements"},
       {"numeric", "decimal{scale=2}"},
       {"boolean", "bool{}"},
       {"blob", "bytes{max=64}"},
@@ -449,14 +490,25 @@ static std::string advice_for(std::string_view name) {
   for (const auto& [wrong, right] : words)
     if (wrong == name) return "write " + std::string(right);
   return "a contract has text, int64, decimal, bool, bytes, one_of, date, datetime and "
-         "optional, and the library that CONTRACTS.md lists";
+         "optional, and the other types and the library that CONTRACTS.md lists";
 }
 
 static std::string no_such_name(std::string_view name) {
   return "there is no " + in_quotes(name) + "; " + advice_for(name.substr(0, name.find('.')));
 }
 
-static int unknown_name(lua_State* lua) {
+/// With more than 32 globals, each instruction would cost more gas (`free_entries`). So these
+/// are behind __index.
+static constexpr luaL_Reg further_constructors[] = {{"local_datetime", &make_local_datetime},
+                                                    {"float32", &make_float32},
+                                                    {"float64", &make_float64},
+                                                    {"uuid", &make_uuid},
+                                                    {"json", &make_json},
+                                                    {nullptr, nullptr}};
+
+static int further_name(lua_State* lua) {
+  lua_pushvalue(lua, 2);
+  if (lua_gettable(lua, lua_upvalueindex(1)) != LUA_TNIL) return 1;
   const auto name = lua_type(lua, 2) == LUA_TSTRING ? text_at(lua, 2) : "?";
   fail_at_line(lua, no_such_name(name));
 }
@@ -477,7 +529,10 @@ std::optional<std::string> unknown_name_of(lua_State* lua, std::string_view name
   if (dot != name.npos && lua_istable(lua, -1)) enter(lua, name.substr(dot + 1));
   const bool known = !lua_isnil(lua, -1);
   lua_settop(lua, before);
-  if (known) return std::nullopt;
+  const auto is_named = [&](const luaL_Reg& each) {
+    return each.name && each.name == name.substr(0, dot);
+  };
+  if (known || std::ranges::any_of(further_constructors, is_named)) return std::nullopt;
   return no_such_name(name.substr(0, 128));
 }
 
@@ -511,7 +566,10 @@ void open_constructors(lua_State* lua, made_types& types) {
   luaL_setfuncs(lua, constructors, 1);
   open_library(lua);
   lua_createtable(lua, 0, 1);
-  lua_pushcfunction(lua, &unknown_name);
+  lua_newtable(lua);
+  lua_pushlightuserdata(lua, &types);
+  luaL_setfuncs(lua, further_constructors, 1);
+  lua_pushcclosure(lua, &further_name, 1);
   lua_setfield(lua, -2, "__index");
   lua_setmetatable(lua, -2);
   freeze(lua, -1);

@@ -1,8 +1,7 @@
-// The functions that create field types in a contract file: text{…}, int64{…}, decimal{…},
-// bool{…}, bytes{…}, one_of{…}, date{…}, datetime{…}, list{…}, record{…} and optional(…). To
-// Lua a type is an opaque value that refers to `made_types`. node_in(…), role(…), encrypted(…)
-// and encrypted_for(…) return plain tables, which the parser checks. Only inside sandbox::run;
-// one thread.
+// The functions that create field types in a contract file, such as text{…}, list{…} and
+// optional(…). To Lua a type is an opaque value that refers to `made_types`. node_in(…),
+// role(…), encrypted(…) and encrypted_for(…) return plain tables, which the parser checks. Only
+// inside sandbox::run; one thread.
 #pragma once
 
 #include "contracts/model/contract.hpp"

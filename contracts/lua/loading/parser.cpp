@@ -7,7 +7,6 @@
 #include "contracts/lua/sandbox.hpp"
 #include "contracts/lua/vm_gas.hpp"
 #include "contracts/model/contract.hpp"
-#include "contracts/rows/dates.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/base/unicode.hpp"
 
@@ -90,6 +89,15 @@ private:
   void read_references(table& into, const std::string& contract_name, const std::string& path);
   void read_hidden(table& into, const std::string& path);
   void read_migration(table& into, const std::string& path);
+  /// A field that can have a default, be a counter or get another name.
+  field& plain_field(table& owner, const std::string& path, const std::string& name) const;
+  void read_defaults(table& into, const std::string& path);
+  void read_counters(table& into, const std::string& path);
+  void read_renames(table& into, const std::string& path);
+  /// Empty for nil.
+  std::string read_sql_name(const std::string& path);
+  void read_sql_names(table& into, const std::string& path);
+  void read_serial_keys(serial_ranges& into);
   void check_references(const contract& contract) const;
   /// What a list of rights is about.
   struct rights_of {
@@ -116,6 +124,7 @@ private:
   const std::string& file_name_;
   const parse_options& options_;
   const written_order order_;
+  std::size_t fields_ = 0;                       ///< of all tables
   std::size_t choices_ = 0;                      ///< of all fields
   std::size_t mapped_texts_ = 0;                 ///< see max_mapped_texts
   std::size_t digest_budget_bytes_ = 256 * 1024; ///< for the digests of all checks
@@ -229,6 +238,9 @@ std::vector<field> declaration_parser::read_fields(const std::string& path) {
       fields.push_back(read_field(path, name, std::move(type)));
     });
   if (fields.empty()) fail(path, std::string("names no field: write ") + example);
+  if ((fields_ += fields.size()) > max_fields_in_all)
+    fail(path,
+         "the tables have more than 16,384 fields in all; move some into another contract");
   for (const auto& each : fields)
     if (each.is_nested())
       fail(path + "." + each.name,
@@ -410,31 +422,6 @@ void declaration_parser::read_encrypted(table& into, const std::string& path) {
       fail(here, "only nodes have keys, so encrypted needs a list of tiers, nodes or node_in; "
                  "use read and hide to choose among their accounts");
   }
-}
-
-/// The maximum size of a field in a key. A character has up to 4 bytes, and escaping doubles
-/// bytes.
-static std::size_t widest_key_bytes(const field& x) {
-  switch (x.kind) {
-  case field_kind::text:
-    return static_cast<std::size_t>(x.max) * 4 + 2;
-  case field_kind::bytes:
-    return static_cast<std::size_t>(x.max) * 2 + 2;
-  case field_kind::one_of:
-    return limits::max_name_bytes * 2 + 2;
-  case field_kind::date:
-  case field_kind::datetime:
-    return datetime_bytes + 2;
-  default:
-    return 9;
-  }
-}
-
-static bool is_wide(const table& x, const field_numbers& index) {
-  std::size_t size = 0;
-  for (const auto number : index)
-    size += widest_key_bytes(x.fields[number]);
-  return size > limits::max_ordered_index_key_bytes;
 }
 
 /// Whether genesis allows this name for a node or an account.
@@ -658,9 +645,10 @@ table declaration_parser::read_table(const std::string& contract_name,
     fail("tables",
          in_quotes(name) + " is no table name: use a-z, 0-9 and _, at most 64, a letter first");
   need_table(path, example);
-  only(path,
-       {"key", "fields", "index", "unique", "references", "check", "hide", "read", "store",
-        "delete", "erase", "distribute", "settles", "migrate", "label", "labels"},
+  only(path, {"key",         "fields",  "index",   "unique",  "references", "check",
+              "hide",        "read",    "store",   "delete",  "erase",      "distribute",
+              "settles",     "migrate", "label",   "labels",  "defaults",   "counters",
+              "append_only", "renamed", "aliases", "dropped", "sql"},
        example);
   table table{.name = name, .full_name = contract_name + "." + name};
   with("fields", [&] { table.fields = read_fields(path + ".fields"); });
@@ -679,7 +667,7 @@ table declaration_parser::read_table(const std::string& contract_name,
   with("fields", [&] { read_encrypted(table, path + ".fields"); });
   table.has_wide_index =
       std::any_of(table.indexes.begin(), table.indexes.end(),
-                  [&](const field_numbers& index) { return is_wide(table, index); });
+                  [&](const field_numbers& index) { return is_wide_index(table, index); });
   const rights_of rows{table.fields, &table};
   with("read", [&] {
     table.readers = read_grantees(path + ".read", {table.fields, &table, true});
@@ -694,7 +682,142 @@ table declaration_parser::read_table(const std::string& contract_name,
   table.owner_fields = static_cast<std::uint8_t>(owner_fields_.count());
   with("settles", [&] { table.settles = read_flag(path + ".settles"); });
   with("migrate", [&] { read_migration(table, path + ".migrate"); });
+  with("defaults", [&] { read_defaults(table, path + ".defaults"); });
+  with("counters", [&] { read_counters(table, path + ".counters"); });
+  with("append_only", [&] { table.is_append_only = read_flag(path + ".append_only"); });
+  read_renames(table, path);
+  with("sql", [&] { read_sql_names(table, path + ".sql"); });
+  with("dropped", [&] { table.is_dropped = read_flag(path + ".dropped"); });
+  if (!table.is_dropped) return table;
+  if (table.settles)
+    fail(path, "a table that settles cannot be dropped, because debts refer to its rows");
+  table.readers = table.storers = table.deleters = table.distributors = {};
+  table.references = {};
   return table;
+}
+
+field& declaration_parser::plain_field(table& owner, const std::string& path,
+                                       const std::string& name) const {
+  const auto* found = owner.find_field(name);
+  if (found == nullptr)
+    fail(path, "there is no field " + in_quotes(name) + " in this table's fields");
+  const auto number = static_cast<field_number>(found - owner.fields.data());
+  if (found->is_encrypted || std::ranges::count(owner.key, number) > 0)
+    fail(path, "cannot name " + name + ", because it is "
+                   + (found->is_encrypted ? "encrypted" : "in the key"));
+  return owner.fields[number];
+}
+
+void declaration_parser::read_defaults(table& into, const std::string& path) {
+  static constexpr char example[] = "defaults = { state = \"new\", amount = \"0.50\" }";
+  if (lua_isnil(lua_, -1)) return;
+  need_table(path, example);
+  for (const auto& name : keys(path, max_fields, example))
+    with(name, [&] {
+      auto& field = plain_field(into, path, name);
+      const auto type = lua_type(lua_, -1);
+      if (type == LUA_TSTRING && text_at(lua_, -1).size() > max_default_bytes)
+        fail(path + "." + name, "has more than 256 bytes");
+      value given = lua_isinteger(lua_, -1) ? value(std::int64_t{lua_tointeger(lua_, -1)})
+                    : type == LUA_TBOOLEAN  ? value(lua_toboolean(lua_, -1) != 0)
+                    : type == LUA_TSTRING   ? value(std::string(text_at(lua_, -1)))
+                                            : value();
+      if (type == LUA_TSTRING && field.kind == field_kind::bytes)
+        if (auto raw = from_hex(text_at(lua_, -1))) given = std::move(*raw);
+      if (!convert_in_place(field, given))
+        fail(path + "." + name, "is no value of " + field.type_text() + ": write " + example);
+      field.default_value = std::move(given);
+    });
+}
+
+void declaration_parser::read_counters(table& into, const std::string& path) {
+  if (lua_isnil(lua_, -1)) return;
+  for (const auto& name : text_list(path, max_fields, "counters = { \"balance\" }")) {
+    const auto& field = plain_field(into, path, name);
+    if (!field.is_exact_number()) fail(path, name + " is neither an int64 nor a decimal");
+    into.counters.push_back(static_cast<field_number>(&field - into.fields.data()));
+  }
+}
+
+/// Reads `renamed` and `aliases` of the table on top.
+void declaration_parser::read_renames(table& into, const std::string& path) {
+  static constexpr char example[] =
+      "renamed = { old_name = \"new_name\" }, aliases = { \"old_name\" }";
+  with("renamed", [&] {
+    if (lua_isnil(lua_, -1)) return;
+    const auto here = path + ".renamed";
+    need_table(here, example);
+    for (const auto& old : keys(here, max_fields, example))
+      with(old, [&] {
+        count_mapped_text(here);
+        if (!is_identifier(old, true) || into.find_field(old) != nullptr
+            || lua_type(lua_, -1) != LUA_TSTRING)
+          fail(here,
+               in_quotes(old) + " must be a name that no field has any more: write " + example);
+        into.renamed[old] = plain_field(into, here, std::string(text_at(lua_, -1))).name;
+      });
+  });
+  with("aliases", [&] {
+    if (lua_isnil(lua_, -1)) return;
+    for (const auto& old : text_list(path + ".aliases", max_fields, example)) {
+      if (!into.renamed.contains(old))
+        fail(path + ".aliases", in_quotes(old) + " is not in renamed: write " + example);
+      into.aliases[old] = into.renamed.at(old);
+    }
+  });
+}
+
+std::string declaration_parser::read_sql_name(const std::string& path) {
+  if (lua_isnil(lua_, -1)) return {};
+  count_mapped_text(path);
+  const auto name = lua_type(lua_, -1) == LUA_TSTRING ? text_at(lua_, -1) : "";
+  if (name.empty() || name.size() > max_sql_name_bytes
+      || printable(std::string(name), max_sql_name_bytes) != name)
+    fail(path, "a name is one line of 1 to 256 bytes");
+  return std::string(name);
+}
+
+void declaration_parser::read_sql_names(table& into, const std::string& path) {
+  static constexpr char example[] =
+      "sql = { table = \"Orders\", serial = \"id\", columns = { name = \"名称\" } }";
+  if (lua_isnil(lua_, -1)) return;
+  need_table(path, example);
+  only(path, {"table", "serial", "columns"}, example);
+  with("table", [&] { into.sql.table = read_sql_name(path + ".table"); });
+  with("serial", [&] { into.sql.serial = read_sql_name(path + ".serial"); });
+  if (const auto* serial = into.find_field(into.sql.serial);
+      !into.sql.serial.empty() && (!serial || serial->kind != field_kind::int64))
+    fail(path + ".serial", "must name an int64 of this table's fields");
+  with("columns", [&] {
+    if (lua_isnil(lua_, -1)) return;
+    const auto here = path + ".columns";
+    need_table(here, example);
+    for (const auto& name : keys(here, max_fields, example)) {
+      if (into.find_field(name) == nullptr)
+        fail(here, "there is no field " + in_quotes(name) + " in this table's fields");
+      with(name, [&] { into.sql.columns[name] = read_sql_name(here + "." + name); });
+    }
+  });
+}
+
+void declaration_parser::read_serial_keys(serial_ranges& into) {
+  static constexpr char example[] = "serial_keys = { step = 10, nodes = { \"hq\", \"sd\" } }";
+  const std::string path = "serial_keys";
+  if (lua_isnil(lua_, -1)) return;
+  need_table(path, example);
+  only(path, {"step", "nodes"}, example);
+  with("nodes", [&] { into.nodes = text_list(path + ".nodes", max_grantees, example); });
+  for (const auto& node : into.nodes)
+    if (!is_party_name(node) || std::ranges::count(into.nodes, node) > 1)
+      fail(path + ".nodes", in_quotes(node) + " is no node, or is named twice");
+  with("step", [&] {
+    const auto step = lua_isinteger(lua_, -1) ? lua_tointeger(lua_, -1) : 0;
+    if (step < std::max<lua_Integer>(2, std::ssize(into.nodes)) || step > 1000)
+      fail(path + ".step",
+           std::string("must be from 2 to 1000, and at least the number of nodes: write ")
+               + example);
+    into.step = static_cast<std::uint32_t>(step);
+  });
 }
 
 void declaration_parser::read_migration(table& into, const std::string& path) {
@@ -832,7 +955,10 @@ contract declaration_parser::read_contract() {
       "return { contract = \"orders\", version = 1, tables = { … } }";
   contract parsed;
   if (!lua_istable(lua_, -1)) fail("", std::string("returns no table: write ") + example);
-  only("", {"contract", "version", "signed", "tables", "actions", "migrate", "tests"}, example);
+  only(
+      "",
+      {"contract", "version", "signed", "tables", "actions", "migrate", "tests", "serial_keys"},
+      example);
   with("contract", [&] {
     if (lua_type(lua_, -1) != LUA_TSTRING || !is_identifier(text_at(lua_, -1), false))
       fail("contract", "must be the contract's name, of a-z, 0-9 and _, at most 64: write "
@@ -851,6 +977,7 @@ contract declaration_parser::read_contract() {
     parsed.version = static_cast<std::uint32_t>(number);
   });
   with("signed", [&] { parsed.author_signs = read_flag("signed"); });
+  with("serial_keys", [&] { read_serial_keys(parsed.serial_keys); });
   with("tables", [&] {
     need_table("tables", "tables = { orders = { key = …, fields = … } }");
     for (const auto& name : keys("tables", max_tables, "orders = { key = …, fields = … }"))
@@ -1017,12 +1144,14 @@ std::size_t count_declarations(const contract& declared) {
   std::size_t count = declared.tables.size() + declared.actions.size();
   const auto add = [&](const std::vector<field>& fields, const label_map& labels) {
     for (const auto& each : fields)
-      count += 1 + count_parts(each);
+      count += 1 + count_parts(each) + (each.default_value.is_null() ? 0 : 4);
     for (const auto& [path, texts] : labels)
       count += 1 + texts.size();
   };
-  for (const auto& table : declared.tables)
+  for (const auto& table : declared.tables) {
     add(table.fields, table.labels);
+    count += 2 * table.renamed.size() + table.sql.columns.size();
+  }
   for (const auto& action : declared.actions)
     add(action.params, action.labels);
   for_each_rights(declared, [&](const std::string&, const std::vector<grantee>& list) {

@@ -92,14 +92,15 @@ a_rewritten_table_is_reported() {
   is_reported_until_repaired
 }
 
-scenario renamed_columns_and_enum_values_are_reported postgresql
-renamed_columns_and_enum_values_are_reported() {
+scenario renamed_columns_are_followed_and_renamed_enum_values_reported postgresql
+renamed_columns_are_followed_and_renamed_enum_values_reported() {
   db "create type label as enum ('item'); create table items (id int primary key, name label, quantity int);
     insert into items values (1, 'item', 1)"
   init 0 --both-ways items=trade.items
   once
   db 'alter table items rename quantity to hidden; update items set hidden = 2; alter table items rename hidden to quantity'
-  is_reported_until_repaired
+  once
+  chain_gives 'select quantity from trade.items' 2
   db "alter type label rename value 'item' to 'renamed'"
   once 1
   out_satisfies '.unverified | has("items")'
@@ -117,14 +118,14 @@ a_swapped_table_is_captured() {
   sends_nothing
 }
 
-scenario a_backfilled_column_is_reported
-a_backfilled_column_is_reported() {
+scenario a_new_column_is_backfilled
+a_new_column_is_backfilled() {
   create_items
   share_items 2
   db 'alter table items add column parent int not null default 7'
   once 1
   set_in_file columns '["id", "name", "quantity", "parent"]'
-  is_reported_until_repaired
+  once
   both_give 'select parent from items' 7 7
 }
 

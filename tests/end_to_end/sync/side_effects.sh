@@ -499,7 +499,7 @@ a_chain_of_rejected_rows_does_not_hold_up_others() {
   once
   put items '{"id":1,"name":"bad"}' "$(seq 2 60 | jq -c '{id: ., quantity: (. - 1)}')" '{"id":99,"name":"good"}'
   once 1
-  out_satisfies '.rejected == 60 and .held == 0'
+  out_satisfies '.rejected + .behind == 60 and .held == 0'
   db_gives 'select id from items' 99
 }
 

@@ -26,6 +26,15 @@ void world::check_sent(database& db, const unit& entries) {
       return matches(db.data.outbox.at(change->number).write);
     });
   };
+  const auto& first = *entries.front();
+  const bool is_merged = first.operation != operation_id_of(first, db.options.instance);
+  if (is_merged && merged_ids_.insert(first.operation).second)
+    note(db.name, "merges transactions from entry", first.number);
+  for (const auto* change : entries) {
+    const auto& row = db.data.outbox.at(change->number);
+    check_order(db, row.stored);
+    if (is_merged) merged_.insert(row.write.serial);
+  }
   for (const auto* change : entries)
     for (const auto& sent : change->steps) {
       const auto row = row_of(sent);
@@ -70,14 +79,97 @@ void world::check_sent(database& db, const unit& entries) {
     }
 }
 
+/// An entry waits for the earlier ones of its row, and for the insert of its parent.
+void world::check_order(database& db, const entry& change) {
+  const auto& write = db.data.outbox.at(change.number).write;
+  const auto row = std::max(write.from, write.to);
+  for (const auto& [number, earlier] : db.data.outbox) {
+    if (number >= change.number) break;
+    if (earlier.status == entry_status::done || earlier.stored.operation == change.operation)
+      continue;
+    // A known limit; see README.md.
+    if (db.has_full_window && merged_ids_.contains(earlier.stored.operation)) continue;
+    if (earlier.status == entry_status::discarded) {
+      require(number != write.parent_entry || change.number > earlier.last_dependent
+                  || confirmed_.contains(write.serial),
+              "R7.2", db, row, "is sent although its parent was discarded");
+      continue;
+    }
+    require(number != write.parent_entry, "R7.2", db, row, "is sent before its parent");
+    if (!earlier.touches(write.from ? write.from : row)
+        && !earlier.touches(write.to ? write.to : row))
+      continue;
+    require(write.only_adds(db.listed) && earlier.write.only_adds(db.listed), "order", db, row,
+            "has a change that is sent before an earlier one has its outcome");
+    note(db.name, "sends additions together", row);
+  }
+}
+
+/// An operation has succeeded. Its updates keep what others have added.
+void world::check_counters(database& db, const unit& entries, const records& before) {
+  std::map<row_id, int> added;
+  std::set<row_id> replaced;
+  for (const auto* change : entries) {
+    const auto& write = db.data.outbox.at(change->number).write;
+    received_.insert(write.serial);
+    added[write.to] += write.added();
+    if (is_ledger_) totals_[write.to] += write.added();
+    if (write.from != write.to || !write.before->cells[stock])
+      replaced.insert({write.from, write.to});
+  }
+  for (const auto& [row, sum] : added) {
+    if (replaced.contains(row) || !before.contains(row)) continue;
+    // An overwrite stores the whole row if its dry run could not find it.
+    const auto* seen = chain_.version_at(row, prepared_at_.at(entries.front()->operation));
+    const auto is_found = [&](const version& change) {
+      return change.height < seen->height || change.after;
+    };
+    if (!is_ledger_
+        && (db.rights_version > 1 || !seen
+            || !std::ranges::all_of(chain_.history[row], is_found)))
+      continue;
+    if (sum != 0) note(db.name, "adds to counter of", row);
+    require(chain_.rows.at(row).cells[stock] == before.at(row).cells[stock] + sum, "R7.1", db,
+            row, "has a counter that has not changed by the local additions");
+  }
+}
+
+void world::check_outcome(database& db, const outbox_row& row,
+                          const sending::entry_update& update) {
+  const auto& write = row.write;
+  require(row.status == entry_status::pending || row.status == entry_status::done
+              || !merged_ids_.contains(row.stored.operation),
+          "R7.3", db, std::max(write.from, write.to),
+          "has a change that fails with other transactions");
+  if (row.status == entry_status::discarded) check_given_up(db, row);
+  require(row.status != entry_status::done || update.reason == "no_change"
+              || received_.contains(write.serial)
+              || (db.was_restored && confirmed_.contains(write.serial))
+              || regrouped_.contains(row.stored.transaction),
+          "lost", db, std::max(write.from, write.to),
+          "has a change that is done, but was never executed");
+  require(!is_ledger_ || !update.on_chain || !write.only_adds(db.listed), "R7.1", db, write.to,
+          "has an addition that is in conflict");
+}
+
 void world::check_executed(database& db, const unit& entries, const records& before) {
   std::map<int, std::pair<row_id, row_id>> paths; // by the serial of a row: first and last key
   std::set<row_id> created;
   const auto prepared_at = prepared_at_.at(entries.front()->operation);
   for (const auto* change : entries) {
     const auto& row = db.data.outbox.at(change->number);
-    const auto& [serial, from, to, old, now] = row.write;
-    if (restored_.contains(serial) && regrouped_.contains(row.stored.transaction)) {
+    const auto& [serial, from, to, old, now, parent_entry] = row.write;
+    // After a restore, only its conditions keep a merged transaction from taking effect again.
+    const auto has_condition = [&](const auto& other) {
+      return other.second.stored.transaction == row.stored.transaction
+             && (other.first == change->number || (db.options.is_atomic && !change->is_split))
+             && !other.second.write.only_adds(db.listed);
+    };
+    if (restored_.contains(serial)
+        && (regrouped_.contains(row.stored.transaction)
+            || (merged_.contains(serial)
+                && (row.write.added() == 0
+                    || std::ranges::any_of(db.data.outbox, has_condition))))) {
       note(db.name, "may repeat entry", change->number); // A known limit of E1; see README.md.
       executed_.erase(serial);
     }
@@ -114,7 +206,7 @@ void world::check_executed(database& db, const unit& entries, const records& bef
 }
 
 void world::check_given_up(database& db, const outbox_row& row) {
-  const auto& [serial, from, to, before, after] = row.write;
+  const auto& [serial, from, to, before, after, parent_entry] = row.write;
   const auto rule = db.tables[table_of(std::max(from, to))].on_conflict;
   require(discarded_.contains(serial) || rule == conflict_rule::chain
               || chain_.erased_at[from ? from : to] > 0,
@@ -166,7 +258,7 @@ void world::check_row(database& db, row_id row, const record& old) {
     require(db.unsent(row, height) == applying::local_row::outbox::none, "E3", db, row,
             "is deleted with an unsent change");
     require(facts.is_repaired || old.serial != facts.inserted_serial || chain_had(db.listed)
-                || is_news([&](auto& change) {
+                || (facts.is_excused && !db.sees(row)) || is_news([&](auto& change) {
                      return !change.after && change.height > facts.inserted_at;
                    }),
             "R1.4", db, row, "is deleted for a delete that is older than the row");
@@ -206,6 +298,15 @@ void world::check_batch(database& db, const records& before) {
   }
   for (const auto& event : db.batch.events) {
     const auto row = event.row;
+    const auto refers_anew = [&](const auto& child) {
+      return child.second.cells[parent] == row
+             && lookup(before, child.first).value_or(record()).cells[parent] != row;
+    };
+    if (db.has_links && !event.before && event.after && stuck.contains(row)
+        && chain_.version_at(row, db.batch.height)->after
+        && !created_ms_of(event.operation, db.options.instance))
+      require(std::ranges::none_of(db.data.rows, refers_anew), "R7.2", db, row,
+              "is held in the inbox, but a child is applied");
     require(!event.is_erasure || !db.data.undo.contains(row), "R4.2", db, row,
             "is erased, but has a copy");
     if (chain_.erased_at[row] > db.data.facts[row].settled
@@ -308,6 +409,18 @@ void world::check_level(database& db) {
     require(db.data.is_unverified[table_of(row)] || db.has_in_inbox(row)
                 || db.data.facts[row].is_excused,
             "level", db, row, "differs from the chain, and nothing reports it");
+  }
+}
+
+/// In a ledger, the chain and each receiving table end with the sum of all additions.
+void world::check_totals(database& db) {
+  for (const auto& [row, total] : totals_) {
+    require(chain_.rows.at(row).cells[stock] == total, "R7.1", db, row,
+            "has not the sum of all additions on the chain");
+    if (!db.receives(row) || db.has_in_inbox(row)) continue;
+    note(db.name, "counter ends with the sum", row);
+    require(db.data.rows.at(row).cells[stock] == total, "R7.1", db, row,
+            "has not the sum of all additions");
   }
 }
 

@@ -103,6 +103,13 @@ void world::purge_erased(database& db) {
     }
 }
 
+static row_image image_of(const database& db, row_id row, const record& content) {
+  row_image image{key_of(row), fields_of(row, content, db.shared)};
+  if (db.has_links) image.identities = link_to(row);
+  image.parents = db.parents_in(image.values);
+  return image;
+}
+
 sending::window_read world::read(database& db, const sending::read_window& request) {
   db.round_height = chain_.height;
   sending::window_read window{.now_ms = now_ms_};
@@ -110,8 +117,13 @@ sending::window_read world::read(database& db, const sending::read_window& reque
     window.is_paused = window.is_paused || row.status == entry_status::paused;
     if (row.is_stuck())
       each_key(row.stored, [&, first = number](const row_key& key) {
-        window.blockers.try_emplace(key, first);
+        window.earlier.keys.try_emplace(key, first);
       });
+    for (const auto& link : row.stored.provides) {
+      if (row.is_stuck()) window.earlier.links.try_emplace(link, number);
+      auto& last = window.earlier.discarded[link];
+      last = std::max(last, row.last_dependent);
+    }
     if (row.status != request.status) continue;
     if (window.entries.size() == request.max_entries) {
       const auto& later = row.stored;
@@ -121,11 +133,12 @@ sending::window_read world::read(database& db, const sending::read_window& reque
       continue;
     }
     auto& change = window.entries.emplace_back(row.stored);
-    const auto& [serial, from, to, before, after] = row.write;
+    const auto& [serial, from, to, before, after, parent_entry] = row.write;
     const auto table = table_of(std::max(from, to));
     change.table = &db.tables[table];
-    if (before) change.before = {key_of(from), fields_of(from, *before, db.shared)};
-    if (after) change.after = {key_of(to), fields_of(to, *after, db.shared)};
+    if (before) change.before = image_of(db, from, *before);
+    if (after) change.after = image_of(db, to, *after);
+    if (const std::int64_t added = row.write.added()) change.differences = {{"stock", added}};
     if (change.operation.empty()) change.steps.clear();
     change.derive_keys();
     if (change.is_delete() && size_of(db.data.rows, table) == 0)
@@ -133,6 +146,7 @@ sending::window_read world::read(database& db, const sending::read_window& reque
   }
   window.unfinished.erase("");
   window.is_cut = window.entries.size() == request.max_entries;
+  db.has_full_window = window.entries.size() == db.options.max_window;
   return window;
 }
 
@@ -169,7 +183,9 @@ void world::persist(database& db, const sending::persist& request) {
     note(db.name, names_of(row.status)[static_cast<std::size_t>(row.status)], "entry",
          row.stored.number, update.reason, update.detail, "at", update.height);
     if (row.stored.is_split) note(db.name, "splits transaction");
-    if (row.status == entry_status::discarded) check_given_up(db, row);
+    if (update.reason == "parent_discarded") note(db.name, "refuses orphan");
+    if (row.status == entry_status::discarded) row.last_dependent = db.data.last_number;
+    check_outcome(db, row, update);
   }
   for (const auto& change : request.inbox)
     db.append(change);
@@ -200,6 +216,8 @@ sending::receipts_received world::submit(database& db, const sending::submit& re
            "with steps:", steps.size());
       const auto before = chain_.rows;
       if (execute(id, steps, db.lacks_role)) check_executed(db, entries, before);
+      if (chain_.receipts.at(id).result <= sending::receipt::outcome::no_change)
+        check_counters(db, entries, before);
     }
     if (fails())
       note(db.name, "answer is lost");
@@ -226,8 +244,10 @@ void world::step_applier(database& db) {
   }
   const auto read_held = [&](const read_inbox& request) {
     inbox_read inbox;
-    for (const auto& [number, change] : db.data.inbox) {
-      if (request.keys.contains(change.key)) inbox.changes.push_back(change);
+    for (auto [number, change] : db.data.inbox) {
+      change.is_new = change.fields.contains("id");
+      change.identities = link_to(id_of(change.key));
+      (request.keys.contains(change.key) ? inbox.changes : inbox.parents).push_back(change);
       inbox.has_paused = inbox.has_paused || change.status == inbox_status::paused;
     }
     answer(std::move(inbox));
@@ -240,6 +260,7 @@ void world::step_applier(database& db) {
       auto& found = fetched.rows[asked.key];
       if (db.sees(row))
         found = chain_.fetch(row, db.batch.height, db.shared, asked.with_history);
+      found.parents = db.parents_in(found.values);
       // The local table has had the event of a delete from before the first change of rights.
       if (found.state >= presence::deleted && !asked.is_confirmed
           && chain_.version_at(row, db.batch.height)->height
@@ -299,6 +320,10 @@ applying::batch_received world::next_batch(database& db) {
   }
   db.batch.catches_up = cursor == chain_.height && db.data.rights_version != db.rights_version;
   if (db.batch.catches_up) add_catch_up(db, batch.changes);
+  for (auto& change : batch.changes) {
+    change.identities = link_to(id_of(change.key));
+    change.parents = db.parents_in(change.values);
+  }
   const auto retries = pick(10);
   for (const auto& [number, change] : db.data.inbox)
     if (retries == 0 || (retries < 5 && change.status == inbox_status::waiting))

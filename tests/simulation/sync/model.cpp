@@ -58,7 +58,9 @@ static sending::receipt::outcome execute_step(const step& change, records& rows,
     if (has_references && has_children(rows, row)) return needs_other_row;
     return rows.erase(row) > 0 ? done : not_found;
   }
-  const auto stored = with_fields(old.value_or(record()), *change.arguments.as<value_map>());
+  auto stored = with_fields(old.value_or(record()), *change.arguments.as<value_map>());
+  if (!change.add.empty() && hides && is_restricted(row)) return refused;
+  stored.cells[stock] += with_fields({}, change.add).cells[stock];
   if (stored.cells[amount] % 10 == 9) return refused;
   if (has_references && stored.cells[parent] && !rows.contains(stored.cells[parent]))
     return needs_other_row;

@@ -27,11 +27,11 @@ inline row_key key_of(row_id row) { return {table_names[table_of(row)], std::to_
 inline row_id id_of(const row_key& key) { return std::stoi(key.hex); }
 
 /// `code` is unique in some databases. Some have no column for `extra`. `cost` is private in
-/// all, and a new version of the contract adds a field of this name.
-enum column { amount, code, cost, extra, parent, column_count };
-inline const std::array<std::string, column_count> column_names{"amount", "code", "cost",
-                                                                "extra", "parent"};
-constexpr std::array all_columns{amount, code, cost, extra, parent};
+/// all, and a new version of the contract adds a field of this name. `stock` is a counter.
+enum column { amount, code, cost, extra, parent, stock, column_count };
+inline const std::array<std::string, column_count> column_names{"amount", "code",   "cost",
+                                                                "extra",  "parent", "stock"};
+constexpr std::array all_columns{amount, code, cost, extra, parent, stock};
 using column_set = std::bitset<column_count>;
 
 /// 0 is NULL. The last digit of a value stands for its length.
@@ -45,6 +45,9 @@ value_map fields_of(row_id row, const record& content, column_set columns);
 record with_fields(record content, const value_map& fields);
 row_id row_of(const step& change);
 bool has_children(const records& rows, row_id row);
+inline link_ids link_to(row_id row) {
+  return row == 0 || table_of(row) == 1 ? link_ids() : link_ids{std::to_string(row)};
+}
 inline std::size_t size_of(const records& rows, int table) {
   return std::ranges::count_if(rows, [&](auto& row) { return table_of(row.first) == table; });
 }
@@ -93,12 +96,28 @@ struct local_write {
   int serial = 0; ///< unlike numbers of the outbox, not used again after a restore
   row_id from = 0, to = 0;
   std::optional<record> before, after;
+  std::uint64_t parent_entry = 0; ///< the one that has created the row that it now refers to
+
+  /// To the counter.
+  int added() const {
+    return from == to && before->cells[stock] && after->cells[stock]
+               ? after->cells[stock] - before->cells[stock]
+               : 0;
+  }
+  /// Whether it changes none of these columns, except by an addition.
+  bool only_adds(column_set columns) const {
+    return from == to && std::ranges::all_of(all_columns, [&](column field) {
+             return !columns[field] || before->cells[field] == after->cells[field]
+                    || (field == stock && added() != 0);
+           });
+  }
 };
 
 struct outbox_row {
   entry stored; ///< without images
   local_write write;
   entry_status status = entry_status::pending;
+  std::uint64_t last_dependent = 0; ///< if the sender has discarded it
   bool is_stuck() const {
     return status >= entry_status::waiting && status <= entry_status::conflict;
   }
@@ -149,6 +168,7 @@ struct settings {
   column_set listed;
   int max_length = 9;
   bool has_unique_code = false, has_foreign_key = false;
+  bool has_links = false; ///< by a foreign key, or by references of the chain
 };
 
 /// The batch that the applier works on.
@@ -174,11 +194,15 @@ struct database : settings {
   std::deque<sending::effect> sender_effects;
   std::deque<applying::effect> applier_effects;
   std::uint64_t round_height = 0;
+  bool has_full_window = false; ///< of the largest size
   batch_info batch;
   transaction applying;
 
   bool sees(row_id row) const { return !lacks_role || !is_restricted(row); }
   bool receives(row_id row) const { return tables[table_of(row)].receives; }
+  link_ids parents_in(const value_map& fields) const {
+    return link_to(has_links ? with_fields({}, fields).cells[parent] : 0);
+  }
   bool is_locked(row_id row, const transaction& asking) const;
   bool has_in_inbox(row_id row) const;
   applying::local_row::outbox unsent(row_id row, std::uint64_t height) const;
@@ -212,7 +236,7 @@ private:
   void edit(row_id row, record& content, const records& others);
   bool execute(const std::string& id, const std::vector<step>& steps, bool hides);
   void member_writes();
-  void application_writes(database& db, transaction& session);
+  void application_writes(database& db, transaction& session, row_id row, bool only_edits);
   void capture(database& db, transaction& session, entry_action action, local_write write);
   void application_commits(database& db, transaction& session);
   void bypass_capture(database& db);
@@ -238,13 +262,17 @@ private:
 
   // checks.cpp
   void check_sent(database& db, const unit& entries);
+  void check_order(database& db, const entry& change);
   void check_executed(database& db, const unit& entries, const records& before);
+  void check_counters(database& db, const unit& entries, const records& before);
+  void check_outcome(database& db, const outbox_row& row, const sending::entry_update& update);
   void check_given_up(database& db, const outbox_row& row);
   void check_applied(database& db, const records& before, const std::set<row_id>& notes);
   void check_row(database& db, row_id row, const record& old);
   void check_batch(database& db, const records& before);
   void count_delete(database& db, std::vector<std::uint64_t>& times_ms);
   void check_level(database& db);
+  void check_totals(database& db);
   bool differs(const database& db, row_id row) const;
   void require(bool holds, const char* check, const database& db, row_id row, const char* text);
 
@@ -267,13 +295,18 @@ private:
   std::deque<database> databases_;
   std::uint64_t now_ms_ = 1'000'000, cost_added_at_ = 0;
   int serial_ = 0, hot_ids_ = max_id, failure_percent_ = 0;
+  /// All rows exist from the start and stay, and most changes are additions.
+  bool is_ledger_ = false;
   std::map<std::string, std::string> reported_locations_; ///< by instance, as the node knows
 
   // For the checks, by the serial of a local write:
   std::set<int> executed_, overwriting_, confirmed_, discarded_, restored_;
+  std::set<int> merged_, received_; ///< in an operation of several transactions; in any
   std::map<int, std::uint64_t> skipped_attempts_; ///< the last one whose id was never sent
+  std::set<std::string> merged_ids_;
   std::set<std::string> regrouped_; ///< transactions with a discarded or paused entry
   std::map<std::string, std::uint64_t> prepared_at_; ///< by operation, the height of its round
+  std::map<row_id, int> totals_;                     ///< of a ledger: the sum of all additions
 };
 
 } // namespace tallymesh::sync_simulation

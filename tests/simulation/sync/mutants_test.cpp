@@ -26,8 +26,8 @@ BOOST_AUTO_TEST_CASE(each_mutant_is_caught_by_its_check) {
   }
 }
 
-BOOST_AUTO_TEST_CASE(each_of_the_six_rules_has_a_mutant) {
-  for (const auto* rule : {"R1.", "R2.", "R3.", "R4.", "R5.", "R6."})
+BOOST_AUTO_TEST_CASE(each_of_the_seven_rules_has_a_mutant) {
+  for (const auto* rule : {"R1.", "R2.", "R3.", "R4.", "R5.", "R6.", "R7."})
     BOOST_TEST(
         std::ranges::any_of(mutants, [&](auto& one) { return one.name.starts_with(rule); }),
         rule);

@@ -16,6 +16,17 @@ void world::run() {
   chain_.has_references = chance(30);
   hot_ids_ = chance(60) ? 2 + pick(4) : max_id;
   failure_percent_ = chance(25) ? 0 : 1 + pick(12);
+  if ((is_ledger_ = chance(15))) {
+    hot_ids_ = 1 + pick(3);
+    for (row_id row = 1; row <= hot_ids_; ++row)
+      for (const auto key : {row, 100 + row})
+        chain_.execute("first " + std::to_string(key),
+                       {{entry_action::store,
+                         {},
+                         fields_of(key, {{10, 0, 0, 0, 0, totals_[key] = 5000}},
+                                   column_set().set().reset(cost))}},
+                       false);
+  }
   for (int number = 0, count = 2 + pick(2); number < count; ++number)
     create_database(number);
   for (int steps = 100 + pick(900); steps > 0; --steps)
@@ -23,6 +34,8 @@ void world::run() {
   settle();
   for (auto& db : databases_)
     if (!db.is_copy) check_level(db);
+  for (auto& db : databases_)
+    if (!db.is_copy) check_totals(db);
 }
 
 void world::create_database(int number) {
@@ -39,15 +52,21 @@ void world::create_database(int number) {
   db.max_length = chance(50) ? 9 : 7 + pick(2);
   db.has_unique_code = chance(50);
   db.has_foreign_key = chance(50);
+  db.has_links = db.has_foreign_key || chain_.has_references;
   for (const int table : {0, 1}) {
-    const auto& added =
+    auto& added =
         db.tables[table] = {table_names[table], {"id"}, static_cast<conflict_rule>(pick(3)),
                             chance(85),         true,   chain_.has_references};
+    added.counters = {"stock"};
     note(db.name, added.receives ? "shares both ways" : "captures", added.chain,
          "on_conflict:", name_of(added.on_conflict), "atomic:", db.options.is_atomic,
          "max_deletes:", db.options.max_deletes);
   }
-  if (chance(number == 0 ? 30 : 75)) return;
+  db.data.rows = chain_.rows;
+  db.data.cursor = chain_.height;
+  for (auto& [row, content] : db.data.rows)
+    content.serial = ++serial_;
+  if (is_ledger_ || chance(number == 0 ? 30 : 75)) return;
   for (row_id row = 1; row <= hot_ids_; ++row) {
     auto content = new_record(row);
     content.cells[amount] -= content.cells[amount] % 10;
@@ -64,8 +83,13 @@ void world::step_once() {
   if (dice < 64) return step_sender(db);
   if (dice < 150) return step_applier(db);
   if (dice < 164) {
-    application_writes(db, session);
-    if (chance(60)) application_commits(db, session);
+    const auto row = any_row();
+    const int burst = chance(is_ledger_ ? 15 : 4) ? 3 + pick(3) : 0; // makes the row hot
+    for (int i = 0; i <= burst; ++i) {
+      application_writes(db, session, i > 0 && chance(15) ? any_row() : row,
+                         is_ledger_ || i > 0);
+      if (chance(i < burst ? 85 : 60)) application_commits(db, session);
+    }
     return;
   }
   if (dice < 176) return application_commits(db, session);
@@ -102,7 +126,7 @@ void world::inject_fault(database& db) {
         executed_.erase(serial);
       }
     }
-  } else if (dice >= 11 && dice < 14) {
+  } else if (dice >= 11 && dice < 14 && !is_ledger_) {
     db.lacks_role = !db.lacks_role;
     ++db.rights_version;
     note(db.name, db.lacks_role ? "loses a role" : "regains a role");
@@ -127,7 +151,7 @@ void world::inject_fault(database& db) {
     db.identity.location = "standby";
     for (int attempt = 0; attempt < 50 && !start(db); ++attempt) {
     }
-  } else if (dice == 16 || dice == 17) {
+  } else if ((dice == 16 || dice == 17) && !is_ledger_) {
     bypass_capture(db);
   } else if (dice == 18) {
     note("clock", "minutes pass");
@@ -176,11 +200,16 @@ record world::new_record(row_id row) {
   record content{.serial = ++serial_};
   for (const auto field : {amount, code, cost, extra})
     content.cells[field] = field == amount || chance(70) ? new_value() : 0;
+  if (chance(90)) content.cells[stock] = 100 * new_value();
   if (table_of(row) == 1 && chance(50)) content.cells[parent] = 1 + pick(hot_ids_);
   return content;
 }
 
 void world::edit(row_id row, record& content, const records& others) {
+  if (chance(is_ledger_ ? 60 : 20)) {
+    content.cells[stock] += content.cells[stock] ? pick(12) - 3 : 100 * new_value();
+    if (chance(75)) return;
+  }
   const auto field = all_columns[pick(table_of(row) == 1 ? 5 : 4)];
   content.cells[field] = chance(15) ? 0 : field == parent ? 1 + pick(hot_ids_) : new_value();
   if (field == code && chance(30))
@@ -207,14 +236,18 @@ void world::member_writes() {
   };
   const auto dice = pick(20);
   const auto first = any_row(), second = any_row();
-  if (dice < 2) {
+  if (is_ledger_) {
+    const int added = 1 + pick(9);
+    totals_[first] += added;
+    steps.push_back(
+        {.arguments = fields_of(first, {}, {}), .add = {{"stock", std::int64_t{added}}}});
+  } else if (dice < 2) {
     if (chain_.history[first].empty()
         || (chain_.has_references && has_children(chain_.rows, first)))
       return;
     chain_.erase(first);
     return note("member", "erases", first, "at", chain_.height);
-  }
-  if (dice < 4) {
+  } else if (dice < 4) {
     for (const auto& [row, content] : chain_.rows)
       if (table_of(row) == table_of(first)) remove(row);
   } else if (dice < 6 && chain_.rows.contains(first) && chain_.rows.contains(second)) {
@@ -246,19 +279,30 @@ void world::capture(database& db, transaction& session, entry_action action,
   if (!loads)
     change.transaction = session.entries.empty() ? std::to_string(write.serial)
                                                  : session.entries[0].stored.transaction;
+  const auto referred = write.after ? write.after->cells[parent] : 0;
+  const auto remember = [&](const outbox_row& row) {
+    if (row.write.to == referred && row.write.from != referred)
+      write.parent_entry = row.stored.number;
+  };
+  if (db.has_links && referred && (!write.before || write.before->cells[parent] != referred)) {
+    for (const auto& [number, row] : db.data.outbox)
+      remember(row);
+    std::ranges::for_each(session.entries, remember);
+  }
   if (write.before) session.rows[write.from].reset();
   if (write.after) session.rows[write.to] = write.after;
   session.entries.push_back(
       {change, write, loads ? entry_status::loading : entry_status::pending});
 }
 
-void world::application_writes(database& db, transaction& session) {
+void world::application_writes(database& db, transaction& session, row_id row,
+                               bool only_edits) {
   auto rows = db.data.rows;
   commit_rows(session, rows, db.data.notes);
-  const auto row = any_row(), other = 100 * table_of(row) + 1 + pick(hot_ids_);
+  const auto other = 100 * table_of(row) + 1 + pick(hot_ids_);
   if (db.is_locked(row, session) || db.is_locked(other, session)) return;
   const auto old = lookup(rows, row);
-  const auto dice = pick(20);
+  const auto dice = only_edits ? 19 : pick(20);
   if (!old) return capture(db, session, entry_action::insert, {0, 0, row, {}, new_record(row)});
   if (dice < 3) return capture(db, session, entry_action::remove, {0, row, 0, old, {}});
   if (dice == 3) {
@@ -292,7 +336,7 @@ void world::application_commits(database& db, transaction& session) {
     return;
   commit_rows(ended, db.data.rows, db.data.notes);
   for (const auto& row : ended.entries) {
-    const auto& [serial, from, to, before, after] = row.write;
+    const auto& [serial, from, to, before, after, parent_entry] = row.write;
     db.data.outbox[row.stored.number] = row;
     note(db.name, "application commits", name_of(row.stored.action), "entry", row.stored.number,
          "of", row.stored.transaction + ":", from, before, "->", to, after);

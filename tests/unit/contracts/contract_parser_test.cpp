@@ -253,8 +253,23 @@ BOOST_AUTO_TEST_CASE(every_count_has_a_limit) {
     return "return { contract='o', version=1, tables={ "
            + many(count, "t#={key={'a'}, fields={a=bool}}, ") + "} }";
   };
-  BOOST_TEST(complaint(tables(64)) == "");
-  CHECK_SAYS(tables(65), "tables: has more than 64 entries");
+  BOOST_TEST(complaint(tables(512)) == "");
+  CHECK_SAYS(tables(513), "tables: has more than 512 entries");
+  const auto wide_tables = [&](const std::string& more) {
+    return "local f = { " + many(256, "f#=bool, ")
+           + "} return { contract='o', version=1, tables={ "
+           + many(64, "t#={key={'f0'}, fields=f}, ") + more + "} }";
+  };
+  BOOST_TEST(complaint(wide_tables("")) == "");
+  CHECK_SAYS(wide_tables("u={key={'a'}, fields={a=bool}}"), "more than 16,384 fields in all");
+  const auto ranges = [](const std::string& given) {
+    return "return { contract='o', version=1, serial_keys={ " + given
+           + " }, tables={ t={key={'a'}, fields={a=bool}} } }";
+  };
+  BOOST_TEST(complaint(ranges("step=2, nodes={'a', 'b'}")) == "");
+  CHECK_SAYS(ranges("step=2, nodes={'a', 'b', 'c'}"), "at least the number of nodes");
+  CHECK_SAYS(ranges("step=1001, nodes={'a'}"), "must be from 2 to 1000");
+  CHECK_SAYS(ranges("step=2, nodes={'a', 'a'}"), "is named twice");
   BOOST_TEST(complaint(with_fields(many(255, "f#=bool, "))) == "");
   CHECK_SAYS(with_fields(many(256, "f#=bool, ")), "fields: has more than 256 entries");
   BOOST_TEST(

@@ -544,7 +544,7 @@ BOOST_AUTO_TEST_CASE(the_digest_of_the_gas_table_is_fixed) {
   // then update the digest here and in configs/examples.
 #ifdef __x86_64__
   BOOST_TEST(vm_digest().hex()
-             == "606cc3bd3965aea4b4b44fc83723898487e11c2bf9ab87c50e905bb12753decf");
+             == "b5d51de9a9a3025aecd30f549abe2e051660bbf303a423381afd766d84bcf060");
 #endif
 }
 

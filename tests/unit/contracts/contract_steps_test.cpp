@@ -311,6 +311,38 @@ BOOST_AUTO_TEST_CASE(one_block_switches_all_rows_to_their_migrated_form) {
   check_indexes();
 }
 
+BOOST_AUTO_TEST_CASE(a_renamed_field_and_a_default_reach_all_rows_and_indexes) {
+  const std::int64_t last = 10'000;
+  put({{"group", 3L}, {"id", last}, {"serial", -5L}});
+  approve(shop(2, "group = int64, code = text{max=12}, number = optional(int64)",
+               "index = { {'number'}, {'code'} }, renamed = { serial = 'number' }, "
+               "defaults = { code = 'old' }"));
+
+  finish_phase();
+
+  const auto expected =
+      make_row({{"code", "old"}, {"group", 3L}, {"id", last}, {"number", -5L}});
+  BOOST_TEST(phase() == "finishing");
+  BOOST_TEST((row("shop.items", last) == expected));
+  finish_phase();
+  check_indexes();
+}
+
+BOOST_AUTO_TEST_CASE(an_index_is_built_again_if_its_field_takes_the_values_of_another) {
+  const std::string rest = "index = { {'number'} }";
+  approve(shop(2, first_fields + ", number = optional(int64)", rest));
+  finish_phase();
+  finish_phase();
+
+  approve(shop(3, "group = int64, code = optional(text{max=12}), number = optional(int64)",
+               rest + ", renamed = { serial = 'number' }"));
+  finish_phase();
+  finish_phase();
+
+  BOOST_TEST(version() == 3u);
+  check_indexes();
+}
+
 BOOST_AUTO_TEST_CASE(a_row_that_does_not_fit_ends_the_change_and_is_named_to_its_readers) {
   put({{"group", 1L}, {"id", 10'000L}, {"serial", -5L}});
   put({{"group", 1L}, {"id", 10'001L}, {"serial", -5L}});

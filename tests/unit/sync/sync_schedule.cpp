@@ -1,6 +1,7 @@
 // The order in which entries of the outbox are sent.
 #define BOOST_TEST_MODULE unit_sync
 #include "tools/sync/machines/schedule.hpp"
+#include "tools/sync/machines/sender.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -11,10 +12,13 @@ using namespace tallymesh::tally::sync;
 /// Each text has a transaction and a key: "Ak". A key in upper case depends on other rows.
 /// "~2k" has the change counter 2 instead of a transaction.
 std::vector<entry> entries_of(const std::vector<std::string>& texts) {
+  static const captured_table table;
   std::vector<entry> all;
   for (const auto& text : texts) {
     auto& change = all.emplace_back(entry{.number = all.size() + 1, .is_captured = true});
     change.key = {"t", text.substr(text.size() - 1)};
+    change.action = entry_action::update;
+    change.table = &table;
     change.is_ordered = text.back() < 'a';
     if (text.front() == '~')
       change.change_counter = std::stoull(text.substr(1));
@@ -24,22 +28,23 @@ std::vector<entry> entries_of(const std::vector<std::string>& texts) {
   return all;
 }
 
-/// For each unit its numbers, and whether it goes (+), comes later (.) or waits (!).
-std::string scheduled(std::vector<entry> all, scheduler order = scheduler()) {
+/// For each unit its numbers, and whether it goes (+), is merged (*), comes later (.), waits
+/// (!) or is orphaned (?).
+std::string scheduled(std::vector<entry> all, obstacles earlier = {}) {
   auto units = transactions_of(all);
   sort_by_commit(units);
   std::string text;
-  for (const auto& entries : units) {
+  for (const auto& [entries, when] : schedule(units, std::move(earlier))) {
     if (!text.empty()) text += ' ';
     for (const auto* change : entries)
       text += std::to_string(change->number);
-    text += "+.!"[static_cast<int>(order.decide(entries))];
+    text += "+*.!?"[static_cast<int>(when)];
   }
   return text;
 }
 
-scheduler blocked_at(const char* key, std::uint64_t number) {
-  return scheduler({{row_key{"t", key}, number}});
+obstacles blocked_at(const char* key, std::uint64_t number) {
+  return {{{row_key{"t", key}, number}}};
 }
 
 BOOST_AUTO_TEST_CASE(a_transaction_that_began_first_can_have_committed_last) {
@@ -68,6 +73,66 @@ BOOST_AUTO_TEST_CASE(an_operation_that_may_have_been_sent_keeps_its_entries) {
   all[0].operation = all[1].operation = "id";
   const auto order = blocked_at("x", 0);
   BOOST_TEST(scheduled(all, order) == "12+ 3+");
+}
+
+BOOST_AUTO_TEST_CASE(the_transactions_of_a_hot_row_go_in_one_operation) {
+  const auto all = entries_of({"Ax", "By", "Cx", "Dx", "Dz", "Ex"});
+  BOOST_TEST(scheduled(all) == "13456* 2+");
+  BOOST_TEST(scheduled(all, {.unmerged = {5}}) == "13* 2+ 45. 6.");
+}
+
+BOOST_AUTO_TEST_CASE(nothing_overtakes_a_merged_operation_that_has_no_outcome) {
+  auto all = entries_of({"Ax", "Bx", "Cy"});
+  all[0].operation = all[2].operation = "merged";
+  all[0].steps.emplace_back();
+  all[1].before = all[1].after = row_image{all[1].key, {{"n", "old"}}};
+  all[1].after->values = {{"n", "new"}};
+  sending::sender sender({"000000"}, {});
+  const auto first_effect = [&](sending::window_read window) {
+    sender.handle(sending::round_started{});
+    return sender.handle(std::move(window)).front();
+  };
+
+  const auto cut =
+      first_effect({.entries = {all[0], all[1]}, .is_cut = true, .unfinished = {"merged"}});
+  BOOST_TEST(std::holds_alternative<sending::end_round>(cut));
+  const auto sent = std::get<sending::submit>(first_effect({all})).operations;
+  BOOST_TEST_REQUIRE(sent.size() == 1u);
+  BOOST_TEST(sent.front().entries.front()->operation == "merged");
+}
+
+BOOST_AUTO_TEST_CASE(a_number_that_is_used_again_after_a_restore_gives_another_merged_id) {
+  auto all = entries_of({"Ax", "Bx"});
+  const unit merged{&all[0], &all[1]};
+  const auto before_restore = merged_id_of(merged, "000000");
+  ++all[1].created_ms;
+  BOOST_TEST(merged_id_of(merged, "000000") != before_restore);
+}
+
+BOOST_AUTO_TEST_CASE(an_unchanged_row_does_not_let_an_addition_be_merged) {
+  auto all = entries_of({"Ax", "Bx", "Cx", "Dx", "Dy"});
+  all[3].is_addition = true;
+  BOOST_TEST(scheduled(all) == "12345*");
+  all[4].before = all[4].after = row_image();
+  BOOST_TEST(scheduled(all) == "123* 45.");
+}
+
+BOOST_AUTO_TEST_CASE(additions_wait_only_for_other_kinds_of_changes) {
+  auto all = entries_of({"Ax", "Bx", "Cx", "Dx", "Ex"});
+  for (const int i : {0, 1, 2, 4})
+    all[i].is_addition = true;
+  BOOST_TEST(scheduled(all) == "1+ 2+ 3+ 4. 5.");
+}
+
+BOOST_AUTO_TEST_CASE(a_child_waits_for_the_outcome_of_its_parent) {
+  auto all = entries_of({"Ap", "Bc", "Cg", "Dz"});
+  all[0].provides = all[1].needs = {"parent"};
+  all[1].provides = all[2].needs = {"child"};
+  BOOST_TEST(scheduled(all) == "1+ 2. 3. 4+");
+  all.erase(all.begin());
+  BOOST_TEST(scheduled(all, {.links = {{"parent", 1}}}) == "2! 3! 4+");
+  BOOST_TEST(scheduled(all, {.discarded = {{"parent", 2}}}) == "2? 3! 4+");
+  BOOST_TEST(scheduled(all, {.discarded = {{"parent", 1}}}) == "2+ 3. 4+");
 }
 
 BOOST_AUTO_TEST_CASE(in_sqlite_a_new_connection_begins_a_new_transaction) {

@@ -103,7 +103,7 @@ BOOST_AUTO_TEST_CASE(codes_stay_texts_and_every_column_gets_a_valid_name) {
                              "+49301,20261106,2,1\n");
   BOOST_TEST(drafted.type("a_b") == "text{max=16}");
   BOOST_TEST(drafted.type("a_b_2") == "text{max=8, min=8}");
-  BOOST_TEST(drafted.type("end_3") == "int64{}");
+  BOOST_TEST(drafted.type("end_") == "int64{}");
   BOOST_TEST(drafted.type("card") == "text{max=32}");
 }
 

@@ -83,6 +83,7 @@ BOOST_AUTO_TEST_CASE(a_named_zone_has_summer_time_and_refuses_what_is_not_one_mo
   const auto berlin = time_rule("Europe/Berlin");
   BOOST_TEST(read_as(berlin, "2026-11-05 09:30") == "2026-11-05T08:30:00.000Z");
   BOOST_TEST(read_as(berlin, "2026-07-05 10:30:00.123") == "2026-07-05T08:30:00.123Z");
+  BOOST_TEST(read_as(berlin, "2026-07-05 10:30:00.0001") == "2026-07-05T08:30:00.000100Z");
   BOOST_TEST(read_as(berlin, "2026-10-25 02:30+02") == "2026-10-25T00:30:00.000Z");
   BOOST_TEST(read_as(berlin, "2026-10-25 02:30").find("occurs twice") != std::string::npos);
   BOOST_TEST(read_as(berlin, "2026-03-29 02:30").find("does not exist") != std::string::npos);
@@ -92,10 +93,16 @@ BOOST_AUTO_TEST_CASE(a_named_zone_has_summer_time_and_refuses_what_is_not_one_mo
              != std::string::npos);
   for (const auto* other :
        {"2026-02-30", "2026-11-05-05:00", "2026-11-05 24:00", "2026-11-05 8", "2026-11/05",
-        "2026-11-05 08:30:00.0001", "2026-11-05 08:30:60"})
+        "2026-11-05 08:30:00.0000001", "2026-11-05 08:30:60"})
     BOOST_TEST(!read_value(berlin, other), other);
   for (const auto* other : {"", "localtime", "/etc/passwd", "Europe/../UTC", "+8", "+25:00"})
     BOOST_TEST(!configs::is_time_zone(other), other);
+}
+
+BOOST_AUTO_TEST_CASE(a_local_time_is_read_as_it_is_written_and_has_no_offset) {
+  const configs::field_rule rule{.as = reading_as::local_datetime};
+  BOOST_TEST(read_as(rule, "2026-03-29 02:30:00.000001") == "2026-03-29T02:30:00.000001");
+  BOOST_TEST(!read_value(rule, "2026-03-29 02:30+01"));
 }
 
 BOOST_AUTO_TEST_CASE(random_numbers_are_written_and_read_back) {

@@ -1,6 +1,7 @@
 #include "tools/common/contract/differences.hpp"
 
 #include "contracts/lua/loading/explain_access.hpp"
+#include "messages/text/json_fields.hpp"
 #include "tools/common/cli.hpp"
 #include "tools/common/contract/encrypted_fields.hpp"
 
@@ -38,13 +39,29 @@ declarations declared_by(const contracts::contract& contract) {
   if (contract.version > 0) all[{"version", ""}] = std::to_string(contract.version);
   if (contract.author_signs) all[{"signatures of authors", ""}];
   if (contract.has_migrate) all[{"migrate", ""}];
+  if (const auto& [step, nodes] = contract.serial_keys; step > 0)
+    all[{"serial keys", ""}] = "step " + std::to_string(step) + " for " + joined(nodes);
   return all;
 }
 
 declarations declared_by(const contracts::table& table) {
   declarations all{{{"key", ""}, fields_text(table, table.key)}};
-  for (const auto& each : table.fields)
+  for (const auto& each : table.fields) {
     all[{"field", each.name}] = each.type_text();
+    if (!each.default_value.is_null())
+      all[{"default of", each.name}] = text::json_quoted(each.default_value.to_text());
+  }
+  for (const auto number : table.counters)
+    all[{"counter", table.fields[number].name}];
+  for (const auto& [old, field] : table.renamed)
+    all[{"rename of", old}] = field;
+  for (const auto& [old, field] : table.aliases)
+    all[{"alias", old}];
+  for (const auto& [field, column] : table.sql.columns)
+    all[{"column of", field}] = column;
+  if (!table.sql.table.empty()) all[{"name in databases", ""}] = table.sql.table;
+  if (table.is_append_only) all[{"append_only", ""}];
+  if (table.is_dropped) all[{"dropped", ""}];
   for (const auto& each : table.indexes)
     all[{"index", fields_text(table, each)}];
   for (const auto each : table.unique)

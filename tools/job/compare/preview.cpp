@@ -129,11 +129,11 @@ void complete(json::value& rule, const contracts::table& table, const contracts:
               const column_sample& column) {
   const auto guessed = rule_for(field, readable(column.cells)).value_or(guessed_rule{});
   auto& members = rule.get_object();
-  if (field.kind == field_kind::int64 || field.kind == field_kind::decimal) {
+  if (field.is_exact_number()) {
     // 13.005 among amounts fits only as 13005, but it is more likely a mistake. 1.250 can fit
     // both ways.
     members.emplace("decimal", guessed.rule.decimal_comma || !guessed.doubt.empty() ? "" : ".");
-  } else if (field.kind == field_kind::date || field.kind == field_kind::datetime) {
+  } else if (field.kind >= field_kind::date && field.kind <= field_kind::local_datetime) {
     constexpr const char* orders[] = {"ymd", "dmy", "mdy"};
     members.emplace("order", guessed.is_order_open
                                  ? ""

@@ -76,7 +76,7 @@ result<configs::field_rule> rule_of(const json::value& rule, const contracts::fi
     return make_error(errc::malformed, "the rule for " + field.name + " has no valid " + what);
   };
   if (out.column.empty()) return invalid("column");
-  if (field.kind == field_kind::int64 || field.kind == field_kind::decimal) {
+  if (field.is_exact_number()) {
     const auto decimals = number_at(rule, "decimals");
     if (decimals < 0 || decimals > max_unit_decimals) return invalid("unit");
     const auto mark = text_at(rule, "decimal", ".");
@@ -85,14 +85,16 @@ result<configs::field_rule> rule_of(const json::value& rule, const contracts::fi
     out.decimal_comma = mark == ",";
     out.decimals = static_cast<std::size_t>(decimals);
     out.residue_after = decimals > 0 ? 0 : field.scale;
-  } else if (field.kind == field_kind::date || field.kind == field_kind::datetime) {
+  } else if (field.kind >= field_kind::date && field.kind <= field_kind::local_datetime) {
     const auto order = text_at(rule, "order", "ymd");
     if (order != "ymd" && order != "dmy" && order != "mdy") return invalid("order");
     out.order = order == "ymd"   ? day_order::ymd
                 : order == "dmy" ? day_order::dmy
                                  : day_order::mdy;
-    out.as = field.kind == field_kind::date ? reading_as::date : reading_as::datetime;
-    if (out.as == reading_as::date) return out;
+    out.as = field.kind == field_kind::date       ? reading_as::date
+             : field.kind == field_kind::datetime ? reading_as::datetime
+                                                  : reading_as::local_datetime;
+    if (out.as != reading_as::datetime) return out;
     out.zone = text_at(rule, "zone", zone());
     if (!configs::is_time_zone(out.zone)) return invalid("zone");
   } else if (field.kind == field_kind::one_of || field.kind == field_kind::boolean) {

@@ -114,7 +114,7 @@ result<std::vector<field_total>> totals_of(const compared_file& compared) {
   const auto& table = compared.table.declared;
   std::vector<field_total> totals;
   for (const auto* field : contracts::in_declared_order(table.fields))
-    if (field->kind == contracts::field_kind::decimal
+    if (field->is_exact_number() && field->kind != contracts::field_kind::int64
         && std::ranges::count(table.key, field - table.fields.data()) == 0
         && std::ranges::count(compared.outcome.compared, field->name) > 0)
       totals.push_back({field->name, {{0, field->scale}}, {{0, field->scale}}});

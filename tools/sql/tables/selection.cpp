@@ -13,7 +13,13 @@ constexpr const char* suffixes[] = {".eq", ".gt", ".gte", ".lt", ".lte"}; ///< b
 /// The value in the notation of the field. Nothing if `compare` would not accept the two.
 std::optional<std::string> field_text(const contracts::field& field, datum_view value) {
   const auto type = kind_of(value);
-  if (field.kind == field_kind::int64 || field.kind == field_kind::decimal) {
+  if (field.is_float()) return std::nullopt; // the node would round the value
+  if (field.kind == field_kind::local_datetime) {
+    const auto local = is_number(type) ? make_error(errc::malformed, "") : local_text(value);
+    return local && compare(make_datum(kind::local_time, *local), value) ? std::optional(*local)
+                                                                         : std::nullopt;
+  }
+  if (field.is_exact_number()) {
     const auto exact =
         is_number(type) ? with_scale(number_of(value), field.scale) : std::nullopt;
     return exact ? std::optional(exact->to_text()) : std::nullopt;
@@ -37,7 +43,9 @@ std::optional<std::string> node_text(const contracts::field& field,
   // For the node, an empty text stands for a missing value.
   if (!text || text->empty() || text->find('\0') != text->npos) return std::nullopt;
   const bool is_text_bound = field.kind == field_kind::text && predicate.is != relation::eq;
-  return is_text_bound || contracts::value_from_text(field, *text) ? text : std::nullopt;
+  const auto typed = contracts::value_from_text(field, *text);
+  if (typed && field.kind == field_kind::uuid && typed->to_text() != *text) return std::nullopt;
+  return is_text_bound || typed ? text : std::nullopt;
 }
 
 /// Adds conditions on one column: an equality, or else its bounds. True for an equality.

@@ -1,5 +1,6 @@
 #include "tools/sql/tables/table_reader.hpp"
 
+#include "contracts/rows/canonical.hpp"
 #include "contracts/rows/dates.hpp"
 
 #include <map>
@@ -25,8 +26,16 @@ datum from_text(const contracts::field& field, std::string_view text) {
   if (field.kind == field_kind::date && contracts::is_date(text))
     return make_datum(kind::date, text);
   if (field.kind == field_kind::datetime)
-    if (const auto ms = contracts::datetime_from_text(text))
-      return make_datum(kind::time, contracts::datetime_text(*ms));
+    if (const auto us = contracts::microseconds_from_text(text))
+      return make_datum(kind::time, contracts::microseconds_text(*us));
+  if (field.kind == field_kind::local_datetime)
+    if (const auto local = contracts::local_datetime_text(text))
+      return make_datum(kind::local_time, *local);
+  // A float is the decimal that is written for it.
+  if (field.is_float() || field.kind == field_kind::long_decimal)
+    if (const auto exact = number::from_text(text)) return make_datum(kind::decimal, *exact);
+  if (field.is_float() && contracts::canonical_text(field, text))
+    return make_datum(kind::extreme, text);
   return datum(text);
 }
 

@@ -1,8 +1,10 @@
 #include "tools/sql/values/datum.hpp"
 
+#include "configs/mapping/times.hpp"
 #include "contracts/rows/dates.hpp"
 #include "tools/common/table_view.hpp"
 
+#include <cmath>
 #include <cstring>
 #include <map>
 
@@ -41,8 +43,8 @@ bool is_written_as(kind type, datum_view other) {
 /// Texts of tables are no times: SQLite would search them in the order of texts.
 bool is_moment(datum_view value) {
   const auto type = kind_of(value);
-  return type == kind::time || type == kind::date || type == kind::time_literal
-         || is_written_as(kind::date, value);
+  return type == kind::time || type == kind::local_time || type == kind::date
+         || type == kind::time_literal || is_written_as(kind::date, value);
 }
 
 error incomparable(datum_view left, datum_view right) {
@@ -65,6 +67,14 @@ result<int> compare_texts(datum_view left, datum_view right) {
                     describe(left) + " and " + describe(right)
                         + " have another order as times; write both in the same form, or use "
                           "CAST(x AS timestamp) or CAST(x AS text)");
+}
+
+/// NaN is the greatest, as in indexes.
+int compare_as_floats(datum_view left, datum_view right) {
+  const auto x = std::strtod(to_text(left).c_str(), nullptr),
+             y = std::strtod(to_text(right).c_str(), nullptr);
+  if (std::isnan(x) || std::isnan(y)) return int{std::isnan(x)} - int{std::isnan(y)};
+  return int{x > y} - int{x < y};
 }
 
 } // namespace
@@ -98,7 +108,9 @@ std::string to_text(datum_view value) {
   if (type == kind::boolean) return number_of(value).units != 0 ? "true" : "false";
   if (is_number(type)) return number_of(value).to_text();
   const std::string content(content_of(value));
-  return type == kind::time ? local_datetime(content) : content;
+  if (type != kind::time && type != kind::local_time) return content;
+  return contracts::without_zero_microseconds(type == kind::time ? local_datetime(content)
+                                                                 : content);
 }
 
 std::string describe(datum_view value) {
@@ -106,11 +118,12 @@ std::string describe(datum_view value) {
   const auto type = kind_of(value);
   const auto text = valid_utf8(to_text(value).substr(0, max_shown_bytes));
   if (is_text(type)) return "the text '" + text + "'";
-  return (type == kind::boolean ? "the boolean "
-          : type == kind::date  ? "the date "
-          : type == kind::time  ? "the time "
-          : type == kind::bytes ? "the bytes "
-                                : "the number ")
+  return (type == kind::boolean      ? "the boolean "
+          : type == kind::date       ? "the date "
+          : type == kind::time       ? "the time "
+          : type == kind::local_time ? "the local time "
+          : type == kind::bytes      ? "the bytes "
+                                     : "the number ")
          + text;
 }
 
@@ -122,16 +135,35 @@ result<std::string> utc_text(datum_view value) {
   constexpr std::size_t max_cached = 1000;
   static std::map<datum, std::string, std::less<>> cache;
   if (const auto known = cache.find(value); known != cache.end()) return known->second;
-  const auto ms = moment_of(content_of(value));
-  if (!ms) return make_error(errc::malformed, describe(value) + " " + ms.error().context);
+  const auto us = moment_of(content_of(value));
+  if (!us) return make_error(errc::malformed, describe(value) + " " + us.error().context);
   if (cache.size() == max_cached) cache.clear();
-  return cache[datum(value)] = contracts::datetime_text(*ms);
+  return cache[datum(value)] = contracts::microseconds_text(*us);
+}
+
+std::string json_text(datum_view value) {
+  if (kind_of(value) != kind::time) return to_text(value);
+  return contracts::without_zero_microseconds(std::string(content_of(value)));
+}
+
+result<std::string> local_text(datum_view value) {
+  if (kind_of(value) == kind::local_time) return std::string(content_of(value));
+  const auto time = configs::parse_time(content_of(value), configs::day_order::ymd);
+  if (!time) return make_error(errc::malformed, describe(value) + " " + time.error().context);
+  if (time->offset_s)
+    return make_error(errc::malformed, describe(value)
+                                           + " has a zone, and a local time has none; CAST(x "
+                                             "AS timestamp) reads it in the zone of --zone");
+  return contracts::local_datetime_text(time->civil.text()).value();
 }
 
 result<int> compare(datum_view left, datum_view right) {
   const auto left_kind = kind_of(left), right_kind = kind_of(right);
   if (is_number(left_kind) && is_number(right_kind))
     return compare(number_of(left), number_of(right));
+  if ((left_kind == kind::extreme || is_number(left_kind))
+      && (right_kind == kind::extreme || is_number(right_kind)))
+    return compare_as_floats(left, right);
   const bool has_literal = left_kind == kind::time_literal || right_kind == kind::time_literal;
   if (has_literal && is_text(left_kind) && is_text(right_kind))
     return compare_texts(left, right);
@@ -139,8 +171,10 @@ result<int> compare(datum_view left, datum_view right) {
       || is_written_as(right_kind, left))
     return content_of(left).compare(content_of(right));
   if (!is_moment(left) || !is_moment(right)) return incomparable(left, right);
-  TALLYMESH_TRY(const auto left_time, utc_text(left));
-  TALLYMESH_TRY(const auto right_time, utc_text(right));
+  const auto as_time =
+      left_kind == kind::local_time || right_kind == kind::local_time ? local_text : utc_text;
+  TALLYMESH_TRY(const auto left_time, as_time(left));
+  TALLYMESH_TRY(const auto right_time, as_time(right));
   return left_time.compare(right_time);
 }
 

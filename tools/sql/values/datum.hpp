@@ -19,11 +19,13 @@ enum class kind : std::uint8_t {
   decimal,
   boolean,      ///< the number 0 or 1
   date,         ///< 2026-11-05
-  time,         ///< 2026-11-05T08:30:00.000Z
+  time,         ///< 2026-11-05T08:30:00.000000Z
+  local_time,   ///< 2026-11-05T16:30:00.000000, in no zone
   time_literal, ///< a text in the query that begins with a date, and so may stand for a time
   bytes,        ///< in hexadecimal
-  null,         ///< SQLite gets its own NULL instead
-  hidden,       ///< SQLite never gets it; if it is encrypted, the content says why
+  extreme, ///< a float that no decimal can hold, such as 1e+300 or NaN; it is only compared
+  null,    ///< SQLite gets its own NULL instead
+  hidden,  ///< SQLite never gets it; if it is encrypted, the content says why
 };
 
 inline kind kind_of(datum_view value) {
@@ -53,6 +55,12 @@ std::string describe(datum_view value);
 /// A time, a date or a text as a time in UTC. Without an offset, it is read in the zone of the
 /// command. Errors: malformed.
 result<std::string> utc_text(datum_view value);
+
+/// The same as `to_text`, but a time is in UTC.
+std::string json_text(datum_view value);
+
+/// A date, or a time without an offset, as a local_time has it. Errors: malformed.
+result<std::string> local_text(datum_view value);
 
 /// Less than, equal to or greater than 0. Texts are ordered by their bytes. Errors: malformed,
 /// if the types cannot be compared.

@@ -119,8 +119,11 @@ result<datum> as_time(arguments args) {
 
 /// What the clocks of the zone show: 2026-11-05T16:30:00.000.
 result<std::string> wall_clock_text(datum_view value) {
+  constexpr auto length = contracts::datetime_bytes - 1;
+  if (kind_of(value) == kind::local_time)
+    return std::string(content_of(value).substr(0, length));
   TALLYMESH_TRY(const auto utc, utc_text(value));
-  return cli::local_datetime(utc).substr(0, contracts::datetime_bytes - 1);
+  return cli::local_datetime(utc).substr(0, length);
 }
 
 result<datum> as_date(arguments args) {
@@ -157,8 +160,8 @@ result<datum> calendar_text(arguments args) {
 
 result<datum> seconds_since_1970(arguments args) {
   TALLYMESH_TRY(const auto utc, utc_text(args[0]));
-  const auto ms = contracts::datetime_from_text(utc).value_or(0);
-  return checked_datum(kind::integer, rounded({ms, 3}, 0, rounding::down));
+  const auto us = contracts::microseconds_from_text(utc).value_or(0);
+  return checked_datum(kind::integer, rounded({us, 6}, 0, rounding::down));
 }
 
 // --- Callbacks
@@ -190,7 +193,8 @@ template <result<datum> (*Function)(arguments)>
 void call_with_time(sqlite3_context* context, int count, sqlite3_value** values) {
   if (!equals_ignoring_case(datum_in(values[0]), "now"))
     return call<Function>(context, count, values);
-  const auto now = make_datum(kind::time, contracts::datetime_text(state_of(context).now_ms));
+  const auto now =
+      make_datum(kind::time, contracts::microseconds_text(state_of(context).now_ms * 1000));
   const datum_view given = now;
   finish(context, Function({&given, 1}));
 }

@@ -1,5 +1,7 @@
 #include "tools/sql/values/number.hpp"
 
+#include "contracts/rows/canonical.hpp"
+
 #include <algorithm>
 #include <array>
 #include <charconv>
@@ -79,16 +81,7 @@ std::optional<number> number::from_text(std::string_view text) {
   return widened(read, std::max(read.scale, 0));
 }
 
-std::string number::to_text() const {
-  std::string reversed;
-  auto rest = magnitude_of(units);
-  for (int place = 0; rest > 0 || place <= scale; ++place, rest /= 10) {
-    if (place == scale && scale > 0) reversed += '.';
-    reversed += static_cast<char>('0' + rest % 10);
-  }
-  if (units < 0) reversed += '-';
-  return {reversed.rbegin(), reversed.rend()};
-}
+std::string number::to_text() const { return contracts::units_text(units, scale); }
 
 int compare(number left, number right) {
   if (align(left, right)) return (left.units > right.units) - (left.units < right.units);

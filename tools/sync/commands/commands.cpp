@@ -1,7 +1,6 @@
 #include "tools/sync/commands/commands.hpp"
 
-#include "messages/base/ascii.hpp"
-#include "tools/cli/question.hpp"
+#include "tools/sync/commands/adoption.hpp"
 #include "tools/sync/commands/origin.hpp"
 #include "tools/sync/commands/process.hpp"
 #include "tools/sync/commands/screens.hpp"
@@ -15,73 +14,6 @@
 namespace tallymesh::tally::sync {
 
 namespace {
-
-using outcome = result<exit_code>;
-
-/// A subcommand whose first argument is the file. `work` gets its content.
-command& add_with_file(command& parent, std::string name, std::string description,
-                       std::vector<std::string> examples,
-                       std::function<outcome(const settings&, const invocation&)> work) {
-  const auto path = std::make_shared<std::string>();
-  auto& added = parent.add(std::move(name), std::move(description), std::move(examples));
-  added.argument("FILE", *path, "The file that `tally sync init` has written");
-  added.on_run([path, work = std::move(work)](const invocation& args) {
-    const auto file = load_settings(*path);
-    const auto done = file ? work(*file, args) : file.error();
-    return done ? *done : report(done.error());
-  });
-  return added;
-}
-
-/// Both sides, and what is to be done.
-struct examined {
-  local_database local;
-  chain_view chain;
-  plan planned{};
-
-  static result<examined> connect(const settings& file) {
-    TALLYMESH_TRY(auto node, connect_gateway(file));
-    TALLYMESH_TRY(auto database, local_database::open(file));
-    return examined{std::move(database), chain_view(std::move(node))};
-  }
-  static result<examined> open(const settings& file) {
-    TALLYMESH_TRY(auto both, connect(file));
-    TALLYMESH_CHECK(head_height(both.chain.node, true));
-    TALLYMESH_CHECK(both.make_plan(file));
-    return both;
-  }
-  /// For commands that need all tables as the file describes them.
-  static result<examined> open_ready(const settings& file) {
-    TALLYMESH_TRY(auto both, open(file));
-    if (const auto problem = both.planned.problem(file.path); !problem.empty())
-      return make_error(errc::bad_config, problem);
-    TALLYMESH_TRY(const auto state, both.local.state());
-    if (!both.planned.is_loaded(state))
-      return make_error(errc::conflict,
-                        "the tables are not loaded yet; first run `tally sync run " + file.path
-                            + " --once`");
-    return both;
-  }
-
-  result<void> make_plan(const settings& file) {
-    TALLYMESH_TRY(planned, sync::make_plan(file, local, chain));
-    TALLYMESH_TRY(const auto check, origin_check::open(file, local, chain.node));
-    const auto is_original = check.look();
-    if (!is_original && is_original.error().code != errc::bad_config)
-      return is_original.error();
-    if (!is_original) planned.failed_preconditions.push_back(is_original.error().context);
-    return {};
-  }
-};
-
-/// R4.4. `consequence`: "this deletes 3 rows". Errors: refused.
-result<void> require_confirmation(const std::string& consequence, bool is_confirmed,
-                                  const invocation& args) {
-  if (is_confirmed || (!args.json() && cli::agrees(printable(consequence) + ". Go on?")))
-    return {};
-  return make_error(errc::refused,
-                    consequence + "; nothing was changed. To confirm it, add --yes");
-}
 
 result<void> confirm_deletes(const removals& rows, std::uint64_t dependents, bool is_confirmed,
                              const invocation& args) {
@@ -100,14 +32,6 @@ result<void> confirm_deletes(const removals& rows, std::uint64_t dependents, boo
              ? result<void>()
              : require_confirmation("this deletes " + join(parts, std::identity(), ", and "),
                                     is_confirmed, args);
-}
-
-/// "own" is what other commands call the same side.
-template <class Enum>
-result<Enum> choice_in(const std::string& option, const std::string& text) {
-  if (const auto named = enum_named<Enum>(text == "own" ? "local" : text)) return *named;
-  return make_error(errc::bad_config, option + " is " + text + ", expected "
-                                          + join(names_of(Enum()), std::identity(), " or "));
 }
 
 result<std::vector<std::uint64_t>> numbers_in(const std::vector<std::string>& texts) {
@@ -137,22 +61,12 @@ outcome check(const settings& file, const invocation& args, bool as_sql) {
 
 // --- init
 
-struct init_options {
-  settings file;
-  std::string password_file, on_conflict = "wait";
+struct init_options : file_options {
+  std::string on_conflict = "wait";
   std::vector<std::string> mirrors, captures, both_ways, maps, triggers;
   std::string column_zone;
   bool keeps_history = false;
 };
-
-std::pair<std::string, std::string> split_at_equals(const std::string& text) {
-  const auto at = std::min(text.find('='), text.size());
-  return {text.substr(0, at), text.substr(std::min(at + 1, text.size()))};
-}
-
-std::string absolute_or_empty(const std::string& path) {
-  return path.empty() ? path : std::filesystem::absolute(path).lexically_normal().string();
-}
 
 result<std::vector<table_settings>> tables_of(const init_options& options) {
   std::vector<table_settings> tables;
@@ -198,41 +112,19 @@ result<std::vector<table_settings>> tables_of(const init_options& options) {
   return tables;
 }
 
-/// Such as "erp" for erp.toml.
-std::string name_of_file(const std::string& path) {
-  const auto stem = to_lower(std::filesystem::path(path).stem().string());
-  return is_name(stem, true) ? stem : "sync";
-}
-
 outcome init(init_options options, const invocation& args) {
   auto& file = options.file;
   if (std::filesystem::exists(file.path))
     return make_error(errc::conflict, file.path + " exists; edit it, or remove it first");
   TALLYMESH_TRY(file.tables, tables_of(options));
-  file.name = name_of_file(file.path);
-  file.password_file = absolute_or_empty(options.password_file);
-  if (const auto start = file.connection.find("://") + 3;
-      file.connection.starts_with("sqlite") && start > 3)
-    file.connection.replace(start, file.connection.npos,
-                            absolute_or_empty(file.connection.substr(start)));
-  TALLYMESH_TRY(const auto gateway, find_gateway(file.mesh));
+  TALLYMESH_CHECK(options.complete());
   TALLYMESH_TRY(auto both,
                 examined::connect(file)); // before a password could get into the file
   TALLYMESH_CHECK(both.chain.refresh());
   for (auto& table : file.tables) {
     TALLYMESH_CHECK(propose_columns(table, both.local, both.chain));
   }
-  file.mesh.node = gateway.node;
-  for (auto* path : {&file.mesh.mesh, &file.mesh.ca, &file.mesh.key_file})
-    *path = absolute_or_empty(*path);
-  if (!file.mesh.token.empty())
-    file.token_file = std::filesystem::path(file.path).filename().replace_extension(".token");
-  const auto text = to_toml(file);
-  TALLYMESH_TRY(const auto written, parse_settings(text, file.path));
-  if (!file.token_file.empty()) {
-    TALLYMESH_CHECK(configs::replace_file(written.token_file, file.mesh.token + "\n"));
-  }
-  TALLYMESH_CHECK(configs::replace_file(file.path, text));
+  TALLYMESH_TRY(const auto written, write_file(file));
   if (!args.json()) std::cout << "wrote " << printable(file.path) << "\n\n";
   TALLYMESH_TRY(const auto ready, examined::open(written));
   const auto& planned = ready.planned;
@@ -258,10 +150,7 @@ void add_init(command& parent) {
        "tally sync init sync.toml --db postgresql://tally@db/erp --both-ways "
        "orders=trade.orders --on-conflict chain"});
   added.argument("FILE", options->file.path, "The file to write");
-  added.required_option("--db", options->file.connection,
-                        "The database: postgresql://..., mysql://... or sqlite3://FILE");
-  added.option("--db-password-file", options->password_file,
-               "File with its password (default: TALLY_DB_PASSWORD)");
+  options->declare(added);
   added.option("--mirror", options->mirrors,
                "CONTRACT.TABLE[=LOCAL]: create a table that follows the chain");
   added.option("--capture", options->captures,
@@ -279,7 +168,7 @@ void add_init(command& parent) {
                "wait for a person, or who wins: chain, local");
   added.flag("--history", options->keeps_history,
              "Also keep all changes from the chain in tally_history");
-  options->file.mesh.declare(added, true);
+
   added.on_run([options](const invocation& args) {
     const auto done = init(*options, args);
     return done ? *done : report(done.error());
@@ -333,7 +222,8 @@ outcome show_status(const settings& file, std::optional<status> now, const invoc
     for (const auto& bound : both.planned.tables)
       if (!both.planned.is_loaded(state))
         now->unverified.try_emplace(bound.settings.local,
-                                    "`tally sync run` has not set it up and loaded it yet");
+                                    "`tally sync run` has not yet set up and loaded all that "
+                                    "the file and the contracts ask for");
     if (const auto problem = both.planned.problem(file.path); !problem.empty())
       view = {process_state::failing, problem, view.head};
   }
@@ -660,13 +550,14 @@ void add_remove(command& parent) {
 } // namespace tallymesh::tally::sync
 
 void tallymesh::tally::add_sync(command& program) {
-  auto& parent =
-      program.add("sync",
-                  "Keep a database of your own in step with the chain.\nFor PostgreSQL, "
-                  "MariaDB, MySQL and SQLite. "
-                  "Applications need only SQL.",
-                  {"tally sync init sync.toml --db sqlite3://erp.db --mirror divisions.areas",
-                   "tally sync run sync.toml"});
+  auto& parent = program.add(
+      "sync",
+      "Keep a database of your own in step with the chain.\nFor PostgreSQL, "
+      "MariaDB, MySQL and SQLite. "
+      "Applications need only SQL.",
+      {"tally sync adopt --db postgresql://tally@db/shop",
+       "tally sync join shop --db mysql://tally@db/shop", "tally sync run sync.toml"});
+  sync::add_adoption(parent);
   sync::add_init(parent);
   sync::add_check(parent);
   sync::add_run(parent);
@@ -681,6 +572,7 @@ void tallymesh::tally::add_sync(command& program) {
       "Give up changes, or deletes that wait.\nA table that goes both ways gets the values of "
       "the chain back. Rows that the chain never had stay.",
       {"tally sync discard sync.toml 17", "tally sync discard sync.toml --deletes"});
+  sync::add_schema_changes(parent);
   sync::add_undo(parent);
   sync::add_verify(parent);
   sync::add_promote(parent);

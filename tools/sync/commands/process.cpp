@@ -4,6 +4,7 @@
 #include "tools/sync/commands/origin.hpp"
 #include "tools/sync/inbox/applier_driver.hpp"
 #include "tools/sync/inbox/comparison.hpp"
+#include "tools/sync/inbox/keyless.hpp"
 #include "tools/sync/inbox/mirror_writer.hpp"
 #include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
@@ -68,6 +69,12 @@ result<void> without_exceptions(const std::function<result<void>()>& work) {
   }
 }
 
+/// Nothing also while it has an error.
+std::optional<settings> changed_file(const settings& file) {
+  auto now = load_settings(file.path);
+  return now && now->text != file.text ? std::optional(std::move(*now)) : std::nullopt;
+}
+
 bool has_finished(const std::future<result<void>>& thread) {
   return thread.valid() && thread.wait_for(0s) == std::future_status::ready;
 }
@@ -98,6 +105,7 @@ public:
     TALLYMESH_TRY(const auto state, local_.state());
     sender_.emplace(file_, plan_, local_, chain_, state);
     report_state(process_state::loading);
+    TALLYMESH_CHECK(match_initial_loads(plan_, local_, chain_));
     TALLYMESH_CHECK(send_initial_load());
     return in_other_session([&] { return load_tables(state); });
   }
@@ -181,8 +189,10 @@ private:
     return {};
   }
 
-  result<void> set_up(bool refuses_failed_preconditions) {
-    TALLYMESH_TRY(plan_, make_plan(file_, local_, chain_));
+  result<void> set_up(bool refuses_failed_preconditions, bool is_repeated = false) {
+    if (!is_repeated) {
+      TALLYMESH_TRY(plan_, make_plan(file_, local_, chain_));
+    }
     TALLYMESH_TRY(const auto state, local_.state());
     if (const auto problem = plan_.problem(file_.path);
         !problem.empty()
@@ -202,7 +212,8 @@ private:
     }
     TALLYMESH_CHECK(claim_origin());
     TALLYMESH_TRY(plan_, make_plan(file_, local_, chain_));
-    return {};
+    // A new table has more to be recorded, and its sequence.
+    return is_repeated ? result<void>() : set_up(refuses_failed_preconditions, true);
   }
 
   /// For long work, during which the session that has the lock is idle.
@@ -318,6 +329,7 @@ private:
 
   /// Errors: also expired, if a new plan is needed.
   result<void> maintain_tables() {
+    if (changed_file(file_)) return make_error(errc::expired, file_.path + " has changed");
     const auto started = steady::now();
     TALLYMESH_TRY(newest_plan_, make_plan(file_, local_, chain_));
     planning_time_ = steady::now() - started;
@@ -460,11 +472,12 @@ result<void> lock_database(local_database& local) {
   return make_error(errc::conflict, "another process of `tally sync run` uses this database");
 }
 
-result<void> run_continuously(const settings& file) {
+result<void> run_continuously(settings file) {
   stop_on_signals();
   std::string last_failure;
   bool has_started = false;
   for (std::chrono::milliseconds pause = 50ms; !is_stopping;) {
+    if (auto changed = changed_file(file)) file = std::move(*changed);
     const auto started = steady::now();
     const auto done = with_synchronisation(file, [&](synchronisation& running) -> result<void> {
       TALLYMESH_CHECK(running.start(false));
@@ -486,11 +499,12 @@ result<void> run_continuously(const settings& file) {
   return {};
 }
 
-result<status> run_once(const settings& file) {
+result<status> run_once(settings file) {
   constexpr int max_attempts = 10;
   stop_on_signals();
   status last;
   for (int attempt = 1;; ++attempt) {
+    if (auto changed = changed_file(file)) file = std::move(*changed);
     const auto done = with_synchronisation(file, [&](synchronisation& running) -> result<void> {
       TALLYMESH_CHECK(running.start(true));
       TALLYMESH_TRY(last, running.run_until_level());

@@ -6,10 +6,11 @@
 
 namespace tallymesh::tally::sync {
 
-/// Until SIGINT or SIGTERM. Errors: only those that prevent the first start and will not pass.
-result<void> run_continuously(const settings& file);
+/// Until SIGINT or SIGTERM. It follows changes of the file. Errors: only those that prevent the
+/// first start and will not pass.
+result<void> run_continuously(settings file);
 /// Until the changes that both sides had at the start are exchanged. Errors: all.
-result<status> run_once(const settings& file);
+result<status> run_once(settings file);
 
 /// Errors: those of the database; conflict, if another process has the lock.
 result<void> lock_database(local_database& local);

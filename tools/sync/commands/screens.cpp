@@ -6,16 +6,6 @@ namespace tallymesh::tally::sync {
 
 namespace {
 
-void print_lines(std::string_view title, const std::vector<std::string>& lines) {
-  if (!lines.empty()) std::cout << '\n' << title << '\n';
-  for (const auto& line : lines)
-    std::cout << "  " << printable(line) << '\n';
-}
-
-json::array json_list(const std::vector<std::string>& texts) {
-  return json::array(texts.begin(), texts.end());
-}
-
 std::string shown_at(const json::value* object, std::string_view key) {
   const auto* found = object ? member(*object, key) : nullptr;
   return found ? shown(*found) : "-";
@@ -26,6 +16,8 @@ void print_values(const status::stuck_entry& stuck) {
   if (list_of(stuck.request).empty()) return;
   const auto* arguments = member(list_of(stuck.request).back(), "arguments");
   if (arguments == nullptr) return;
+  if (const auto* added = member(*arguments, "add"))
+    std::cout << "  adds " << printable(json::serialize(*added)) << '\n';
   const auto *row = member(*arguments, "row"), *old = member(*arguments, "expect");
   if (const auto* key = member(*arguments, "key"))
     std::cout << "  deletes " << printable(join(list_of(*key), shown, ",")) << '\n';
@@ -77,8 +69,10 @@ json::object status_json(const settings& file, const status& now, const process_
         rows.push_back(json::object{{"row", stuck.name}, {"problem", stuck.problem}});
   }
   auto& unverified = out["unverified"].emplace_object();
-  for (const auto& [table, why] : now.unverified)
-    unverified[table] = why;
+  for (const auto* reasons : {&now.unverified, &now.schema_changes})
+    for (const auto& [table, why] : *reasons)
+      unverified[table] = why;
+  out["statements"] = json_list(now.missing_columns);
   return out;
 }
 
@@ -163,6 +157,16 @@ std::string values_text(const exact_row& row) {
 
 } // namespace
 
+void print_lines(std::string_view title, const std::vector<std::string>& lines) {
+  if (!lines.empty()) std::cout << '\n' << title << '\n';
+  for (const auto& line : lines)
+    std::cout << "  " << printable(line) << '\n';
+}
+
+json::array json_list(const std::vector<std::string>& texts) {
+  return json::array(texts.begin(), texts.end());
+}
+
 std::string counted(std::uint64_t count, const std::string& one, const std::string& many) {
   return grouped(count) + " " + (count == 1 ? one : many);
 }
@@ -172,14 +176,14 @@ void print_plan(const settings& file, const plan& planned, const invocation& arg
   for (const auto* steps : {&planned.set_up, &planned.with_load, &planned.after_load})
     for (const auto& step : *steps)
       if (!step.description.empty()) descriptions.push_back(step.description);
-  auto failed_preconditions = planned.failed_preconditions, notes = planned.notes;
+  auto failed_preconditions = planned.failed_preconditions, notes = planned.inventory;
+  append(notes, planned.notes);
   for (const auto& grant : planned.grants)
     failed_preconditions.push_back(
         "an administrator must run this, or all of `tally sync check " + file.path
         + " --sql`: " + grant);
-  for (const auto& [table, columns] : planned.undecided)
-    notes.push_back(table + ": named like fields, but neither in columns nor in local_columns: "
-                    + joined(columns));
+  for (const auto& [table, changes] : planned.schema_changes)
+    notes.push_back(table + ": " + changes);
   if (args.json())
     return print_json(json::object{{"steps", json_list(descriptions)},
                                    {"notes", json_list(notes)},
@@ -235,6 +239,24 @@ void print_status(const settings& file, const status& now, const process_view& p
   for (const auto& [table, why] : now.unverified)
     print_commands(file, printable(table + " may differ from the chain: " + why),
                    {{"verify", "", "lists the differences"}});
+  if (now.schema_changes.empty()) return;
+  std::vector<std::string> changes;
+  for (const auto& [table, text] : now.schema_changes)
+    changes.push_back(table + ": " + text);
+  print_lines("the schema has changed, and not all is shared:", changes);
+  print_statements(now.missing_columns);
+  std::vector<std::array<std::string, 3>> commands{
+      {"accept", "", "shares what the contract has"},
+      {"accept", " --except NAME", "keeps a table or TABLE.COLUMN local"}};
+  if (!file.adopted.empty())
+    commands.insert(commands.begin(), {"draft", "", "writes the next version of the contract"});
+  print_commands(file, "next:", commands);
+}
+
+void print_statements(statements missing_columns) {
+  for (auto& statement : missing_columns)
+    statement += ';';
+  print_lines("these statements add the missing columns:", missing_columns);
 }
 
 void print_comparisons(const settings& file, const std::vector<verified_table>& tables,
@@ -342,20 +364,20 @@ void print_copies(const settings& file, const std::vector<stored_copy>& copies,
                   {"undo", " --all", "all"}});
 }
 
-void print_restored(const settings& file, const restored_copies& outcome,
+void print_restored(const settings& file, const restored_copies& result,
                     const invocation& args) {
   json::object skipped;
   std::vector<std::string> lines;
-  for (const auto& [number, reason] : outcome.skipped) {
+  for (const auto& [number, reason] : result.skipped) {
     skipped[std::to_string(number)] = reason;
     lines.push_back("copy " + std::to_string(number) + ": " + reason);
   }
   if (args.json())
     return print_json(
-        json::object{{"restored", outcome.restored}, {"skipped", std::move(skipped)}});
-  std::cout << "restored " << counted(outcome.restored, "row", "rows") << " in the database\n";
+        json::object{{"restored", result.restored}, {"skipped", std::move(skipped)}});
+  std::cout << "restored " << counted(result.restored, "row", "rows") << " in the database\n";
   print_lines("not restored:", lines);
-  if (outcome.restored > 0)
+  if (result.restored > 0)
     print_commands(file, "nothing was sent. If the chain is to have them too:",
                    {{"verify", " --repair-from local", "sends the rows that differ"}});
 }

@@ -23,6 +23,11 @@ enum class verify_mode { compare, repair, accept };
 /// "1 row", "1,200 rows"
 std::string counted(std::uint64_t count, const std::string& one, const std::string& many);
 
+/// Nothing without lines.
+void print_lines(std::string_view title, const std::vector<std::string>& lines);
+json::array json_list(const std::vector<std::string>& texts);
+void print_statements(statements missing_columns);
+
 void print_plan(const settings& file, const plan& planned, const invocation& args);
 void print_status(const settings& file, const status& now, const process_view& process,
                   const invocation& args);
@@ -31,7 +36,7 @@ void print_comparisons(const settings& file, const std::vector<verified_table>& 
 /// `total`: of all copies.
 void print_copies(const settings& file, const std::vector<stored_copy>& copies,
                   std::uint64_t total, const invocation& args);
-void print_restored(const settings& file, const restored_copies& outcome,
+void print_restored(const settings& file, const restored_copies& result,
                     const invocation& args);
 
 } // namespace tallymesh::tally::sync

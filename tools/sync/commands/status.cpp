@@ -23,10 +23,6 @@ static std::map<std::string, std::string> unverified_tables(const sync_state& st
   if (planned == nullptr) return reasons;
   for (const auto& table : bypassed_tables(state, *planned))
     reasons[table] = bypass_cause + not_compared;
-  for (const auto& [table, columns] : planned->undecided)
-    reasons[table] = "these columns are named like fields, and the file has them neither in "
-                     "columns nor in local_columns: "
-                     + joined(columns);
   return reasons;
 }
 
@@ -84,6 +80,10 @@ result<status> read_status(local_database& local, const plan* planned, bool with
   if (state.contains(state_key::local_height))
     now.height = state.number(state_key::local_height);
   now.unverified = unverified_tables(state, planned);
+  if (planned != nullptr) {
+    now.schema_changes = planned->schema_changes;
+    now.missing_columns = planned->missing_columns;
+  }
   TALLYMESH_CHECK(read_outbox(local, with_finished, now));
   TALLYMESH_CHECK(read_inbox(local, now));
   TALLYMESH_TRY(now.copies,
@@ -108,16 +108,17 @@ static json::object short_values(const json::value& request) {
 
 api::sync_report report_of(const status& now, process_state state, std::string_view problem,
                            std::uint64_t head) {
-  api::sync_report report{{.lag_blocks = head - std::min(head, now.height.value_or(head)),
-                           .pending = now.pending() + now.count(entry_status::paused)
-                                      + now.count(entry_status::waiting),
-                           .oldest_pending_ms = now.oldest_pending_ms,
-                           .refused = now.count(entry_status::refused),
-                           .conflicts = now.count(entry_status::conflict),
-                           .rejected = now.count(inbox_status::rejected),
-                           .unverified = now.unverified.size()},
-                          name_of(state),
-                          valid_utf8(problem.substr(0, 1000))};
+  api::sync_report report{
+      {.lag_blocks = head - std::min(head, now.height.value_or(head)),
+       .pending =
+           now.pending() + now.count(entry_status::paused) + now.count(entry_status::waiting),
+       .oldest_pending_ms = now.oldest_pending_ms,
+       .refused = now.count(entry_status::refused),
+       .conflicts = now.count(entry_status::conflict),
+       .rejected = now.count(inbox_status::rejected),
+       .unverified = std::max(now.unverified.size(), now.schema_changes.size())},
+      name_of(state),
+      valid_utf8(problem.substr(0, 1000))};
   for (const auto& stuck : now.stuck)
     report.entries.push_back({.number = static_cast<std::int64_t>(stuck.number),
                               .status = std::string(name_of(stuck.state)),

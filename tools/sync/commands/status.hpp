@@ -43,9 +43,11 @@ struct status {
   std::map<entry_status, std::uint64_t> outbox;
   std::map<inbox_status, std::uint64_t> inbox;
   std::uint64_t oldest_pending_ms = 0, split = 0, copies = 0;
-  std::vector<stuck_entry> stuck;                ///< the first ones
-  std::vector<stuck_row> stuck_rows;             ///< the first ones
-  std::map<std::string, std::string> unverified; ///< tables that may differ, and why
+  std::vector<stuck_entry> stuck;                    ///< the first ones
+  std::vector<stuck_row> stuck_rows;                 ///< the first ones
+  std::map<std::string, std::string> unverified;     ///< tables that may differ, and why
+  std::map<std::string, std::string> schema_changes; ///< see plan
+  statements missing_columns;
 
   std::uint64_t count(entry_status state) const {
     return outbox.contains(state) ? outbox.at(state) : 0;
@@ -66,7 +68,9 @@ struct status {
                + count(inbox_status::rejected) + paused_deletes()
            > 0;
   }
-  bool needs_person() const { return is_stuck() || !unverified.empty(); }
+  bool needs_person() const {
+    return is_stuck() || !unverified.empty() || !schema_changes.empty();
+  }
 };
 
 /// `planned`: adds what only the catalog shows; it can be null. `with_finished`: also counts

@@ -1,13 +1,14 @@
 // What a database's catalog says about its tables. Value types; any thread.
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <vector>
 
 namespace tallymesh::tally::sync {
 
 enum class column_kind {
-  unsupported,
+  other, ///< travels as the text that the database writes for it
   text,
   padded_text,
   number,
@@ -24,7 +25,7 @@ enum class column_kind {
 struct local_column {
   std::string name;
   std::string type{}; ///< as the catalog writes it
-  column_kind kind = column_kind::unsupported;
+  column_kind kind = column_kind::other;
   std::string comment{};
   bool is_key = false, is_generated = false;
   bool is_in_view = false; ///< so it cannot be dropped
@@ -34,6 +35,27 @@ struct local_column {
   std::string equals = "=";    ///< its operator
   std::string position{};      ///< changes if the column is dropped and added again, or altered
   std::string charset{};       ///< in MariaDB and MySQL
+  std::string base_type{};     ///< `type`, or that of its domain
+  std::vector<std::string> choices{}; ///< of an enum
+  std::string default_sql{};
+  bool is_serial = false; ///< the database numbers new rows
+  std::string sequence{}; ///< in PostgreSQL: the SQL name of the one that does it
+  std::string identity{}; ///< in PostgreSQL: it stays when the column is renamed
+};
+
+struct local_index {
+  std::string name;
+  std::vector<std::string> columns{}; ///< empty for an expression
+  bool is_unique = false;             ///< after each change of a row
+  bool is_plain = true;               ///< it is ordered, and has all rows
+};
+
+/// Of the keys that a database generates, those that leave the remainder of `offset`.
+struct serial_range {
+  std::int64_t step = 1, offset = 1;
+
+  bool contains(std::int64_t key) const { return key > 0 && key % step == offset % step; }
+  bool operator==(const serial_range&) const = default;
 };
 
 /// A trigger or rule that is not ours.
@@ -85,6 +107,9 @@ struct local_table {
   /// Statements that give us the rights; empty if we have them.
   std::string read_grant{}, write_grant{};
 
+  std::string comment{};
+  std::vector<local_index> all_indexes{};
+
   const local_column* find(std::string_view column) const;
 };
 
@@ -106,6 +131,9 @@ struct foreign_key {
   bool matches_full = false; ///< some but not all of its columns must not be NULL
   /// Statements that give us the rights; empty if we have them.
   std::string read_child_grant{}, read_parent_grant{}, lock_parent_grant{};
+  action on_update = action::none; ///< only where such actions fire no trigger
+
+  bool acts() const { return on_delete != action::none || acts_on_update; }
 };
 
 } // namespace tallymesh::tally::sync

@@ -51,6 +51,14 @@ result<std::vector<text_row>> rows_of(database::session& session, const std::str
   return rows;
 }
 
+result<std::vector<std::string>> first_column_of(database::session& session,
+                                                 const std::string& query) {
+  std::vector<std::string> texts;
+  TALLYMESH_CHECK(session.execute(
+      query, [&](database::session::row row) { texts.emplace_back(row[0].value_or("")); }));
+  return texts;
+}
+
 const local_column* local_table::find(std::string_view column) const {
   const auto found = std::ranges::find(columns, column, &local_column::name);
   return found == columns.end() ? nullptr : &*found;

@@ -22,6 +22,17 @@ struct capture {
   std::vector<local_column> columns; ///< `is_key` refers to the key on the chain
   bool is_atomic = true;             ///< false: the transaction of a change need not be known
   bool has_all_fields = true;        ///< so a changed key is the same as a delete and an insert
+  /// Where foreign keys fire no trigger: all captured tables, and the keys among them.
+  std::span<const capture> others{};
+  std::span<const foreign_key> foreign_keys{};
+};
+
+/// What lets a serial column generate only the keys of a range.
+struct serial_plan {
+  std::string failed_precondition{};
+  statements set_up{};
+  bool needs_administrator = false; ///< for `set_up`
+  std::string grant{};              ///< for dialect::pass_key; empty if we have the right
 };
 
 struct trigger_set {
@@ -56,8 +67,9 @@ struct phrases {
   statements forget_values;         ///< that triggers have left outside of the outbox
   bool commits_definitions = false; ///< CREATE and ALTER end a transaction
   bool captures_cascades = true;    ///< the actions of foreign keys fire triggers
-  bool knows_transactions = true;   ///< triggers know which changes belong to one
-  std::string script_start;         ///< makes a client read SQL as a session does
+  bool passes_keys = true; ///< a serial column goes on after the greatest key that was inserted
+  bool knows_transactions = true; ///< triggers know which changes belong to one
+  std::string script_start;       ///< makes a client read SQL as a session does
 
   std::string age_ms() const { return "(" + now_ms + " - " + created_ms + ")"; }
 };
@@ -122,6 +134,8 @@ public:
   enum class lookup { own_schema, search_path };
   virtual result<local_table> describe(database::session& session, const std::string& name,
                                        lookup scope) const = 0;
+  /// The names of the application's tables, for `describe`. Also ours, and no partitions.
+  virtual result<std::vector<std::string>> tables(database::session& session) const = 0;
   /// All that the session can see.
   virtual result<std::vector<foreign_key>> foreign_keys(database::session& session) const = 0;
   virtual result<session_rights> rights(database::session& session) const = 0;
@@ -145,6 +159,22 @@ public:
   virtual std::string index_part(const local_column& column) const;
   virtual std::string drop_index(const local_table& on_table,
                                  const std::string& name) const = 0;
+
+  /// For a table that we create, with a key of this one column.
+  virtual std::string serial_definition(const local_column& column) const = 0;
+  /// Before such a table is created.
+  virtual result<statements> create_schema(database::session&,
+                                           const std::string& /*table*/) const {
+    return statements();
+  }
+
+  // --- Serial keys
+
+  virtual result<serial_plan> plan_serial(database::session& session,
+                                          const local_column& column,
+                                          serial_range range) const = 0;
+  /// Makes the column go on after this key, unless phrases::passes_keys. It never goes back.
+  virtual statements pass_key(const local_column&, std::int64_t /*key*/) const { return {}; }
 
   // --- Triggers
 
@@ -176,6 +206,20 @@ result<std::unique_ptr<dialect>> mysql_dialect(database::session& session);
 std::unique_ptr<dialect> sqlite_dialect();
 
 result<std::vector<text_row>> rows_of(database::session& session, const std::string& query);
+result<std::vector<std::string>> first_column_of(database::session& session,
+                                                 const std::string& query);
+
+/// The type of a field that takes each value of the column, and no others as far as it can
+/// tell. `is_link`: it has keys that a database has generated.
+contracts::field field_for(database::product product, const local_column& column,
+                           bool is_link = false);
+
+/// The text of the column's default, if that is a constant.
+std::optional<std::string> constant_default(const local_column& column);
+
+/// The texts in "enum('a','b')".
+std::vector<std::string> quoted_texts(std::string_view sql);
+
 /// `rule`: such as "SET NULL".
 foreign_key::action action_named(std::string_view rule);
 

@@ -1,6 +1,6 @@
 // MariaDB 10.5 and MySQL 8.0.17, and later versions.
 #include "messages/base/ascii.hpp"
-#include "tools/sync/dialects/dialect.hpp"
+#include "tools/sync/dialects/cascades.hpp"
 
 #include <algorithm>
 #include <set>
@@ -17,13 +17,15 @@ column_kind kind_in_mysql(std::string_view type) {
   if (type == "date") return date;
   if (type == "datetime") return local_datetime;
   if (type == "timestamp") return datetime;
-  if (type.ends_with("binary") || type.ends_with("blob")) return bytes;
-  if ((type.ends_with("int") && !type.ends_with("point")) || type == "decimal" || type == "year"
-      || type == "bit")
+  const bool is_geometry = type.starts_with("geom") || type.ends_with("point")
+                           || type.ends_with("linestring") || type.ends_with("polygon");
+  if (type.ends_with("binary") || type.ends_with("blob") || is_geometry || type == "vector")
+    return bytes;
+  if (type.ends_with("int") || type == "decimal" || type == "year" || type == "bit")
     return number;
   const bool is_text = type.ends_with("char") || type.ends_with("text") || type == "enum"
                        || type == "set" || type == "time" || type == "uuid" || type == "json";
-  return is_text ? text : unsupported;
+  return is_text ? text : other;
 }
 
 /// A text that does not depend on the settings of the application's session.
@@ -34,6 +36,8 @@ std::string exact_text(const local_column& column, const std::string& value) {
   if (column.type.starts_with("bit")) return as_text(value + " + 0");
   if (column.kind == column_kind::bytes) return as_text("hex(" + value + ")");
   if (column.kind == column_kind::float4) return as_text(value + " + 0e0");
+  if (column.kind == column_kind::text) // json_object would take a JSON column as an object
+    return "concat(" + as_text(value) + ", '')";
   if (column.kind != column_kind::datetime) return as_text(value);
   const auto seconds = "unix_timestamp(" + value + ")"; // 0 for 0000-00-00
   return "if(" + seconds + " > 0, "
@@ -127,7 +131,7 @@ public:
     const bool is_number =
         column.kind == number || column.kind == float4 || column.kind == float8;
     const auto as_bytes = "concat('x', hex(" + value + "))";
-    auto tagged = column.kind == bytes || column.kind == unsupported
+    auto tagged = column.kind == bytes || column.kind == other
                       ? as_bytes
                       : std::string("concat('") + (is_number ? 'n' : 't') + "', "
                             + exact_text(column, value) + ")";
@@ -156,18 +160,25 @@ public:
         rows_of(session,
                 "select column_name, column_type, data_type, column_comment, "
                 "coalesce(generation_expression, '') <> '', is_nullable, extra like '%on "
-                "update%', ordinal_position, character_set_name from information_schema.columns"
+                "update%', ordinal_position, character_set_name, column_default, extra like "
+                "'%auto_increment%' from information_schema.columns"
                     + in_table + " order by ordinal_position"));
     for (const auto& row : columns)
-      found.columns.push_back({.name = row[0],
-                               .type = row[1] == "bigint(20)" ? "bigint" : row[1],
-                               .kind = kind_in_mysql(row[2]),
-                               .comment = row[3],
-                               .is_generated = row[4] == "1",
-                               .is_nullable = row[5] == "YES",
-                               .updates_itself = row[6] == "1",
-                               .position = row[7],
-                               .charset = row[8]});
+      found.columns.push_back(
+          {.name = row[0],
+           .type = row[1] == "bigint(20)" ? "bigint" : row[1],
+           .kind = kind_in_mysql(row[2]),
+           .comment = row[3],
+           .is_generated = row[4] == "1",
+           .is_nullable = row[5] == "YES",
+           .updates_itself = row[6] == "1",
+           .position = row[7],
+           .charset = row[8],
+           .base_type = row[1],
+           .choices =
+               quoted_texts(row[2] == "enum" && row[1].find('\\') == row[1].npos ? row[1] : ""),
+           .default_sql = row[9],
+           .is_serial = row[10] == "1"});
     TALLYMESH_CHECK(describe_indexes(session, in_table, found));
     TALLYMESH_CHECK(describe_triggers(session, found));
     TALLYMESH_TRY(
@@ -177,9 +188,10 @@ public:
             "select coalesce(engine, '') <> 'InnoDB' or create_options like '%partitioned%', "
             "create_time, (select count(*) from information_schema.table_constraints"
                 + in_table + " and constraint_name = '" + derived_name(name)
-                + "') from information_schema.tables" + in_table));
+                + "'), table_comment from information_schema.tables" + in_table));
     if (tables.empty()) return found;
     found.has_mark = tables[0][2] == "1";
+    found.comment = tables[0][3];
     found.is_foreign = tables[0][0] == "1"; // a view could run its creator's code
     if (found.is_foreign)
       found.failed_precondition = "it is not an InnoDB table without partitions";
@@ -192,6 +204,12 @@ public:
                   rows_of(session, "select 1 from " + found.sql_name + " limit 1"));
     found.is_empty = first_row.empty();
     return found;
+  }
+
+  result<std::vector<std::string>> tables(database::session& session) const override {
+    return first_column_of(
+        session, "select table_name from information_schema.tables where table_schema = "
+                 "database() and table_type in ('BASE TABLE', 'SYSTEM VERSIONED') order by 1");
   }
 
   result<std::vector<foreign_key>> foreign_keys(database::session& session) const override {
@@ -235,6 +253,8 @@ public:
                         {},
                         is_known ? action_named((*rule)[2]) : foreign_key::action::other,
                         !is_known || action_named((*rule)[3]) != foreign_key::action::none});
+        keys.back().on_update =
+            is_known ? action_named((*rule)[3]) : foreign_key::action::other;
         if (!visible_tables.contains({row[2], row[3]}))
           keys.back().read_child_grant = "grant select on " + child + " to " + user_;
       }
@@ -279,9 +299,11 @@ public:
   local_column column_for(const contracts::table& declared,
                           const contracts::field& field) const override {
     using enum contracts::field_kind;
-    constexpr std::int64_t max_short = 255, max_key_characters = 700;
+    constexpr std::int64_t max_short = 255, max_key_characters = 700, max_scale = 30;
     const auto length = [&](const contracts::field& sized) {
-      return sized.kind == one_of ? 64 : std::clamp<std::int64_t>(sized.max, 1, max_short);
+      const bool is_word =
+          sized.kind == one_of || sized.kind == uuid || sized.kind == long_decimal;
+      return is_word ? 64 : std::clamp<std::int64_t>(sized.max, 1, max_short);
     };
     bool is_key = false;
     std::int64_t key_characters = 0;
@@ -289,7 +311,9 @@ public:
       const auto& part = declared.fields[number];
       is_key = is_key || &part == &field;
       key_characters +=
-          part.kind == text || part.kind == one_of || part.kind == bytes ? length(part) : 0;
+          part.kind == text || part.kind == one_of || part.kind == bytes || part.kind >= uuid
+              ? length(part)
+              : 0;
     }
     const bool is_short = is_key || (declared.fields.size() <= 24 && field.max <= max_short);
     const auto size = "(" + std::to_string(length(field)) + ")";
@@ -305,7 +329,20 @@ public:
     case date:
       return {{}, "date", column_kind::date};
     case datetime:
-      return {{}, "datetime(3)", column_kind::local_datetime};
+      return {{}, field.scale > 0 ? "datetime(6)" : "datetime(3)", column_kind::local_datetime};
+    case local_datetime:
+      return {{}, "datetime(6)", column_kind::local_datetime};
+    case float32:
+      return {{}, "float", column_kind::float4};
+    case float64:
+      return {{}, "double", column_kind::float8};
+    case long_decimal:
+      if (field.scale <= max_scale)
+        return {{},
+                "decimal(" + std::to_string(field.max) + "," + std::to_string(field.scale)
+                    + ")",
+                column_kind::number};
+      [[fallthrough]];
     default:
       if (is_key && key_characters > max_key_characters)
         return {{}, "varbinary(255)", column_kind::text};
@@ -320,6 +357,26 @@ public:
            + (column.is_key ? " not null" : "")
            + (column.comment.empty() ? "" : " comment " + text(column.comment));
   }
+  std::string serial_definition(const local_column& column) const override {
+    return definition(column) + " auto_increment";
+  }
+
+  /// The server has one range for all tables.
+  result<serial_plan> plan_serial(database::session& session, const local_column&,
+                                  serial_range range) const override {
+    if (range.step == 1) return serial_plan();
+    const text_row needed{std::to_string(range.step), std::to_string(range.offset)};
+    TALLYMESH_TRY(
+        const auto rows,
+        rows_of(session,
+                "select @@global.auto_increment_increment, @@global.auto_increment_offset"));
+    if (rows.at(0) == needed) return serial_plan();
+    return serial_plan{"two organisations would get the same keys. Put these settings into the "
+                       "server's configuration, and let the application connect again after: "
+                       "set global auto_increment_increment = "
+                       + needed[0] + ", global auto_increment_offset = " + needed[1]};
+  }
+
   statements comment(const local_table& on_table, const local_column& column) const override {
     return {"alter table " + on_table.sql_name + " modify " + definition(column)};
   }
@@ -348,7 +405,7 @@ public:
   }
   statements trigger_grants(const local_table& table) const override {
     statements all{"grant select, trigger on " + table.sql_name + " to " + user_,
-                   "grant select, insert, trigger on tally_outbox to " + user_};
+                   "grant select, insert, update, trigger on tally_outbox to " + user_};
     if (!is_mariadb_)
       all.push_back("grant select on performance_schema.events_transactions_current to "
                     + user_);
@@ -361,9 +418,12 @@ public:
   trigger_set triggers(const capture& source) const override {
     const auto new_row = row_json(source, "new"), old_row = row_json(source, "old");
     const auto ignored = ignored_update(source);
-    const auto stem =
-        trigger_name(source.table.name,
-                     source.target + new_row + transaction_id(source) + outbox_probe + ignored);
+    const std::map<std::string, std::string> cascades{{"insert", ""},
+                                                      {"update", stage_cascades(source, false)},
+                                                      {"delete", stage_cascades(source, true)}};
+    const auto stem = trigger_name(
+        source.table.name, source.target + new_row + transaction_id(source) + outbox_probe
+                               + ignored + cascades.at("update") + cascades.at("delete"));
     trigger_set all;
     const auto add = [&](const std::string& action, const std::string& arguments,
                          const std::string& expect) {
@@ -372,6 +432,13 @@ public:
                + text(source.table.name) + ", " + text(source.target) + ", '" + action + "', "
                + values + ");\n";
       };
+      const auto& staging = cascades.at(action);
+      if (!staging.empty())
+        all.create.push_back(
+            "create trigger " + all.names.emplace_back(stem + "_before_" + action) + " before "
+            + action + " on " + source.table.sql_name
+            + " for each row begin\n  declare exit handler for 1054, 1146\n    "
+            + insert("null, null, null, 0") + staging + "end");
       all.names.push_back(stem + "_" + action);
       // If a column is gone (1054), the application goes on, and the outbox shows the loss.
       all.create.push_back(
@@ -384,7 +451,7 @@ public:
           + transaction_id(source) + "    "
           + insert("new_row, old_row, concat(connection_id(), ' ', @tally_transaction), "
                    "@tally_split")
-          + "  end if;\nend");
+          + "  end if;\n" + (staging.empty() ? "" : release_staged(source)) + "end");
     };
     add("insert", new_row, "null");
     add("update", new_row, old_row);
@@ -464,14 +531,17 @@ private:
 
   static result<void> describe_indexes(database::session& session, const std::string& in_table,
                                        local_table& table) {
-    TALLYMESH_TRY(const auto rows,
-                  rows_of(session, "select seq_in_index, index_name, non_unique, column_name "
-                                   "from information_schema.statistics"
-                                       + in_table + " order by index_name, seq_in_index"));
+    TALLYMESH_TRY(
+        const auto rows,
+        rows_of(session, "select seq_in_index, index_name, non_unique, column_name, index_type "
+                         "from information_schema.statistics"
+                             + in_table + " order by index_name, seq_in_index"));
     for (const auto& row : rows) {
       const bool is_first = row[0] == "1";
       if (is_first && row[1].starts_with("tally_")) table.indexes.push_back(row[1]);
       if (row[1] == "PRIMARY") table.key.push_back(row[3]);
+      if (is_first) table.all_indexes.push_back({row[1], {}, row[2] == "0", row[4] == "BTREE"});
+      table.all_indexes.back().columns.push_back(row[3]);
       if (row[2] != "0") continue;
       (is_first ? table.unique_keys.emplace_back() : table.unique_keys.back())
           .push_back(row[3]);
@@ -526,10 +596,125 @@ private:
     return {};
   }
 
+  /// A variable with the number of the last entry that is staged for a row of this table.
+  static std::string last_staged(const capture& root) {
+    return "@" + derived_name(root.table.name);
+  }
+
+  /// R7.6: the body of a trigger that writes entries for the rows that foreign keys are about
+  /// to change. IGNORE can still skip the row, so they count as discarded until its own trigger
+  /// fires. Meanwhile `height` has the negative number of the one before. Empty if there are
+  /// none.
+  std::string stage_cascades(const capture& root, bool is_delete) const {
+    const auto paths = cascade_paths(root, is_delete);
+    if (paths.empty()) return {};
+    std::vector<const capture*> tables; // children before their parents
+    for (auto path = paths.rbegin(); path != paths.rend(); ++path)
+      if (std::ranges::count(tables, path->reached) == 0) tables.push_back(path->reached);
+    std::string body;
+    for (const auto* child : tables)
+      for (const bool is_incomplete : {false, true}) {
+        std::vector<cascade_path> ways;
+        std::ranges::copy_if(paths, std::back_inserter(ways), [&](const auto& path) {
+          return path.reached == child && path.is_incomplete == is_incomplete;
+        });
+        if (!ways.empty())
+          body += stage_rows(root, *child,
+                             is_incomplete ? unreadable_rows(ways) : cascaded_rows(root, ways));
+      }
+    std::vector<std::string> changes;
+    for (const auto& key : root.foreign_keys)
+      for (const auto& part : key.parts)
+        if (key.parent_table == root.table.sql_name && key.acts_on_update)
+          changes.push_back("not (binary old." + identifier(part.parent) + " <=> binary new."
+                            + identifier(part.parent) + ")");
+    return "  set " + last_staged(root) + " = null;\n  if @@foreign_key_checks"
+           + (is_delete ? "" : " and (" + join(changes, std::identity(), " or ") + ")")
+           + " then\n" + transaction_id(root) + body + "  end if;\n";
+  }
+
+  /// `query`: for the new and the old row.
+  std::string stage_rows(const capture& root, const capture& child,
+                         const std::string& query) const {
+    const auto last = last_staged(root);
+    return "    staging: begin\n      declare tally_new, tally_old longtext" + exact_
+           + ";\n      declare tally_rows cursor for " + query
+           + ";\n      declare exit handler for not found begin end;\n      open tally_rows;\n "
+             "     loop\n        fetch tally_rows into tally_new, tally_old;\n        insert "
+             "into tally_outbox ("
+           + captured_columns + ", status, reason, height)\n        values ("
+           + text(child.table.name) + ", " + text(child.target)
+           + ", if(tally_new is null and tally_old is not null, 'delete', 'update'), "
+             "tally_new, tally_old, concat(connection_id(), ' ', @tally_transaction), "
+             "@tally_split, 'discarded', 'cascade', -"
+           + last + ");\n        set " + last
+           + " = last_insert_id();\n      end loop;\n    end;\n";
+  }
+
+  /// One entry without rows, which the sender reports.
+  static std::string unreadable_rows(const std::vector<cascade_path>& ways) {
+    return "select null, null from dual where "
+           + join(
+               ways, [](const auto& path) { return "exists (select 1" + path.source + ")"; },
+               "\n        or ");
+  }
+
+  /// Each row once, with the effects of all ways that reach it.
+  std::string cascaded_rows(const capture& root, const std::vector<cascade_path>& ways) const {
+    const auto& child = *ways.front().reached;
+    std::vector<std::string> key, selects, effects, deleting{"false"};
+    for (const auto& column : child.columns)
+      if (column.is_key) key.push_back(identifier(column.name));
+    for (const auto& path : ways) {
+      const auto number = std::to_string(selects.size());
+      selects.push_back("(select " + number + " as tally_way, "
+                        + join(key, [&](const auto& name) { return path.alias + "." + name; })
+                        + path.source + " lock in share mode)");
+      effects.push_back("max(tally_way = " + number + ") as tally_" + number);
+      if (path.deletes) deleting.push_back("tally_hit.tally_" + number);
+    }
+    const auto new_member = [&](const local_column& column) {
+      auto content = exact_text(column, "tally_row." + identifier(column.name));
+      for (std::size_t i = 0; i < ways.size(); ++i)
+        if (const auto assigned = ways[i].assigned.find(column.name);
+            assigned != ways[i].assigned.end())
+          content = "if(tally_hit.tally_" + std::to_string(i) + ", "
+                    + exact_text(column, assigned->second) + ", " + content + ")";
+      return text(column.name) + ", " + content;
+    };
+    const auto has_key_of = [&](const std::string& row) {
+      return join(
+          key, [&](const auto& name) { return "tally_row." + name + " = " + row + "." + name; },
+          " and ");
+    };
+    return "select if(" + join(deleting, std::identity(), " or ") + ", null, json_object("
+           + join(child.columns, new_member) + ")),\n        " + row_json(child, "tally_row")
+           + "\n        from (select " + join(key, std::identity()) + ", "
+           + join(effects, std::identity()) + " from ("
+           + join(selects, std::identity(), "\n          union all ") + ") tally_ways group by "
+           + join(key, std::identity()) + ") tally_hit\n        straight_join "
+           + child.table.sql_name + " tally_row on " + has_key_of("tally_hit")
+           + (child.table.sql_name == root.table.sql_name
+                  ? " where not (" + has_key_of("old") + ")"
+                  : "")
+           + " lock in share mode";
+  }
+
+  static std::string release_staged(const capture& root) {
+    const std::string last = last_staged(root),
+                      is_staged = " where number = tally_number and reason = 'cascade';\n";
+    return "  begin\n    declare tally_number, tally_next bigint default " + last
+           + ";\n    while tally_number is not null do\n      select -max(height) into "
+             "tally_next from tally_outbox"
+           + is_staged
+           + "      update tally_outbox set status = 'pending', reason = null, height = null"
+           + is_staged + "      set tally_number = tally_next;\n    end while;\n  end;\n";
+  }
+
   /// MariaDB fires the trigger also for a row that UPDATE IGNORE skips. Its entry is given up,
   /// and not left out, because a temporary table could hide the row from this query.
   std::string ignored_update(const capture& source) const {
-    if (!is_mariadb_) return {};
+    if (!is_mariadb_ || std::ranges::none_of(source.columns, &local_column::is_key)) return {};
     std::vector<std::string> is_old;
     for (const auto& column : source.columns)
       if (column.is_key)

@@ -44,10 +44,12 @@ column_kind kind_in_postgresql(std::string_view type, std::string_view category)
       {"bpchar", padded_text},
       {"uuid", text},
       {"time", text},
-      {"inet", text}};
+      {"inet", text},
+      {"json", text},
+      {"jsonb", text}};
   for (const auto& [name, kind] : known)
     if (name == type) return kind;
-  return category == "E" || category == "S" ? text : unsupported;
+  return category == "E" || category == "S" ? text : other;
 }
 
 /// An expression for what `identifier` makes of a schema and a table.
@@ -161,6 +163,7 @@ public:
              .limit_idleness = {"set idle_in_transaction_session_timeout = '30s'",
                                 "set idle_session_timeout = '60s'"},
              .allow_idleness = {"set idle_session_timeout = 0"},
+             .passes_keys = false,
              .script_start =
                  "\\set ON_ERROR_STOP on\nset client_encoding = 'UTF8';\nset search_path = "
                  + own_search_path
@@ -236,9 +239,7 @@ public:
     const auto schemas = dot != name.npos              ? std::vector{name.substr(0, dot)}
                          : scope == lookup::own_schema ? std::vector{search_path_.front()}
                                                        : search_path_;
-    const auto place = "array_position(array["
-                       + join(schemas, [&](const auto& schema) { return quoted(schema); })
-                       + "], nspname::text)";
+    const auto place = place_in(schemas);
     TALLYMESH_TRY(
         const auto tables,
         rows_of(session,
@@ -253,7 +254,8 @@ public:
                     + ", relkind, exists (select from pg_constraint where conrelid = c.oid and "
                       "conname = '"
                     + derived_name(name)
-                    + "'), relowner::regrole, row_security_active(c.oid) from pg_class c join "
+                    + "'), relowner::regrole, row_security_active(c.oid), "
+                      "obj_description(c.oid, 'pg_class') from pg_class c join "
                       "pg_namespace n on n.oid = "
                       "relnamespace join pg_roles u on u.oid = relowner where relname = "
                     + quoted(dot == name.npos ? name : name.substr(dot + 1)) + " and " + place
@@ -276,6 +278,7 @@ public:
     found.is_partitioned = tables[0][6] == "p";
     found.has_mark = tables[0][7] == "t";
     found.owner = tables[0][8];
+    found.comment = tables[0][10];
     TALLYMESH_TRY(const auto functions,
                   rows_of(session, foreign_functions_of(oid) + " order by 1"));
     for (const auto& row : functions)
@@ -283,6 +286,26 @@ public:
     TALLYMESH_CHECK(describe_columns(session, oid, found));
     TALLYMESH_CHECK(describe_indexes(session, oid, found));
     return found;
+  }
+
+  /// A table has its schema in its name, unless the search path finds it.
+  result<std::vector<std::string>> tables(database::session& session) const override {
+    TALLYMESH_TRY(
+        const auto rows,
+        rows_of(session, "select nspname, relname from pg_class c join pg_namespace n on n.oid "
+                         "= relnamespace where relkind in ('r', 'p') and not relispartition "
+                         "and nspname !~ '^pg_' and nspname <> 'information_schema' and not "
+                         "exists (select from pg_depend where classid = 'pg_class'::regclass "
+                         "and objid = c.oid and deptype = 'e') order by "
+                             + place_in(search_path_) + ", 1, 2"));
+    std::vector<std::string> names;
+    for (const auto& row : rows) {
+      const bool is_found = std::ranges::count(search_path_, row[0]) > 0
+                            && row[1].find('.') == row[1].npos
+                            && std::ranges::count(names, row[1]) == 0;
+      names.push_back(is_found ? row[1] : row[0] + "." + row[1]);
+    }
+    return names;
   }
 
   result<std::vector<foreign_key>> foreign_keys(database::session& session) const override {
@@ -360,9 +383,15 @@ public:
                              cluster ? (*cluster)[0][0] : "", server[0][1]};
   }
 
-  local_column column_for(const contracts::table&,
+  local_column column_for(const contracts::table& declared,
                           const contracts::field& field) const override {
     auto column = type_for(field);
+    const auto has_field = [&](const auto& index) {
+      return std::ranges::count(index, &field - declared.fields.data()) > 0;
+    };
+    if (column.type == "json"
+        && (has_field(declared.key) || std::ranges::any_of(declared.indexes, has_field)))
+      column.type = "text"; // json has no order
     column.equals = catalog_equals;
     return column;
   }
@@ -380,7 +409,23 @@ public:
     case date:
       return {{}, "date", column_kind::date};
     case datetime:
-      return {{}, "timestamp(3) with time zone", column_kind::datetime};
+      return {{},
+              field.scale > 0 ? "timestamp with time zone" : "timestamp(3) with time zone",
+              column_kind::datetime};
+    case local_datetime:
+      return {{}, "timestamp without time zone", column_kind::local_datetime};
+    case long_decimal:
+      return {{},
+              "numeric(" + std::to_string(field.max) + "," + std::to_string(field.scale) + ")",
+              column_kind::number};
+    case float32:
+      return {{}, "real", column_kind::float4};
+    case float64:
+      return {{}, "double precision", column_kind::float8};
+    case uuid:
+      return {{}, "uuid", column_kind::text};
+    case json:
+      return {{}, "json", column_kind::text};
     default:
       return {{}, "text", column_kind::text};
     }
@@ -390,6 +435,70 @@ public:
     return identifier(column.name) + " "
            + (column.type == "text" ? words.key_text : column.type);
   }
+  std::string serial_definition(const local_column& column) const override {
+    return definition(column) + " generated by default as identity";
+  }
+
+  result<statements> create_schema(database::session& session,
+                                   const std::string& name) const override {
+    const auto dot = name.find('.');
+    if (dot == name.npos) return statements();
+    const auto schema = name.substr(0, dot);
+    TALLYMESH_TRY(
+        const auto found,
+        rows_of(session, "select 1 from pg_namespace where nspname = " + quoted(schema)));
+    if (!found.empty()) return statements();
+    return statements{"create schema if not exists " + identifier(schema) + " authorization "
+                      + user_};
+  }
+
+  /// ALTER SEQUENCE makes others wait until the commit.
+  result<serial_plan> plan_serial(database::session& session, const local_column& column,
+                                  serial_range range) const override {
+    const auto &name = column.sequence, oid = quoted(name) + "::regclass";
+    TALLYMESH_TRY(
+        const auto rows,
+        rows_of(
+            session,
+            "select seqincrement, has_sequence_privilege(seqrelid, 'select') and "
+            "has_sequence_privilege(seqrelid, 'update'), pg_has_role(relowner, 'usage'), "
+            "case when has_sequence_privilege(seqrelid, 'select') then "
+            "pg_sequence_last_value(seqrelid) % "
+                + std::to_string(range.step)
+                + " end from pg_sequence join pg_class c on c.oid = seqrelid where seqrelid = "
+                + oid));
+    serial_plan plan;
+    const auto &increment = rows.at(0)[0], step = std::to_string(range.step),
+               offset = std::to_string(range.offset % range.step);
+    if (rows[0][1] != "t")
+      plan.grant = "grant select, update on sequence " + name + " to " + user_;
+    if (range.step == 1 || (increment == step && rows[0][3] == offset)) return plan;
+    if (increment != "1" && increment != step)
+      plan.failed_precondition =
+          "its sequence has the increment " + increment
+          + ", on which the application may rely. If it does not, run: alter sequence " + name
+          + " increment by " + step;
+    plan.needs_administrator = rows[0][2] != "t";
+    plan.set_up = {"begin", "alter sequence " + name + " increment by " + step,
+                   "select setval(" + oid + ", last_value + (" + offset + " - last_value % "
+                       + step + " + " + step + ") % " + step + ") from " + name,
+                   "commit"};
+    return plan;
+  }
+
+  /// The application could overtake setval, which would then go back. So short ways are walked.
+  statements pass_key(const local_column& column, std::int64_t key) const override {
+    const auto oid = quoted(column.sequence) + "::regclass", target = std::to_string(key);
+    return {"select case when steps > 10000 then setval(" + oid + ", " + target
+            + ") else (select max(nextval(" + oid
+            + ")) from generate_series(1, steps)) end from (select (" + target
+            + " - last_value + seqincrement - 1) / seqincrement + (not is_called)::int as "
+              "steps from "
+            + column.sequence + ", pg_sequence where seqrelid = " + oid
+            + " and seqincrement > 0 and " + target + " >= last_value and " + target
+            + " <= seqmax - seqmax / 16) gap where steps > 0"};
+  }
+
   statements comment(const local_table& on_table, const local_column& column) const override {
     return {"comment on column " + on_table.sql_name + "." + identifier(column.name) + " is "
             + text(column.comment)};
@@ -467,6 +576,12 @@ public:
   }
 
 private:
+  std::string place_in(const std::vector<std::string>& schemas) const {
+    return "array_position(array["
+           + join(schemas, [&](const auto& schema) { return quoted(schema); })
+           + "], nspname::text)";
+  }
+
   std::string name_array(const capture& source) const {
     return "array["
            + join(source.columns, [&](const auto& column) { return quoted(column.name); })
@@ -515,6 +630,7 @@ private:
   }
 
   /// If a column has gone or changed its type, the application goes on, with a slower query.
+  /// That finds a renamed column by its identity, which the plan has recorded.
   std::string function_body(const capture& source) const {
     const auto insert = [&](const std::string& values) {
       return "insert into " + outbox + " (" + captured_columns + ")\n    select "
@@ -539,13 +655,23 @@ private:
            + row_json(source, "new")
            + "; end if;\n    if tg_op <> 'INSERT' then old_row := " + row_json(source, "old")
            + "; end if;\n  exception when undefined_column or datatype_mismatch then\n    "
-             "select 'select json_object(array[' || string_agg(quote_literal(attname), ', ') "
+             "select 'select json_object(array[' || string_agg(quote_literal(label), ', ') "
              "|| ']::text[], array['\n      || string_agg(format('"
            + output_of("($1).%1$I")
-           + "', attname), ', ') || '])::text'\n      into query from pg_attribute where "
-             "attrelid = tg_relid and attname = any("
+           + "', present), ', ') || '])::text'\n      into query from (select label, "
+             "coalesce((select attname from pg_attribute where attrelid = tg_relid and attname "
+             "= label),\n        "
+             "(select attname from pg_attribute, "
+           + state
+           + " s where attrelid = coalesce(pg_partition_root(tg_relid), tg_relid) and not "
+             "attisdropped\n          and s.name = "
+           + quoted("catalog:" + source.table.name)
+           + " and case when s.name = " + quoted("catalog:" + source.table.name)
+           + " then s.value::json -> label ->> 0 end = attrelid || ' ' || attnum)) as "
+             "present\n      from unnest("
            + name_array(source)
-           + ");\n    if query is null then return new; end if;\n    if tg_op <> 'DELETE' then "
+           + ") label) found where present is not null;\n    if query is null then return new; "
+             "end if;\n    if tg_op <> 'DELETE' then "
              "execute query into new_row using new; end if;\n    if tg_op <> 'INSERT' then "
              "execute query into old_row using old; end if;\n  end;\n"
            + move_pairing(source) + "  if new_row is distinct from old_row then\n    "
@@ -578,21 +704,44 @@ private:
                 + operator_by_oid(
                     equality_in("opcdefault and opcintype = coalesce(b.oid, t.oid)"))
                 + ", concat(attnum, ' ', pg_attribute.xmin, (select string_agg(xmin::text, ' ' "
-                  "order by oid) from pg_enum where enumtypid in (t.oid, b.oid))) from "
+                  "order by oid) from pg_enum where enumtypid in (t.oid, b.oid))), "
+                  "coalesce(format_type(b.oid, t.typtypmod), format_type(atttypid, "
+                  "atttypmod)), "
+                  "(select string_agg('''' || replace(enumlabel, '''', '''''') || '''', ',' "
+                  "order by enumsortorder) from pg_enum where enumtypid in (t.oid, b.oid)), "
+                  "(select pg_get_expr(adbin, adrelid) from pg_attrdef where adrelid = "
+                  "attrelid and adnum = attnum), "
+                + name_by_oid(
+                    "(select seqrelid from pg_sequence where seqrelid in (select objid from "
+                    "pg_depend where refobjid = attrelid and refobjsubid = attnum and deptype "
+                    "= 'i' and refclassid = 'pg_class'::regclass "
+                    "union select refobjid from pg_attrdef d join pg_depend on classid = "
+                    "'pg_attrdef'::regclass and objid = d.oid and refclassid = "
+                    "'pg_class'::regclass where adrelid = attrelid and adnum = attnum) limit "
+                    "1)")
+                + ", attrelid || ' ' || attnum from "
                   "pg_attribute join pg_type t on t.oid = atttypid left join pg_type b on "
                   "b.oid = t.typbasetype where attnum > 0 and not attisdropped and attrelid = "
                 + oid + " order by attnum"));
     for (const auto& row : rows)
-      table.columns.push_back({.name = row[0],
-                               .type = row[1],
-                               .kind = kind_in_postgresql(row[2], row[3]),
-                               .comment = row[4],
-                               .is_generated = row[5] == "t",
-                               .is_in_view = row[6] == "t",
-                               .is_nullable = row[7] == "t",
-                               .is_unique = row[8] == "t",
-                               .equals = row[9].empty() ? catalog_equals : row[9],
-                               .position = row[10]});
+      table.columns.push_back(
+          {.name = row[0],
+           .type = row[1],
+           .kind = kind_in_postgresql(row[2], row[3]),
+           .comment = row[4],
+           .is_generated = row[5] == "t",
+           .is_in_view = row[6] == "t",
+           .is_nullable = row[7] == "t",
+           .is_unique = row[8] == "t",
+           .equals = row[9].empty() ? catalog_equals : row[9],
+           .position = row[10],
+           .base_type = row[11],
+           .choices = quoted_texts(row[12]),
+           .default_sql = row[13],
+           .is_serial =
+               !row[14].empty() && kind_in_postgresql(row[2], row[3]) == column_kind::number,
+           .sequence = row[14],
+           .identity = row[15]});
     return {};
   }
 
@@ -600,22 +749,28 @@ private:
                                        local_table& table) {
     TALLYMESH_TRY(
         const auto rows,
-        rows_of(session,
-                "select i, relname, indisprimary, indisunique and indisvalid and indpred is "
-                "null and indexprs is null, (select attname from pg_attribute where attrelid = "
-                "indrelid and attnum = indkey[i - 1]), k.oid is not null, "
-                "pg_get_indexdef(indexrelid, i, true), "
-                    + operator_by_oid("coalesce(conexclop[i], "
-                                      + equality_in("l.oid = indclass[i - 1]") + ")")
-                    + ", coalesce(pg_get_expr(indpred, indrelid), 'true') from pg_index join "
-                      "pg_class c on c.oid = indexrelid left join pg_constraint k on conindid "
-                      "= indexrelid and condeferrable and contype in ('p', 'u', 'x'), "
-                      "generate_series(1, indnkeyatts) i where indrelid = "
-                    + oid + " order by indexrelid, i"));
+        rows_of(
+            session,
+            "select i, relname, indisprimary, indisunique and indisvalid and indpred is "
+            "null and indexprs is null, (select attname from pg_attribute where attrelid = "
+            "indrelid and attnum = indkey[i - 1]), k.oid is not null, "
+            "pg_get_indexdef(indexrelid, i, true), "
+                + operator_by_oid("coalesce(conexclop[i], "
+                                  + equality_in("l.oid = indclass[i - 1]") + ")")
+                + ", coalesce(pg_get_expr(indpred, indrelid), 'true'), indpred is null and "
+                  "relam = (select oid from pg_am where amname = 'btree') from pg_index join "
+                  "pg_class c on c.oid = indexrelid left join pg_constraint k on conindid "
+                  "= indexrelid and condeferrable and contype in ('p', 'u', 'x'), "
+                  "generate_series(1, indnkeyatts) i where indrelid = "
+                + oid + " order by indexrelid, i"));
     for (const auto& row : rows) {
       const bool is_first = row[0] == "1";
       if (is_first && row[1].starts_with("tally_")) table.indexes.push_back(row[1]);
       if (row[2] == "t") table.key.push_back(row[4]);
+      if (is_first)
+        table.all_indexes.push_back(
+            {row[1], {}, row[3] == "t" && row[5] != "t", row[9] == "t"});
+      table.all_indexes.back().columns.push_back(row[4]);
       if (row[3] == "t")
         (is_first ? table.unique_keys.emplace_back() : table.unique_keys.back())
             .push_back(row[4]);
@@ -682,7 +837,9 @@ private:
   /// costs time.
   static std::string output_settings(const capture& source) {
     const auto has = [&](column_kind kind) {
-      return std::ranges::count(source.columns, kind, &local_column::kind) > 0;
+      return std::ranges::any_of(source.columns, [&](const auto& column) {
+        return column.kind == kind || column.kind == column_kind::other; // it can contain any
+      });
     };
     std::string all;
     if (has(column_kind::datetime)) all += " set timezone = 'UTC'";
@@ -692,6 +849,7 @@ private:
     if (has(column_kind::bytes)) all += " set bytea_output = 'hex'";
     if (has(column_kind::float4) || has(column_kind::float8))
       all += " set extra_float_digits = 3";
+    if (has(column_kind::other)) all += " set intervalstyle = 'postgres' set lc_monetary = 'C'";
     return all;
   }
 

@@ -126,7 +126,8 @@ public:
         rows_of(session, "select c.name, lower(c.type), hidden > 1, exists (select 1 from "
                          "sqlite_master where type = 'view' and instr(lower(sql), "
                          "lower(c.name)) and instr(lower(sql), lower("
-                             + text(name) + "))), not \"notnull\", cid" + info + " c"));
+                             + text(name) + "))), not \"notnull\", cid, dflt_value" + info
+                             + " c"));
     for (const auto& row : columns)
       found.columns.push_back({.name = row[0],
                                .type = row[1],
@@ -134,12 +135,24 @@ public:
                                .is_generated = row[2] == "1",
                                .is_in_view = row[3] == "1",
                                .is_nullable = row[4] == "1",
-                               .position = row[5]});
+                               .position = row[5],
+                               .base_type = row[1],
+                               .default_sql = row[6]});
     TALLYMESH_TRY(const auto key,
                   rows_of(session, "select name" + info + " where pk > 0 order by pk"));
     for (const auto& row : key)
       found.key.push_back(row[0]);
     TALLYMESH_CHECK(describe_unique_keys(session, found));
+    TALLYMESH_TRY(
+        const auto indexes,
+        rows_of(session,
+                "select seqno, i.name, \"unique\", partial, c.name from pragma_index_list("
+                    + text(name) + ") i, pragma_index_info(i.name) c order by i.name, seqno"));
+    for (const auto& row : indexes) {
+      if (row[0] == "0")
+        found.all_indexes.push_back({row[1], {}, row[2] == "1", row[3] != "1"});
+      found.all_indexes.back().columns.push_back(row[4]);
+    }
     TALLYMESH_TRY(
         const auto objects,
         rows_of(session, "select type, name, tbl_name = " + text(name)
@@ -173,6 +186,12 @@ public:
     TALLYMESH_TRY(const auto version, rows_of(session, "pragma schema_version"));
     found.fingerprint = version[0][0];
     return found;
+  }
+
+  result<std::vector<std::string>> tables(database::session& session) const override {
+    return first_column_of(session,
+                           "select name from pragma_table_list where schema = 'main' and type "
+                           "= 'table' and name not glob 'sqlite_*' order by 1");
   }
 
   result<std::vector<foreign_key>> foreign_keys(database::session& session) const override {
@@ -230,6 +249,7 @@ public:
     using enum contracts::field_kind;
     return {{},
             field.kind == int64 || field.kind == boolean ? "integer"
+            : field.is_float()                           ? "real"
             : field.kind == bytes                        ? "blob"
                                                          : "text",
             column_kind::dynamic};
@@ -239,6 +259,19 @@ public:
     return identifier(column.name) + " " + column.type + (column.is_key ? " not null" : "")
            + (column.comment.empty() ? "" : " /* " + column.comment + " */");
   }
+  /// An integer that is the primary key is the rowid.
+  std::string serial_definition(const local_column& column) const override {
+    return definition(column);
+  }
+
+  result<serial_plan> plan_serial(database::session&, const local_column&,
+                                  serial_range range) const override {
+    if (range.step == 1) return serial_plan();
+    return serial_plan{"SQLite cannot generate keys in a range, so two organisations would get "
+                       "the same ones. Let only one of them write; or, if the application "
+                       "chooses keys that no other has, remove `serial` from the contract"};
+  }
+
   statements comment(const local_table&, const local_column&) const override { return {}; }
   statements comment_table(const local_table&, const std::string&) const override { return {}; }
   std::string drop_index(const local_table&, const std::string& name) const override {
@@ -248,6 +281,8 @@ public:
   /// REPLACE fires no trigger for the rows that it removes. So tally_replaced gets all that it
   /// could remove, before each insert and update.
   trigger_set triggers(const capture& source) const override {
+    if (std::ranges::none_of(source.columns, &local_column::is_key))
+      return keyless_triggers(source);
     const auto &on = source.table.sql_name, name = text(source.table.name);
     std::vector<std::string> key, noted_key;
     for (const auto& column : source.columns)
@@ -273,12 +308,7 @@ public:
                              ? "(" + key_in("tally_row") + ") = (" + key_in("new") + ")"
                              : join(source.table.conflicts, std::identity(), " or "))
                       + ")";
-    const auto insert = [&](const std::string& action, const std::string& rows) {
-      return "  insert into tally_outbox (" + captured_columns + ")\n  select " + name + ", "
-             + text(source.target) + ", " + action
-             + ", new_row, old_row, '~' || total_changes(), 0\n  from (select " + rows
-             + ") where new_row is not old_row;\n";
-    };
+    const auto insert = std::bind_front(&sqlite_sql::insert_entries, this, source);
     const auto is_gone =
         "not exists (select 1 from " + on + " tally_row where " + is_noted("tally_row") + ")";
     const auto delete_noted = [&](const std::string& condition) {
@@ -355,6 +385,29 @@ public:
   }
 
 private:
+  trigger_set keyless_triggers(const capture& source) const {
+    const auto new_row = row_json(source, "new"), old_row = row_json(source, "old");
+    const auto stem = trigger_name(source.table.name, source.target + new_row);
+    trigger_set all;
+    for (const auto& [action, rows] : {std::pair("insert", new_row + " as new_row, null"),
+                                       {"update", new_row + " as new_row, " + old_row},
+                                       {"delete", "null as new_row, " + old_row}})
+      all.create.push_back("create trigger " + all.names.emplace_back(stem + "_after_" + action)
+                           + " after " + action + " on " + source.table.sql_name + " begin\n"
+                           + insert_entries(source, quoted(action), rows + " as old_row")
+                           + "end");
+    return all;
+  }
+
+  /// `rows`: the rest of a SELECT for new_row and old_row.
+  std::string insert_entries(const capture& source, const std::string& action,
+                             const std::string& rows) const {
+    return "  insert into tally_outbox (" + captured_columns + ")\n  select "
+           + text(source.table.name) + ", " + text(source.target) + ", " + action
+           + ", new_row, old_row, '~' || total_changes(), 0\n  from (select " + rows
+           + ") where new_row is not old_row;\n";
+  }
+
   result<void> describe_unique_keys(database::session& session, local_table& table) const {
     TALLYMESH_TRY(
         const auto rows,
@@ -367,6 +420,7 @@ private:
           return row[5] == "pk";
         })) { // the rowid
       table.unique_keys.push_back(table.key);
+      std::ranges::find(table.columns, table.key[0], &local_column::name)->is_serial = true;
       table.conflicts.push_back("tally_row." + identifier(table.key[0]) + " = new."
                                 + identifier(table.key[0]));
     }

@@ -2,6 +2,7 @@
 
 #include "messages/base/clock.hpp"
 #include "tools/sync/inbox/comparison.hpp"
+#include "tools/sync/inbox/keyless.hpp"
 #include "tools/sync/inbox/mirror_writer.hpp"
 #include "tools/sync/inbox/row_writer.hpp"
 #include "tools/tables/reconcile/table_snapshot.hpp"
@@ -18,7 +19,9 @@ using namespace std::chrono_literals;
 
 constexpr char accounts_table[] = "mesh.accounts";
 /// Rows that depend on each other must be in one batch.
-constexpr std::size_t max_inbox_batch = 20'000;
+constexpr std::size_t max_inbox_batch = 50'000;
+/// A stream of events can select 64, and one is that of the accounts.
+constexpr std::size_t max_selected_tables = 63;
 
 /// Between two attempts to lock a row that the application has locked.
 constexpr auto lock_pause = 10ms;
@@ -37,7 +40,10 @@ std::optional<row_change> local_change_in(const binding& bound, const chain_even
   const auto key_parts = typed_key(declared, list_of(event.key.json));
   const auto key = key_parts ? row_key_of(declared, *key_parts) : key_parts.error();
   if (!key || !bound.has_constants(*key_parts, true)) return std::nullopt;
-  row_change change{.key = *key, .transaction = event.author + " " + event.operation};
+  if (bound.rules.is_keyless && (!before.is_null() || after.is_null())) return std::nullopt;
+  row_change change{.key = *key,
+                    .transaction = event.author + " " + event.operation,
+                    .identities = ids_of(bound.identities, *key_parts)};
   const bool is_delete = event.action == "delete";
   if (event.kind == "erase" || (is_delete && event.erased.value_or(false))) {
     change.action = change_action::erase;
@@ -64,26 +70,22 @@ std::optional<row_change> local_change_in(const binding& bound, const chain_even
   if (!is_ours || !new_row || !bound.decryption_problem(*new_row).empty()) return change;
   change.action = change_action::upsert;
   change.values = bound.project(*new_row);
+  change.parents = ids_of(bound.parents, change.values);
   for (const auto& name : change.fields) // a value that only its author sees can go, too
     if (member(before, name) && !member(after, name) && !find(change.values, name))
       put(change.values, name, value());
   return change;
 }
 
-row_change inbox_change_in(const text_row& row) {
-  row_change change{.key = row_key::from_text(row[1]),
-                    .action =
-                        enum_named<change_action>(row[2]).value_or(change_action::refresh),
-                    .was_erased = row[4] == "1",
-                    .transaction = row[5],
-                    .number = number_in(row[0]),
-                    .status = enum_named<inbox_status>(row[6]).value_or(inbox_status::waiting),
-                    .confirmed = enum_named<consent>(row[7]).value_or(consent::none),
-                    .problem = row[8]};
-  if (change.action == change_action::upsert) change.action = change_action::refresh;
-  std::istringstream names(row[3]);
-  change.fields.insert(std::istream_iterator<std::string>(names), {});
-  return change;
+const std::string inbox_columns =
+    "number, row_key, action, fields, was_erased, transaction_id, status, confirmed, problem";
+
+/// Of the tables that are in tally_history.
+std::string history_version(const plan& planned) {
+  std::string versions;
+  for (const auto& bound : planned.tables)
+    if (bound.receives && bound.settings.keeps_history) versions += bound.load_version;
+  return versions.empty() ? versions : derived_name(versions);
 }
 
 } // namespace
@@ -100,6 +102,7 @@ client::event_filter applier_driver::filter(std::string after) const {
   for (const auto& bound : plan_.tables)
     if (bound.receives && bound.settings.chain != accounts_table)
       selected.table += "," + bound.settings.chain;
+  if (plan_.receivers.size() > max_selected_tables) selected.table.clear();
   return selected;
 }
 
@@ -123,35 +126,46 @@ result<void> applier_driver::start(const progress_report& report) {
   return load_local_tables(loaded_, count);
 }
 
-/// Mirrors start again from a snapshot. The other tables skip no event, because only events say
-/// which fields have changed.
+/// Mirrors that have changed start again from a snapshot. The other tables skip no event,
+/// because only events say which fields have changed.
 result<void> applier_driver::load(const sync_state& state, const progress_report& count) {
   TALLYMESH_TRY(const auto at, head_height(chain_.node, true));
   TALLYMESH_CHECK(local_.set_state(state_key::loaded_for, ""));
+  mirror_height_ = state.number(state_key::height);
   auto local_height = at;
-  statements all{"delete from " + local_.sql().history};
+  statements all;
   auto waiting_tables = plan_.receivers;
+  std::set<const binding*> new_mirrors, kept_mirrors;
   for (const auto& bound : plan_.tables) {
-    if (!bound.settings.sends()) waiting_tables.erase(bound.settings.chain);
-    if (!is_local(&bound)) continue;
+    if (!bound.receives) continue;
     const auto& name = bound.settings.local;
+    const bool is_new = state.text(state_key::loaded + name) != bound.load_version;
+    all.push_back(local_.state_statement(state_key::loaded + name, bound.load_version));
+    if (!is_local(&bound)) {
+      (is_new ? new_mirrors : kept_mirrors).insert(&bound);
+      if (is_new) waiting_tables.erase(bound.settings.chain);
+      continue;
+    }
     const auto first = state.number(state_key::receives + name),
                height = std::max(first, state.number(state_key::local_height));
     local_height = std::min(local_height, height);
+    if (!is_new) continue;
     all.push_back(local_.state_statement(state_key::snapshot + name, "pending"));
     if (state.contains(state_key::local_height)
         && state.number(state_key::local_height) >= first
         && !state.contains(state_key::missed + name))
       all.push_back(local_.state_statement(state_key::missed + name, std::to_string(height)));
   }
-  const bool has_history = std::ranges::any_of(plan_.tables, [](const binding& bound) {
-    return bound.receives && bound.settings.keeps_history;
-  });
-  TALLYMESH_TRY(const auto position,
-                has_history ? std::string("0-0") : position_after(local_height));
+  const auto history = history_version(plan_);
+  const bool keeps_history = !history.empty() && history == state.text(state_key::history_for);
+  if (!keeps_history) all.push_back("delete from " + local_.sql().history);
+  TALLYMESH_TRY(const auto position, history.empty() ? position_after(local_height)
+                                     : keeps_history ? state.text(state_key::position)
+                                                     : "0-0");
   for (const auto& [name, content] : {std::pair(state_key::height, std::to_string(at)),
                                       {state_key::local_height, std::to_string(local_height)},
                                       {state_key::position, position},
+                                      {state_key::history_for, history},
                                       {state_key::loaded_for, plan_.load_version}})
     all.push_back(local_.state_statement(name, content));
   waiting_tables.insert("");
@@ -167,7 +181,11 @@ result<void> applier_driver::load(const sync_state& state, const progress_report
     TALLYMESH_CHECK(local_.run("delete from " + local_.sql().inbox
                                + " where chain_table not in "
                                + local_.text_list(waiting_tables)));
-    TALLYMESH_CHECK(load_mirrors(at, count));
+    for (const auto* bound : new_mirrors) {
+      TALLYMESH_CHECK(load_mirror(*bound, at, count));
+    }
+    TALLYMESH_CHECK(advance_mirrors(kept_mirrors, at, count));
+    TALLYMESH_CHECK(take_back_side_effects());
     all.push_back("commit");
     return local_.run_all(all);
   }();
@@ -185,28 +203,48 @@ result<std::string> applier_driver::position_after(std::uint64_t height) {
   return std::to_string(height + 1) + "-0" + page.next.substr(suffix);
 }
 
-result<void> applier_driver::load_mirrors(std::uint64_t at, const progress_report& count) {
+result<void> applier_driver::load_mirror(const binding& bound, std::uint64_t at,
+                                         const progress_report& count) {
   constexpr std::size_t rows_at_once = 5000;
-  for (const auto& bound : plan_.tables) {
-    if (bound.settings.sends()) continue;
-    TALLYMESH_CHECK(
-        local_.run(local_.sql().for_application("delete from " + bound.table.sql_name)));
-    const auto write_page = [&](const table_page& page) {
-      return in_parts(
-          page.rows,
-          [&](const auto& part) -> result<void> {
-            std::vector<mirrored_row> rows;
-            for (const auto& [key, row] : part) {
-              TALLYMESH_TRY(rows.emplace_back().values, decode<value_map>(row));
-            }
-            TALLYMESH_CHECK(write_mirror(local_, bound, rows, true));
-            return count(rows.size()) ? result<void>() : load_stopped();
-          },
-          rows_at_once);
-    };
-    TALLYMESH_CHECK(read_snapshot(chain_.node, bound.settings.chain, at, write_page));
+  TALLYMESH_CHECK(
+      local_.run(local_.sql().for_application("delete from " + bound.table.sql_name)));
+  const auto write_page = [&](const table_page& page) {
+    return in_parts(
+        page.rows,
+        [&](const auto& part) -> result<void> {
+          std::vector<mirrored_row> rows;
+          for (const auto& [key, row] : part) {
+            TALLYMESH_TRY(rows.emplace_back().values, decode<value_map>(row));
+          }
+          TALLYMESH_CHECK(write_mirror(local_, bound, rows, true));
+          return count(rows.size()) ? result<void>() : load_stopped();
+        },
+        rows_at_once);
+  };
+  TALLYMESH_CHECK(read_snapshot(chain_.node, bound.settings.chain, at, write_page));
+  return {};
+}
+
+/// Readers see all mirrors at one height, so those that are kept get the changes up to it.
+result<void> applier_driver::advance_mirrors(const std::set<const binding*>& mirrors,
+                                             std::uint64_t at, const progress_report& count) {
+  if (mirrors.empty()) return {};
+  TALLYMESH_TRY(auto after, position_after(mirror_height_));
+  for (auto height = mirror_height_; height < at;) {
+    TALLYMESH_TRY(auto page, chain_.node.poll_events(filter(after), 100ms));
+    std::vector<chain_event> events;
+    for (auto& received : page.events) {
+      TALLYMESH_TRY(auto event, chain_event_of(std::move(received)));
+      if (height_of(event) <= at && mirrors.contains(plan_.receiver_of(event.table)))
+        events.push_back(std::move(event));
+    }
+    TALLYMESH_CHECK(write_mirrors(events));
+    TALLYMESH_CHECK(local_.number("select 1")); // the server ends an idle session
+    if (!count(events.size())) return load_stopped();
+    after = page.next;
+    height = page.height;
   }
-  return take_back_side_effects();
+  return {};
 }
 
 result<void> applier_driver::load_local_tables(const sync_state& state,
@@ -220,18 +258,39 @@ result<void> applier_driver::load_local_tables(const sync_state& state,
       return done;
     if (!count(0)) return load_stopped();
   }
-  const auto refers_to = [&](const binding& child, const binding& parent) {
-    return std::ranges::any_of(plan_.foreign_keys, [&](const foreign_key& key) {
-      return key.child_table == child.table.sql_name
-             && key.parent_table == parent.table.sql_name;
-    });
-  };
-  for (const auto* bound : parents_first(tables, refers_to)) {
-    TALLYMESH_CHECK(insert_missing_rows(*bound, count));
-    if (state.contains(state_key::missed + bound->settings.local)) {
+  tables = parents_first(tables);
+  // Triggers of other tables may insert into these, and would fail if the rows were there.
+  std::stable_partition(tables.begin(), tables.end(), [](const binding* bound) {
+    return bound->fires_triggers || !bound->identities.empty();
+  });
+  for (const auto* bound : tables) {
+    const bool may_have_missed = state.contains(state_key::missed + bound->settings.local);
+    bool could_duplicate =
+        false; // R7.5: a local row that differs can be the one that is missing
+    if (may_have_missed && bound->rules.is_keyless) {
+      TALLYMESH_TRY(const auto compared,
+                    compare(*bound, plan_, local_, chain_,
+                            {.report = [&](std::uint64_t) { return count(0); }}));
+      could_duplicate = std::ranges::count(compared.differences, difference::kind::only_local,
+                                           &difference::type)
+                        > 0;
+    }
+    if (!could_duplicate) {
+      TALLYMESH_CHECK(insert_missing_rows(*bound, count));
+    }
+    if (may_have_missed) {
       TALLYMESH_CHECK(catch_up(*bound, count));
     }
+    for (const auto& [field, pending] :
+         state.below(state_key::fill + bound->settings.local + ":")) {
+      TALLYMESH_CHECK(
+          local_.set_state(state_key::fill + bound->settings.local + ":" + field, ""));
+    }
     TALLYMESH_CHECK(local_.set_state(state_key::snapshot + bound->settings.local, ""));
+    // Rows that refer to each other can be complete now, and the next tables need them.
+    if (const auto done = bound->parents.empty() ? result<void>() : drain_inbox();
+        !done && done.error().code != errc::overloaded)
+      return done;
   }
   return {};
 }
@@ -241,6 +300,10 @@ result<void> applier_driver::load_local_tables(const sync_state& state,
 result<void> applier_driver::insert_missing_rows(const binding& bound,
                                                  const progress_report& count) {
   constexpr std::size_t rows_at_once = 500;
+  sent_rows local{row_counts(bound)};
+  if (bound.rules.is_keyless) {
+    TALLYMESH_TRY(local, read_sent_rows(bound, local_, local_height_));
+  }
   TALLYMESH_CHECK(read_snapshot(
       chain_.node, bound.settings.chain, local_height_, [&](const table_page& page) {
         return in_parts(
@@ -249,12 +312,18 @@ result<void> applier_driver::insert_missing_rows(const binding& bound,
               applying::batch_received batch;
               for (const auto& [key, encoded] : part) {
                 TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
-                if (!bound.has_constants(row, false)) continue;
-                batch.changes.push_back({.key = {bound.settings.chain, to_hex(key)},
+                const row_key name{bound.settings.chain, to_hex(key)};
+                if (!bound.has_constants(row, false)
+                    || (bound.rules.is_keyless
+                        && (local.open.contains(name) || local.counts.take(row))))
+                  continue;
+                batch.changes.push_back({.key = name,
                                          .action = bound.decryption_problem(row).empty()
                                                        ? change_action::upsert
                                                        : change_action::refresh,
-                                         .values = bound.project(row)});
+                                         .values = bound.project(row),
+                                         .identities = ids_of(bound.identities, row),
+                                         .parents = ids_of(bound.parents, row)});
               }
               for (;;) {
                 const auto done = apply(batch, local_height_);
@@ -276,8 +345,15 @@ result<void> applier_driver::catch_up(const binding& bound, const progress_repor
   if (compared.differences.empty() && compared.skipped.empty())
     return local_.set_state(state_key::missed + bound.settings.local, "");
   std::vector<row_change> requests;
-  for (const auto& found : compared.differences)
-    if (!found.key.empty()) requests.push_back({found.key, change_action::catch_up});
+  const auto new_fields = loaded_.below(state_key::fill + bound.settings.local + ":");
+  for (const auto& found : compared.differences) {
+    if (found.key.empty() || bound.rules.is_keyless) continue;
+    auto& request = requests.emplace_back(row_change{found.key, change_action::catch_up});
+    if (!found.on_chain || may_store(*bound.declared, bound.account.actor(), *found.on_chain))
+      continue;
+    for (const auto& [name, content] : *found.on_chain) // R3.3
+      if (new_fields.contains(name) && !content.is_null()) request.fields.insert(name);
+  }
   for (const auto& key : compared.skipped)
     requests.push_back({key, change_action::catch_up});
   TALLYMESH_CHECK(local_.append_to_inbox(requests));
@@ -335,6 +411,7 @@ result<void> applier_driver::apply_page(std::chrono::milliseconds wait) {
         {text_or_null(state_key::local_height), text_or_null(std::to_string(local_height))}};
     TALLYMESH_CHECK(local_.upsert(sql.state, columns, 1, rows));
     TALLYMESH_CHECK(write_history(local_, plan_, whole));
+    TALLYMESH_CHECK(suspect_keyless(whole));
     return write_mirrors(whole);
   };
   const auto done = [&]() -> result<std::size_t> {
@@ -357,14 +434,40 @@ result<void> applier_driver::apply_page(std::chrono::milliseconds wait) {
 /// No event says which rows an account gains or loses.
 result<void> applier_driver::check_for_new_rights(std::span<const chain_event> events) {
   const json::array own_account{chain_.self.home, chain_.self.name};
-  const auto is_new = [&](const chain_event& event) {
-    if (height_of(event) <= mirror_height_) return false;
-    if (event.kind == "contract") return event.contract != "mesh";
-    return event.table == accounts_table && event.key.json == own_account;
-  };
-  if (std::ranges::none_of(events, is_new)) return {};
-  TALLYMESH_CHECK(local_.set_state(state_key::loaded_for, ""));
-  return make_error(errc::expired, "a contract or the account has changed");
+  bool has_changed = false;
+  for (const auto& event : events) {
+    if (height_of(event) <= mirror_height_) continue;
+    const bool is_account = event.table == accounts_table && event.key.json == own_account;
+    for (const auto& bound : plan_.tables) {
+      const bool is_other_version =
+          event.contract == bound.contract->name && event.version != bound.contract->version;
+      if (!bound.receives || (!is_account && !is_other_version)) continue;
+      has_changed = true;
+      // The next plan compares the tables with a newer version, but not with one in between.
+      if (!is_account && height_of(event) > plan_.height) continue;
+      TALLYMESH_CHECK(
+          local_.run_all({local_.state_statement(state_key::loaded + bound.settings.local, ""),
+                          local_.state_statement(state_key::history_for, ""),
+                          local_.state_statement(state_key::loaded_for, "")}));
+    }
+  }
+  return has_changed ? make_error(errc::expired, "a contract or the account has changed")
+                     : result<void>();
+}
+
+/// R7.5: no local row can be found for such a change.
+result<void> applier_driver::suspect_keyless(std::span<const chain_event> events) {
+  std::set<const binding*> tables;
+  for (const auto& event : events)
+    if (const auto* bound = plan_.receiver_of(event.table);
+        is_local(bound) && bound->rules.is_keyless && height_of(event) > local_height_
+        && (event.kind == "erase" || event.action == "delete" || !event.before.json.is_null()))
+      tables.insert(bound);
+  for (const auto* bound : tables) {
+    TALLYMESH_CHECK(local_.suspect(bound->settings.local,
+                                   "it has no key, and the chain has removed or changed rows"));
+  }
+  return {};
 }
 
 /// The operations among these that carry changes which were captured here.
@@ -541,6 +644,51 @@ result<std::size_t> applier_driver::apply(applying::batch_received batch, std::u
   return batch_.written;
 }
 
+row_change applier_driver::inbox_change_in(const text_row& row) const {
+  row_change change{.key = row_key::from_text(row[1]),
+                    .action =
+                        enum_named<change_action>(row[2]).value_or(change_action::refresh),
+                    .was_erased = row[4] == "1",
+                    .transaction = row[5],
+                    .number = number_in(row[0]),
+                    .status = enum_named<inbox_status>(row[6]).value_or(inbox_status::waiting),
+                    .confirmed = enum_named<consent>(row[7]).value_or(consent::none),
+                    .problem = row[8]};
+  if (change.action == change_action::upsert) change.action = change_action::refresh;
+  const auto& bound = *plan_.receiver_of(change.key.table);
+  std::istringstream names(row[3]);
+  for (std::string name; names >> name;) {
+    const auto* field = bound.declared->find_renamed(name);
+    change.fields.insert(field != nullptr ? field->name : name);
+  }
+  change.is_new = change.fields.contains(bound.rules.key.front());
+  if (const auto key =
+          bound.identities.empty() ? value_map() : key_values(*bound.declared, change.key))
+    change.identities = ids_of(bound.identities, *key);
+  return change;
+}
+
+/// The other rows of the inbox that these could refer to.
+result<std::vector<row_change>> applier_driver::held_parents(const std::set<row_key>& keys) {
+  std::set<const binding*> children;
+  for (const auto& key : keys)
+    children.insert(plan_.receiver_of(key.table));
+  std::set<std::string> tables;
+  for (const auto& parent : plan_.tables)
+    if (is_local(&parent) && std::ranges::any_of(children, [&](const auto* child) {
+          return refers_to(*child, parent);
+        }))
+      tables.insert(parent.settings.chain);
+  std::vector<row_change> parents;
+  if (tables.empty()) return parents;
+  TALLYMESH_TRY(const auto rows,
+                local_.rows("select " + inbox_columns + " from " + local_.sql().inbox
+                            + " where chain_table in " + local_.text_list(tables)));
+  for (const auto& row : rows)
+    if (!keys.contains(row_key::from_text(row[1]))) parents.push_back(inbox_change_in(row));
+  return parents;
+}
+
 applier_driver::answer applier_driver::carry_out(const applying::read_inbox& request) {
   const auto& inbox = local_.sql().inbox;
   applying::inbox_read found;
@@ -549,14 +697,14 @@ applier_driver::answer applier_driver::carry_out(const applying::read_inbox& req
   TALLYMESH_TRY(found.has_paused,
                 local_.has(inbox + " where " + status_in(inbox_status::paused)));
   TALLYMESH_CHECK(in_parts(request.keys, [&](const auto& part) -> result<void> {
-    TALLYMESH_TRY(const auto rows,
-                  local_.rows("select number, row_key, action, fields, was_erased, "
-                              "transaction_id, status, confirmed, problem from "
-                              + inbox + " where row_key in " + local_.key_list(part)));
-    std::ranges::transform(rows, std::back_inserter(found.changes), inbox_change_in);
+    TALLYMESH_TRY(const auto rows, local_.rows("select " + inbox_columns + " from " + inbox
+                                               + " where row_key in " + local_.key_list(part)));
+    for (const auto& row : rows)
+      found.changes.push_back(inbox_change_in(row));
     return {};
   }));
   std::ranges::sort(found.changes, {}, &row_change::number);
+  TALLYMESH_TRY(found.parents, held_parents(request.keys));
   return found;
 }
 
@@ -593,6 +741,7 @@ result<chain_row> applier_driver::fetch_row(const applying::fetch_rows::request&
     if (values && !bound.has_constants(*values, false)) return row;
     row = {chain_row::presence::present, values ? bound.project(*values) : value_map()};
     row.problem = values ? bound.decryption_problem(*values) : values.error().context;
+    row.parents = ids_of(bound.parents, row.values);
   }
   if (!request.with_history) return row;
   // Earlier changes were applied, or a person has decided to keep the row.

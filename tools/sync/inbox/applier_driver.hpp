@@ -36,7 +36,10 @@ private:
   using work = std::function<result<void>()>;
 
   result<void> load(const sync_state& state, const progress_report& count);
-  result<void> load_mirrors(std::uint64_t at, const progress_report& count);
+  result<void> load_mirror(const binding& bound, std::uint64_t at,
+                           const progress_report& count);
+  result<void> advance_mirrors(const std::set<const binding*>& mirrors, std::uint64_t at,
+                               const progress_report& count);
   result<std::string> position_after(std::uint64_t height);
   result<void> load_local_tables(const sync_state& state, const progress_report& count);
   result<void> insert_missing_rows(const binding& bound, const progress_report& count);
@@ -47,6 +50,9 @@ private:
   result<std::vector<row_change>> local_changes(std::span<const chain_event> events);
   result<std::set<std::string>> own_operations(std::span<const chain_event> events);
   result<void> write_mirrors(std::span<const chain_event> events);
+  result<void> suspect_keyless(std::span<const chain_event> events);
+  result<std::vector<row_change>> held_parents(const std::set<row_key>& keys);
+  row_change inbox_change_in(const text_row& row) const;
   result<void> take_back_side_effects();
 
   result<std::size_t> retry_inbox(bool only_waiting);

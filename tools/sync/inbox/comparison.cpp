@@ -1,6 +1,7 @@
 #include "tools/sync/inbox/comparison.hpp"
 
 #include "messages/base/clock.hpp"
+#include "tools/sync/inbox/keyless.hpp"
 #include "tools/sync/outbox/entries.hpp"
 #include "tools/tables/reconcile/table_snapshot.hpp"
 
@@ -19,6 +20,7 @@ public:
 
   result<comparison> run() {
     TALLYMESH_TRY(out_.height, head_height(chain_.node, true));
+    if (bound_.rules.is_keyless) return count_rows();
     TALLYMESH_CHECK(
         local_.transaction([&] { return read_local(); }, local_.sql().words.begin_snapshot));
     TALLYMESH_CHECK(read_snapshot(chain_.node, bound_.settings.chain, out_.height,
@@ -37,6 +39,40 @@ public:
   }
 
 private:
+  result<comparison> count_rows() {
+    TALLYMESH_TRY(auto local, read_sent_rows(bound_, local_, out_.height));
+    out_.height = local.height;
+    const auto count_page = [&](const table_page& page) -> result<void> {
+      TALLYMESH_CHECK(report_progress(page.rows.size()));
+      TALLYMESH_CHECK(local_.number("select 1")); // the server ends an idle session
+      for (const auto& [encoded_key, encoded] : page.rows) {
+        const row_key key{bound_.settings.chain, to_hex(encoded_key)};
+        TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
+        if (local.open.contains(key)) continue;
+        if (local.counts.take(row))
+          ++out_.equal;
+        else if (bound_.receives || is_of_this_account(row))
+          out_.differences.push_back(
+              {difference::kind::only_chain, key, key_text(*bound_.declared, key)});
+        else
+          ++out_.of_others;
+      }
+      return {};
+    };
+    TALLYMESH_CHECK(
+        read_snapshot(chain_.node, bound_.settings.chain, out_.height, count_page, true));
+    out_.differences.insert(out_.differences.end(), local.counts.size(),
+                            {difference::kind::only_local,
+                             {},
+                             "one of " + grouped(local.counts.size()) + " without a key"});
+    return std::move(out_);
+  }
+
+  bool is_of_this_account(const value_map& row) const {
+    const auto* author = find(row, changed_by_field);
+    return author != nullptr && author->to_text() == chain_.self.account;
+  }
+
   result<void> read_local() {
     const auto& sql = local_.sql();
     TALLYMESH_TRY(const auto state, local_.state());
@@ -97,19 +133,17 @@ private:
       TALLYMESH_TRY(const auto whole, decode<value_map>(encoded));
       if (skipped_.contains(key) || !bound_.has_constants(whole, false)) continue;
       auto row = comparable(bound_.project(whole));
-      const auto* author = find(whole, changed_by_field);
-      const bool is_of_this_account =
-          author != nullptr && author->to_text() == chain_.self.account;
+      const bool is_ours = is_of_this_account(whole);
       const auto local = digests_.extract(key.hex);
       const auto content = hash(digest_kind::record, encode(row));
       if (local && local.mapped() == content)
         ++out_.equal;
-      else if (local || bound_.receives || is_of_this_account)
+      else if (local || bound_.receives || is_ours)
         out_.differences.push_back(
             {!bound_.decryption_problem(whole).empty() ? undecryptable
              : local                                   ? different
                                                        : only_chain,
-             key, key_text(*bound_.declared, key), std::move(row), is_of_this_account,
+             key, key_text(*bound_.declared, key), std::move(row), is_ours,
              local ? local.mapped().short_hex() + content.short_hex() : ""});
       else
         ++out_.of_others;

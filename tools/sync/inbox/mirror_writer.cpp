@@ -124,8 +124,10 @@ result<bool> empty_mirrors(local_database& local) {
   if (state.text(state_key::loaded_for).empty()) return false;
   TALLYMESH_TRY(const auto keys, sql.foreign_keys(local.session()));
   TALLYMESH_TRY(const auto rights, sql.rights(local.session()));
-  statements all{"delete from " + sql.history,
-                 local.state_statement(state_key::loaded_for, "")};
+  statements all{"delete from " + sql.history, local.state_statement(state_key::loaded_for, ""),
+                 local.state_statement(state_key::history_for, "")};
+  for (const auto& [name, version] : state.below(state_key::loaded))
+    all.push_back(local.state_statement(state_key::loaded + name, ""));
   for (const auto& [name, chain] : state.below(state_key::mirror)) {
     TALLYMESH_TRY(const auto table, local.describe_ours(name));
     const auto fires = [](const application_trigger& trigger) {

@@ -31,6 +31,11 @@ std::string joining(const foreign_key& key) {
       " and ");
 }
 
+std::string orphan_text(const foreign_key& key) {
+  return "it refers to a row that " + key.parent + " does not have (foreign key " + key.name
+         + ")";
+}
+
 std::string lacks_parent(const foreign_key& key, const std::string& lock) {
   return "not exists (select 1 from " + key.parent + " tally_parent where " + joining(key)
          + lock + ")";
@@ -278,9 +283,7 @@ result<std::string> replica::violated_constraint(const local_table& table,
             key.child + " tally_child where " + condition + " and ("
             + join(key.parts, has_value, key.matches_full ? " or " : " and ") + ") and "
             + lacks_parent(key, skips_foreign_keys_ ? local.sql().words.lock_parent : "")));
-    if (is_orphan)
-      return "it refers to a row that " + key.parent + " does not have (foreign key " + key.name
-             + ")";
+    if (is_orphan) return orphan_text(key);
   }
   for (const auto& [name, values, conflict, predicate] : table.deferred_constraints) {
     TALLYMESH_TRY(const bool has_conflict,
@@ -290,6 +293,27 @@ result<std::string> replica::violated_constraint(const local_table& table,
                             + " where ctid <> written.tally_id and " + conflict + " and ("
                             + predicate + "))"));
     if (has_conflict) return "another row has the same values (constraint " + name + ")";
+  }
+  return std::string();
+}
+
+result<std::string> replica::missing_parent(const local_table& table, const exact_row& row) {
+  const auto has_value = [&](const auto& part) {
+    return row.contains(part.child) && row.at(part.child).type != cell_type::null;
+  };
+  const auto is_parent = [&](const auto& part) {
+    return identifier(part.parent) + " " + part.equals + " "
+           + local.sql().literal(row.at(part.child));
+  };
+  for (const auto& key : foreign_keys()) {
+    if (key.child_table != table.sql_name || !(skips_foreign_keys_ || key.is_deferrable)
+        || !std::ranges::all_of(key.parts, has_value))
+      continue;
+    TALLYMESH_TRY(const auto found,
+                  local.rows("select 1 from " + key.parent + " where "
+                             + join(key.parts, is_parent, " and ")
+                             + (skips_foreign_keys_ ? local.sql().words.lock_parent : "")));
+    if (found.empty()) return orphan_text(key);
   }
   return std::string();
 }

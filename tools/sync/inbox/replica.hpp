@@ -79,6 +79,9 @@ public:
   result<std::string> violated_constraint(const local_table& table,
                                           const std::string& condition,
                                           const exact_row* changed);
+  /// The same for a row that cannot be selected, and its foreign keys.
+  result<std::string> missing_parent(const local_table& table, const exact_row& row);
+
   struct referrers {
     std::uint64_t count = 0;
     std::string condition{}; ///< selects them, and perhaps more, also after the parent has gone

@@ -1,6 +1,9 @@
 #include "tools/sync/inbox/row_writer.hpp"
 
+#include "tools/sync/inbox/keyless.hpp"
+
 #include <algorithm>
+#include <cstdlib>
 #include <deque>
 
 namespace tallymesh::tally::sync {
@@ -60,8 +63,9 @@ public:
         deleting.insert(goals_.back().bound);
     }
     TALLYMESH_CHECK(replica_.read_catalog(deleting));
-    for (const auto stage : {&row_writer::prepare_all, &row_writer::write_all,
-                             &row_writer::correct_all, &row_writer::check_all})
+    for (const auto stage :
+         {&row_writer::prepare_all, &row_writer::write_all, &row_writer::correct_all,
+          &row_writer::check_all, &row_writer::check_appended, &row_writer::pass_keys})
       if (violations_.empty()) {
         TALLYMESH_CHECK((this->*stage)());
       }
@@ -95,6 +99,7 @@ private:
     field_names outdated{};    ///< an update writes these of `values`
     bool is_taken_out = false; ///< we have deleted it, to insert it again
     bool is_checked = false;
+    bool meets_constraints = false; ///< known without a query of its own
   };
 
   const local_table& table_of(const goal& row) const { return replica_.table_of(*row.bound); }
@@ -124,6 +129,53 @@ private:
       row->values = write.values;
     for (const auto& [name, content] : write.values)
       row->outdated.insert(name);
+    if (!row->exists && local_.sql().words.passes_keys && row->bound->rules.may_store)
+      for (const auto& [shared, key] : serial_keys(*row))
+        if (is_reserved(shared->column, key))
+          blame(*row, "its key " + std::to_string(key) + " would use up the keys that "
+                          + row->bound->settings.local
+                          + " generates; delete it on the chain, or widen the column");
+    return {};
+  }
+
+  // --- Serial keys (R7.4)
+
+  static std::vector<std::pair<const bound_field*, std::int64_t>> serial_keys(const goal& row) {
+    std::vector<std::pair<const bound_field*, std::int64_t>> keys;
+    for (const auto& shared : row.bound->fields)
+      if (const auto* content = shared.column.is_serial && row.write
+                                    ? find(row.write->values, shared.field->name)
+                                    : nullptr;
+          content != nullptr && !content->is_null())
+        keys.emplace_back(&shared, key_in(*content));
+    return keys;
+  }
+
+  /// The contract can give the field another type, which the database converts.
+  static std::int64_t key_in(const value& content) {
+    if (const auto* key = content.as<std::int64_t>()) return *key;
+    const auto number = std::strtold(content.to_text().c_str(), nullptr);
+    return number >= 0x1p63L ? INT64_MAX : number > 0 ? static_cast<std::int64_t>(number) : 0;
+  }
+
+  /// The last sixteenth stays for the application. A narrow column can be full in ordinary use.
+  bool is_reserved(const local_column& column, std::int64_t key) const {
+    const auto type = field_for(local_.session().kind(), column);
+    const auto max = type.kind == contracts::field_kind::int64 ? type.max : INT64_MAX;
+    return key > (max < INT32_MAX ? max : max - max / 16);
+  }
+
+  result<void> pass_keys() {
+    std::map<const bound_field*, std::int64_t> greatest;
+    for (const auto& row : goals_)
+      for (const auto& [shared, key] : serial_keys(row))
+        if (row.bound->range && row.bound->range->contains(key) && key > greatest[shared]
+            && !is_reserved(shared->column, key))
+          greatest[shared] = key;
+    for (const auto& [shared, key] : greatest)
+      if (key > 0) {
+        TALLYMESH_CHECK(local_.run_all(local_.sql().pass_key(shared->column, key)));
+      }
     return {};
   }
 
@@ -255,6 +307,10 @@ private:
       }
       if (!is(goals_[i], row_write::kind::clear)) left.push_back(i);
     }
+    // A trigger may insert a row that arrives too, and would fail if that were there first.
+    std::stable_partition(left.begin(), left.end(), [&](auto i) {
+      return goals_[i].bound->fires_triggers && !goals_[i].exists;
+    });
     if (!fires_triggers_) { // most batches need no second look
       const auto before = goals_;
       TALLYMESH_TRY(const auto reason, local_.attempt([&]() -> result<void> {
@@ -485,6 +541,9 @@ private:
     std::uint64_t deletes = 0;
     for (const auto& change : captured) {
       deletes += change.is_delete() ? 1 : 0;
+      if (change.table->is_keyless)
+        appended_[change.table].push_back(change.after && !change.before ? change.after->values
+                                                                         : value_map());
       if (change.key.empty() || cleared_.contains(change.key)) continue;
       const auto known = places_.find({change.table, change.key});
       auto* row = known == places_.end() ? nullptr : &goals_[known->second];
@@ -511,6 +570,7 @@ private:
 
   /// Empty if the row is as it must be. Sets `outdated`.
   result<std::string> deviation(goal& row) {
+    if (row.bound->rules.is_keyless) return std::string(); // see check_appended
     const auto& table = row.bound->settings.local;
     TALLYMESH_TRY(const auto now, read_local_row(local_, *row.bound, row.key, ""));
     const bool exists = now.state == local_row::presence::present;
@@ -552,7 +612,10 @@ private:
   /// R2.4, R2.5
   result<void> check(goal& row) {
     if (row.write == nullptr || is(row, row_write::kind::clear)) return {};
-    if (row.values) {
+    if (row.bound->rules.is_keyless) {
+      TALLYMESH_TRY(auto problem, replica_.missing_parent(table_of(row), whole_row(row)));
+      if (!problem.empty()) blame(row, std::move(problem));
+    } else if (row.values && !row.meets_constraints) {
       const auto changed = cells_for(*row.bound, row.write->values);
       TALLYMESH_TRY(auto problem, replica_.violated_constraint(
                                       table_of(row), row.condition,
@@ -566,6 +629,30 @@ private:
     return {};
   }
 
+  /// New rows are checked together. Only a group with a fault is checked row by row.
+  result<void> check_inserts(const binding& bound) {
+    constexpr std::size_t rows_at_once = 100;
+    std::vector<goal*> inserted;
+    for (auto& row : goals_)
+      if (row.bound == &bound && is(row, row_write::kind::insert) && !bound.rules.is_keyless)
+        inserted.push_back(&row);
+    const auto check_part = [&](const auto& part) -> result<void> {
+      const auto any = "("
+                       + join(
+                           part, [](const goal* row) { return row->condition; }, " or ")
+                       + ")";
+      TALLYMESH_TRY(const auto failure, local_.attempt([&]() -> result<void> {
+        TALLYMESH_TRY(const auto problem,
+                      replica_.violated_constraint(replica_.table_of(bound), any, nullptr));
+        return problem.empty() ? result<void>() : rejected(problem);
+      }));
+      for (auto* row : part)
+        row->meets_constraints = !failure;
+      return {};
+    };
+    return inserted.size() < 2 ? result<void>() : in_parts(inserted, check_part, rows_at_once);
+  }
+
   result<void> check_all() {
     if (goals_.empty()) return {};
     // Our writes now keep others from adding a key or a trigger to these tables.
@@ -575,6 +662,9 @@ private:
         TALLYMESH_CHECK(replica_.check_triggers(*row.bound));
       }
     TALLYMESH_CHECK(replica_.refresh_foreign_keys(false));
+    for (const auto* bound : written) {
+      TALLYMESH_CHECK(check_inserts(*bound));
+    }
     TALLYMESH_CHECK(for_each_goal(std::bind_front(&row_writer::check, this)));
     if (!violations_.empty()) return {};
     // Only constraint triggers are left, and their error names no row.
@@ -587,6 +677,29 @@ private:
     return fires_triggers_ && violations_.empty() ? correct_all() : result<void>();
   }
 
+  /// R2.3, R7.5: only the triggers show what has become of a row without a key. In SQLite they
+  /// can be off.
+  result<void> check_appended() {
+    for (const auto& bound : plan_.tables) {
+      if (!appended_.contains(&bound.rules)) continue;
+      const auto& table = bound.settings.local;
+      row_counts captured(bound);
+      for (const auto& values : appended_.at(&bound.rules))
+        captured.add(values);
+      for (const auto& row : goals_)
+        if (row.bound == &bound && !captured.take(*row.values))
+          blame(row, "a column of " + table + " would have another value than the chain");
+      if (!violations_.empty() || captured.size() == 0) continue;
+      const violation found{false, "a trigger would change " + table
+                                       + ", which has no key, so that cannot be taken back"};
+      for (const auto& row : goals_)
+        if (row.bound->fires_triggers) violations_.try_emplace(row.cause, found);
+      if (violations_.empty())
+        violations_.try_emplace(goals_.empty() ? row_key() : goals_.front().cause, found);
+    }
+    return {};
+  }
+
   replica& replica_;
   local_database& local_;
   const plan& plan_;
@@ -597,8 +710,53 @@ private:
   std::set<row_key> deleted_, cleared_;
   std::size_t placeholder_serial_ = 0, cascaded_ = 0;
   std::map<row_key, std::string> not_cleared_;
+  std::map<const captured_table*, std::vector<value_map>>
+      appended_; ///< captured, of tables without a key
   std::map<row_key, violation> violations_;
 };
+
+/// Locks many rows with one query, where that finds exactly the same: by keys of integers, and
+/// in PostgreSQL, which locks no rows on the way. Leaves out the other keys.
+result<std::map<row_key, local_row>> lock_together(local_database& local, const plan& planned,
+                                                   const applying::lock_rows& request) {
+  constexpr std::size_t keys_at_once = 100;
+  std::map<row_key, local_row> rows;
+  if (local.session().kind() != database::product::postgresql) return rows;
+  const auto is_exact = [](const bound_field& shared) {
+    return !shared.column.is_key
+           || (shared.field->kind == contracts::field_kind::int64
+               && shared.column.kind == column_kind::number);
+  };
+  std::map<const binding*, std::vector<std::string>> conditions;
+  for (const auto& key : request.keys) {
+    const auto* bound = planned.receiver_of(key.table);
+    const auto values = key_values(*bound->declared, key);
+    if (!values || request.deleted.contains(key) || !bound->settings.map.empty()
+        || !std::ranges::all_of(bound->fields, is_exact))
+      continue;
+    rows[key] = {};
+    if (!bound->rules.is_keyless)
+      conditions[bound].push_back(bound->key_condition(local.sql(), *values));
+  }
+  for (const auto& [table, all] : conditions) {
+    const auto lock_part = [&, bound = table](const auto& part) -> result<void> {
+      TALLYMESH_TRY(const auto found,
+                    local.rows("select " + bound->rows_as_json(local.sql()) + " where "
+                               + join(part, std::identity(), " or ")
+                               + local.sql().words.lock_for_update));
+      for (const auto& text : found) {
+        auto image = bound->read(text[0]);
+        const auto row = rows.find(image.key);
+        if (row == rows.end() || row->second.state != local_row::presence::absent)
+          return rejected("a key is ambiguous");
+        row->second = {local_row::presence::present, std::move(image.values)};
+      }
+      return {};
+    };
+    TALLYMESH_CHECK(in_parts(all, lock_part, keys_at_once));
+  }
+  return rows;
+}
 
 } // namespace
 
@@ -634,9 +792,14 @@ result<std::map<row_key, local_row>> lock_local_rows(local_database& local, cons
     return rejected("it cannot be locked");
   };
   TALLYMESH_TRY(const auto failure, local.attempt([&]() -> result<void> {
-    for (const auto& key : request.keys) {
-      TALLYMESH_CHECK(lock(key));
-    }
+    if (auto found = lock_together(local, planned, request))
+      rows = std::move(*found);
+    else
+      return rejected("they cannot be locked");
+    for (const auto& key : request.keys)
+      if (!rows.contains(key)) {
+        TALLYMESH_CHECK(lock(key));
+      }
     return {};
   }));
   for (const auto& key : request.keys)

@@ -36,6 +36,13 @@ bool is_same_in_inbox(const row_change& left, const row_change& right) {
   return stored(left) == stored(right);
 }
 
+/// R7.2: whether the local table lacks the row of this held change, or has another with its
+/// key. The rows of a snapshot have no changed fields.
+bool is_missing(const row_change& change, inbox_status status) {
+  return !change.is_delete()
+         && (change.is_new || (change.fields.empty() && status != inbox_status::waiting));
+}
+
 /// The action for a row that gets a request to fetch it, and has this action already.
 change_action with_request(change_action earlier, change_action request) {
   using enum change_action;
@@ -63,6 +70,9 @@ void applier::on(batch_received batch) {
 void applier::on(inbox_read inbox) {
   TALLYMESH_INVARIANT(batch_.now == phase::reading_inbox);
   batch_.has_paused = inbox.has_paused;
+  for (const auto& parent : inbox.parents)
+    for (const auto& link : parent.identities)
+      if (is_missing(parent, parent.status)) batch_.missing_parents[link] = parent.status;
   // R1.4: a delete can be stored after a request that came while its batch was running.
   std::stable_partition(inbox.changes.begin(), inbox.changes.end(),
                         [](const row_change& change) { return change.is_delete(); });
@@ -118,7 +128,11 @@ void applier::fold(row_change later) {
   // After an insert of the application, the local row is no longer the erased one.
   change.was_erased =
       was_erased && action != erase && action != keep && !(later.is_own && later.is_new);
-  if (later.action == upsert) change.values = std::move(later.values);
+  change.is_new = change.is_new || (later.is_new && !later.is_own);
+  if (later.action == upsert) {
+    change.values = std::move(later.values);
+    change.parents = std::move(later.parents);
+  }
   if (std::exchange(change.action, action) == action) return;
   change.status = inbox_status::waiting;
   change.confirmed = consent::none;
@@ -178,7 +192,7 @@ void applier::on(rows_locked answer) {
   for (const auto& [key, local] : answer.rows)
     plan(batch_.tasks.at(key), local);
   pause_mass_deletes(answer.table_sizes);
-  hold_transactions();
+  hold_dependents();
 
   std::map<std::size_t, row_write> ordered;
   for (const auto& [key, row] : batch_.tasks)
@@ -211,7 +225,10 @@ void applier::plan(task& row, const local_row& local) {
     return plan_missing(row, local);
   if (change.needs_values() && !row.fetched.problem.empty())
     return hold(row, inbox_status::rejected, row.fetched.problem);
-  if (change.needs_values()) change.values = row.fetched.values;
+  if (change.needs_values()) {
+    change.values = row.fetched.values;
+    change.parents = row.fetched.parents;
+  }
   // The other row may be one that is deleted now, as when only the case of a key changes.
   if (local.state == local_row::presence::ambiguous && !batch_.has_deletes)
     return hold(row, inbox_status::rejected,
@@ -302,7 +319,7 @@ void applier::on(rows_written answer) {
     hold(batch_.tasks.at(key),
          found.is_referenced ? inbox_status::referenced : inbox_status::rejected,
          std::move(found.problem));
-  hold_transactions();
+  hold_dependents();
   if (++batch_.write_attempts >= max_write_attempts)
     for (auto& [key, row] : batch_.tasks)
       if ((row.is_untried = !row.held && row.write)) hold(row, inbox_status::waiting);
@@ -316,6 +333,40 @@ void applier::hold(task& row, inbox_status status, std::string problem) {
     row.change.confirmed = std::min(row.change.confirmed, consent::many);
   row.change.problem = std::move(problem);
   row.write.reset();
+}
+
+void applier::hold_dependents() {
+  do
+    hold_transactions();
+  while (hold_children());
+}
+
+/// R7.2. Returns whether it has held any.
+bool applier::hold_children() {
+  std::map<link_id, std::vector<task*>> children;
+  for (auto& [key, row] : batch_.tasks)
+    if (row.write && !row.held && !row.change.is_delete())
+      for (const auto& link : row.change.parents)
+        children[link].push_back(&row);
+  if (children.empty()) return false;
+  std::vector<std::pair<link_id, inbox_status>> missing(batch_.missing_parents.begin(),
+                                                        batch_.missing_parents.end());
+  const auto add_missing = [&](const task& row) {
+    for (const auto& link : row.change.identities)
+      if (row.held && is_missing(row.change, *row.held)) missing.emplace_back(link, *row.held);
+  };
+  for (const auto& [key, row] : batch_.tasks)
+    add_missing(row);
+  bool has_held = false;
+  for (std::size_t i = 0; i < missing.size(); ++i)
+    for (auto* child : std::exchange(children[missing[i].first], {})) {
+      if (child->held) continue;
+      hold(*child, missing[i].second == inbox_status::waiting ? inbox_status::waiting
+                                                              : inbox_status::behind);
+      add_missing(*child);
+      has_held = true;
+    }
+  return has_held;
 }
 
 /// R2.6: a transaction of the chain is applied as a whole, or waits as a whole.

@@ -56,8 +56,9 @@ struct batch_received {
 };
 
 struct inbox_read {
-  std::vector<row_change> changes; ///< ascending
-  bool has_paused = false;         ///< of any key
+  std::vector<row_change> changes;   ///< ascending
+  bool has_paused = false;           ///< of any key
+  std::vector<row_change> parents{}; ///< of other keys: those that these rows could refer to
 };
 
 struct rows_fetched {
@@ -163,6 +164,8 @@ private:
   void plan_missing(task& row, const local_row& local);
   void pause_mass_deletes(const std::map<std::string, std::size_t>& table_sizes);
   void hold(task& row, inbox_status status, std::string problem = {});
+  void hold_dependents();
+  bool hold_children();
   void hold_transactions();
   void finish();
 
@@ -176,6 +179,7 @@ private:
     std::vector<row_change> received{};
     std::set<row_key> inbox_keys{};
     std::map<row_key, task> tasks{};
+    std::map<link_id, inbox_status> missing_parents{}; ///< they are in the inbox
     bool has_paused = false, has_deletes = false;
     std::size_t folded = 0, lock_attempts = 0, write_attempts = 0;
   } batch_;

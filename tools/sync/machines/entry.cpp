@@ -30,10 +30,14 @@ step delete_step(const captured_table& table, const row_image& row, value expect
   return {entry_action::remove, table.chain, std::move(key), std::move(expect)};
 }
 
+bool is_known_on_chain(const row_image& row, const std::string& name) {
+  return !row.opaque.contains(name) && !row.unchecked.contains(name);
+}
+
 value_map expected_values(const captured_table& table, const row_image& row) {
   auto values = row.values;
   std::erase_if(values, [&](const auto& field) {
-    return is_key_field(table, field.first) || row.opaque.contains(field.first);
+    return is_key_field(table, field.first) || !is_known_on_chain(row, field.first);
   });
   return values;
 }
@@ -48,12 +52,37 @@ std::optional<step> update_step(const entry& change) {
   if (changed.empty()) return std::nullopt;
   value_map row, expected;
   for (const auto& [name, now] : change.after->values) {
+    if (find(change.differences, name) != nullptr) continue;
     if (changed.contains(name) || is_key_field(*change.table, name))
       row.emplace_back(name, now);
-    if (changed.contains(name) && !change.after->opaque.contains(name))
+    if (changed.contains(name) && is_known_on_chain(*change.after, name))
       expected.emplace_back(name, *find(change.before->values, name));
   }
-  return store_step(*change.table, std::move(row), or_present(std::move(expected)));
+  auto store = store_step(*change.table, std::move(row), or_present(std::move(expected)));
+  store.add = change.differences;
+  return store;
+}
+
+/// R7.1: it keeps what others have added to the counters.
+step overwriting_step(const entry& change) {
+  auto store = unconditional_store(change);
+  if (!change.before || !change.before->problem.empty()) return store;
+  const auto changed = changed_fields(change);
+  std::erase_if(*store.arguments.as<value_map>(), [&](const auto& field) {
+    return change.table->counters.contains(field.first)
+           && (!changed.contains(field.first) || find(change.differences, field.first));
+  });
+  store.add = change.differences;
+  return store;
+}
+
+/// R3.3: it replaces no value of the chain, and creates no row.
+step backfill_step(const entry& change) {
+  auto expected =
+      change.overwrites() ? value_map() : expected_values(*change.table, *change.after);
+  for (auto& [name, old] : expected)
+    old = {};
+  return store_step(*change.table, change.after->values, or_present(std::move(expected)));
 }
 
 std::optional<step> step_in_place(const entry& change) {
@@ -62,7 +91,10 @@ std::optional<step> step_in_place(const entry& change) {
     return delete_step(
         table, *change.before,
         change.overwrites() ? value() : or_present(expected_values(table, *change.before)));
-  if (change.overwrites()) return unconditional_store(change);
+  if (change.action == entry_action::backfill)
+    return change.after->values.size() > table.key.size() ? std::optional(backfill_step(change))
+                                                          : std::nullopt;
+  if (change.overwrites()) return overwriting_step(change);
   if (change.before) return update_step(change);
   return store_step(table, change.after->values, "absent");
 }
@@ -75,6 +107,25 @@ std::optional<unsendable> unreadable_part(const entry& change) {
       && (!change.overwrites() || change.key.empty()))
     return refusal_of(change, "its old " + change.before->problem);
   return std::nullopt;
+}
+
+/// Adds those of `links` that `others` lacks, with a prefix.
+void add_new_links(link_ids& to, const link_ids& links, const link_ids& others,
+                   std::string_view prefix = "") {
+  for (const auto& link : links)
+    if (!others.contains(link)) to.insert(std::string(prefix) + link);
+}
+
+std::string id_with(const entry& first, const std::string& instance, const std::string& name) {
+  bytes time(id_time_digits / 2);
+  for (std::size_t i = 0; i < time.size(); ++i)
+    time[i] = static_cast<std::uint8_t>(first.created_ms >> (8 * (time.size() - 1 - i)));
+  return (to_hex(time) + instance + hash(digest_kind::record, as_bytes(name)).hex())
+      .substr(0, id_digits);
+}
+
+std::string attempt_name(const entry& change) {
+  return std::to_string(change.number) + " " + std::to_string(change.attempts);
 }
 
 bool has_old_row(const entry& change) { return change.before && !change.before->key.empty(); }
@@ -215,15 +266,26 @@ void entry::derive_keys() {
   key = after ? after->key : before ? before->key : row_key();
   old_key = before && before->key != key ? before->key : row_key();
   is_ordered = !after || !old_key.empty() || table->has_constraints;
+  is_addition = !differences.empty() && changed_fields(*this).size() == differences.size();
+  if (action == entry_action::backfill) return;
+  static const row_image none;
+  constexpr std::string_view unreferenced = "~";
+  const auto &old = before ? *before : none, &now = after ? *after : none;
+  add_new_links(provides, now.identities, old.identities);
+  add_new_links(needs, now.parents, old.parents);
+  add_new_links(provides, old.parents, now.parents, unreferenced);
+  add_new_links(needs, old.identities, now.identities, unreferenced);
 }
 
 std::string operation_id_of(const entry& first, const std::string& instance) {
-  bytes time(id_time_digits / 2);
-  for (std::size_t i = 0; i < time.size(); ++i)
-    time[i] = static_cast<std::uint8_t>(first.created_ms >> (8 * (time.size() - 1 - i)));
-  const auto name = std::to_string(first.number) + " " + std::to_string(first.attempts);
-  return (to_hex(time) + instance + hash(digest_kind::record, as_bytes(name)).hex())
-      .substr(0, id_digits);
+  return id_with(first, instance, attempt_name(first));
+}
+
+std::string merged_id_of(const unit& entries, const std::string& instance) {
+  std::string name;
+  for (const auto* change : entries) // a restored database uses numbers again
+    name += attempt_name(*change) + " " + std::to_string(change->created_ms) + ",";
+  return id_with(*entries.front(), instance, name);
 }
 
 std::optional<std::uint64_t> created_ms_of(std::string_view id, const std::string& instance) {

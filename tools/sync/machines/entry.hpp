@@ -20,10 +20,12 @@ constexpr auto names_of(entry_status) {
                     "refused", "conflict", "done",   "discarded"};
 }
 
-/// Triggers write the first five. Applications write store, remove and call.
-enum class entry_action { load, insert, update, truncate, remove, store, call };
+/// The set-up writes the first two, and triggers the next four. Applications write store,
+/// remove and call.
+enum class entry_action { load, backfill, insert, update, truncate, remove, store, call };
 constexpr auto names_of(entry_action) {
-  return std::array{"load", "insert", "update", "truncate", "delete", "store", "call"};
+  return std::array{"load",     "backfill", "insert", "update",
+                    "truncate", "delete",   "store",  "call"};
 }
 
 /// Of a person.
@@ -39,6 +41,10 @@ struct row_image {
   field_names opaque{};     ///< the account cannot read these fields on the chain
   field_names unreadable{}; ///< these columns have values that do not fit their fields
   std::string problem{};    ///< about the first of them
+  field_names
+      unchecked{};       ///< the chain may not have these values yet, so they are no condition
+  link_ids identities{}; ///< by which other rows can refer to it
+  link_ids parents{};    ///< the rows that it refers to
 };
 
 struct step {
@@ -46,6 +52,7 @@ struct step {
   std::string target;                        ///< "contract.table" or "contract.action"
   value arguments; ///< the map of a row or a call, or the list of a key
   value expect{};  ///< null, "absent", "present", or old values
+  value_map add{}; ///< of a store
 };
 
 struct entry {
@@ -67,8 +74,13 @@ struct entry {
   std::uint64_t attempts = 0; ///< operations that have ended without effect
   std::uint64_t height = 0;   ///< of the last outcome
   std::uint64_t created_ms = 0, size_bytes = 0;
-  bool is_ordered = true; ///< its outcome can depend on other rows
-  bool is_frozen = false; ///< its contract takes no operations now
+  bool is_ordered = true;   ///< its outcome can depend on other rows
+  bool is_frozen = false;   ///< its contract takes no operations now
+  value_map differences{};  ///< of an update in place: what it has added to counters
+  bool is_addition = false; ///< it changes nothing else
+  /// R7.2: it comes after the entries that provide what it needs. That is a row that it refers
+  /// to, or the end of all references to a row that it removes.
+  link_ids needs{}, provides{};
 
   bool is_delete() const {
     return action == entry_action::remove || action == entry_action::truncate;
@@ -80,7 +92,8 @@ struct entry {
     return decision == decision::overwrite
            || (table != nullptr && table->on_conflict == conflict_rule::local);
   }
-  /// Sets `key`, `old_key` and `is_ordered` of a captured change from its images.
+  /// Sets the keys, `is_ordered`, `is_addition` and the links of a captured change, from its
+  /// images and `differences`.
   void derive_keys();
 };
 
@@ -96,6 +109,9 @@ void each_key(const entry& change, const auto& visit) {
 /// The id of the operation that begins with this entry: its time, the six digits of `instance`,
 /// and a digest. A restored database derives the same id again, so sending is idempotent.
 std::string operation_id_of(const entry& first, const std::string& instance);
+/// The id of an operation that has several transactions (R7.3). It depends on all its entries.
+std::string merged_id_of(const unit& entries, const std::string& instance);
+
 /// The time in such an id. Nothing if it is not one of this instance.
 std::optional<std::uint64_t> created_ms_of(std::string_view id, const std::string& instance);
 

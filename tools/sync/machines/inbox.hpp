@@ -24,7 +24,7 @@ enum class inbox_status {
   rejected,   ///< by the local table
   paused,     ///< one of too many deletes
   referenced, ///< a delete of a row that other rows depend on
-  behind,     ///< another row of its transaction is rejected, paused or referenced
+  behind, ///< its parent, or another row of its transaction, is rejected, paused or referenced
 };
 constexpr auto names_of(inbox_status) {
   return std::array{"waiting", "rejected", "paused", "referenced", "behind"};
@@ -52,6 +52,7 @@ struct row_change {
   value_map before{};  ///< the values that `fields` had on the chain, if they are known
   bool is_own = false; ///< this database has sent it, so the local row has it already
   bool is_new = false; ///< it has created the row
+  link_ids identities{}, parents{}; ///< of its row; the second only with `values`
 
   bool is_delete() const {
     return action == change_action::remove || action == change_action::erase;

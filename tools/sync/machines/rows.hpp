@@ -4,6 +4,7 @@
 #include "messages/base/result.hpp"
 #include "messages/encoding/value.hpp"
 
+#include <algorithm>
 #include <array>
 #include <map>
 #include <optional>
@@ -42,6 +43,10 @@ struct row_key {
   auto operator<=>(const row_key&) const = default;
 };
 
+/// A digest of a table and of values by which other rows refer to one of its rows.
+using link_id = std::string;
+using link_ids = std::set<link_id>;
+
 /// What the node itself has said about a row.
 struct chain_row {
   enum class presence {
@@ -51,11 +56,20 @@ struct chain_row {
     erased,
   };
   presence state = presence::unknown;
-  value_map values{};            ///< null for a field without a value; none for `opaque` ones
-  field_names opaque{};          ///< hidden from the account, or encrypted for other nodes
-  std::vector<value_map> past{}; ///< earlier values, if they were asked for
-  std::string problem{};         ///< why a value cannot be read
+  value_map values{};              ///< null for a field without a value; none for `opaque` ones
+  field_names opaque{};            ///< hidden from the account, or encrypted for other nodes
+  std::vector<value_map> past{};   ///< earlier values, if they were asked for
+  std::string problem{};           ///< why a value cannot be read
+  link_ids parents{};              ///< the rows that it refers to
+  bool is_of_this_account = false; ///< which has changed it last
 };
+
+inline bool has_values(const chain_row& row, const value_map& values) {
+  return std::ranges::all_of(values, [&](const auto& field) {
+    const auto* theirs = find(row.values, field.first);
+    return theirs != nullptr ? *theirs == field.second : field.second.is_null();
+  });
+}
 
 /// What happens to a captured change whose old values are no longer those of the chain.
 enum class conflict_rule { wait, chain, local };
@@ -70,6 +84,9 @@ struct captured_table {
   bool may_read = true;
   bool has_constraints = false; ///< on the chain: references or unique values
   field_names unmapped{};       ///< fields without a column
+  field_names counters{};       ///< their differences are sent (R7.1)
+  bool may_store = true;
+  bool is_keyless = false; ///< the local table has no key, and each insert is a new row (R7.5)
 };
 
 /// A delete that empties a table of fewer rows does not pause.

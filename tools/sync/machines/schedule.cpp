@@ -56,29 +56,250 @@ void sort_by_commit(std::vector<unit>& units) {
     units[i] = std::move(ranked[i].second);
 }
 
-scheduler::turn scheduler::decide(const unit& entries) {
-  const bool is_frozen = std::ranges::any_of(entries, &entry::is_frozen);
-  bool is_blocked = false, can_go = !is_frozen;
-  for (const auto* change : entries) {
-    each_key(*change, [&](const row_key& key) {
-      const auto stuck = blockers_.find(key);
-      is_blocked = is_blocked || (stuck != blockers_.end() && stuck->second < change->number);
-      can_go = can_go && !busy_.contains(key);
-    });
-    // It could overtake the row that it refers to.
-    if (has_deferred_ && change->is_ordered) can_go = false;
+namespace {
+
+constexpr std::size_t max_merged_entries = 500, max_merged_bytes = 96 * 1024;
+
+/// Which units must have their outcome before which others are sent.
+class dependencies {
+public:
+  explicit dependencies(const std::vector<unit>& units) : units_(units), nodes_(units.size()) {
+    for (std::size_t i = 0; i < units.size(); ++i)
+      add(i);
   }
-  // One that may have been sent needs its receipt.
-  is_blocked = is_blocked && entries.front()->operation.empty();
-  for (const auto* change : entries)
-    each_key(*change, [&](const row_key& key) {
-      if (!is_blocked) return void(busy_.insert(key));
-      auto& first = blockers_.try_emplace(key, change->number).first->second;
-      first = std::min(first, change->number);
+
+  const std::vector<std::size_t>& predecessors(std::size_t place) const {
+    return nodes_[place].predecessors;
+  }
+
+  /// The same for all units that are connected.
+  std::size_t component(std::size_t place) {
+    while (nodes_[place].parent != place)
+      place = nodes_[place].parent = nodes_[nodes_[place].parent].parent;
+    return place;
+  }
+
+  bool is_hot(std::size_t place) {
+    return nodes_[component(place)].max_rounds >= min_merged_rounds;
+  }
+
+private:
+  struct node {
+    std::vector<std::size_t> predecessors;
+    std::size_t rounds = 1;                 ///< until it has its outcome
+    std::size_t parent = 0, max_rounds = 1; ///< of its component
+  };
+
+  /// The last unit that has written a row, and those that have added to it since.
+  struct row_users {
+    std::optional<std::size_t> writer;
+    std::vector<std::size_t> adders;
+  };
+
+  void add(std::size_t place) {
+    nodes_[place].parent = place;
+    for (const auto* change : units_[place]) {
+      each_key(*change,
+               [&](const row_key& key) { use_row(place, rows_[key], change->is_addition); });
+      for (const auto& link : change->needs)
+        for (const auto provider : providers_[link])
+          if (!is_same_load(*units_[provider].front(), *change)) follow(place, provider);
+      for (const auto& link : change->provides)
+        providers_[link].push_back(place);
+      // Their order can matter although they share no row, so they are merged in one operation.
+      if (change->is_ordered)
+        connect(place, std::exchange(last_ordered_, place).value_or(place));
+    }
+  }
+
+  /// A table whose rows each refer to the one before would need a round for each.
+  static bool is_same_load(const entry& left, const entry& right) {
+    return left.action == entry_action::load && right.action == entry_action::load
+           && left.table == right.table;
+  }
+
+  /// R7.1: additions commute.
+  void use_row(std::size_t place, row_users& users, bool is_addition) {
+    if (users.writer) follow(place, *users.writer);
+    if (is_addition) return users.adders.push_back(place);
+    for (const auto adder : std::exchange(users.adders, {}))
+      follow(place, adder);
+    users.writer = place;
+  }
+
+  void follow(std::size_t place, std::size_t earlier) {
+    if (earlier == place) return;
+    auto& later = nodes_[place];
+    later.predecessors.push_back(earlier);
+    later.rounds = std::max(later.rounds, nodes_[earlier].rounds + 1);
+    connect(place, earlier);
+  }
+
+  void connect(std::size_t place, std::size_t earlier) {
+    const auto root = component(earlier), other = component(place);
+    nodes_[other].parent = root;
+    nodes_[root].max_rounds =
+        std::max({nodes_[root].max_rounds, nodes_[other].max_rounds, nodes_[place].rounds});
+  }
+
+  const std::vector<unit>& units_;
+  std::vector<node> nodes_;
+  std::map<row_key, row_users> rows_;
+  std::unordered_map<link_id, std::vector<std::size_t>> providers_;
+  std::optional<std::size_t> last_ordered_;
+};
+
+class scheduler {
+public:
+  scheduler(const std::vector<unit>& units, obstacles earlier)
+      : units_(units), earlier_(std::move(earlier)), graph_(units) {}
+
+  std::vector<scheduled_unit> run() {
+    for (std::size_t i = 0; i < units_.size(); ++i)
+      decide(i);
+    for (auto& [entries, when] : out_)
+      if (when == turn::merged) std::ranges::sort(entries, {}, &entry::number);
+    return std::move(out_);
+  }
+
+private:
+  struct group {
+    std::optional<std::size_t> place; ///< in `out_`
+    std::size_t size_bytes = 0;
+    bool is_closed = false;
+  };
+
+  void decide(std::size_t place) {
+    const auto& entries = units_[place];
+    if (const auto stuck = obstacle_of(entries)) {
+      block_followers(entries);
+      return put(entries, *stuck);
+    }
+    const bool is_frozen = std::ranges::any_of(entries, &entry::is_frozen),
+               is_ordered = std::ranges::any_of(entries, &entry::is_ordered);
+    // It could take a unique value before another row has given it up.
+    const bool must_wait = is_frozen || (is_ordered && has_deferred_);
+    auto& hot = groups_[graph_.component(place)];
+    if (!must_wait && graph_.is_hot(place) && may_merge(entries, hot)
+        && follows_only(place, hot.place))
+      return merge(entries, hot);
+    if (!must_wait && follows_only(place, std::nullopt)) {
+      hot.is_closed = hot.is_closed || (is_ordered && hot.place);
+      return put(entries, turn::now);
+    }
+    const auto frees_nothing = [](const entry* change) { return change->is_new_row(); };
+    has_deferred_ =
+        has_deferred_ || (!is_frozen && !std::ranges::all_of(entries, frees_nothing));
+    put(entries, turn::later);
+  }
+
+  void put(const unit& entries, turn when) {
+    places_.push_back(out_.size());
+    out_.push_back({entries, when});
+  }
+
+  std::optional<turn> obstacle_of(const unit& entries) const {
+    if (!entries.front()->operation.empty()) return std::nullopt; // it needs its receipt
+    bool is_blocked = false, is_orphaned = false;
+    for (const auto* change : entries) {
+      const auto is_behind = [&](const auto& blockers, const auto& name) {
+        const auto stuck = blockers.find(name);
+        return stuck != blockers.end() && stuck->second < change->number;
+      };
+      each_key(*change, [&](const row_key& key) {
+        is_blocked = is_blocked || is_behind(earlier_.keys, key);
+      });
+      for (const auto& link : change->needs) { // R7.2
+        const auto discarded = earlier_.discarded.find(link);
+        is_blocked = is_blocked || is_behind(earlier_.links, link);
+        is_orphaned =
+            is_orphaned
+            || (discarded != earlier_.discarded.end() && change->number <= discarded->second
+                && !change->is_delete() && change->decision == decision::none);
+      }
+    }
+    return is_blocked    ? turn::blocked
+           : is_orphaned ? std::optional(turn::orphaned)
+                         : std::nullopt;
+  }
+
+  void block_followers(const unit& entries) {
+    for (const auto* change : entries) {
+      const auto block = [&](auto& blockers, const auto& name) {
+        auto& first = blockers.try_emplace(name, change->number).first->second;
+        first = std::min(first, change->number);
+      };
+      each_key(*change, [&](const row_key& key) { block(earlier_.keys, key); });
+      for (const auto& link : change->provides)
+        block(earlier_.links, link);
+    }
+  }
+
+  /// Whether each unit that it depends on is in this operation, or will not be sent.
+  bool follows_only(std::size_t place, std::optional<std::size_t> operation) const {
+    return std::ranges::all_of(graph_.predecessors(place), [&](std::size_t earlier) {
+      return places_[earlier] == operation || out_[places_[earlier]].when >= turn::blocked;
     });
-  if (is_blocked) return turn::blocked;
-  has_deferred_ = has_deferred_ || (!can_go && !is_frozen);
-  return can_go ? turn::now : turn::later;
+  }
+
+  /// A restored database would merge otherwise, and so get other ids. Then only conditions keep
+  /// a transaction from taking effect again.
+  bool may_merge(const unit& entries, const group& hot) const {
+    const auto is_plain = [&](const entry* change) {
+      const auto is_readable = [](const auto& image) {
+        return !image || image->problem.empty();
+      };
+      return change->is_captured && change->operation.empty()
+             && change->decision == decision::none && change->action > entry_action::backfill
+             && change->old_key.empty() && !change->overwrites() && !change->problem
+             && is_readable(change->before) && is_readable(change->after)
+             && !earlier_.unmerged.contains(change->number);
+    };
+    const auto has_no_condition = [](const entry* change) {
+      return change->is_addition
+             || (change->before && change->after
+                 && change->before->values == change->after->values);
+    };
+    const bool only_adds = std::ranges::any_of(entries, &entry::is_addition)
+                           && std::ranges::all_of(entries, has_no_condition);
+    return !hot.is_closed && std::ranges::all_of(entries, is_plain) && !only_adds
+           && (hot.place ? out_[*hot.place].entries.size() : 0) + entries.size()
+                  <= max_merged_entries
+           && hot.size_bytes + bytes_of(entries) <= max_merged_bytes;
+  }
+
+  void merge(const unit& entries, group& hot) {
+    hot.size_bytes += bytes_of(entries);
+    if (!hot.place) {
+      hot.place = out_.size();
+      return put(entries, turn::now);
+    }
+    places_.push_back(*hot.place);
+    auto& operation = out_[*hot.place];
+    operation.when = turn::merged;
+    operation.entries.insert(operation.entries.end(), entries.begin(), entries.end());
+  }
+
+  const std::vector<unit>& units_;
+  obstacles earlier_;
+  dependencies graph_;
+  std::vector<scheduled_unit> out_;
+  std::vector<std::size_t> places_;               ///< of each unit in `out_`
+  std::unordered_map<std::size_t, group> groups_; ///< by component
+  bool has_deferred_ = false;
+};
+
+} // namespace
+
+std::size_t bytes_of(const unit& entries) {
+  std::size_t size = 0;
+  for (const auto* change : entries)
+    size += change->size_bytes;
+  return size;
+}
+
+std::vector<scheduled_unit> schedule(const std::vector<unit>& units, obstacles earlier) {
+  return scheduler(units, std::move(earlier)).run();
 }
 
 } // namespace tallymesh::tally::sync

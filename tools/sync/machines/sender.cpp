@@ -1,7 +1,5 @@
 #include "tools/sync/machines/sender.hpp"
 
-#include "tools/sync/machines/schedule.hpp"
-
 #include <algorithm>
 
 namespace tallymesh::tally::sync::sending {
@@ -15,13 +13,6 @@ std::size_t steps_in(const unit& entries) {
   for (const auto* change : entries)
     count += change->steps.size();
   return count;
-}
-
-std::size_t bytes_of(const unit& entries) {
-  std::size_t size = 0;
-  for (const auto* change : entries)
-    size += change->size_bytes;
-  return size;
 }
 
 const entry* entry_of_step(const unit& entries, std::size_t step) {
@@ -42,6 +33,7 @@ bool is_unconfirmed_delete(const entry& change) {
 /// bring an erased row back.
 bool needs_dry_run(const entry& change) {
   return change.table != nullptr && change.after && change.after->problem.empty()
+         && change.action != entry_action::backfill
          && (change.action == entry_action::load || change.overwrites());
 }
 
@@ -56,6 +48,12 @@ void guard_overwrite(const unit& entries, const entry& change) {
     first->steps.front().expect = "present";
 }
 
+/// R7.3: whether it has the id of an operation with several transactions.
+bool is_merged(const unit& entries, const std::string& instance) {
+  const auto& first = *entries.front();
+  return !first.operation.empty() && first.operation != operation_id_of(first, instance);
+}
+
 /// The row whose values the entry expects.
 const row_key& expected_key(const entry& change) {
   return change.old_key.empty() ? change.key : change.old_key;
@@ -67,11 +65,11 @@ bool is_harmless(const entry& change, const chain_row& row) {
   const bool exists = row.state == chain_row::presence::present;
   if (change.table == nullptr) return false;
   if (change.is_delete()) return !exists;
-  return change.is_new_row() && exists && change.after
-         && std::ranges::all_of(change.after->values, [&](const auto& field) {
-              const auto* theirs = find(row.values, field.first);
-              return theirs != nullptr ? *theirs == field.second : field.second.is_null();
-            });
+  // A later change of the application has overtaken it.
+  if (change.action == entry_action::backfill && (!exists || row.is_of_this_account))
+    return true;
+  return (change.is_new_row() || change.action == entry_action::backfill) && exists
+         && change.after && has_values(row, change.after->values);
 }
 
 } // namespace
@@ -100,7 +98,7 @@ void sender::on(window_read window) {
     round_.end.has_progress = true;
     return finish();
   }
-  choose(form_units(window), window);
+  choose(form_units(window), std::move(window.earlier));
 
   inspect_chain questions;
   auto taken = round_.unsaved.updates.size();
@@ -159,6 +157,10 @@ std::vector<unit> sender::form_units(const window_read& window) {
   for (auto& entries : transactions) {
     const bool is_sent = !entries.front()->operation.empty();
     const bool is_too_large = !is_sent && (entries.size() > max_unit_steps || is_stalled);
+    // R7.3: units that depend on it can be before the cut. The next window is larger.
+    if (!is_whole(entries) && is_merged(entries, options_.instance)
+        && window_ < options_.max_window)
+      return {};
     if (!is_whole(entries) && !is_too_large) continue;
     std::erase_if(entries, [&](entry* change) {
       if (change->decision != decision::discard) return false;
@@ -178,23 +180,43 @@ std::vector<unit> sender::form_units(const window_read& window) {
     }
   }
   sort_by_commit(units);
+  // Units that depend on one of its transactions can be older than its last one.
+  std::stable_partition(units.begin(), units.end(), [&](const unit& entries) {
+    return is_merged(entries, options_.instance);
+  });
   return units;
 }
 
-void sender::choose(const std::vector<unit>& units, const window_read& window) {
-  scheduler order(window.blockers);
+void sender::hold(const unit& entries, turn when) {
+  if (when == turn::blocked)
+    return record({entries, entry_status::waiting, "earlier_entry",
+                   "an earlier change that it depends on waits for a person"});
+  for (auto* change : entries) // so that a decision concerns all of them
+    change->operation = operation_id_of(*entries.front(), options_.instance);
+  record({entries, entry_status::refused, "parent_discarded",
+          "it refers to a row whose insert was discarded, and the chain may have another row "
+          "with that key"});
+}
+
+void sender::choose(const std::vector<unit>& units, obstacles earlier) {
+  earlier.unmerged = unmerged_;
+  for (const auto& update : round_.unsaved.updates) // R7.2: discarded in this round
+    for (const auto& link : update.changed->provides)
+      earlier.discarded[link] = round_.entries.back().number;
   std::size_t size = 0, count = 0;
-  for (const auto& entries : units) {
+  for (const auto& [entries, when] : schedule(units, std::move(earlier))) {
     if (count >= max_request_operations || size >= max_request_bytes) break;
     if (std::ranges::any_of(entries, &entry::is_frozen))
       round_.end.delay = "a contract is frozen";
-    const auto turn = order.decide(entries);
-    if (turn == scheduler::turn::blocked)
-      record({entries, entry_status::waiting, "earlier_entry",
-              "an earlier change of its row waits for a person"});
-    if (turn != scheduler::turn::now) continue;
+    if (when == turn::later) continue;
+    if (when >= turn::blocked && entries.front()->action != entry_action::load) {
+      hold(entries, when);
+      continue;
+    }
+    if (when >= turn::blocked) round_.held_loads[entries.front()] = when;
     const bool is_resent = !entries.front()->operation.empty();
-    const auto id = operation_id_of(*entries.front(), options_.instance);
+    const auto id = when == turn::merged ? merged_id_of(entries, options_.instance)
+                                         : operation_id_of(*entries.front(), options_.instance);
     for (auto* change : entries)
       if (!is_resent) change->operation = id; // E1
     if (!is_resent
@@ -231,7 +253,16 @@ void sender::prepare(const chain_inspected& chain) {
                 refusal->why.context, 0, refusal->cause});
         continue;
       }
-      if (settles_by_dry_run(entries, own_effects, chain.height)) continue;
+      const auto held = round_.held_loads.find(entries.front());
+      if (settles_by_dry_run(entries, own_effects, chain.height)) {
+        round_.unsaved.releases_waiting |= held != round_.held_loads.end();
+        continue;
+      }
+      if (held != round_.held_loads.end()) {
+        entries.front()->operation.clear();
+        hold(entries, held->second);
+        continue;
+      }
       if (steps_in(entries) > max_unit_steps) {
         refuse_as_too_large({entries});
         continue;
@@ -253,7 +284,7 @@ void sender::prepare(const chain_inspected& chain) {
 bool sender::settles_by_dry_run(const unit& entries, std::span<const store_effect> effects,
                                 std::uint64_t height) {
   using enum store_effect;
-  for (const auto* change : entries) {
+  for (auto* change : entries) {
     if (!needs_dry_run(*change)) continue;
     const auto result = std::exchange(effects, effects.subspan(1)).front();
     const bool is_load =
@@ -270,7 +301,10 @@ bool sender::settles_by_dry_run(const unit& entries, std::span<const store_effec
       why = change->after->opaque.empty()
                 ? "the chain has this row with other values"
                 : "the chain has this row, and this node cannot compare its encrypted values";
-    if (result == changed || result == unchanged) guard_overwrite(entries, *change);
+    if (result == changed || result == unchanged)
+      guard_overwrite(entries, *change);
+    else if (!change->table->counters.empty() && !moved_keys(entries).contains(change->key))
+      change->steps = {unconditional_store(*change)}; // there is nothing to add to
     if (why == nullptr) continue;
     round_.failures.push_back(
         {entries, entry_status::conflict, "conflict", why, height, change});
@@ -307,6 +341,9 @@ void sender::judge(const unit& entries, const receipt& answer, bool has_gap) {
     round_.end.delay = answer.detail;
   } else if (answer.result == done || answer.result == no_change) {
     record({entries, entry_status::done, answer.reason, {}, answer.height});
+  } else if (is_merged(entries, options_.instance)) {
+    if (answer.result == postponed) round_.end.delay = answer.detail;
+    unmerge(entries, decided.cause);
   } else if (answer.result == postponed || (answer.result == needs_other_row && has_gap)) {
     round_.end.delay = answer.detail;
     send_again(entries);
@@ -374,6 +411,15 @@ void sender::send_again(const unit& entries) {
   record({entries, selected_});
 }
 
+/// R7.3: the transactions have not used their own ids yet. That of `cause` goes alone next
+/// time.
+void sender::unmerge(const unit& entries, const entry* cause) {
+  unmerged_.insert((cause != nullptr ? cause : entries.front())->number);
+  for (auto* change : entries)
+    change->operation.clear();
+  record({entries, selected_});
+}
+
 void sender::record(const outcome& decided) {
   auto& unsaved = round_.unsaved;
   for (const auto* change : decided.entries) {
@@ -387,6 +433,7 @@ void sender::record(const outcome& decided) {
     }
     if (decided.status == selected_) continue;
     ++finished_;
+    unmerged_.erase(change->number);
     update.is_erased = round_.erased.contains(change);
     if (update.is_erased && update.status != entry_status::done)
       update.status = entry_status::discarded;
@@ -404,7 +451,8 @@ void sender::record(const outcome& decided) {
 
 /// R1.4: the fields that it has changed get the values of the chain. No row is deleted for it.
 void sender::give_up(const entry& change) {
-  if (change.table == nullptr || !change.table->receives || (!change.before && !change.after))
+  if (change.table == nullptr || !change.table->receives || change.table->is_keyless
+      || (!change.before && !change.after))
     return;
   const auto fields = changed_fields(change);
   each_key(change, [&](const row_key& key) {

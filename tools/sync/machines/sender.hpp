@@ -3,8 +3,8 @@
 // After any failure the next event is round_started. Pure; one thread.
 #pragma once
 
-#include "tools/sync/machines/entry.hpp"
 #include "tools/sync/machines/inbox.hpp"
+#include "tools/sync/machines/schedule.hpp"
 
 #include <span>
 #include <variant>
@@ -24,7 +24,7 @@ struct receipt {
     conflict,
     not_found,
     too_large,
-    needs_other_row, ///< a reference or a unique value
+    needs_other_row, ///< a reference, a unique value, or the limit of a counter
     postponed,       ///< not executed; a new operation can succeed
     refused,
   };
@@ -47,8 +47,7 @@ struct window_read {
   std::set<std::string> unfinished{};
   std::uint64_t deletes_behind = 0; ///< unsent and unconfirmed ones behind the cut
   std::set<const captured_table*> empty_tables{}; ///< of those with deletes
-  /// For each key, the first entry that is refused, in conflict or waiting.
-  std::map<row_key, std::uint64_t> blockers{};
+  obstacles earlier{};                            ///< at least those that concern `entries`
 };
 
 struct chain_inspected {
@@ -80,8 +79,8 @@ struct inspect_chain {
   std::set<row_key> rows;
 };
 
-/// Stores a new status, with transaction, operation, steps, keys, is_split and attempts of the
-/// entry.
+/// Stores a new status, with transaction, operation, steps, keys, links, is_split and attempts
+/// of the entry. A discarded one also gets the number of the newest entry.
 struct entry_update {
   const entry* changed = nullptr;
   entry_status status = entry_status::pending;
@@ -154,7 +153,8 @@ private:
 
   bool deletes_too_much(const window_read& window) const;
   std::vector<unit> form_units(const window_read& window);
-  void choose(const std::vector<unit>& units, const window_read& window);
+  void choose(const std::vector<unit>& units, obstacles earlier);
+  void hold(const unit& entries, turn when);
   void prepare(const chain_inspected& chain);
   bool settles_by_dry_run(const unit& entries, std::span<const store_effect> effects,
                           std::uint64_t height);
@@ -162,6 +162,7 @@ private:
   void explain(outcome failure, const std::map<row_key, chain_row>& on_chain);
   void refuse_as_too_large(outcome refusal);
   void send_again(const unit& entries);
+  void unmerge(const unit& entries, const entry* cause);
   void record(const outcome& decided);
   void give_up(const entry& change);
   void flush();
@@ -172,6 +173,7 @@ private:
   entry_status selected_ = entry_status::loading;
   std::size_t window_;
   std::uint64_t finished_ = 0;
+  std::set<std::uint64_t> unmerged_; ///< see obstacles
   std::vector<effect> effects_;
 
   struct round_state {
@@ -181,6 +183,8 @@ private:
     std::vector<submit::operation> outgoing{};
     std::vector<outcome> failures{}; ///< they need the rows of the chain
     std::set<const entry*> erased{};
+    std::map<const entry*, turn>
+        held_loads{}; ///< they are held unless the chain has their rows
     persist unsaved{};
     end_round end{};
   } round_;

@@ -104,10 +104,9 @@ result<void> decode_captured(entry& change, const outbox_row& stored, const bind
   if (stored.arguments.empty() && stored.expect.empty())
     return unreadable_entry(
         "the trigger could not read this change; discard it, and run `tally sync verify`");
-  change.table = &bound->rules;
   if (!stored.expect.empty()) change.before = bound->read(stored.expect);
   if (!stored.arguments.empty()) change.after = bound->read(stored.arguments);
-  change.derive_keys();
+  bound->complete(change);
   return {};
 }
 
@@ -123,9 +122,11 @@ std::vector<step> steps_in(const std::string& request) {
     };
     const auto contract = text_at(item, "contract") + ".", action = text_at(item, "action");
     const auto kind = enum_named<entry_action>(action);
+    const auto added = part("add").as<value_map>() ? part("add") : value();
     if (kind == entry_action::store || kind == entry_action::remove)
       steps.push_back({*kind, contract + text_at(*arguments, "table"),
-                       part(kind == entry_action::store ? "row" : "key"), part("expect")});
+                       part(kind == entry_action::store ? "row" : "key"), part("expect"),
+                       added.is_null() ? value_map() : *added.as<value_map>()});
     else
       steps.push_back({entry_action::call, contract + action, value_of(*arguments)});
   }
@@ -146,6 +147,7 @@ void write_members(text::json_out& out, const step& change) {
       .field("table", name);
   out.key(change.action == entry_action::store ? "row" : "key").typed(change.arguments);
   if (!change.expect.is_null()) out.key("expect").typed(change.expect);
+  if (!change.add.empty()) out.key("add").typed(change.add);
   out.end_object();
 }
 
@@ -277,7 +279,9 @@ result<unsent_rows> unsent_among(local_database& local, const plan& planned, std
   const auto look_up = [&](const auto& part) -> result<void> {
     std::set<std::string> tables;
     for (const auto& key : part)
-      tables.insert(planned.receiver_of(key.table)->settings.local);
+      if (const auto* bound = planned.receiver_of(key.table); !bound->rules.is_keyless)
+        tables.insert(bound->settings.local);
+    if (tables.empty()) return {};
     const auto list = local.key_list(part);
     std::size_t count = 0;
     TALLYMESH_CHECK(each_entry(local, planned, unsent_after(at),
@@ -300,6 +304,23 @@ result<unsent_rows> unsent_among(local_database& local, const plan& planned, std
   };
   TALLYMESH_CHECK(in_parts(keys, look_up));
   return unsent;
+}
+
+result<void> each_unsent_insert(local_database& local, const binding& bound, std::uint64_t at,
+                                const std::function<void(const entry&)>& visit) {
+  const auto& sql = local.sql();
+  TALLYMESH_CHECK(local.session().execute(
+      "select " + outbox_row::columns(sql) + " from " + sql.outbox
+          + " where local_table = " + sql.text(bound.settings.local) + " and "
+          + is_in("action", entry_action::load, entry_action::insert) + " and ("
+          + is_unfinished() + " or " + status_in(entry_status::done) + " and height > "
+          + std::to_string(at) + ")",
+      [&](database::session::row values) {
+        if (const auto change = decode_entry(outbox_row::from(sql, values), &bound, nullptr);
+            change.after)
+          visit(change);
+      }));
+  return {};
 }
 
 result<std::set<row_key>> all_unsent(local_database& local, const plan& planned,

@@ -42,6 +42,10 @@ using unsent_rows = std::map<row_key, applying::local_row::outbox>;
 /// have after the block `at`. If the outbox is too long to tell, all of them count as created.
 result<unsent_rows> unsent_among(local_database& local, const plan& planned, std::uint64_t at,
                                  const std::set<row_key>& keys);
+/// Calls `visit` with those of these changes that have added a row to the table.
+result<void> each_unsent_insert(local_database& local, const binding& bound, std::uint64_t at,
+                                const std::function<void(const entry&)>& visit);
+
 /// All such rows, and those with a repair in the outbox.
 result<std::set<row_key>> all_unsent(local_database& local, const plan& planned,
                                      std::uint64_t at);

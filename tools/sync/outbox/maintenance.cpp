@@ -123,7 +123,7 @@ result<void> purge_entries(local_database& local, const std::string& condition) 
   TALLYMESH_CHECK(local.run(
       "update " + local.sql().outbox
       + " set arguments = null, expect = null, request = null, chain_row = null, detail = null,"
-        " reason = 'erased', status = case when "
+        " links = null, reason = 'erased', status = case when "
       + status_in(done) + " then status else " + constant(discarded) + " end where not "
       + status_in(pending, loading, paused) + " and coalesce(reason, '') <> 'erased' and ("
       + condition + ")"));

@@ -7,6 +7,7 @@
 #include "tools/sync/outbox/maintenance.hpp"
 
 #include <algorithm>
+#include <sstream>
 
 namespace tallymesh::tally::sync {
 
@@ -31,6 +32,7 @@ sending::receipt::outcome outcome_named(std::string_view code) {
       {"missing_reference", needs_other_row},
       {"referenced", needs_other_row},
       {"not_unique", needs_other_row},
+      {"out_of_range", needs_other_row},
       {"expired", postponed},
       {"valid_too_long", postponed},
       {"block_full", postponed},
@@ -51,7 +53,10 @@ sending::store_effect effect_named(std::string_view name) {
                                : unknown;
 }
 
-cell_row outbox_cells(const sending::entry_update& update) {
+/// `newest`: the last entry of the outbox.
+cell_row outbox_cells(const sending::entry_update& update, std::uint64_t newest) {
+  const bool holds_others =
+      update.status > entry_status::loading && update.status != entry_status::done;
   const auto& change = *update.changed;
   return {number_cell(change.number),
           text_or_null(name_of(update.status)),
@@ -65,7 +70,9 @@ cell_row outbox_cells(const sending::entry_update& update) {
           text_or_null(stored_key(change)),
           text_or_null(change.old_key.to_text()),
           number_cell(change.is_split ? 1 : 0),
-          number_cell(change.attempts)};
+          number_cell(change.attempts),
+          text_or_null(holds_others ? join(change.provides, std::identity(), " ") : ""),
+          update.status == entry_status::discarded ? number_cell(newest) : database::cell()};
 }
 
 } // namespace
@@ -124,6 +131,7 @@ sender_driver::answer sender_driver::carry_out(const sending::read_window& reque
   TALLYMESH_CHECK(look_behind(window));
   TALLYMESH_CHECK(look_at_deletes(window));
   TALLYMESH_CHECK(find_blockers(window));
+  TALLYMESH_CHECK(find_stuck_links(window));
   return window;
 }
 
@@ -180,7 +188,33 @@ result<void> sender_driver::find_blockers(sending::window_read& window) {
                             + ") group by row_key, old_key order by 3"));
   for (const auto& row : found)
     for (const auto& key : {row[0], row[1]})
-      window.blockers.try_emplace(row_key::from_text(key), number_in(row[2]));
+      window.earlier.keys.try_emplace(row_key::from_text(key), number_in(row[2]));
+  return {};
+}
+
+result<void> sender_driver::find_stuck_links(sending::window_read& window) {
+  using enum entry_status;
+  link_ids needed;
+  for (const auto& change : window.entries)
+    needed.insert(change.needs.begin(), change.needs.end());
+  if (needed.empty()) return {};
+  TALLYMESH_CHECK(local_.session().execute(
+      "select number, links, last_dependent from " + local_.sql().outbox + " where "
+          + status_in(refused, conflict, waiting, discarded)
+          + " and links is not null and coalesce(last_dependent, number) >= case when "
+          + status_in(discarded) + " then " + std::to_string(window.entries.front().number)
+          + " else 0 end",
+      [&](database::session::row row) {
+        std::istringstream links{std::string(*row[1])};
+        for (link_id link; links >> link;) {
+          if (!needed.contains(link)) continue;
+          const auto number = number_in(row[2].value_or(*row[0]));
+          auto& known = (row[2] ? window.earlier.discarded : window.earlier.links)
+                            .try_emplace(link, number)
+                            .first->second;
+          known = row[2] ? std::max(known, number) : std::min(known, number);
+        }
+      }));
   return {};
 }
 
@@ -194,6 +228,7 @@ sender_driver::answer sender_driver::carry_out(const sending::pause_deletes&) {
 
 sender_driver::answer sender_driver::carry_out(const sending::inspect_chain& request) {
   sending::chain_inspected found;
+
   TALLYMESH_CHECK(in_parts(
       request.dry_runs,
       [&](const auto& part) -> result<void> {
@@ -205,6 +240,7 @@ sender_driver::answer sender_driver::carry_out(const sending::inspect_chain& req
                            {{"dry_run", "true"}, {"consistency", "latest"}}));
         for (const auto& response : responses) {
           const auto* tried = std::get_if<api::tried_line>(&response);
+
           found.effects.push_back(effect_named(tried ? tried->effect.c_str() : ""));
         }
         return {};
@@ -213,6 +249,10 @@ sender_driver::answer sender_driver::carry_out(const sending::inspect_chain& req
   TALLYMESH_TRY(found.height, head_height(chain_.node, request.dry_runs.empty()));
   TALLYMESH_TRY(const auto being_erased, ordered_erasures(chain_.node));
   for (std::size_t i = 0; i < found.effects.size(); ++i) {
+    if (const auto& [key, store] = request.dry_runs[i];
+        found.effects[i] == sending::store_effect::unknown) {
+      TALLYMESH_TRY(found.effects[i], effect_by_reading(key, store, being_erased));
+    }
     if (found.effects[i] != sending::store_effect::undeleted) continue;
     TALLYMESH_TRY(const auto row, newest_row(request.dry_runs[i].first, being_erased));
     if (row.state == chain_row::presence::erased)
@@ -224,12 +264,23 @@ sender_driver::answer sender_driver::carry_out(const sending::inspect_chain& req
   return found;
 }
 
+/// For a dry run that was refused: a partner can have a copy of rows that it may not store.
+result<sending::store_effect>
+sender_driver::effect_by_reading(const row_key& key, const step& store,
+                                 const std::set<row_key>& being_erased) {
+  using enum sending::store_effect;
+  TALLYMESH_TRY(const auto row, newest_row(key, being_erased));
+  if (row.state != chain_row::presence::present)
+    return row.state == chain_row::presence::unknown ? unknown : undeleted;
+  return has_values(row, *store.arguments.as<value_map>()) ? unchanged : changed;
+}
+
 result<chain_row> sender_driver::newest_row(const row_key& key,
                                             const std::set<row_key>& being_erased) {
   TALLYMESH_TRY(const auto* declared, chain_.table(key.table));
   if (declared == nullptr) return chain_row();
   TALLYMESH_TRY(const auto last, last_change_of(chain_.node, *declared, key));
-  chain_row row{last.state};
+  chain_row row{.state = last.state, .is_of_this_account = last.author == chain_.self.account};
   if (last.state == chain_row::presence::deleted && being_erased.contains(key))
     row.state = chain_row::presence::erased;
   if (last.state != chain_row::presence::present) return row;
@@ -318,8 +369,13 @@ sender_driver::answer sender_driver::carry_out(const sending::persist& request) 
   static const std::string columns[] = {
       "number",    "status",         "reason",       "detail",  "height",
       "chain_row", "transaction_id", "operation_id", "request", "row_key",
-      "old_key",   "is_split",       "attempts"};
+      "old_key",   "is_split",       "attempts",     "links",   "last_dependent"};
   const auto& outbox = local_.sql().outbox;
+  TALLYMESH_TRY(const auto newest, std::ranges::count(request.updates, entry_status::discarded,
+                                                      &sending::entry_update::status)
+                                           == 0
+                                       ? 0
+                                       : local_.number("select max(number) from " + outbox));
   std::vector<cell_row> rows;
   // Most entries end like this, and then need less work.
   std::map<std::uint64_t, std::vector<std::uint64_t>> executed_at;
@@ -331,7 +387,7 @@ sender_driver::answer sender_driver::carry_out(const sending::persist& request) 
     if (update.status == entry_status::done && update.reason == name_of(entry_status::done))
       executed_at[update.height].push_back(update.changed->number);
     else
-      rows.push_back(outbox_cells(update));
+      rows.push_back(outbox_cells(update, newest));
   }
   const auto store = [&]() -> result<void> {
     TALLYMESH_CHECK(local_.upsert(outbox, columns, 1, rows));
@@ -343,7 +399,7 @@ sender_driver::answer sender_driver::carry_out(const sending::persist& request) 
     }
     TALLYMESH_CHECK(local_.append_to_inbox(request.inbox));
     for (const auto& bound : plan_.tables) // the applier notices this for the others
-      if (!bound.receives && discarded.contains(&bound.rules)) {
+      if ((!bound.receives || bound.rules.is_keyless) && discarded.contains(&bound.rules)) {
         TALLYMESH_CHECK(local_.suspect(bound.settings.local, "changes of it were discarded"));
       }
     if (request.deletes) {

@@ -30,6 +30,9 @@ private:
   result<void> look_behind(sending::window_read& window);
   result<void> look_at_deletes(sending::window_read& window);
   result<void> find_blockers(sending::window_read& window);
+  result<void> find_stuck_links(sending::window_read& window);
+  result<sending::store_effect> effect_by_reading(const row_key& key, const step& store,
+                                                  const std::set<row_key>& being_erased);
   result<chain_row> newest_row(const row_key& key, const std::set<row_key>& being_erased);
   result<std::vector<api::result_line>> post(std::string lines, std::size_t count,
                                              const client::parameters& query);

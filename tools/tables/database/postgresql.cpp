@@ -287,7 +287,7 @@ result<std::unique_ptr<session>> open_postgresql(std::string_view settings,
   TALLYMESH_CHECK(opened->execute(
       "set TimeZone = 'UTC'; set DateStyle = 'ISO, YMD'; set extra_float_digits = 3;"
       "set bytea_output = 'hex'; set standard_conforming_strings = on; set jit = off;"
-      "set IntervalStyle = 'postgres';"
+      "set IntervalStyle = 'postgres'; set lc_monetary = 'C';"
       "set default_transaction_isolation = 'read committed'; set synchronous_commit = on;"
       "set row_security = off;" // an error instead of a part of the rows
       "set enable_sort = off; set max_parallel_workers_per_gather = 0;"

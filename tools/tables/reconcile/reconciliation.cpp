@@ -112,7 +112,7 @@ private:
     }
     for (const auto& [name, text] : request_.tolerance) {
       TALLYMESH_TRY(const auto field, field_named(name));
-      if (!is_number_field(*field))
+      if (!field->is_exact_number())
         return make_error(errc::bad_config, "--tolerance is for numbers, and " + name + " is "
                                                 + field->type_text());
       if (!is_decimal_text(text) || text.starts_with('-'))
@@ -122,11 +122,6 @@ private:
         return make_error(errc::bad_config, "--tolerance names " + name + " twice");
     }
     return {};
-  }
-
-  static bool is_number_field(const contracts::field& field) {
-    return field.kind == contracts::field_kind::int64
-           || field.kind == contracts::field_kind::decimal;
   }
 
   /// `is_complete`: the row has no values besides these.
@@ -246,7 +241,7 @@ private:
                  field->name};
       if (fits)
         put(fields, name, std::move(one[0].second));
-      else if (field != nullptr && is_number_field(*field) && input.is_string()
+      else if (field != nullptr && field->is_exact_number() && input.is_string()
                && is_decimal_text(input.get_string()))
         put(fields, name, std::string(input.get_string()));
       else

@@ -60,6 +60,8 @@ result<std::string> read_time_cell(const field_rule& rule, std::optional<field_k
   auto as = rule.as;
   if (as == reading_as::automatic && target == field_kind::date) as = reading_as::date;
   if (as == reading_as::automatic && target == field_kind::datetime) as = reading_as::datetime;
+  if (as == reading_as::automatic && target == field_kind::local_datetime)
+    as = reading_as::local_datetime;
   if (as == reading_as::date && type == cell_type::datetime)
     return cell_fault("is a moment, whose day depends on a time zone; make a date of it in the "
                       "query");

@@ -1,12 +1,14 @@
 #include "tools/tables/source/column_form.hpp"
 
+#include "contracts/rows/dates.hpp"
+
 #include <algorithm>
 #include <array>
 
 namespace tallymesh::tally {
 
 void column_form::learn(std::string_view text) {
-  const bool is_time = rule_.as == reading_as::date || rule_.as == reading_as::datetime;
+  const bool is_time = rule_.as >= reading_as::date;
   if ((!is_time && rule_.as != reading_as::number) || !read_value(rule_, text)) return;
   if (!is_time) {
     has_thousands_ |= text.find(rule_.decimal_comma ? '.' : ',') != text.npos;
@@ -30,7 +32,7 @@ result<std::string> column_form::write(std::string_view value) const {
   if (rule_.values) return translated(value);
   std::string text(value);
   if (rule_.as == reading_as::number) text = number(value);
-  if (rule_.as != reading_as::date && rule_.as != reading_as::datetime) return text;
+  if (rule_.as < reading_as::date) return text;
   // Only an offset tells the two times apart that a clock shows when it is put back.
   auto in_utc = usual_time();
   in_utc.back().after = "Z";
@@ -95,8 +97,14 @@ std::optional<std::string> column_form::time(std::string_view value,
   if (!utc || form.empty()) return std::nullopt;
   const auto local =
       configs::from_utc(utc->civil, form.back().after == "Z" ? "Z" : rule_.zone).civil;
-  std::array parts{local.year,   local.month,  local.day,        local.hour,
-                   local.minute, local.second, local.millisecond};
+  const bool is_fine = local.microsecond % 1000 != 0;
+  std::array parts{local.year,
+                   local.month,
+                   local.day,
+                   local.hour,
+                   local.minute,
+                   local.second,
+                   local.microsecond / (is_fine ? 1 : 1000)};
   if (rule_.order == day_order::dmy) std::swap(parts[0], parts[2]);
   if (rule_.order == day_order::mdy) std::rotate(&parts[0], &parts[1], &parts[3]);
   std::vector<std::string> numbers;
@@ -109,13 +117,15 @@ std::optional<std::string> column_form::time(std::string_view value,
   std::string text;
   for (std::size_t i = 0; i < std::min(form.size(), numbers.size()); ++i) {
     const bool is_fraction = i + 1 == numbers.size();
-    const auto width = is_fraction ? 3 : form[i].width;
+    const auto width = !is_fraction ? form[i].width : is_fine ? 6 : 3;
     text += std::string(width - std::min(width, numbers[i].size()), '0') + numbers[i]
             + form[i].after;
   }
   // A form without seconds cannot hold every time.
   const auto read = read_value(rule_, text);
-  return read && *read == value ? std::optional(text) : std::nullopt;
+  return read && *read == contracts::without_zero_microseconds(std::string(value))
+             ? std::optional(text)
+             : std::nullopt;
 }
 
 } // namespace tallymesh::tally

@@ -84,9 +84,10 @@ std::string guessed_rule::toml() const {
     return rule.field + " = { from = " + column + ", values = { " + joined(pairs) + " } }";
   }
   if (rule.as == reading_as::automatic) return rule.field + " = " + column;
-  const auto* as = rule.as == reading_as::number ? "number"
-                   : rule.as == reading_as::date ? "date"
-                                                 : "datetime";
+  const auto* as = rule.as == reading_as::number     ? "number"
+                   : rule.as == reading_as::date     ? "date"
+                   : rule.as == reading_as::datetime ? "datetime"
+                                                     : "local_datetime";
   auto out = rule.field + " = { from = " + column + ", as = \"" + as + '"';
   if (!rule.zone.empty()) out += ", zone = \"" + rule.zone + '"';
   if (rule.decimal_comma) out += R"(, decimal = ",")";
@@ -114,11 +115,13 @@ notation_guess::notation_guess(contracts::field target, const std::string& colum
   };
   using contracts::field_kind;
   add_rule({});
-  if (target_.kind == field_kind::int64 || target_.kind == field_kind::decimal)
+  if (target_.is_exact_number() || target_.is_float())
     for (const bool comma : {false, true})
       add_rule({.as = reading_as::number, .decimal_comma = comma});
   for (const auto order : {day_order::ymd, day_order::dmy, day_order::mdy}) {
     if (target_.kind == field_kind::date) add_rule({.as = reading_as::date, .order = order});
+    if (target_.kind == field_kind::local_datetime)
+      add_rule({.as = reading_as::local_datetime, .order = order});
     if (target_.kind != field_kind::datetime) continue;
     for (const auto* zone : {"", "Z"}) // any zone shows that one is needed
       add_rule({.as = reading_as::datetime, .order = order, .zone = zone});

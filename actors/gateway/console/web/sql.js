@@ -5,7 +5,10 @@ import { fieldOf, typeOf } from './parts/values.js';
 
 const quoted = (text, quote = '"') => quote + text.replaceAll(quote, quote + quote) + quote;
 const symbols = { eq: '=', gt: '>', gte: '>=', lt: '<', lte: '<=' };
+const float = /^-?\d+(\.\d+)?(e[-+]?\d+)?$/i;
+const numbers = ['int64', 'decimal', 'float32', 'float64'];
 const patterns = {
+  float32: float, float64: float,
   int64: /^-?\d+$/, decimal: /^-?\d+(\.\d+)?$/, bool: /^(true|false)$/, bytes: /^([0-9a-f]{2})*$/i, date: /^\d{4}-\d\d-\d\d$/,
 };
 
@@ -23,25 +26,28 @@ export function column(table, field) {
 }
 
 /** With its offset, a local time has one meaning, also while the clocks are put back. */
-function localTime(date) {
+function localTime(text) {
+  const date = new Date(text);
+  const micros = text.match(/\.\d{3}(\d*)/)?.[1] ?? ''; // a Date has only milliseconds
   if (isNaN(date)) refuse();
   const minutes = -Math.round(date.getTimezoneOffset());
   const offset = (minutes < 0 ? '-' : '+') + new Date(Math.abs(minutes) * 60000).toJSON().slice(11, 16);
-  return new Date(+date + minutes * 60000).toJSON().replace(/(:00\.000)?Z$/, offset);
+  return new Date(+date + minutes * 60000).toJSON().replace(micros ? 'Z' : /(:00\.000)?Z$/, micros + offset);
 }
 
 function literal(kind, text) {
   if (patterns[kind]?.test(text) === false) refuse();
-  if (kind === 'int64' || kind === 'decimal' || kind === 'bool') return text;
-  return (kind === 'bytes' ? 'x' : '') + quoted(kind === 'datetime' ? localTime(new Date(text)) : text, "'");
+  if (numbers.includes(kind) || kind === 'bool') return text;
+  if (kind === 'uuid') return quoted(text.toLowerCase(), "'");
+  return (kind === 'bytes' ? 'x' : '') + quoted(kind === 'datetime' ? localTime(text) : text, "'");
 }
 
 /** The first day of a month such as "2026-11", and that of the next one. */
 function monthBounds(kind, text) {
-  if (!/^[1-9]\d{3}-(0[1-9]|1[0-2])$/.test(text) || !kind.startsWith('date')) refuse();
+  if (!/^[1-9]\d{3}-(0[1-9]|1[0-2])$/.test(text) || !kind.includes('date')) refuse();
   const [year, month] = text.split('-');
   return [month - 1, month].map((index) =>
-    (kind === 'date' ? new Date(Date.UTC(year, index)).toJSON().slice(0, 10) : new Date(year, index).toJSON()));
+    (kind !== 'datetime' ? new Date(Date.UTC(year, index)).toJSON().slice(0, 10) : new Date(year, index).toJSON()));
 }
 
 function condition(table, [name, text]) {
@@ -77,9 +83,10 @@ export function termsOf(table) {
     const periods = [term('month', `strftime('%Y-%m', ${name})`, true), term('year', `strftime('%Y', ${name})`, true)];
     const itself = term('', name, true);
     if (kind === 'date') return [itself, ...periods, ...extremes];
-    if (kind === 'datetime') return [itself, term('day', `date(${name})`, true), ...periods, ...extremes];
-    if (kind !== 'int64' && kind !== 'decimal') return [itself];
-    return [itself, term('sum', `sum(${name})`), term('avg', `round(avg(${name}), ${Number(scale) + 2})`), ...extremes];
+    if (kind === 'datetime' || kind === 'local_datetime') return [itself, term('day', `date(${name})`, true), ...periods, ...extremes];
+    if (!numbers.includes(kind)) return [itself];
+    const average = kind.startsWith('float') ? `avg(${name})` : `round(avg(${name}), ${Number(scale) + 2})`;
+    return [itself, term('sum', `sum(${name})`), term('avg', average), ...extremes];
   };
   return [{ id: '.count', how: 'count', sql: 'count(*)' }, ...table.columns.flatMap(ofField)];
 }

@@ -30,8 +30,8 @@ std::optional<std::int64_t> time_in(const std::string& text) {
       return (now - std::chrono::minutes(std::int64_t{count} * minutes))
           .time_since_epoch()
           .count();
-  const auto ms = moment_of(text == "today" ? time_text(wall_clock_ms()).substr(0, 10) : text);
-  return ms ? std::optional(*ms) : std::nullopt;
+  const auto us = moment_of(text == "today" ? time_text(wall_clock_ms()).substr(0, 10) : text);
+  return us ? std::optional(*us / 1000) : std::nullopt;
 }
 
 result<client::parameters> query_of(const changes_options& options) {

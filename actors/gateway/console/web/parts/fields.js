@@ -3,11 +3,33 @@ import { t } from '../format.js';
 import { html, useLayoutEffect, useRef, useState } from '../ui.js';
 import { choiceOf, Label, typeOf } from './values.js';
 
-const patterns = { int64: /^-?\d+$/, decimal: /^-?\d+(\.\d+)?$/, bytes: /^([0-9a-fA-F]{2})*$/ };
+const float = /^(-?(\d+(\.\d+)?([eE](\+|-)?\d+)?|Infinity)|NaN)$/;
+const patterns = {
+  int64: /^-?\d+$/, decimal: /^-?\d+(\.\d+)?$/, float32: float, float64: float, bytes: /^([0-9a-fA-F]{2})*$/,
+  uuid: /^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$/,
+  datetime: /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,6})?(Z|(\+|-)\d\d:\d\d)$/,
+  local_datetime: /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d{1,6})?$/,
+};
 const isNested = (kind) => kind === 'list' || kind === 'record';
 
 export { typeOf };
-export const isNumeric = (type) => ['int64', 'decimal'].includes(typeOf(type).kind);
+export const isNumeric = (type) => ['int64', 'decimal', 'float32', 'float64'].includes(typeOf(type).kind);
+
+/** A range that ends at 23:59 includes that minute. */
+export function upperBound(type, text) {
+  const { kind, precision } = typeOf(type);
+  const end = kind === 'datetime' ? text?.replace(':00.000Z', ':59.999Z') : text;
+  return kind === 'datetime' && precision ? end?.replace(/(\.\d{3})Z$/, (_, ms) => `${ms}999Z`) : end;
+}
+
+function isJson(text) {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
 
 /** Numbers become strings, because JSON.parse would round them. Undefined if the text is no JSON. */
 function parseExactly(text) {
@@ -26,21 +48,23 @@ export function valueFrom(type, text) {
   return kind === 'bool' ? text === 'true' : text;
 }
 
-function numberFault(text, { scale = 0, min, max }) {
+function numberFault(text, { scale = 0, precision, min, max }) {
   const decimals = (number) => (number.split('.')[1] ?? '').replace(/0+$/, '');
   const units = (number) => BigInt(number.split('.')[0] + decimals(number).padEnd(scale, '0'));
   if (decimals(text).length > scale) return t('fault.scale', { n: scale });
   if (min && units(text) < units(min)) return t('fault.min', { min });
   if (max && units(text) > units(max)) return t('fault.max', { max });
-  if (BigInt.asIntN(64, units(text)) !== units(text)) return t('fault.digits');
+  const fits = precision ? String(units(text)).replace('-', '').length <= precision : BigInt.asIntN(64, units(text)) === units(text);
+  if (!fits) return t('fault.digits');
 }
 
 /** Why the node would refuse this text, if it would. */
 export function faultOf(type, text) {
   const { kind, ...limits } = typeOf(type);
   if (isNested(kind)) return parseExactly(text) === undefined ? t('fault.json') : undefined;
-  if (patterns[kind]?.test(text) === false) return t(`fault.${kind}`);
-  if (isNumeric(type)) return numberFault(text, limits);
+  if (patterns[kind]?.test(text) === false) return t(patterns[kind] === float ? 'fault.decimal' : `fault.${kind}`);
+  if (kind === 'json' && !isJson(text)) return t('fault.json');
+  if (kind === 'int64' || kind === 'decimal') return numberFault(text, limits);
   const length = kind === 'bytes' ? text.length / 2 : [...text].length;
   const digits = (limit) => ({ n: limit * (kind === 'bytes' ? 2 : 1) });
   if (length < limits.min) return t('fault.short', digits(limits.min));
@@ -56,14 +80,15 @@ function toLocal(text) {
   return shifted.toJSON()?.replace(/(:00)?\.000Z$|0*Z$/, '') ?? '';
 }
 
-/** `choiceText` gives the label of a value of one_of. */
-export function FieldInput({ type, multiline, choiceText = (choice) => choice, onText, ...rest }) {
-  const { kind, choices = ['true', 'false'] } = typeOf(type);
+/** `choiceText` gives the label of a value of one_of. `isBound`: it is one end of a range. */
+export function FieldInput({ type, multiline, isBound, choiceText = (choice) => choice, onText, ...rest }) {
+  const { kind, precision, choices = ['true', 'false'] } = typeOf(type);
   const common = { ...rest, onInput: (event) => onText(event.target.value) };
-  if (multiline || isNested(kind)) return html`<textarea rows="3" ...${common} />`;
+  if (multiline || isNested(kind) || kind === 'json') return html`<textarea rows="3" ...${common} />`;
   // Without `max`, browsers take years of six digits.
   if (kind === 'date') return html`<input type="date" max="9999-12-31" ...${common} />`;
-  if (kind === 'datetime')
+  // The input of the browser has no microseconds, so such times are entered as text.
+  if (kind === 'datetime' && (isBound || !precision))
     return html`<input type="datetime-local" step="any" max="9999-12-31T23:59" ...${rest} value=${toLocal(rest.value)}
       onInput=${(event) => onText(new Date(event.target.value).toJSON() ?? '')} />`;
   if (kind !== 'bool' && kind !== 'one_of') return html`<input type="text" pattern=${patterns[kind]?.source} autocomplete="off" ...${common} />`;
@@ -107,11 +132,12 @@ export function CheckedInput({ owner, field, fault, refusal, onText, ...rest }) 
 /** A line of a form. */
 export function Field({ owner, name, value, required, children, ...rest }) {
   const type = owner.fields[name];
-  const { optional, kind } = typeOf(type);
+  const { optional, kind, precision } = typeOf(type);
+  const hint = kind === 'datetime' && precision ? t('type.microseconds') : t(`type.${kind}`);
   const fault = value ? faultOf(type, value) : required ? t('fault.required') : undefined;
   return html`
     <label>
-      <span><${Label} owner=${owner} name=${name} /> <span class="muted">${t(`type.${kind}`)}${optional && t('type.optional')}</span></span>
+      <span><${Label} owner=${owner} name=${name} /> <span class="muted">${hint}${optional && t('type.optional')}</span></span>
       <${CheckedInput} owner=${owner} field=${name} name="field-${name}" value=${value} fault=${fault} aria-required=${required} ...${rest} />
       ${isNested(kind) && html`<small><code>${type}</code></small>`}
       ${children}

@@ -12,7 +12,7 @@ export const fieldOf = (row, name) => (row && Object.hasOwn(row, name) ? row[nam
 export function typeOf(text = '') {
   const [, optional, kind, inner = ''] = text.match(/^(optional\()?(?:encrypted\()?(\w+)\{(.*)\}/s) ?? [];
   if (kind === 'one_of') return { optional: Boolean(optional), kind, choices: inner.slice(1, -1).split('", "') };
-  const limits = Array.from(inner.matchAll(/\b(min|max|scale)="?([-\d.]+)/g), (match) => match.slice(1));
+  const limits = Array.from(inner.matchAll(/\b(min|max|scale|precision)="?([-\d.]+)/g), (match) => match.slice(1));
   return { optional: Boolean(optional), kind, ...Object.fromEntries(limits) };
 }
 
@@ -47,8 +47,10 @@ export function textOf(owner, name, value) {
   if (kind === 'decimal' && !owner.key?.includes(name) && /^-?(0|[1-9]\d*)(\.\d{1,18})?$/.test(value)) return decimal(value);
   const date = kind?.startsWith('date') && new Date(value);
   if (kind === 'date' && date.toJSON()?.slice(0, 10) === value) return time(date, { dateStyle: 'medium', timeZone: 'UTC' });
-  if (kind === 'datetime' && date.toJSON() === value) return time(date, { ...clock, fractionalSecondDigits: date % 1000 ? 3 : undefined });
-  return value;
+  if (kind === 'local_datetime') return value.replace(/^([\d-]{10})T([\d:]{8})(?:\.0{6})?/, '$1 $2');
+  if (kind !== 'datetime' || date.toJSON() !== value.replace(/(\.\d{3})\d{3}Z$/, '$1Z')) return value;
+  const micros = value.slice(23, -1).replace('000', ''); // a Date has only milliseconds
+  return time(date, { ...clock, fractionalSecondDigits: date % 1000 || micros ? 3 : undefined }).replace(/[.,]\d{3}\b/, `$&${micros}`);
 }
 
 export const keyText = (table, key) => key.map((value, i) => textOf(table, table.key[i], value)).join(', ');

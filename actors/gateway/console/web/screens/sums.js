@@ -3,7 +3,7 @@ import { describeTable, Failure } from '../api.js';
 import { t, time } from '../format.js';
 import { useLoad } from '../live.js';
 import { Loaded, Problem } from '../parts/basics.js';
-import { FieldInput } from '../parts/fields.js';
+import { FieldInput, isNumeric, upperBound } from '../parts/fields.js';
 import { JobState, runSql, termTitle, useJobsOff, useQuery } from '../parts/query.js';
 import { Result } from '../parts/result.js';
 import { choiceOf, fieldOf, Label, labelOf, Name, typeOf } from '../parts/values.js';
@@ -70,8 +70,10 @@ function Months({ value, onText }) {
 /** The ways to filter by a field. The first is the default. */
 function modesOf(table, field) {
   const { kind, optional } = typeOf(table.fields[field]);
-  const modes = { text: ['eq', 'contains', 'range'], int64: ['range', 'eq'], decimal: ['range', 'eq'], date: ['month', 'range', 'eq'], datetime: ['month', 'range', 'eq'] };
-  return [...(modes[kind] ?? ['eq']), ...(optional ? ['missing'] : [])];
+  const modes = isNumeric(table.fields[field]) ? ['range', 'eq']
+    : kind?.includes('date') ? ['month', 'range', 'eq']
+    : { text: ['eq', 'contains', 'range'], json: ['contains', 'eq'] }[kind] ?? ['eq'];
+  return [...modes, ...(optional ? ['missing'] : [])];
 }
 
 const relationsOf = (mode) => (mode === 'range' ? ['gte', 'lte'] : [mode]);
@@ -92,8 +94,7 @@ function filtersOf(table, conditions) {
 }
 
 function conditionsOf(table, filters) {
-  // A range that ends at 23:59 includes that minute.
-  const bound = (field, is, text) => (is === 'lte' && kindOf(table, field) === 'datetime' ? text?.replace(':00.000Z', ':59.999Z') : text);
+  const bound = (field, is, text) => (is === 'lte' ? upperBound(table.fields[field], text) : text);
   const all = filters.flatMap(({ field, mode, texts }) =>
     relationsOf(mode).map((is) => [`${field}.${is}`, is === 'missing' ? 'true' : bound(field, is, texts[is])]));
   return Object.fromEntries(all.filter(([, text]) => text));
@@ -105,7 +106,7 @@ function Filter({ table, filter: { field, mode, texts }, change, remove }) {
   const input = (is) => html`
     ${is === 'lte' && '–'}
     <${FieldInput} key=${is} type=${table.fields[field]} name="${field}.${is}" aria-label="${name} ${t(`filter.${is}`)}" value=${texts[is] ?? ''}
-      placeholder=${mode === 'range' ? t(`filter.${is}`) : ''} choiceText=${(choice) => choiceOf(table, field, choice)} onText=${setText(is)} />`;
+      isBound=${mode === 'range'} placeholder=${mode === 'range' ? t(`filter.${is}`) : ''} choiceText=${(choice) => choiceOf(table, field, choice)} onText=${setText(is)} />`;
   return html`
     <div class="filter">
       <${Label} owner=${table} name=${field} />
@@ -123,7 +124,7 @@ const readableFields = (table) => table.columns.filter((name) => fieldOf(table.h
 function Choices({ table, terms, state: { groups, values, filters }, change }) {
   const fields = readableFields(table);
   const offered = terms.filter((x) => !x.field || fields.includes(x.field));
-  const isPlain = (field) => !['decimal', 'date', 'datetime', 'bytes'].includes(kindOf(table, field)) && String(table.key) !== field;
+  const isPlain = (field) => ['text', 'int64', 'bool', 'one_of'].includes(kindOf(table, field)) && String(table.key) !== field;
   // An input with half a date has no value, and would select all rows.
   const check = (event) => change({ incomplete: [...event.currentTarget.elements].some((x) => x.validity.badInput) });
   return html`
@@ -168,7 +169,7 @@ function stateOf(table, terms, { group, values = '.count', sql, ...conditions })
   const ids = (text, isGroup) => (text?.split(',') ?? []).map((id) => terms.find((x) => x.id === id && Boolean(x.isGroup) === isGroup)?.id);
   const state = { groups: ids(group, true), values: ids(values, false), filters: filtersOf(table, conditions), sql };
   if (!state.filters || [...state.groups, ...state.values].includes(undefined)) return { groups: [], values: ['.count'], filters: [], broken: true };
-  const field = readableFields(table).find((name) => kindOf(table, name).startsWith('date'));
+  const field = readableFields(table).find((name) => kindOf(table, name).includes('date'));
   if (field && !state.filters.some((x) => x.field === field)) state.filters.unshift(newFilter(table, field));
   return state;
 }

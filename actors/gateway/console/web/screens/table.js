@@ -5,7 +5,7 @@ import { useEvent, useLoad } from '../live.js';
 import { Card, Empty, Loaded, Page, Pager, Problem, Table, Tabs, Value } from '../parts/basics.js';
 import { Change, changeId } from '../parts/changes.js';
 import { saveCsv } from '../parts/csv.js';
-import { CheckedInput, faultOf, isNumeric } from '../parts/fields.js';
+import { CheckedInput, faultOf, isNumeric, upperBound } from '../parts/fields.js';
 import { Forms } from '../parts/forms.js';
 import { JobState, runSql, saveWorkbook, useJob, useQuery } from '../parts/query.js';
 import { fieldOf, FieldValue, isolated, keyText, Label, labelOf, titleOf, typeOf } from '../parts/values.js';
@@ -33,7 +33,7 @@ function Filter({ table, by, sort, conditions }) {
   const [texts, setTexts] = useState(conditions);
   const [ranges, setRanges] = useState(Object.fromEntries(Object.keys(conditions).map((x) => [x.split('.')[0], !x.endsWith('.eq')])));
   const kindOf = (name) => typeOf(table.fields[name]).kind;
-  const isRange = (name) => fieldOf(ranges, name) ?? kindOf(name) === 'datetime';
+  const isRange = (name) => fieldOf(ranges, name) ?? kindOf(name).endsWith('datetime');
   const last = orders[order].findIndex((name) => isRange(name) || !texts[`${name}.eq`]);
   const fields = last < 0 ? orders[order] : orders[order].slice(0, last + 1);
   const relationsOf = (name) => (isRange(name) ? ['gte', 'lte'] : ['eq']);
@@ -41,8 +41,7 @@ function Filter({ table, by, sort, conditions }) {
 
   function submit(event) {
     event.preventDefault();
-    // A range that ends at 23:59 includes that minute.
-    const bound = (name, is, text) => (is === 'lte' && kindOf(name) === 'datetime' ? text?.replace(':00.000Z', ':59.999Z') : text);
+    const bound = (name, is, text) => (is === 'lte' ? upperBound(table.fields[name], text) : text);
     const given = fields.flatMap((name) => relationsOf(name).map((is) => [`${name}.${is}`, bound(name, is, texts[`${name}.${is}`])]));
     location.hash = to(['table', table.table], { by: order, sort, ...Object.fromEntries(given.filter(([, text]) => text)) });
   }
@@ -54,7 +53,7 @@ function Filter({ table, by, sort, conditions }) {
       ${is === 'lte' && '–'}
       <${CheckedInput} key=${is} owner=${table} field=${name} name="${name}.${is}" aria-label="${label(name)} ${t(`filter.${is}`)}" value=${text}
         placeholder=${is === 'eq' ? '' : t(`filter.${is}`)} fault=${isFree ? undefined : faultOf(table.fields[name], text)}
-        onText=${(typed) => setTexts({ ...texts, [`${name}.${is}`]: typed })} />`;
+        isBound=${is !== 'eq'} onText=${(typed) => setTexts({ ...texts, [`${name}.${is}`]: typed })} />`;
   }
 
   return html`

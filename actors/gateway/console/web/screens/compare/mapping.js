@@ -60,7 +60,7 @@ function Notation({ table, rule, set }) {
   if (kind === 'int64' || kind === 'decimal')
     return [menu('decimal', [['.', '1,234.50'], [',', '1.234,50']]),
       kind === 'decimal' && menu('decimals', [['0', t('compare.unscaled')], ['2', '1250 → 12.50'], ['3', '1250 → 1.250'], ['4', '1250 → 0.1250']])];
-  if (kind === 'date' || kind === 'datetime')
+  if (kind.includes('date'))
     return [menu('order', ['ymd', 'dmy', 'mdy'].map((x) => [x, t(`compare.${x}`)])),
       rule.zone && menu('zone', [...new Set([rule.zone, 'UTC', ...Intl.supportedValuesOf('timeZone')])].map(same))];
   if (kind !== 'one_of' && kind !== 'bool')

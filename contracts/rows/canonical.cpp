@@ -1,0 +1,264 @@
+#include "contracts/rows/canonical.hpp"
+
+#include "contracts/rows/dates.hpp"
+#include "messages/base/ascii.hpp"
+
+#include <algorithm>
+#include <bit>
+#include <charconv>
+#include <cmath>
+
+namespace tallymesh::contracts {
+
+namespace {
+
+__extension__ using uint128 = unsigned __int128;
+
+constexpr std::string_view decimal_digits = "0123456789", hex_digits = "0123456789abcdefABCDEF";
+
+bool has_only(std::string_view text, std::string_view allowed) {
+  return !text.empty() && text.find_first_not_of(allowed) == text.npos;
+}
+
+bool has_digits(int128 units, std::int64_t max_digits) {
+  int128 limit = 1;
+  for (; max_digits > 0; --max_digits)
+    limit *= 10;
+  return units < limit && units > -limit;
+}
+
+// --- Floats
+
+template <class Float>
+std::optional<Float> float_from_text(std::string_view text) {
+  constexpr std::size_t max_bytes = 1100; // all digits of the smallest double
+  if (text.starts_with('+') && !text.starts_with("+-")) text.remove_prefix(1);
+  if (text.size() > max_bytes || text.ends_with(')')) return std::nullopt; // nan(payload)
+  Float number = 0;
+  const auto [end, failure] = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (failure != std::errc() || end != text.data() + text.size()) return std::nullopt;
+  return std::isnan(number) ? std::numeric_limits<Float>::quiet_NaN() : number;
+}
+
+std::optional<double> float_from_text(const field& type, std::string_view text) {
+  if (type.kind == field_kind::float64) return float_from_text<double>(text);
+  return float_from_text<float>(text);
+}
+
+/// The C++ standard determines these digits.
+std::string float_text(const field& type, double number) {
+  if (std::isnan(number)) return "NaN";
+  if (std::isinf(number)) return number < 0 ? "-Infinity" : "Infinity";
+  char text[32];
+  const auto written = [&](auto exact) -> std::string {
+    using type_of = decltype(exact);
+    const auto size = std::abs(exact);
+
+    const auto format =
+        size == 0 || (size >= static_cast<type_of>(1e-4) && size < static_cast<type_of>(1e15))
+            ? std::chars_format::fixed
+            : std::chars_format::scientific;
+    return {text, std::to_chars(text, std::end(text), exact, format).ptr};
+  };
+  return type.kind == field_kind::float64 ? written(number)
+                                          : written(static_cast<float>(number));
+}
+
+std::optional<std::string> uuid_text(std::string_view text) {
+  constexpr std::string_view form = "00000000-0000-0000-0000-000000000000";
+  const auto fits = [](char given, char expected) {
+    return expected == '-' ? given == '-' : hex_digits.find(given) != hex_digits.npos;
+  };
+  return std::ranges::equal(text, form, fits) ? std::optional(to_lower(text)) : std::nullopt;
+}
+
+// --- Keys
+
+constexpr std::uint64_t float_sign = std::uint64_t{1} << 63;
+constexpr uint128 decimal_sign = uint128{1} << 127;
+
+std::size_t ordered_bytes(const field& type) { return type.is_float() ? 8 : 16; }
+
+// --- JSON
+
+/// Gas pays for only a few nanoseconds a byte, so it looks at single characters.
+class json_scanner {
+public:
+  explicit json_scanner(std::string_view text) : rest_(text) {}
+
+  bool is_valid() {
+    std::string closers; // of the open arrays and objects
+    for (;;) {
+      if (const bool is_object = take_token('{'); is_object || take('[')) {
+        closers += is_object ? '}' : ']';
+        if (!take_token(closers.back())) {
+          if (is_object && !take_name()) return false;
+          continue;
+        }
+        closers.pop_back();
+      } else if (!take_scalar()) {
+        return false;
+      }
+      auto open = closers.size();
+      while (open > 0 && take_token(closers[open - 1]))
+        --open;
+      if (open < closers.size()) closers.resize(open);
+      skip_whitespace();
+      if (open == 0) return rest_.empty();
+      if (!take(',') || (closers.back() == '}' && !take_name())) return false;
+    }
+  }
+
+private:
+  bool take(char expected) {
+    if (rest_.empty() || rest_.front() != expected) return false;
+    rest_.remove_prefix(1);
+    return true;
+  }
+
+  bool take_word(std::string_view word) {
+    if (!rest_.starts_with(word)) return false;
+    rest_.remove_prefix(word.size());
+    return true;
+  }
+
+  bool take_digits() {
+    const auto size = rest_.size();
+    while (!rest_.empty() && rest_.front() >= '0' && rest_.front() <= '9')
+      rest_.remove_prefix(1);
+    return rest_.size() < size;
+  }
+
+  void skip_whitespace() {
+    while (!rest_.empty() && rest_.front() <= ' '
+           && (take(' ') || take('\t') || take('\r') || take('\n'))) {
+    }
+  }
+
+  bool take_token(char token) {
+    skip_whitespace();
+    return take(token);
+  }
+
+  bool take_name() { return take_token('"') && take_rest_of_string() && take_token(':'); }
+
+  bool take_scalar() {
+    if (take('"')) return take_rest_of_string();
+    if (!rest_.empty() && rest_.front() > '9')
+      return take_word("true") || take_word("false") || take_word("null");
+    take('-');
+    if (!take('0') && !take_digits()) return false;
+    if (take('.') && !take_digits()) return false;
+    if (!take('e') && !take('E')) return true;
+    if (!take('+')) take('-');
+    return take_digits();
+  }
+
+  bool take_rest_of_string() {
+    while (!rest_.empty()) {
+      const auto next = static_cast<unsigned char>(rest_.front());
+      rest_.remove_prefix(1);
+      if (next == '"' || next < ' ') return next == '"';
+      if (next != '\\' || take('"') || take('\\') || take('/') || take('b') || take('f')
+          || take('n') || take('r') || take('t'))
+        continue;
+      if (!take('u') || rest_.size() < 4 || !has_only(rest_.substr(0, 4), hex_digits))
+        return false;
+    }
+    return false;
+  }
+
+  std::string_view rest_;
+};
+
+} // namespace
+
+std::optional<int128> units_from_text(std::string_view text, int scale) {
+  const bool is_negative = text.starts_with('-');
+  if (is_negative || text.starts_with('+')) text.remove_prefix(1);
+  const auto point = std::min(text.find('.'), text.size());
+  auto whole = text.substr(0, point);
+  const auto fraction = point < text.size() ? text.substr(point + 1) : "0";
+  const auto decimals = static_cast<std::size_t>(scale);
+  if (!has_only(whole, decimal_digits) || !has_only(fraction, decimal_digits)
+      || fraction.find_first_not_of('0', decimals) != fraction.npos)
+    return std::nullopt;
+  whole.remove_prefix(std::min(whole.find_first_not_of('0'), whole.size()));
+  if (std::ssize(whole) + scale > max_long_digits) return std::nullopt;
+  int128 units = 0;
+  for (const char digit : whole)
+    units = units * 10 + (digit - '0');
+  for (std::size_t i = 0; i < decimals; ++i)
+    units = units * 10 + (i < fraction.size() ? fraction[i] - '0' : 0);
+  return is_negative ? -units : units;
+}
+
+std::string units_text(int128 units, int scale) {
+  std::string reversed;
+  auto rest = units < 0 ? -static_cast<uint128>(units) : static_cast<uint128>(units);
+  for (int place = 0; rest > 0 || place <= scale; ++place, rest /= 10) {
+    if (place == scale && scale > 0) reversed += '.';
+    reversed += static_cast<char>('0' + rest % 10);
+  }
+  if (units < 0) reversed += '-';
+  return {reversed.rbegin(), reversed.rend()};
+}
+
+std::optional<std::string> canonical_text(const field& type, std::string_view text) {
+  if (type.kind == field_kind::uuid) return uuid_text(text);
+  if (type.kind == field_kind::local_datetime) return local_datetime_text(text);
+  if (type.is_float()) {
+    const auto number = float_from_text(type, text);
+    return number ? std::optional(float_text(type, *number)) : std::nullopt;
+  }
+  if (type.kind == field_kind::long_decimal) {
+    const auto units = units_from_text(text, type.scale);
+    return units && has_digits(*units, type.max) ? std::optional(units_text(*units, type.scale))
+                                                 : std::nullopt;
+  }
+  const auto us = microseconds_from_text(text);
+  if (!us || (type.scale == 0 && *us % 1000 != 0)) return std::nullopt;
+  return type.scale == 0 ? datetime_text(*us / 1000) : microseconds_text(*us);
+}
+
+std::optional<bytes> ordered_number(const field& type, std::string_view text) {
+  uint128 ordered = 0;
+  if (type.is_float()) {
+    const auto number = float_from_text(type, text);
+    if (!number) return std::nullopt;
+    const auto bits = std::bit_cast<std::uint64_t>(*number);
+    ordered = (bits & float_sign) != 0 ? ~bits : bits | float_sign;
+  } else {
+    const auto units = type.kind == field_kind::long_decimal ? units_from_text(text, type.scale)
+                                                             : std::nullopt;
+    if (!units) return std::nullopt;
+    ordered = static_cast<uint128>(*units) ^ decimal_sign;
+  }
+  bytes raw(ordered_bytes(type));
+  for (auto byte = raw.rbegin(); byte != raw.rend(); ++byte, ordered >>= 8)
+    *byte = static_cast<std::uint8_t>(ordered);
+  return raw;
+}
+
+std::optional<std::string> take_ordered_number(const field& type, bytes_view& raw) {
+  if (raw.size() < ordered_bytes(type)) return std::nullopt;
+  const auto taken =
+      std::exchange(raw, raw.subspan(ordered_bytes(type))).first(ordered_bytes(type));
+  uint128 ordered = 0;
+  for (const auto byte : taken)
+    ordered = ordered << 8 | byte;
+  const auto bits = static_cast<std::uint64_t>(ordered);
+  const auto text =
+      type.is_float() ? float_text(
+          {.kind = field_kind::float64},
+          std::bit_cast<double>((bits & float_sign) != 0 ? bits ^ float_sign : ~bits))
+                      : units_text(static_cast<int128>(ordered ^ decimal_sign), type.scale);
+  // Not all bytes are those of a value.
+  const auto again = ordered_number(type, text);
+  if (!again || !std::ranges::equal(*again, taken)) return std::nullopt;
+  return type.is_float() ? canonical_text(type, text) : text;
+}
+
+bool is_json(std::string_view text) { return json_scanner(text).is_valid(); }
+
+} // namespace tallymesh::contracts

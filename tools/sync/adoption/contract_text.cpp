@@ -1,0 +1,302 @@
+#include "tools/sync/adoption/contract_text.hpp"
+
+#include "messages/base/unicode.hpp"
+#include "tools/cli/output.hpp"
+#include "tools/sync/dialects/dialect.hpp"
+#include "tools/tables/contract_draft.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+using contracts::field_kind;
+
+const std::string table_indent(4, ' '), entry_indent(6, ' '), item_indent(8, ' ');
+
+/// The file defines those that it uses.
+constexpr std::pair<std::string_view, std::string_view> named_types[] = {
+    {"int8", "int64{min=-128, max=127}"},
+    {"uint8", "int64{min=0, max=255}"},
+    {"int16", "int64{min=-32768, max=32767}"},
+    {"uint16", "int64{min=0, max=65535}"},
+    {"int32", "int64{min=-2147483648, max=2147483647}"},
+    {"uint32", "int64{min=0, max=4294967295}"},
+    {"long_text", "text{max=262144}"},
+    {"long_bytes", "bytes{max=262144}"}};
+
+std::string definition_of(const std::pair<std::string_view, std::string_view>& type) {
+  return "local " + std::string(type.first) + " = " + std::string(type.second) + "\n";
+}
+
+std::string lua_string(std::string_view text) {
+  std::string quoted = "\"";
+  while (!text.empty()) {
+    const auto [code, size] = first_code_point(text);
+    char escape[16];
+    std::snprintf(escape, sizeof escape, "\\u{%X}", code);
+    if (code == '"' || code == '\\') quoted += '\\';
+    quoted += size == 0 ? "?" : code < ' ' || is_unsafe(code) ? escape : text.substr(0, size);
+    text.remove_prefix(std::max<std::size_t>(size, 1));
+  }
+  return quoted + '"';
+}
+
+std::string lua_list(const name_list& texts) { return "{ " + join(texts, lua_string) + " }"; }
+
+/// "name = ", also for a keyword.
+std::string lua_key(const std::string& name) {
+  return (field_name_for(name) == name ? name : "[" + lua_string(name) + "]") + " = ";
+}
+
+std::string lua_map(const auto& texts) {
+  return "{ "
+         + join(texts,
+                [](const auto& pair) { return lua_key(pair.first) + lua_string(pair.second); })
+         + " }";
+}
+
+std::string lua_comment(const std::string& text) { return "-- " + cli::printable(text); }
+
+std::string lua_owners(const contracts::node_map& owners, bool are_numbers) {
+  const auto pair = [&](const auto& owner) {
+    const bool is_number =
+        are_numbers && owner.first.find_first_not_of("-0123456789") == owner.first.npos;
+    return "[" + (is_number ? owner.first : lua_string(owner.first))
+           + "] = " + lua_string(owner.second);
+  };
+  return owners.empty() ? "" : ", { " + join(owners, pair) + " }";
+}
+
+std::string lua_reader(const contracts::table& declared, const contracts::grantee& reader) {
+  using enum contracts::grantee::kind;
+  if (reader.type != node_in)
+    return lua_string(reader.type == tier ? to_string(reader.at) : reader.name);
+  return "node_in(" + lua_string(reader.name)
+         + (reader.nodes ? lua_owners(*reader.nodes, declared.find_field(reader.name)->kind
+                                                         == field_kind::int64)
+                         : "")
+         + ")";
+}
+
+/// Without optional and encrypted.
+std::string plain_type(contracts::field type) {
+  if (type.kind == field_kind::one_of) return "one_of{" + join(type.choices, lua_string) + "}";
+  type.optional = type.is_encrypted = false;
+  auto text = type.type_text();
+  return text.ends_with("{}") ? text.substr(0, text.size() - 2) : text;
+}
+
+/// `head`: the text in front of the tables, which can give names to types.
+std::string lua_type(const field_draft& field, const std::string& head) {
+  auto text = plain_type(field.type);
+  for (const auto& named : named_types)
+    if (text == named.second && head.find(definition_of(named)) != head.npos)
+      text = named.first;
+  if (field.type.is_encrypted) text = "encrypted(" + text + ", " + field.readers + ")";
+  return field.type.optional ? "optional(" + text + ")" : text;
+}
+
+std::string lua_value(const value& content) {
+  return content.as<bool>() || content.as<std::int64_t>() ? content.to_text()
+                                                          : lua_string(content.to_text());
+}
+
+std::string entry_line(std::string_view name, const std::string& content) {
+  return entry_indent + std::string(name) + " = " + content + ",\n";
+}
+
+/// These entries of a table are written from its draft.
+constexpr std::string_view drafted_entries[] = {
+    "key",     "fields",  "index", "unique", "defaults", "counters", "append_only",
+    "renamed", "aliases", "sql",   "label",  "labels",   "dropped"};
+
+std::string declarations_of(const table_draft& table, const std::string& head) {
+  std::string text, fields, labels;
+  const auto add = [&](std::string_view name, bool is_needed, const std::string& content) {
+    if (is_needed) text += entry_line(name, content);
+  };
+  name_list defaults, aliases, sql;
+  for (const auto& field : table.fields) {
+    fields += item_indent + lua_key(field.type.name) + lua_type(field, head)
+              + (field.comment.empty() ? "," : ", " + lua_comment(field.comment)) + "\n";
+    if (!field.type.default_value.is_null())
+      defaults.push_back(lua_key(field.type.name) + lua_value(field.type.default_value));
+  }
+  for (const auto& [subject, label] : table.labels)
+    if (!subject.empty()) labels += item_indent + lua_key(subject) + lua_map(label) + ",\n";
+  for (const auto& [alias, field] : table.aliases)
+    aliases.push_back(alias);
+  if (!table.sql.table.empty()) sql.push_back("table = " + lua_string(table.sql.table));
+  if (!table.sql.serial.empty()) sql.push_back("serial = " + lua_string(table.sql.serial));
+  if (!table.sql.columns.empty()) sql.push_back("columns = " + lua_map(table.sql.columns));
+  add("dropped", table.is_dropped, "true");
+  add("label", table.labels.contains(""),
+      table.labels.contains("") ? lua_map(table.labels.at("")) : "");
+  add("key", true, lua_list(table.key));
+  add("append_only", table.is_append_only, "true");
+  add("fields", true, "{\n" + fields + entry_indent + "}");
+  add("defaults", !defaults.empty(), "{ " + joined(defaults) + " }");
+  add("counters", !table.counters.empty(), lua_list(table.counters));
+  add("unique", !table.unique.empty(), "{ " + join(table.unique, lua_list) + " }");
+  add("index", !table.indexes.empty(), "{ " + join(table.indexes, lua_list) + " }");
+  add("labels", !labels.empty(), "{\n" + labels + entry_indent + "}");
+  add("renamed", !table.renamed.empty(), lua_map(table.renamed));
+  add("aliases", !aliases.empty(), lua_list(aliases));
+  add("sql", !sql.empty(), "{ " + joined(sql) + " }");
+  return text;
+}
+
+std::string table_text(const table_draft& table, const std::string& head) {
+  auto text = table_indent + lua_key(table.name) + "{\n";
+  for (const auto& comment : table.comments)
+    text += entry_indent + lua_comment(comment) + "\n";
+  const auto writers =
+      table.has_owner ? "owners(" + lua_string(table.key.front()) + ")" : "writers";
+  return text + declarations_of(table, head) + entry_indent + "read = readers, store = "
+         + writers + (table.is_append_only ? "" : ", delete = " + writers) + ", erase = "
+         + (table.has_owner ? writers : "erasers") + ",\n" + table_indent + "},\n";
+}
+
+/// The lines of a table's block, with the drafted entries replaced. An entry ends where the
+/// next line with its indentation begins a word or a comment.
+std::string with_declarations(std::string_view block, std::string declarations) {
+  std::string text;
+  bool is_drafted = false;
+  while (!block.empty()) {
+    const auto line = block.substr(0, block.find('\n') + 1);
+    block.remove_prefix(line.size());
+    if (line.find_first_not_of(' ') == entry_indent.size()
+        && line[entry_indent.size()] != '}') {
+      const auto rest = line.substr(entry_indent.size());
+      is_drafted =
+          std::ranges::count(drafted_entries, rest.substr(0, rest.find_first_of(" ="))) > 0;
+    }
+    text += is_drafted ? std::exchange(declarations, {}) : std::string(line);
+  }
+  return text;
+}
+
+} // namespace
+
+field_draft* table_draft::find(std::string_view field) {
+  const auto found = std::ranges::find(
+      fields, field, [](const field_draft& drafted) -> auto& { return drafted.type.name; });
+  return found == fields.end() ? nullptr : &*found;
+}
+
+table_draft draft_of(const contracts::table& declared) {
+  const auto names = [&](const contracts::field_numbers& numbers) {
+    name_list list;
+    for (const auto number : numbers)
+      list.push_back(declared.fields[number].name);
+    return list;
+  };
+  table_draft table{declared.name,
+                    {},
+                    names(declared.key),
+                    names(declared.counters),
+                    {},
+                    {},
+                    declared.labels,
+                    declared.renamed,
+                    declared.aliases,
+                    declared.sql,
+                    declared.is_append_only,
+                    declared.is_dropped};
+  for (const auto* field : in_declared_order(declared.fields)) {
+    auto& drafted = table.fields.emplace_back(field_draft{*field});
+    if (const auto* encrypted = declared.find_encrypted(field->name))
+      drafted.readers =
+          "{ " + join(encrypted->readers, std::bind_front(lua_reader, std::cref(declared)))
+          + " }";
+  }
+  for (std::size_t i = 0; i < declared.indexes.size(); ++i)
+    (std::ranges::count(declared.unique, i) > 0 ? table.unique : table.indexes)
+        .push_back(names(declared.indexes[i]));
+  return table;
+}
+
+std::string contract_text(const std::string& name, const std::vector<table_draft>& tables,
+                          const rights_draft& rights, const contracts::serial_ranges& ranges) {
+  const auto any_field = [&](const auto& matches) {
+    return std::ranges::any_of(tables, [&](const table_draft& table) {
+      return std::ranges::any_of(table.fields, matches);
+    });
+  };
+  auto text =
+      "-- " + name
+      + ": tables of a database. `tally sync adopt` has written this from its catalog.\n"
+        "-- `tally sync draft` writes the next version, if each entry of a table still begins "
+        "a line.\n\n"
+        "local readers = "
+      + lua_list(rights.readers.empty() ? name_list{"anyone"} : rights.readers)
+      + "\nlocal writers = " + lua_list(rights.writers)
+      + "\nlocal erasers = " + lua_list({rights.adopter}) + "\n";
+  if (any_field([](const field_draft& field) { return field.type.is_encrypted; }))
+    text += "local key_holders = "
+            + lua_list(rights.readers.empty() ? rights.writers : rights.readers)
+            + " -- only these nodes can decrypt\n";
+  if (const auto owned = std::ranges::find(tables, true, &table_draft::has_owner);
+      owned != tables.end()) {
+    const bool are_numbers =
+        table_draft(*owned).find(owned->key.front())->type.kind == field_kind::int64;
+    text += "local function owners(field) -- who writes a row, by the value of this field\n  "
+            "return { "
+            + join(
+                rights.unlimited, [](const auto& node) { return lua_string(node) + ", "; }, "")
+            + "node_in(field" + lua_owners(rights.owners, are_numbers) + ") }\nend\n";
+  }
+  text += '\n';
+  for (const auto& named : named_types)
+    if (any_field(
+            [&](const field_draft& field) { return plain_type(field.type) == named.second; }))
+      text += definition_of(named);
+  const auto head = text += std::string(text.ends_with("\n\n") ? "" : "\n")
+                            + "return {\n  contract = " + lua_string(name) + ", version = 1,\n";
+  if (ranges.step > 0)
+    text += "  serial_keys = { step = " + std::to_string(ranges.step)
+            + ", nodes = " + lua_list(ranges.nodes) + " },\n";
+  return text + "  tables = {\n"
+         + join(
+             tables, [&](const auto& table) { return table_text(table, head); }, "\n")
+         + "  },\n}\n";
+}
+
+result<std::string> next_version_text(std::string source, const contracts::contract& present,
+                                      const std::vector<table_draft>& tables) {
+  const auto lacks = [&](const std::string& part) {
+    return make_error(
+        errc::bad_config,
+        "the contract " + present.name
+            + " no longer has the layout that `tally sync adopt` gave it: " + part
+            + " is missing. Write the next version by hand, from `tally contract show "
+            + present.name + "`");
+  };
+  const auto version = "version = " + std::to_string(present.version) + ",";
+  const auto start = source.find("\n  tables = {\n"), at = source.rfind(version, start);
+  if (start == source.npos || at == source.npos)
+    return lacks(start == source.npos ? "`tables = {`" : "`" + version + "`");
+  const auto head = source.substr(0, start);
+  for (const auto& table : tables) {
+    if (present.find_table(table.name) == nullptr) {
+      const auto end = source.find("\n  },\n", start);
+      if (end == source.npos) return lacks("the end of its tables");
+      source.insert(end + 1, "\n" + table_text(table, head));
+      continue;
+    }
+    const auto opening = "\n" + table_indent + lua_key(table.name) + "{\n";
+    const auto first = source.find(opening, start),
+               last = source.find("\n" + table_indent + "},\n", first);
+    if (last == source.npos) return lacks("the block of " + table.name);
+    const auto block =
+        std::string_view(source).substr(0, last + 1).substr(first + opening.size());
+    source.replace(first + opening.size(), block.size(),
+                   with_declarations(block, declarations_of(table, head)));
+  }
+  return source.replace(at, version.size(),
+                        "version = " + std::to_string(present.version + 1) + ",");
+}
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,53 @@
+// Writes the Lua text of a contract that people can read and edit, and changes it for its next
+// version. Pure; any thread.
+#pragma once
+
+#include "contracts/model/contract.hpp"
+
+namespace tallymesh::tally::sync {
+
+using name_list = std::vector<std::string>;
+
+struct field_draft {
+  contracts::field type;
+  std::string readers = "key_holders"; ///< in Lua, if it is encrypted
+  std::string comment{};
+};
+
+/// Like contracts::table, but it names its fields, so that they can come and go.
+struct table_draft {
+  std::string name;
+  std::vector<field_draft> fields{}; ///< in declared order
+  name_list key{}, counters{};
+  std::vector<name_list> indexes{}, unique{};
+  contracts::label_map labels{};
+  contracts::name_map renamed{}, aliases{};
+  contracts::sql_names sql{};
+  bool is_append_only = false, is_dropped = false;
+  bool has_owner = false; ///< the first field of the key says who writes a row
+  name_list comments{};
+
+  /// Null if there is none.
+  field_draft* find(std::string_view field);
+};
+
+table_draft draft_of(const contracts::table& declared);
+
+struct rights_draft {
+  std::string adopter;        ///< a node
+  name_list readers;          ///< empty: anyone
+  name_list writers;          ///< all nodes that write
+  name_list unlimited;        ///< those that also write the rows of other owners
+  contracts::node_map owners; ///< empty: the values of the owner's field are names of nodes
+};
+
+std::string contract_text(const std::string& name, const std::vector<table_draft>& tables,
+                          const rights_draft& rights, const contracts::serial_ranges& ranges);
+
+/// Replaces the declarations of these tables, or adds them. Rights, code and all other tables
+/// stay as they are written. Errors: bad_config, if the file no longer has the layout of
+/// `contract_text`.
+result<std::string> next_version_text(std::string source, const contracts::contract& present,
+                                      const std::vector<table_draft>& tables);
+
+} // namespace tallymesh::tally::sync

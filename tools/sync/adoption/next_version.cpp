@@ -1,0 +1,271 @@
+#include "tools/sync/adoption/next_version.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+std::map<std::string, std::string> renames_in(const schema_choices& choices,
+                                              const std::string& table) {
+  std::map<std::string, std::string> renames;
+  for (const auto& text : choices.renames)
+    if (const auto equals = text.find('=', table.size());
+        text.starts_with(table + ".") && equals != text.npos)
+      renames[text.substr(table.size() + 1, equals - table.size() - 1)] =
+          text.substr(equals + 1);
+  return renames;
+}
+
+result<column_match> match_with_renames(const table_settings& table, const local_table& present,
+                                        const contracts::table& declared,
+                                        const contracts::principal& account,
+                                        const sync_state& state,
+                                        const schema_choices& choices) {
+  const auto renames = renames_in(choices, table.local);
+  auto match = match_columns(table, present, declared, account, state, renames);
+  for (const auto& [old, now] : renames)
+    if (!match.renamed.contains(old) && std::ranges::count(table.columns, now) == 0)
+      return make_error(errc::bad_config, "--rename: " + table.local
+                                              + " must have lost the shared column " + old
+                                              + ", and have a new one called " + now);
+  return match;
+}
+
+/// Keys and ciphertexts depend on the name of their field, so there only the column gets
+/// another.
+void follow_rename(table_draft& table, const std::string field, const std::string& column) {
+  auto& type = table.find(field)->type;
+  const auto name = new_field_name(table, column);
+  if (name != column || type.is_encrypted || std::ranges::count(table.key, field) > 0)
+    return name_column(table, field, column);
+  type.name = name;
+  for (auto* lists : {&table.indexes, &table.unique})
+    for (auto& index : *lists)
+      std::ranges::replace(index, field, name);
+  std::ranges::replace(table.counters, field, name);
+  for (auto* old_names : {&table.renamed, &table.aliases}) {
+    for (auto& [old, present] : *old_names)
+      if (present == field) present = name;
+    (*old_names)[field] = name;
+  }
+  for (const auto& [subject, label] : std::exchange(table.labels, {}))
+    table.labels[subject.substr(0, subject.find('.')) == field
+                     ? name + subject.substr(field.size())
+                     : subject] = label;
+  table.sql.columns.erase(field);
+  name_column(table, name, column);
+}
+
+struct version_drafter {
+  const contracts::principal& account;
+  const schema_choices& choices;
+  const sync_state state;
+  const catalog_view catalog;
+
+  /// Nothing if the table stays as it is.
+  result<std::optional<table_draft>> next_of(const table_settings& listed,
+                                             const local_table& present,
+                                             const contracts::table& declared) const {
+    TALLYMESH_TRY(auto match,
+                  match_with_renames(listed, present, declared, account, state, choices));
+    std::erase_if(match.unlisted,
+                  [&](const auto& column) { return choices.except.has(listed.local, column); });
+    const auto recorded = catalog_in(state, listed.local);
+    auto table = draft_of(declared);
+    bool has_changed = !match.unlisted.empty();
+    for (const auto& [column, field] : match.shared) {
+      const auto* now = present.find(column);
+      auto& type = table.find(field)->type;
+      if (now == nullptr
+          && std::ranges::count(match.offered, field, &column_fields::value_type::second) > 0)
+        continue;
+      if (now == nullptr && !choices.except.has(listed.local, column) && !match.unlisted.empty()
+          && present.find(match.unlisted.front())->identity.empty())
+        return make_error(
+            errc::bad_config,
+            listed.local + " has lost the column " + column + ", and has new ones: "
+                + joined(match.unlisted) + ". If it was renamed, add --rename " + listed.local
+                + "." + column + "=" + match.unlisted.front()
+                + "; if it was dropped, add --except " + listed.local + "." + column);
+      if (auto wider =
+              now ? outgrown_type(type, *now, recorded, catalog.product) : std::nullopt) {
+        if (wider->kind != type.kind) wider->default_value = {};
+        type = std::move(*wider);
+        has_changed = true;
+      }
+      if (now == nullptr)
+        has_changed =
+            !std::exchange(type.optional, true) || has_changed; // old rows keep their values
+      if (now == nullptr || column == column_name_of(declared, *declared.find_field(field)))
+        continue;
+      follow_rename(table, field, column);
+      has_changed = true;
+    }
+    for (const auto& column : match.unlisted) {
+      // Old rows get their values by the backfill, and not all writers have the column yet.
+      auto& type = add_field(table, present, *present.find(column), catalog, choices).type;
+      type.optional = true;
+      type.default_value = {};
+      name_column(table, type.name, column);
+    }
+    return has_changed ? std::optional(std::move(table)) : std::nullopt;
+  }
+};
+
+struct file_follower {
+  const contracts::principal& account;
+  const schema_choices& choices;
+  local_database& local;
+  const sync_state state;
+  file_update update{};
+
+  result<void> follow_table(table_settings& table, const contracts::table& declared,
+                            bool is_new) {
+    TALLYMESH_TRY(const auto present, local.describe(table.local));
+    TALLYMESH_TRY(auto match,
+                  match_with_renames(table, present, declared, account, state, choices));
+    const bool is_created =
+        (is_new && present.columns.empty()) || state.contains(state_key::created + table.local);
+    const auto tell = [&](const std::string& text) {
+      if (!is_new) update.changes.push_back(table.local + ": " + text);
+    };
+    const auto keep_local = [&](const std::string& column) {
+      std::erase(table.columns, column);
+      table.local_columns.push_back(column);
+      tell("do not share the column " + column);
+    };
+    const auto share = [&](const std::string& column, bool may_share) {
+      if (choices.except.has(table.local, column) || !may_share) return keep_local(column);
+      table.columns.push_back(column);
+      tell("share the column " + column);
+    };
+    for (const auto& [old, now] : match.renamed) {
+      std::ranges::replace(table.columns, old, now);
+      if (match.shared.contains(now))
+        update.renames.push_back(local.state_statement(
+            state_key::column + table.local + ":" + now, match.shared.at(now)));
+      tell("call the column " + old + " " + now);
+    }
+    for (const auto& [column, field] : match.shared) {
+      const bool is_lost =
+          !present.columns.empty() && !is_created && present.find(column) == nullptr;
+      if (choices.except.has(table.local, column) || is_lost) keep_local(column);
+      if (is_lost)
+        std::erase_if(match.missing, [&, &name = field](const auto* missing) {
+          return missing->name == name;
+        });
+    }
+    const auto receivable = receivable_fields(declared, account);
+    for (const auto& column : present.columns) {
+      if (const auto field = match.offered.find(column.name); field != match.offered.end())
+        share(
+            column.name,
+            !column.is_generated
+                && (!table.receives()
+                    || std::ranges::count(receivable, declared.find_field(field->second)) > 0));
+      else if (std::ranges::count(match.unlisted, column.name) > 0
+               && (choices.except.has(table.local, column.name) || is_new))
+        keep_local(column.name);
+    }
+    for (const auto* field : match.missing)
+      if (const auto column = column_name_of(declared, *field);
+          std::ranges::count(table.columns, column) == 0
+          && (choices.except.has(table.local, column) || is_created))
+        share(column, true);
+    // Until `run` replaces them, the triggers find a renamed column by its old record.
+    auto former = catalog_in(state, table.local);
+    std::erase_if(former, [&](const auto& column) {
+      return column.second.identity.empty() || present.find(column.first) != nullptr;
+    });
+    update.forgotten.push_back(local.state_statement(
+        state_key::catalog + table.local, former.empty() ? "" : catalog_text(former)));
+    return {};
+  }
+};
+
+} // namespace
+
+result<std::vector<table_draft>>
+draft_changes(const settings& file, const contracts::contract& contract,
+              const contracts::principal& account, local_database& local,
+              const schema_choices& choices, bool takes_new_tables) {
+  TALLYMESH_TRY(auto state, local.state());
+  TALLYMESH_TRY(auto keys, local.sql().foreign_keys(local.session()));
+  const version_drafter drafter{
+      account, choices, std::move(state), {local.session().kind(), std::move(keys)}};
+  std::vector<table_draft> tables;
+  name_list taken;
+  TALLYMESH_TRY(auto new_tables, unlisted_tables(file, local));
+  for (const auto& declared : contract.tables) {
+    taken.push_back(declared.name);
+    if (declared.is_dropped) continue;
+    const auto listed =
+        std::ranges::find(file.tables, declared.full_name, &table_settings::chain);
+    const bool is_listed = listed != file.tables.end();
+    TALLYMESH_TRY(const auto present,
+                  local.describe(is_listed ? listed->local : local_name_of(declared)));
+    std::erase(new_tables, present.name);
+    if (present.columns.empty()
+        && (is_listed || std::ranges::count(file.local_tables, present.name) > 0))
+      tables.emplace_back(draft_of(declared)).is_dropped = true;
+    if (present.columns.empty() || !is_listed || !listed->sends() || !listed->map.empty())
+      continue;
+    TALLYMESH_TRY(auto next, drafter.next_of(*listed, present, declared));
+    if (next) tables.push_back(std::move(*next));
+  }
+  for (const auto& name : new_tables) {
+    if (choices.except.has(name) || !takes_new_tables) continue;
+    TALLYMESH_TRY(const auto present, local.describe(name));
+    auto table = draft_table(present, taken, drafter.catalog, choices);
+    if (!table)
+      return make_error(errc::bad_config, name + " cannot be shared: " + table.error().context
+                                              + ". To keep it local, add --except " + name);
+    taken.push_back(tables.emplace_back(std::move(*table)).name);
+  }
+  return tables;
+}
+
+result<file_update> follow_contract(settings& file, const contracts::contract& contract,
+                                    const contracts::principal& account, local_database& local,
+                                    const schema_choices& choices) {
+  TALLYMESH_TRY(auto state, local.state());
+  file_follower follower{account, choices, local, std::move(state)};
+  auto& changes = follower.update.changes;
+  const bool is_adopted = std::ranges::count(file.adopted, contract.name) > 0;
+  auto new_tables = unlisted_tables(file, contract, account);
+  if (!is_adopted && std::ranges::count(file.joined, contract.name) == 0) new_tables.clear();
+  for (const auto* declared : new_tables)
+    file.tables.push_back({.chain = declared->full_name,
+                           .local = local_name_of(*declared),
+                           .way = is_adopted ? direction::capture : direction::both});
+  for (auto& table : std::exchange(file.tables, {})) {
+    const auto* declared =
+        table.chain.starts_with(contract.name + ".") && table.sends()
+            ? contract.find_table(table.chain.substr(contract.name.size() + 1))
+            : nullptr;
+    if (declared != nullptr && (choices.except.has(table.local) || declared->is_dropped)) {
+      file.local_tables.push_back(table.local);
+      changes.push_back(table.local + ": do not share it; it keeps its rows");
+      continue;
+    }
+    if (declared != nullptr && table.map.empty()) {
+      const bool is_new = std::ranges::count(new_tables, declared) > 0;
+      if (is_adopted && has_other_writers(*declared, account.node)
+          && std::exchange(table.way, direction::both) != direction::both && !is_new)
+        changes.push_back(table.local + ": receive the changes of other nodes");
+      TALLYMESH_CHECK(follower.follow_table(table, *declared, is_new));
+      if (is_new)
+        changes.push_back(table.local + ": share it, with the columns "
+                          + joined(table.columns));
+    }
+    file.tables.push_back(std::move(table));
+  }
+  if (const auto range = range_of(contract, account.node);
+      range && range->step > 1 && std::exchange(file.range, *range) != *range)
+    changes.push_back("generate only keys that are " + std::to_string(range->offset)
+                      + " plus a multiple of " + std::to_string(range->step));
+  return std::move(follower.update);
+}
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,33 @@
+// Lets the contract follow the catalog, and the file follow the contract. It changes neither
+// database nor chain. Errors are those of the database. One thread.
+#pragma once
+
+#include "tools/sync/adoption/table_drafts.hpp"
+
+namespace tallymesh::tally::sync {
+
+struct schema_choices : column_choices {
+  std::vector<std::string> renames; ///< TABLE.OLD=NEW
+};
+
+/// The tables of the contract that must change, and those that are new. `takes_new_tables`: a
+/// database can have several contracts. Errors: also bad_config, for what a person must decide.
+result<std::vector<table_draft>>
+draft_changes(const settings& file, const contracts::contract& contract,
+              const contracts::principal& account, local_database& local,
+              const schema_choices& choices, bool takes_new_tables);
+
+struct file_update {
+  std::vector<std::string> changes; ///< for people
+  /// For tally_state: the fields of renamed columns, before the file is written; and afterwards
+  /// the old catalog.
+  statements renames, forgotten;
+};
+
+/// Gives the file all columns of the contract that `choices` does not keep local. Also its
+/// tables, if the file has adopted or joined it.
+result<file_update> follow_contract(settings& file, const contracts::contract& contract,
+                                    const contracts::principal& account, local_database& local,
+                                    const schema_choices& choices);
+
+} // namespace tallymesh::tally::sync

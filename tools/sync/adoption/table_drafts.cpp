@@ -1,0 +1,320 @@
+#include "tools/sync/adoption/table_drafts.hpp"
+
+#include "contracts/rows/row.hpp"
+#include "messages/base/ascii.hpp"
+#include "tools/sync/binding.hpp"
+#include "tools/tables/contract_draft.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+using contracts::field_kind;
+
+bool is_ascii(std::string_view text) {
+  return std::ranges::all_of(text, [](unsigned char byte) { return byte < 0x80; });
+}
+
+/// Empty unless the name is in ASCII.
+std::string identifier_like(std::string name) {
+  constexpr std::size_t max_bytes = limits::max_name_bytes - 6; // room for a number
+  if (name.empty() || !is_ascii(name)) return {};
+  if (!field_name_for(name).empty()) return field_name_for(name);
+  std::ranges::replace_if(
+      name, [](unsigned char c) { return std::isalnum(c) == 0; }, '_');
+  return field_name_for(
+      ((std::isalpha(name.front()) != 0 ? "" : "x") + name).substr(0, max_bytes));
+}
+
+std::string numbered_name(const std::string& name,
+                          const std::function<bool(const std::string&)>& is_taken) {
+  auto free = name;
+  for (int number = 2; is_taken(free); ++number)
+    free = name.substr(0, limits::max_name_bytes - 6) + "_" + std::to_string(number);
+  return free;
+}
+
+/// The comment is the label, unless the name itself could not be kept. Returns the rest of the
+/// comment.
+std::string add_label(table_draft& table, const std::string& subject, const std::string& name,
+                      std::string comment) {
+  constexpr std::size_t max_comment_bytes = 300;
+  const auto shortened = [](std::string text, std::size_t max_bytes) {
+    std::ranges::replace_if(
+        text, [](unsigned char c) { return c < ' '; }, ' ');
+    text = printable(trim(text)).substr(0, max_bytes);
+    while (!is_utf8(text))
+      text.pop_back();
+    return text;
+  };
+  comment = shortened(std::move(comment), max_comment_bytes);
+  const auto label = shortened(is_ascii(name) ? comment : name, contracts::max_label_bytes);
+  const bool is_chinese = std::ranges::any_of(
+      label, [](unsigned char byte) { return byte >= 0xE4 && byte <= 0xE9; });
+  if (!label.empty()) table.labels[subject] = {{is_chinese ? "zh" : "en", label}};
+  return label == comment ? "" : comment;
+}
+
+value default_of(const local_column& column, const contracts::field& type) {
+  auto text = constant_default(column);
+  const bool has_other_notation = type.kind == field_kind::bytes
+                                  || type.kind == field_kind::datetime
+                                  || column.kind == column_kind::other;
+  if (!text || text->size() > contracts::max_default_bytes || type.is_encrypted
+      || has_other_notation)
+    return {};
+  if (type.kind == field_kind::boolean && (text == "0" || text == "1"))
+    text = text == "1" ? "true" : "false";
+  const auto typed = typed_value(type, *text);
+  return typed ? *typed : value();
+}
+
+class table_drafter {
+public:
+  table_drafter(const local_table& present, const catalog_view& catalog,
+                const column_choices& choices)
+      : present_(present), catalog_(catalog), choices_(choices) {}
+
+  result<table_draft> run(const name_list& taken) {
+    if (!present_.failed_precondition.empty()) return unsupported(present_.failed_precondition);
+    const auto name = lower_name_for(present_.name);
+    table_.name =
+        numbered_name(name.empty() ? "table_" + std::to_string(taken.size() + 1) : name,
+                      [&](const auto& other) { return std::ranges::count(taken, other) > 0; });
+    if (table_.name != present_.name) table_.sql.table = present_.name;
+    if (auto rest = add_label(table_, "", present_.name, present_.comment); !rest.empty())
+      table_.comments.push_back(std::move(rest));
+    auto key = local_key();
+    if (key.empty()) add_row_id();
+    for (const auto& column : present_.columns)
+      if (is_shared(column.name))
+        fields_[column.name] =
+            add_field(table_, present_, column, catalog_, choices_).type.name;
+    for (const auto& [column, field] : fields_)
+      name_column(table_, field, column);
+    if (fields_.empty()) return unsupported("it has no column to share");
+    if (table_.fields.size() > contracts::max_fields)
+      return unsupported(
+          "it has more than 256 columns; keep some local with --except TABLE.COLUMN");
+    if (!key.empty()) set_key(key);
+    add_indexes();
+    return std::move(table_);
+  }
+
+private:
+  static error unsupported(std::string why) {
+    return make_error(errc::unsupported, std::move(why));
+  }
+
+  bool is_shared(const std::string& name) const {
+    const auto* column = present_.find(name);
+    return column != nullptr && !choices_.except.has(present_.name, name)
+           && !column->is_generated;
+  }
+
+  /// The primary key, or else a unique index that each row is in.
+  name_list local_key() const {
+    const auto is_usable = [&](const name_list& columns) {
+      return !columns.empty() && columns.size() <= contracts::max_key_fields
+             && std::ranges::all_of(columns, [&](const auto& name) {
+                  return is_shared(name)
+                         && (columns == present_.key || !present_.find(name)->is_nullable);
+                });
+    };
+    if (is_usable(present_.key)) return present_.key;
+    const auto other = std::ranges::find_if(present_.unique_keys, is_usable);
+    return other == present_.unique_keys.end() ? name_list() : *other;
+  }
+
+  void add_row_id() {
+    table_.is_append_only = true;
+    table_.key = {row_id_field};
+    table_.fields.push_back({.type = {.name = row_id_field, .kind = field_kind::uuid},
+                             .comment = "the database has no key, and no such column"});
+  }
+
+  /// node_in needs the owner at the start. The local key stays unique among all owners.
+  void set_key(const name_list& columns) {
+    table_.key = fields_of(columns);
+    table_.has_owner = fields_.contains(choices_.owner);
+    if (table_.has_owner) {
+      const auto& owner = fields_.at(choices_.owner);
+      const auto local = table_.key;
+      const bool was_in_key = std::erase(table_.key, owner) > 0;
+      table_.key.insert(table_.key.begin(), owner);
+      if (!was_in_key) add_index(local, true);
+    }
+    for (const auto& name : table_.key) {
+      auto& type = table_.find(name)->type;
+      type.optional = false;
+      type.default_value = {};
+    }
+    for (const auto& name : columns)
+      if (present_.find(name)->is_serial
+          && table_.find(fields_.at(name))->type.kind == field_kind::int64)
+        table_.sql.serial = fields_.at(name);
+  }
+
+  /// Empty unless all are shared.
+  name_list fields_of(const name_list& columns) {
+    name_list names;
+    for (const auto& column : columns)
+      if (fields_.contains(column)) names.push_back(fields_.at(column));
+    return names.size() == columns.size() ? names : name_list();
+  }
+
+  /// Returns why it is left out; empty if it is taken, or not needed.
+  std::string add_index(const name_list& names, bool is_unique) {
+    const auto begins = [&](const name_list& other) {
+      return is_unique ? other == names
+                       : std::ranges::mismatch(names, other).in1 == names.end();
+    };
+    if (begins(table_.key) || std::ranges::any_of(table_.unique, begins)
+        || std::ranges::any_of(table_.indexes, begins))
+      return {};
+    contracts::table parts;
+    contracts::field_numbers numbers;
+    for (const auto& name : names) {
+      numbers.push_back(static_cast<contracts::field_number>(parts.fields.size()));
+      if (parts.fields.emplace_back(table_.find(name)->type).is_encrypted)
+        return "is encrypted";
+    }
+    if (names.size() > contracts::max_key_fields || is_wide_index(parts, numbers))
+      return "would refuse long values";
+    if (table_.indexes.size() + table_.unique.size() == contracts::max_indexes)
+      return "would be the ninth";
+    (is_unique ? table_.unique : table_.indexes).push_back(names);
+    return {};
+  }
+
+  void add_indexes() {
+    auto indexes = present_.all_indexes;
+    std::ranges::stable_sort(indexes, std::greater(), [](const local_index& index) {
+      return std::pair(index.is_unique, index.columns.size());
+    });
+    for (const auto& index : indexes) {
+      const auto names = fields_of(index.columns);
+      if (names.empty() || !index.is_plain || index.columns == present_.key) continue;
+      if (const auto why = add_index(names, index.is_unique); !why.empty())
+        table_.comments.push_back("Only the database has the index on " + joined(names)
+                                  + ", which " + why + ".");
+    }
+  }
+
+  const local_table& present_;
+  const catalog_view& catalog_;
+  const column_choices& choices_;
+  table_draft table_;
+  column_fields fields_;
+};
+
+} // namespace
+
+name_list name_option::all() const {
+  name_list names;
+  for (const auto& list : given)
+    append(names, contracts::key_parts(list));
+  return names;
+}
+
+bool name_option::has(const std::string& name) const {
+  if (given.empty() || std::ranges::count(all(), name) == 0) return false;
+  used_.insert(name);
+  return true;
+}
+
+result<void> name_option::check_used(const std::string& option) const {
+  for (const auto& name : all())
+    if (!used_.contains(name))
+      return make_error(errc::bad_config,
+                        option + " names " + name
+                            + ", which is not among the tables and columns that it can apply "
+                              "to; write TABLE or TABLE.COLUMN as the catalog does");
+  return {};
+}
+
+result<void> column_choices::check_used() const {
+  TALLYMESH_CHECK(except.check_used("--except"));
+  TALLYMESH_CHECK(as_text.check_used("--as-text"));
+  TALLYMESH_CHECK(encrypted.check_used("--encrypt"));
+  return counters.check_used("--counters");
+}
+
+std::string lower_name_for(const std::string& name) {
+  std::string words;
+  for (const char c : name) {
+    if (!words.empty() && words.back() >= 'a' && words.back() <= 'z' && c >= 'A' && c <= 'Z')
+      words += '_';
+    words += c;
+  }
+  return identifier_like(to_lower(words));
+}
+
+std::string new_field_name(const table_draft& table, const std::string& column) {
+  const auto name = identifier_like(column);
+  return name.empty() ? name : numbered_name(name, [&](const std::string& other) {
+    return table.renamed.contains(other)
+           || std::ranges::any_of(table.fields,
+                                  [&](const auto& field) { return field.type.name == other; });
+  });
+}
+
+field_draft& add_field(table_draft& table, const local_table& present,
+                       const local_column& column, const catalog_view& catalog,
+                       const column_choices& choices) {
+  const bool is_link = std::ranges::any_of(catalog.foreign_keys, [&](const foreign_key& key) {
+    return key.child_table == present.sql_name
+           && std::ranges::count(key.parts, column.name, &foreign_key::part::child) > 0;
+  });
+  auto type = field_for(catalog.product,
+                        choices.as_text.has(present.name, column.name)
+                            ? local_column{.is_nullable = column.is_nullable}
+                            : column,
+                        is_link);
+  type.name = new_field_name(table, column.name);
+  if (type.name.empty())
+    type.name = new_field_name(table, "column_" + std::to_string(table.fields.size() + 1));
+  type.is_encrypted = choices.encrypted.has(present.name, column.name);
+  type.default_value = default_of(column, type);
+  if (choices.counters.has(present.name, column.name)) table.counters.push_back(type.name);
+  auto comment = add_label(table, type.name, column.name, column.comment);
+  if (comment.empty() && type.kind == field_kind::text && column.kind != column_kind::text
+      && column.kind != column_kind::padded_text
+      && (column.kind != column_kind::dynamic
+          || (column.type != "text" && column.type.find("char") == column.type.npos)))
+    comment = column.type;
+  return table.fields.emplace_back(
+      field_draft{.type = std::move(type), .comment = std::move(comment)});
+}
+
+void name_column(table_draft& table, const std::string& field, const std::string& column) {
+  std::vector<contracts::field> similar;
+  for (const auto& other : table.fields)
+    if (equals_ignoring_case(other.type.name, field)) similar.push_back(other.type);
+  table.sql.columns.erase(field);
+  if (usable_name(field, similar) != column) table.sql.columns[field] = column;
+}
+
+result<table_draft> draft_table(const local_table& present, const name_list& taken,
+                                const catalog_view& catalog, const column_choices& choices) {
+  return table_drafter(present, catalog, choices).run(taken);
+}
+
+std::string private_content_of(const local_column& column) {
+  static constexpr std::pair<std::string_view, const char*> words[] = {
+      {"mail", "e-mail addresses"}, {"邮箱", "e-mail addresses"}, {"password", "passwords"},
+      {"passwd", "passwords"},      {"密码", "passwords"},        {"secret", "secrets"},
+      {"token", "secrets"},         {"session_data", "secrets"},  {"birth", "dates of birth"},
+      {"生日", "dates of birth"}};
+  const auto name = to_lower(column.name);
+  if (column.kind == column_kind::boolean || column.type.starts_with("tinyint")
+      || name.ends_with("_id") || name.ends_with("_at"))
+    return {};
+  for (const auto& [word, content] : words)
+    if (name.find(word) != name.npos) return content;
+  return personal_data_named(column.name);
+}
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,62 @@
+// Makes the declaration of a table from what the catalog says about it. It reads no rows. One
+// thread.
+#pragma once
+
+#include "tools/sync/adoption/contract_text.hpp"
+#include "tools/sync/columns.hpp"
+
+namespace tallymesh::tally::sync {
+
+/// The value of an option: names such as TABLE or TABLE.COLUMN. It remembers which were used,
+/// because a misspelt one could share what must stay private.
+class name_option {
+public:
+  std::vector<std::string> given; ///< each can have several, with commas
+
+  name_list all() const;
+  bool has(const std::string& name) const;
+  bool has(const std::string& table, const std::string& column) const {
+    return has(table + "." + column);
+  }
+  /// Errors: bad_config, for the first name that nobody has asked for.
+  result<void> check_used(const std::string& option) const;
+
+private:
+  mutable std::set<std::string> used_;
+};
+
+/// What a person has decided about columns.
+struct column_choices {
+  name_option except, as_text, encrypted, counters;
+  std::string owner; ///< the column that says who writes a row, in each table that has it
+
+  result<void> check_used() const;
+};
+
+struct catalog_view {
+  database::product product;
+  std::vector<foreign_key> foreign_keys;
+};
+
+/// For a contract or a table. Empty if the name is not written in Latin letters.
+std::string lower_name_for(const std::string& name);
+
+/// A name that the table does not have yet, and never had. Empty as above.
+std::string new_field_name(const table_draft& table, const std::string& column);
+
+/// Appends a field for the column, with its label. The result is valid until the next call.
+field_draft& add_field(table_draft& table, const local_table& present,
+                       const local_column& column, const catalog_view& catalog,
+                       const column_choices& choices);
+
+/// Makes sql.columns name this column for the field.
+void name_column(table_draft& table, const std::string& field, const std::string& column);
+
+/// `taken`: names of other tables. Errors: unsupported, with the reason.
+result<table_draft> draft_table(const local_table& present, const name_list& taken,
+                                const catalog_view& catalog, const column_choices& choices);
+
+/// What the name of a column suggests, such as "phone numbers". Empty for most.
+std::string private_content_of(const local_column& column);
+
+} // namespace tallymesh::tally::sync

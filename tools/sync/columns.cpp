@@ -1,0 +1,223 @@
+#include "tools/sync/columns.hpp"
+
+#include "messages/base/ascii.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::tally::sync {
+
+bool is_keyless(const contracts::table& declared) {
+  const auto& first = declared.fields[declared.key.front()];
+  return declared.is_append_only && declared.key.size() == 1 && first.name == row_id_field
+         && first.kind == contracts::field_kind::uuid;
+}
+
+std::string local_name_of(const contracts::table& declared) {
+  return declared.sql.table.empty() ? declared.name : declared.sql.table;
+}
+
+std::string column_name_of(const contracts::table& declared, const contracts::field& field) {
+  const auto named = declared.sql.columns.find(field.name);
+  return named != declared.sql.columns.end() ? named->second
+                                             : usable_name(field.name, declared.fields);
+}
+
+std::string usable_name(const std::string& name, const std::vector<contracts::field>& others) {
+  constexpr std::size_t max_name_bytes = 63; // of PostgreSQL
+  constexpr std::string_view system_columns[] = {
+      "tableoid", "xmin",      "xmax",      "cmin",        "cmax",
+      "ctid",     "db_row_id", "db_trx_id", "db_roll_ptr", "fts_doc_id"};
+  const auto lower = to_lower(name);
+  const bool is_ambiguous =
+      lower != name && std::ranges::any_of(others, [&](const auto& other) {
+        return other.name != name && equals_ignoring_case(other.name, name);
+      });
+  if (!is_ambiguous && name.size() <= max_name_bytes
+      && std::ranges::count(system_columns, lower) == 0)
+    return name;
+  return name.substr(0, max_name_bytes - 13) + "$"
+         + derived_name(name).substr(6); // no field has a $
+}
+
+bool may_see_some(const std::vector<contracts::grantee>& readers,
+                  const contracts::principal& account) {
+  return covered_in_part(readers, account.actor()) || covers_author(readers, account.actor());
+}
+
+bool is_always_hidden(const contracts::table& declared, const contracts::field& field,
+                      const contracts::principal& account) {
+  return std::ranges::any_of(declared.hidden, [&](const auto& hidden) {
+    return &declared.fields[hidden.first] == &field && !may_see_some(hidden.second, account);
+  });
+}
+
+bool is_never_decrypted(const contracts::table& declared, const contracts::field& field,
+                        const contracts::principal& account) {
+  const auto* encrypted = declared.find_encrypted(field.name);
+  return encrypted != nullptr && !covered_in_part(encrypted->readers, account.actor());
+}
+
+bool has_other_writers(const contracts::table& declared, const std::string& node) {
+  return std::ranges::any_of(declared.storers, [&](const contracts::grantee& writer) {
+    return !(writer.type == contracts::grantee::kind::node && writer.name == node)
+           && !(writer.type == contracts::grantee::kind::account
+                && writer.name.ends_with("@" + node));
+  });
+}
+
+std::vector<const contracts::field*> receivable_fields(const contracts::table& declared,
+                                                       const contracts::principal& account) {
+  auto fields = in_declared_order(declared.fields);
+  std::erase_if(fields, [&](const auto* field) {
+    return is_never_decrypted(declared, *field, account)
+           || is_always_hidden(declared, *field, account)
+           || (is_keyless(declared) && field->name == row_id_field);
+  });
+  return fields;
+}
+
+std::optional<serial_range> range_of(const contracts::contract& contract,
+                                     const std::string& node) {
+  const auto& [step, nodes] = contract.serial_keys;
+  if (step == 0) return serial_range();
+  const auto found = std::ranges::find(nodes, node);
+  if (found == nodes.end()) return std::nullopt;
+  return serial_range{step, found - nodes.begin() + 1};
+}
+
+column_fields recorded_columns(const sync_state& state, const std::string& table,
+                               const contracts::table& declared) {
+  auto recorded = state.below(state_key::column + table + ":");
+  for (auto& [column, field] : recorded)
+    if (const auto* present = declared.find_renamed(field)) field = present->name;
+  return recorded;
+}
+
+recorded_catalog catalog_in(const sync_state& state, const std::string& table) {
+  recorded_catalog columns;
+  const auto parsed = parse_json(state.text(state_key::catalog + table));
+  if (!parsed || !parsed->is_object()) return columns;
+  for (const auto& [name, parts] : parsed->get_object())
+    if (list_of(parts).size() == 2) columns[name] = {shown(parts.at(0)), shown(parts.at(1))};
+  return columns;
+}
+
+std::string catalog_text(const recorded_catalog& columns) {
+  json::object all;
+  for (const auto& [name, column] : columns)
+    all[name] = json::array{column.identity, column.type};
+  return json::serialize(all);
+}
+
+recorded_column record_of(const local_column& column) {
+  return {column.identity, derived_name(column.base_type + joined(column.choices)
+                                        + (column.is_nullable ? "?" : ""))};
+}
+
+/// By column, the field that it has had, or that the contract names for it.
+static column_fields known_columns(const sync_state& state, const std::string& table,
+                                   const contracts::table& declared) {
+  auto known = recorded_columns(state, table, declared);
+  for (const auto& field : declared.fields)
+    if (const auto column = column_name_of(declared, field); column != field.name)
+      known.try_emplace(column, field.name);
+  known.insert(declared.renamed.begin(), declared.renamed.end());
+  return known;
+}
+
+column_match match_columns(const table_settings& table, const local_table& present,
+                           const contracts::table& declared,
+                           const contracts::principal& account, const sync_state& state,
+                           std::map<std::string, std::string> renamed) {
+  std::vector<std::string> others, fields;
+  for (const auto& column : present.columns)
+    if (std::ranges::count(table.columns, column.name)
+            + std::ranges::count(table.local_columns, column.name)
+        == 0)
+      others.push_back(column.name);
+  for (const auto& field : declared.fields)
+    if (!is_keyless(declared) || field.name != row_id_field) fields.push_back(field.name);
+  auto known = known_columns(state, table.local, declared);
+  auto listed = table.columns;
+  const auto recorded = catalog_in(state, table.local);
+  const auto shared_before = shared_columns(listed, fields, known);
+  column_match match;
+  for (auto& column : listed) {
+    if (present.find(column) != nullptr) continue;
+    const auto identity = recorded.contains(column) ? recorded.at(column).identity : "";
+    const auto same = std::ranges::find_if(others, [&](const std::string& other) {
+      return renamed.contains(column)
+                 ? renamed.at(column) == other
+                 : !identity.empty() && present.find(other)->identity == identity;
+    });
+    if (same == others.end()) continue;
+    if (shared_before.contains(column)) known[*same] = shared_before.at(column);
+    column = match.renamed[column] = *same;
+    others.erase(same);
+  }
+  match.shared = shared_columns(listed, fields, known);
+  std::ranges::copy_if(listed, std::back_inserter(match.fieldless),
+                       [&](const auto& column) { return !match.shared.contains(column); });
+  for (const auto& [column, field] : match.shared)
+    if (present.find(column) != nullptr) std::erase(fields, field);
+  match.offered = shared_columns(others, fields, known);
+  std::ranges::copy_if(others, std::back_inserter(match.unlisted), [&](const auto& column) {
+    return !match.offered.contains(column) && !present.find(column)->is_generated;
+  });
+  for (const auto& columns :
+       {match.offered, shared_columns(table.local_columns, fields, known)})
+    for (const auto& [column, field] : columns)
+      std::erase(fields, field);
+  for (const auto* field : receivable_fields(declared, account))
+    if (std::ranges::count(fields, field->name) > 0) match.missing.push_back(field);
+  return match;
+}
+
+result<std::vector<std::string>> unlisted_tables(const settings& file, local_database& local) {
+  TALLYMESH_TRY(auto names, local.sql().tables(local.session()));
+  std::erase_if(names, [&](const std::string& name) {
+    return to_lower(name).starts_with("tally_") || name.find(".tally_") != name.npos
+           || std::ranges::count(file.local_tables, name) > 0
+           || std::ranges::count(file.tables, name, &table_settings::local) > 0;
+  });
+  return names;
+}
+
+std::vector<const contracts::table*> unlisted_tables(const settings& file,
+                                                     const contracts::contract& contract,
+                                                     const contracts::principal& account) {
+  std::vector<const contracts::table*> tables;
+  for (const auto& declared : contract.tables)
+    if (may_see_some(declared.readers, account)
+        && std::ranges::count(file.local_tables, local_name_of(declared)) == 0
+        && std::ranges::count(file.tables, declared.full_name, &table_settings::chain) == 0)
+      tables.push_back(&declared);
+  return tables;
+}
+
+contracts::field widened(contracts::field type, const contracts::field& other) {
+  type.optional = type.optional || other.optional;
+  if (type.kind != other.kind || type.scale != other.scale)
+    std::tie(type.kind, type.scale, type.min, type.max, type.choices) =
+        std::tie(other.kind, other.scale, other.min, other.max, other.choices);
+  type.min = std::min(type.min, other.min);
+  type.max = std::max(type.max, other.max);
+  for (const auto& choice : other.choices)
+    if (std::ranges::count(type.choices, choice) == 0) type.choices.push_back(choice);
+  return type;
+}
+
+std::optional<contracts::field> outgrown_type(const contracts::field& field,
+                                              const local_column& column,
+                                              const recorded_catalog& recorded,
+                                              database::product product) {
+  const auto before = recorded.find(column.name);
+  if (before == recorded.end() || before->second.type == record_of(column).type)
+    return std::nullopt;
+  auto needed =
+      widened(field, field_for(product, column, field.kind == contracts::field_kind::int64));
+  return needed.type_text() == field.type_text() ? std::nullopt
+                                                 : std::optional(std::move(needed));
+}
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,89 @@
+// Which column of a table belongs to which field, while both the catalog and the contract
+// change. It changes nothing. One thread.
+#pragma once
+
+#include "contracts/access/principal.hpp"
+#include "tools/sync/local_database.hpp"
+
+namespace tallymesh::tally::sync {
+
+/// The key of a table that has none in the database (R7.5).
+inline const std::string row_id_field = "row_id";
+bool is_keyless(const contracts::table& declared);
+
+/// The names that `tally sync adopt` has found, or else those of the contract.
+std::string local_name_of(const contracts::table& declared);
+std::string column_name_of(const contracts::table& declared, const contracts::field& field);
+
+/// A name that all databases take, and that differs from those of `others` even if case is
+/// ignored. Normally `name` itself.
+std::string usable_name(const std::string& name,
+                        const std::vector<contracts::field>& others = {});
+
+bool may_see_some(const std::vector<contracts::grantee>& readers,
+                  const contracts::principal& account);
+bool is_always_hidden(const contracts::table& declared, const contracts::field& field,
+                      const contracts::principal& account);
+bool is_never_decrypted(const contracts::table& declared, const contracts::field& field,
+                        const contracts::principal& account);
+/// Whether accounts of another node may store in it.
+bool has_other_writers(const contracts::table& declared, const std::string& node);
+
+/// The fields that a table of this account can have as columns, in declared order.
+std::vector<const contracts::field*> receivable_fields(const contracts::table& declared,
+                                                       const contracts::principal& account);
+
+/// Nothing if the contract has ranges, but none for this node.
+std::optional<serial_range> range_of(const contracts::contract& contract,
+                                     const std::string& node);
+
+/// The columns that have been shared, with the present names of their fields.
+column_fields recorded_columns(const sync_state& state, const std::string& table,
+                               const contracts::table& declared);
+
+/// A shared column as it was when a person last agreed to it.
+struct recorded_column {
+  std::string identity, type;
+};
+using recorded_catalog = std::map<std::string, recorded_column>;
+
+recorded_catalog catalog_in(const sync_state& state, const std::string& table);
+std::string catalog_text(const recorded_catalog& columns);
+recorded_column record_of(const local_column& column);
+
+/// A table of the file beside its catalog and its contract. All columns have their present
+/// names.
+struct column_match {
+  column_fields shared; ///< listed, with their fields. They can be missing in the table
+  std::map<std::string, std::string> renamed; ///< by the name in the file
+  std::vector<std::string> fieldless;         ///< listed, but no field is theirs
+  column_fields offered; ///< in neither list, and named like a field that has no column
+  std::vector<std::string> unlisted; ///< the others that are in neither list
+  std::vector<const contracts::field*>
+      missing; ///< receivable, and no column is named like them
+};
+
+/// `renamed`: what a person knows, in addition to what the catalog shows.
+column_match match_columns(const table_settings& table, const local_table& present,
+                           const contracts::table& declared,
+                           const contracts::principal& account, const sync_state& state,
+                           std::map<std::string, std::string> renamed = {});
+
+/// Of the application, and in neither list of the file. Errors: those of the database.
+result<std::vector<std::string>> unlisted_tables(const settings& file, local_database& local);
+
+/// The same of a contract, as far as the account may read them.
+std::vector<const contracts::table*> unlisted_tables(const settings& file,
+                                                     const contracts::contract& contract,
+                                                     const contracts::principal& account);
+
+/// The type that also takes all values of `other`, or else `other` itself.
+contracts::field widened(contracts::field type, const contracts::field& other);
+
+/// The type that the field needs, if its column has changed and takes more values now.
+std::optional<contracts::field> outgrown_type(const contracts::field& field,
+                                              const local_column& column,
+                                              const recorded_catalog& recorded,
+                                              database::product product);
+
+} // namespace tallymesh::tally::sync

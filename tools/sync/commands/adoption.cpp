@@ -1,0 +1,782 @@
+#include "tools/sync/commands/adoption.hpp"
+
+#include "messages/encoding/encoding.hpp"
+#include "tools/client/declaration.hpp"
+#include "tools/common/contract/contract_files.hpp"
+#include "tools/common/contract/differences.hpp"
+#include "tools/sync/adoption/next_version.hpp"
+#include "tools/sync/commands/screens.hpp"
+
+#include <iostream>
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+/// What a command has found, and what follows from it.
+struct findings {
+  std::vector<std::string> notes, decisions, written, next;
+  std::map<std::string, std::uint64_t> rows; ///< by local table, if they were counted
+};
+
+void print_findings(const plan& planned, findings found, const invocation& args) {
+  append(found.notes, planned.notes);
+  const std::vector<std::string> grants(planned.grants.begin(), planned.grants.end());
+  if (args.json())
+    return print_json(json::object{{"tables", planned.tables.size()},
+                                   {"notes", json_list(found.notes)},
+                                   {"decisions", json_list(found.decisions)},
+                                   {"grants", json_list(grants)},
+                                   {"statements", json_list(planned.missing_columns)},
+                                   {"written", json_list(found.written)}});
+  std::vector<column> columns{{"database"}, {""}, {"chain"}, {"key"}, {"columns", true}};
+  if (!found.rows.empty()) columns.push_back({"rows", true});
+  std::vector<std::vector<cell>> lines;
+  for (const auto& bound : planned.tables) {
+    const auto& name = bound.settings.local;
+    auto& line = lines.emplace_back(
+        std::vector<cell>{name,
+                          !bound.receives                                   ? "->"
+                          : bound.settings.sends() && bound.rules.may_store ? "<->"
+                                                                            : "<-",
+                          bound.settings.chain,
+                          bound.rules.is_keyless ? "(only inserts)" : joined(bound.rules.key),
+                          std::to_string(bound.columns().size())});
+    if (!found.rows.empty())
+      line.emplace_back(found.rows.contains(name) ? grouped(found.rows.at(name)) : "");
+  }
+  if (!lines.empty()) print_table(std::cout, columns, lines);
+  print_lines("notes:", found.notes);
+  print_statements(planned.missing_columns);
+  print_lines("an administrator of the database must run:", grants);
+  print_lines(painted(colour::red, "to be decided:"), found.decisions);
+  std::cout << '\n'
+            << (found.written.empty() ? "nothing was written"
+                                      : "wrote " + printable(joined(found.written)))
+            << '\n';
+  print_lines("next:", found.next);
+}
+
+/// Lets code of the application run while changes are captured or applied (R2.1, R5.1).
+struct consents {
+  bool triggers = false, functions = false;
+
+  void declare(command& to) {
+    to.flag("--allow-triggers", triggers,
+            "Triggers that cannot be switched off may fire for changes of the chain");
+    to.flag("--allow-functions", functions,
+            "Functions of other users of PostgreSQL may run with our rights");
+  }
+
+  /// Plans with them, and notes what is still in the way.
+  result<void> plan_with(settings& file, examined& both, findings& found) const {
+    const auto& planned = both.planned;
+    for (bool has_changed = true; std::exchange(has_changed, false);) {
+      TALLYMESH_CHECK(both.make_plan(file));
+      for (auto& table : file.tables)
+        for (const auto& [is_given, unlisted, listed] :
+             {std::tuple(triggers, &planned.unlisted_triggers, &table.triggers),
+              {functions, &planned.unlisted_functions, &table.functions}})
+          if (is_given && unlisted->contains(table.local)
+              && std::exchange(*listed, unlisted->at(table.local)) != *listed)
+            has_changed = true;
+    }
+    for (const auto& text : planned.failed_preconditions) {
+      const auto advice = std::min(text.find("add this to its [[table]]: "), text.size());
+      found.decisions.push_back(
+          text.substr(0, advice)
+          + (advice == text.size()                             ? ""
+             : text.find("functions = [", advice) != text.npos ? "add --allow-functions"
+                                                               : "add --allow-triggers")
+          + (text.ends_with("local_columns") ? ", with --except TABLE.COLUMN" : ""));
+    }
+    return {};
+  }
+};
+
+void declare_columns(command& to, column_choices& choices) {
+  to.option("--except", choices.except.given, "TABLE or TABLE.COLUMN: keep it local");
+  to.option("--encrypt", choices.encrypted.given,
+            "TABLE.COLUMN: only readers and writers can decrypt it");
+  to.option("--counters", choices.counters.given,
+            "TABLE.COLUMN: send its differences, so that additions never conflict");
+  to.option("--as-text", choices.as_text.given,
+            "TABLE.COLUMN: share the database's text of its values, whatever its type");
+  to.option("--owner", choices.owner,
+            "In tables with this column, its value says which node writes the row");
+}
+
+/// The options of adopt and join.
+struct first_options : file_options {
+  consents allowed;
+  name_option tables;
+  schema_choices choices;
+
+  void declare(command& to) {
+    file.path = "sync.toml";
+    file_options::declare(to);
+    to.option("--file", file.path, "The file to write, or to add the tables to");
+    to.option("--tables", tables.given, "Only these tables");
+    allowed.declare(to);
+  }
+
+  result<examined> open(const std::string& contract) {
+    TALLYMESH_CHECK(complete());
+    if (std::filesystem::exists(file.path)) {
+      TALLYMESH_TRY(auto earlier, load_settings(file.path));
+      if (earlier.connection != file.connection)
+        return make_error(errc::conflict,
+                          file.path + " is for another database; name a new file with --file");
+      if (std::ranges::count(earlier.adopted, contract)
+              + std::ranges::count(earlier.joined, contract)
+          > 0)
+        return make_error(
+            errc::conflict,
+            file.path + " has " + contract
+                + " already. After a change of the schema, see `tally sync status " + file.path
+                + "`; to begin again, remove the file");
+      file = std::move(earlier);
+    }
+    TALLYMESH_TRY(auto both, examined::connect(file));
+    TALLYMESH_CHECK(head_height(both.chain.node, true));
+    TALLYMESH_CHECK(both.chain.refresh());
+    return both;
+  }
+};
+
+void add_run_steps(const settings& file, const plan& planned, findings& found) {
+  if (!planned.grants.empty())
+    found.next.push_back("tally sync check " + file.path + " --sql   # for that administrator");
+  found.next.push_back("tally sync run " + file.path);
+}
+
+result<void> write_contract(const std::string& path, const std::string& source,
+                            findings& found) {
+  if (std::filesystem::exists(path)) {
+    TALLYMESH_TRY(const auto earlier, read_contract_file(path));
+    if (earlier != source) return make_error(errc::conflict, path + " exists; remove it first");
+  }
+  found.written.push_back(path);
+  found.next = {"tally contract propose " + path,
+                "tally contract approve ID   # at a quorum of the nodes"};
+  return configs::replace_file(path, source);
+}
+
+// --- adopt
+
+struct adopt_options : first_options {
+  std::string contract;
+  name_option writers, readers;
+  bool allows_refused_rows = false;
+};
+
+std::string contract_name_for(local_database& local) {
+  const auto identity = local.sql().identity(local.session());
+  const auto name =
+      identity ? lower_name_for(std::filesystem::path(identity->name).stem()) : "";
+  return name.empty() ? "shared" : name;
+}
+
+rights_draft rights_of(const adopt_options& options, const std::string& node) {
+  rights_draft rights{node, options.readers.all(), {node}};
+  const auto add = [](name_list& names, const std::string& name) {
+    if (std::ranges::count(names, name) == 0) names.push_back(name);
+  };
+  bool is_named = false;
+  for (const auto& text : options.writers.all()) {
+    const auto [writer, owned] = split_at_equals(text);
+    add(rights.writers, writer);
+    is_named = is_named || writer == node;
+    if (owned.empty())
+      add(rights.unlimited, writer);
+    else
+      rights.owners[owned] = writer;
+  }
+  if (rights.owners.empty()) rights.unlimited.clear();
+  if (!is_named) add(rights.unlimited, node);
+  for (const auto& writer : rights.readers.empty() ? name_list() : rights.writers)
+    add(rights.readers, writer);
+  return rights;
+}
+
+/// What concerns many tables is said once.
+class table_notes {
+public:
+  table_notes(const catalog_view& catalog, const rights_draft& rights,
+              const column_choices& choices)
+      : catalog_(catalog), has_partners_(rights.writers.size() > 1), choices_(choices) {}
+
+  void add(const local_table& present, const table_draft& table) {
+    const auto& name = present.name;
+    if (table.is_append_only)
+      lists_["these have no key, so updates and deletes there are refused"].push_back(name);
+    if (is_among(name, {"django_migrations", "schema_migrations", "flyway_schema_history",
+                        "alembic_version", "__EFMigrationsHistory", "databasechangelog",
+                        "migrations"}))
+      lists_["a partner's application would take your migrations for its own; if it runs them "
+             "itself, use --except for"]
+          .push_back(name);
+    if (!table.sql.serial.empty() && !has_partners_)
+      lists_["these generate keys. A partner's sequences follow; if partners insert too, use "
+             "--writers"]
+          .push_back(name);
+    if (has_partners_ && !table.has_owner)
+      lists_["each writer may change every row here, which can conflict; --owner gives each "
+             "row one writer"]
+          .push_back(name);
+    if (!has_partners_ && !present.application_triggers.empty())
+      lists_["what their triggers write is shared, so these must not fire again at a partner; "
+             "`join` checks that"]
+          .push_back(name);
+    if (catalog_.product >= database::product::mariadb
+        && catalog_.product <= database::product::mysql
+        && std::ranges::any_of(catalog_.foreign_keys, [&](const auto& key) {
+             return key.parent_table == present.sql_name && key.acts();
+           }))
+      lists_["cascades fire no trigger, so these get triggers that capture them, and lock "
+             "their children"]
+          .push_back(name);
+    for (const auto& column : present.columns)
+      add_column(name, column);
+  }
+
+  void append_to(std::vector<std::string>& notes) const {
+    for (const auto& [text, names] : lists_)
+      notes.push_back(text + ": " + joined(names));
+  }
+
+private:
+  static bool is_among(std::string_view name, std::initializer_list<std::string_view> names) {
+    return std::ranges::count(names, name) > 0;
+  }
+
+  void add_column(const std::string& table, const local_column& column) {
+    const auto name = table + "." + column.name;
+    if (column.is_generated)
+      lists_["generated columns are left to each database"].push_back(name);
+    if (column.is_generated || choices_.except.has(name) || choices_.encrypted.has(name)
+        || choices_.counters.has(name))
+      return;
+    if (const auto content = private_content_of(column); !content.empty())
+      lists_["every node could read these " + content
+             + ". No later version can encrypt them, so consider --encrypt or --except for"]
+          .push_back(name);
+    const auto is_called = [&](std::string_view word) {
+      return lower_name_for(column.name).find(word) != std::string::npos;
+    };
+    if (has_partners_ && field_for(catalog_.product, column).is_exact_number()
+        && (is_called("balance") || is_called("stock")
+            || lower_name_for(column.name).ends_with("_count")))
+      lists_["if several writers add to these, use --counters for"].push_back(name);
+  }
+
+  const catalog_view& catalog_;
+  const bool has_partners_;
+  const column_choices& choices_;
+  std::map<std::string, name_list> lists_;
+};
+
+/// Why the chain would refuse the row; empty if it would not.
+std::string misfit_of(const binding& bound, const row_image& row) {
+  constexpr std::size_t operation_overhead_bytes = 512, ciphertext_bytes = 112;
+  if (!row.problem.empty()) return row.problem + " (--as-text or --except can help)";
+  if (!may_store(*bound.declared, bound.account.actor(), row.values))
+    return "it belongs to no value that --writers gives this node";
+  const auto size =
+      encode(row.values).size() + ciphertext_bytes * bound.declared->encrypted.size();
+  if (size + operation_overhead_bytes <= limits::max_operation_bytes) return {};
+  const auto largest = std::ranges::max_element(
+      row.values, {}, [](const auto& field) { return encode(field.second).size(); });
+  return "it has " + bytes_text(size)
+         + ", and an operation at most 256 KiB; its largest column is "
+         + bound.column_of(largest->first)->column.name + " (--except can help)";
+}
+
+/// Reads all rows, to name those that the first load would refuse.
+result<void> check_rows(const binding& bound, local_database& local,
+                        std::vector<std::string>& misfits, findings& found) {
+  constexpr std::uint64_t max_named = 3;
+  const auto& table = bound.settings.local;
+  auto& rows = found.rows[table];
+  std::uint64_t refused = 0, large = 0;
+  progress bar("reading " + table, 0);
+  TALLYMESH_CHECK(local.session().execute(
+      "select " + bound.rows_as_json(local.sql()), [&](database::session::row values) {
+        bar.update(++rows);
+        const auto row = bound.read(local.sql().restored(values[0].value_or("")));
+        const auto why = misfit_of(bound, row);
+        if (why.empty())
+          large += 2 * encode(row.values).size() > limits::max_operation_bytes ? 1 : 0;
+        if (!why.empty() && ++refused <= max_named)
+          misfits.push_back(table
+                            + (row.key.empty()
+                                   ? ", a row: "
+                                   : ", row " + key_text(*bound.declared, row.key) + ": ")
+                            + why);
+      }));
+  if (refused > max_named)
+    misfits.push_back(table + ": " + counted(refused - max_named, "more row", "more rows"));
+  if (large > 0)
+    found.notes.push_back(table + ": " + counted(large, "row has", "rows have")
+                          + " more than 128 KiB. An update sends old and new values, and may "
+                            "not fit into an operation");
+  return {};
+}
+
+/// Adds the tables to the file, and returns the text of their contract.
+result<std::string> draft_adoption(adopt_options& options, examined& both, findings& found) {
+  auto& file = options.file;
+  auto& local = both.local;
+  const auto& choices = options.choices;
+  const auto rights = rights_of(options, both.chain.self.home);
+  if (!rights.owners.empty() && choices.owner.empty())
+    return make_error(errc::bad_config,
+                      "--writers has values, so name their column with --owner");
+  TALLYMESH_TRY(auto keys, local.sql().foreign_keys(local.session()));
+  const catalog_view catalog{local.session().kind(), std::move(keys)};
+  std::erase_if(file.local_tables, [&](const auto& name) { return options.tables.has(name); });
+  TALLYMESH_TRY(const auto names, unlisted_tables(file, local));
+  table_notes notes(catalog, rights, choices);
+  std::vector<table_draft> tables;
+  name_list taken;
+  for (const auto& name : names) {
+    file.local_tables.push_back(name);
+    if (choices.except.has(name) || !(options.tables.given.empty() || options.tables.has(name)))
+      continue;
+    TALLYMESH_TRY(const auto present, local.describe(name));
+    auto table = draft_table(present, taken, catalog, choices);
+    if (!table) {
+      found.decisions.push_back(name + ": " + table.error().context
+                                + ". To keep it local, add --except " + name);
+      continue;
+    }
+    file.local_tables.pop_back();
+    auto& listed = file.tables.emplace_back(
+        table_settings{options.contract + "." + table->name, name,
+                       rights.writers.size() > 1 ? direction::both : direction::capture});
+    for (const auto& column : present.columns)
+      (column.is_generated || choices.except.has(name, column.name) ? listed.local_columns
+                                                                    : listed.columns)
+          .push_back(column.name);
+    notes.add(present, *table);
+    taken.push_back(tables.emplace_back(std::move(*table)).name);
+  }
+  TALLYMESH_CHECK(options.tables.check_used("--tables"));
+  TALLYMESH_CHECK(choices.check_used());
+  if (tables.empty())
+    return make_error(errc::bad_config,
+                      "the database has no table that could be shared"
+                          + (found.decisions.empty() ? "" : ": " + found.decisions.front()));
+  if (!choices.owner.empty() && std::ranges::none_of(tables, &table_draft::has_owner))
+    return make_error(errc::bad_config,
+                      "--owner: no table with a key has the column " + choices.owner);
+  found.notes.push_back((rights.readers.empty()
+                             ? "every account of the mesh may read (see --readers)"
+                             : "only these may read: " + joined(rights.readers))
+                        + "; only " + joined(rights.writers) + " may write");
+  notes.append_to(found.notes);
+  contracts::serial_ranges ranges;
+  if (rights.writers.size() > 1 && std::ranges::any_of(tables, [](const auto& table) {
+        return !table.sql.serial.empty();
+      })) {
+    ranges = {rights.writers.size() <= 10 ? 10u : 100u, rights.writers};
+    file.range = {ranges.step, 1};
+    found.notes.push_back("each writer generates every " + std::to_string(ranges.step)
+                          + "th key, so keys run out that much sooner. In PostgreSQL, `run` "
+                            "alters the sequences");
+  }
+  file.adopted.push_back(options.contract);
+  return contract_text(options.contract, tables, rights, ranges);
+}
+
+outcome adopt(adopt_options options, const invocation& args) {
+  auto& file = options.file;
+  if (options.contract.empty()) {
+    TALLYMESH_CHECK(options.complete());
+    TALLYMESH_TRY(auto local, local_database::open(file));
+    options.contract = contract_name_for(local);
+  }
+  TALLYMESH_TRY(auto both, options.open(options.contract));
+  TALLYMESH_TRY(const auto namesake, both.chain.contract_of(options.contract));
+  if (namesake)
+    return make_error(
+        errc::conflict,
+        "the mesh has a contract " + options.contract
+            + " already; choose another name with --contract, or run `tally sync join "
+            + options.contract + "`");
+  findings found;
+  TALLYMESH_TRY(const auto source, draft_adoption(options, both, found));
+  const auto path =
+      (std::filesystem::path(file.path).parent_path() / (options.contract + ".lua")).string();
+  auto contract = check_contract(source, path);
+  if (!contract)
+    return make_error(errc::bad_config,
+                      "the contract would be invalid: " + contract.error().context
+                          + "\nIf it is too large, adopt some tables with --tables, and then "
+                            "the others with another --contract");
+  both.chain.assume(std::make_shared<const contracts::contract>(std::move(*contract)));
+  TALLYMESH_CHECK(options.allowed.plan_with(file, both, found));
+  std::vector<std::string> misfits;
+  for (const auto& bound : both.planned.tables)
+    if (bound.contract->name == options.contract && bound.table.read_grant.empty()) {
+      TALLYMESH_CHECK(check_rows(bound, both.local, misfits, found));
+    }
+  if (!misfits.empty())
+    misfits.emplace_back(options.allows_refused_rows
+                             ? "these rows will be refused"
+                             : "these rows would be refused; to share the others nevertheless, "
+                               "add --allow-refused-rows");
+  append(options.allows_refused_rows ? found.notes : found.decisions, misfits);
+  if (found.decisions.empty()) {
+    TALLYMESH_CHECK(write_contract(path, source, found));
+    TALLYMESH_CHECK(write_file(file));
+    found.written.push_back(file.path);
+    add_run_steps(file, both.planned, found);
+    found.next.push_back("tally sync join " + options.contract
+                         + " --db CONNECTION   # at each partner");
+  }
+  print_findings(both.planned, found, args);
+  return found.decisions.empty() ? exit_code::ok : exit_code::differs;
+}
+
+// --- join
+
+struct join_options : first_options {
+  std::string contract, on_conflict = "wait";
+};
+
+/// What could keep rows of the chain out of a table that exists.
+result<void> check_table(const binding& bound, local_database& local, name_list& filled,
+                         findings& found) {
+  const auto& name = bound.settings.local;
+  const auto shared = bound.capture().columns;
+  for (const auto& column : bound.table.columns)
+    if (!column.is_nullable && column.default_sql.empty() && !column.is_serial
+        && !column.is_generated
+        && std::ranges::count(shared, column.name, &local_column::name) == 0)
+      found.notes.push_back(name + ": new rows would be rejected, because the column "
+                            + column.name
+                            + " is not shared and needs a value; give it a default");
+  for (const auto* field : bound.columns()) {
+    auto type = field_for(local.session().kind(), field->column, true);
+    type.optional = type.optional || field->column.is_key;
+    if (type.kind == field->field->kind && field->column.kind != column_kind::dynamic
+        && widened(type, *field->field).type_text() != type.type_text())
+      found.notes.push_back(name + ": the column " + field->column.name + " ("
+                            + field->column.type + ") may reject or alter values of "
+                            + field->field->type_text() + "; such rows would wait");
+  }
+  TALLYMESH_TRY(const bool has_rows,
+                bound.table.read_grant.empty() ? local.has(bound.table.sql_name) : false);
+  if (has_rows) filled.push_back(name);
+  return {};
+}
+
+outcome join_contract(join_options options, const invocation& args) {
+  auto& file = options.file;
+  TALLYMESH_TRY(const auto rule,
+                choice_in<conflict_rule>("--on-conflict", options.on_conflict));
+  TALLYMESH_TRY(auto both, options.open(options.contract));
+  TALLYMESH_TRY(const auto contract, both.chain.contract_of(options.contract));
+  if (!contract)
+    return make_error(errc::not_found,
+                      "the mesh has no contract " + options.contract
+                          + "; `tally contract status` shows whether the vote is still open");
+  const auto account = client::principal_of(both.chain.self);
+  for (const auto* declared : unlisted_tables(file, *contract, account))
+    if (!options.tables.given.empty() && !options.tables.has(local_name_of(*declared)))
+      file.local_tables.push_back(local_name_of(*declared));
+  file.joined.push_back(contract->name);
+  const auto earlier_tables = file.tables.size();
+  const auto earlier_range = file.range;
+  TALLYMESH_CHECK(follow_contract(file, *contract, account, both.local, options.choices));
+  TALLYMESH_CHECK(options.tables.check_used("--tables"));
+  TALLYMESH_CHECK(options.choices.check_used());
+  if (file.tables.size() <= earlier_tables)
+    return make_error(errc::forbidden, both.chain.self.account + " may read no table of "
+                                           + contract->name + " that " + file.path
+                                           + " lacks; see `tally account explain`");
+  for (auto& table : std::span(file.tables).subspan(earlier_tables))
+    table.on_conflict = rule;
+  findings found;
+  if (file.range != earlier_range)
+    found.notes.push_back("this database will generate only keys that are "
+                          + std::to_string(file.range.offset) + " plus a multiple of "
+                          + std::to_string(file.range.step)
+                          + ", so keys run out sooner. In PostgreSQL, `run` alters the "
+                            "sequences");
+  TALLYMESH_CHECK(options.allowed.plan_with(file, both, found));
+  const auto& planned = both.planned;
+  name_list filled, created;
+  for (const auto& bound : planned.tables) {
+    TALLYMESH_TRY(const auto present, both.local.describe(bound.settings.local));
+    if (present.columns.empty()) created.push_back(present.name);
+    if (present.columns.empty() || bound.contract->name != contract->name) continue;
+    TALLYMESH_CHECK(check_table(bound, both.local, filled, found));
+  }
+  if (std::ranges::any_of(planned.tables, [](const binding& bound) {
+        return bound.settings.sends() && !bound.rules.may_store;
+      }))
+    found.notes.emplace_back(
+        "your application's changes of tables with <- are refused, and `status` lists them");
+  if (!filled.empty())
+    found.notes.push_back("these have rows. Those that the chain lacks are sent, and those "
+                          "that differ are conflicts (see --on-conflict): "
+                          + joined(filled));
+  if (found.decisions.empty()) {
+    TALLYMESH_CHECK(write_file(file));
+    found.written.push_back(file.path);
+    add_run_steps(file, planned, found);
+    if (!created.empty() && planned.grants.empty()) {
+      for (const auto& step : planned.set_up)
+        if (const auto done =
+                step.creates_tables ? both.local.run_all(step.sql) : result<void>();
+            !done)
+          return make_error(
+              done.error().code,
+              done.error().context + "; " + file.path
+                  + " is written, and an administrator can go on with `tally sync check "
+                  + file.path + " --sql`");
+      found.notes.push_back("created these tables: " + joined(created));
+    }
+  }
+  print_findings(planned, found, args);
+  return found.decisions.empty() && planned.missing_columns.empty() ? exit_code::ok
+                                                                    : exit_code::differs;
+}
+
+// --- draft and accept
+
+/// Columns and tables that a person keeps local are not asked about again.
+result<void> keep_new_tables_local(settings& file, local_database& local,
+                                   const name_option& except,
+                                   std::vector<std::string>& changes) {
+  TALLYMESH_TRY(const auto names, unlisted_tables(file, local));
+  for (const auto& name : names)
+    if (except.has(name))
+      changes.push_back(file.local_tables.emplace_back(name) + ": do not share it");
+  return {};
+}
+
+result<void> check_renames(const settings& file, const schema_choices& choices) {
+  for (const auto& text : choices.renames)
+    if (text.find('=') == text.npos
+        || std::ranges::none_of(file.tables, [&](const auto& table) {
+             return text.starts_with(table.local + ".");
+           }))
+      return make_error(errc::bad_config,
+                        "--rename is " + text
+                            + ", expected TABLE.OLD=NEW for a table of the file");
+  return {};
+}
+
+outcome draft(const settings& file, const schema_choices& choices, const invocation& args) {
+  if (file.adopted.empty())
+    return make_error(errc::bad_config,
+                      "no contract follows this catalog; the organisation that has run `tally "
+                      "sync adopt` drafts the next version");
+  TALLYMESH_CHECK(check_renames(file, choices));
+  TALLYMESH_TRY(auto both, examined::connect(file));
+  TALLYMESH_CHECK(head_height(both.chain.node, true));
+  TALLYMESH_CHECK(both.chain.refresh());
+  std::map<std::string, std::string> sources;
+  std::vector<std::string> differences;
+  for (const auto& name : file.adopted) {
+    TALLYMESH_TRY(const auto contract, both.chain.contract_of(name));
+    if (!contract)
+      return make_error(errc::not_found,
+                        "the contract " + name
+                            + " is not in force yet; see `tally contract status`");
+    TALLYMESH_TRY(const auto tables,
+                  draft_changes(file, *contract, client::principal_of(both.chain.self),
+                                both.local, choices, name == file.adopted.back()));
+    if (tables.empty()) continue;
+    TALLYMESH_TRY(const auto present, both.chain.node.contract(name));
+    const auto path = (std::filesystem::path(file.path).parent_path()
+                       / (name + "-" + std::to_string(contract->version + 1) + ".lua"))
+                          .string();
+    TALLYMESH_TRY(sources[path], next_version_text(present.source, *contract, tables));
+    const auto next = check_contract(sources[path], path);
+    append(differences, next ? differences_between(*contract, *next)
+                             : name_list{"correct this by hand: " + next.error().context});
+  }
+  TALLYMESH_CHECK(choices.check_used());
+  findings found;
+  for (const auto& [path, source] : sources) {
+    TALLYMESH_CHECK(write_contract(path, source, found));
+  }
+  const auto again = [](const std::string& option, const name_list& values) {
+    return join(
+        values, [&](const auto& text) { return " " + option + " " + text; }, "");
+  };
+  found.next.push_back("tally sync accept " + file.path
+                       + again("--except", choices.except.given)
+                       + again("--rename", choices.renames)
+                       + (sources.empty() ? "" : "   # then partners accept too"));
+  if (args.json()) {
+    print_json(json::object{{"changes", json_list(differences)},
+                            {"written", json_list(found.written)}});
+    return exit_code::ok;
+  }
+  std::cout << (sources.empty() ? "the contract needs no change"
+                                : "wrote " + printable(joined(found.written)))
+            << '\n';
+  print_lines("changes:", differences);
+  print_lines("next:", found.next);
+  return exit_code::ok;
+}
+
+struct accept_options {
+  schema_choices choices;
+  consents allowed;
+  bool is_confirmed = false;
+};
+
+outcome accept(settings file, const accept_options& options, const invocation& args) {
+  TALLYMESH_CHECK(check_renames(file, options.choices));
+  TALLYMESH_TRY(auto both, examined::connect(file));
+  TALLYMESH_CHECK(head_height(both.chain.node, true));
+  TALLYMESH_CHECK(both.chain.refresh());
+  const auto before = to_toml(file), old_text = file.text;
+  std::set<std::string> names(file.joined.begin(), file.joined.end());
+  names.insert(file.adopted.begin(), file.adopted.end());
+  for (const auto& table : file.tables)
+    names.insert(table.chain.substr(0, table.chain.find('.')));
+  file_update update;
+  for (const auto& name : names) {
+    TALLYMESH_TRY(const auto contract, both.chain.contract_of(name));
+    if (!contract)
+      return make_error(errc::not_found, "the contract " + name
+                                             + " is not in force; see `tally contract status`");
+    TALLYMESH_TRY(const auto more,
+                  follow_contract(file, *contract, client::principal_of(both.chain.self),
+                                  both.local, options.choices));
+    append(update.changes, more.changes);
+    append(update.renames, more.renames);
+    append(update.forgotten, more.forgotten);
+  }
+  TALLYMESH_CHECK(
+      keep_new_tables_local(file, both.local, options.choices.except, update.changes));
+  TALLYMESH_CHECK(options.choices.check_used());
+  if (!args.json() && !update.changes.empty()) {
+    print_lines(file.path + " will:", update.changes);
+    std::cout << '\n';
+  }
+  if (!update.changes.empty()) {
+    TALLYMESH_CHECK(require_confirmation("this changes what the database shares",
+                                         options.is_confirmed, args));
+  }
+  TALLYMESH_TRY(const auto state, both.local.state());
+  findings found;
+  const auto write = [&]() -> result<void> {
+    if (to_toml(file) == before) return {};
+    TALLYMESH_CHECK(
+        configs::replace_file(file.path + ".old", old_text)); // it can have comments
+    TALLYMESH_CHECK(write_file(file));
+    found.written = {file.path};
+    return {};
+  };
+  TALLYMESH_CHECK(both.local.run_all(state.is_set_up() ? update.renames : statements()));
+  TALLYMESH_CHECK(options.allowed.plan_with(file, both, found));
+  TALLYMESH_CHECK(found.decisions.empty() ? write() : result<void>());
+  TALLYMESH_CHECK(found.decisions.empty() && state.is_set_up()
+                      ? both.local.run_all(update.forgotten)
+                      : result<void>());
+  TALLYMESH_CHECK(both.make_plan(file));
+  auto planned = both.planned;
+  planned.tables.clear(); // only what is new
+  planned.notes.clear();
+  for (const auto& [table, changes] : planned.schema_changes)
+    found.notes.push_back(table + ": " + changes);
+  if (!planned.missing_columns.empty())
+    found.next.push_back("tally sync accept " + file.path + "   # after these statements");
+  if (!found.written.empty()) add_run_steps(file, planned, found);
+  if (!found.written.empty()) found.next.back() += "   # a process that runs follows by itself";
+  print_findings(planned, found, args);
+  return found.decisions.empty() && planned.schema_changes.empty() ? exit_code::ok
+                                                                   : exit_code::differs;
+}
+
+exit_code exit_code_of(const outcome& done) { return done ? *done : report(done.error()); }
+
+} // namespace
+
+void add_adoption(command& parent) {
+  const auto adopting = std::make_shared<adopt_options>();
+  auto& adopt_command = parent.add(
+      "adopt",
+      "Share the tables of an existing database.\nWrites a contract and a file from its "
+      "catalog, and changes nothing else. Exit code 1 if something is to be decided first.",
+      {"tally sync adopt --db postgresql://tally@db/shop",
+       "tally sync adopt --db sqlite3://shop.db --tables orders,customers --readers sd,js "
+       "--encrypt customers.phone",
+       "tally sync adopt --db postgresql://tally@db/shop --owner province --writers "
+       "hq,sd=37,js=32",
+       "tally sync adopt --db postgresql://tally@db/bank --writers sd --counters "
+       "accounts.balance"});
+  adopting->declare(adopt_command);
+  adopt_command.option("--contract", adopting->contract,
+                       "Its name (default: that of the database)");
+  adopt_command.option("--readers", adopting->readers.given,
+                       "Nodes or tiers that may read (default: anyone)");
+  adopt_command.option(
+      "--writers", adopting->writers.given,
+      "NODE, or NODE=VALUE of --owner: it may write too (default: only this node)");
+  declare_columns(adopt_command, adopting->choices);
+  adopt_command.flag("--allow-refused-rows", adopting->allows_refused_rows,
+                     "Go on although the chain will refuse some rows");
+  adopt_command.on_run(
+      [adopting](const invocation& args) { return exit_code_of(adopt(*adopting, args)); });
+
+  const auto joining = std::make_shared<join_options>();
+  auto& join_command = parent.add(
+      "join",
+      "Take part in a contract with a database of your own.\nChecks the tables that exist, "
+      "creates the others, and writes a file. Exit code 1 if something is to be decided first.",
+      {"tally sync join shop --db postgresql://tally@db/shop",
+       "tally sync join shop --db \"mysql://host=db db=shop user=tally\" --allow-triggers "
+       "--on-conflict chain"});
+  join_command.argument("CONTRACT", joining->contract, "A contract in force");
+  joining->declare(join_command);
+  join_command.option("--except", joining->choices.except.given,
+                      "TABLE or TABLE.COLUMN: keep it local");
+  join_command.option("--on-conflict", joining->on_conflict,
+                      "wait for a person, or who wins: chain, local");
+  join_command.on_run([joining](const invocation& args) {
+    return exit_code_of(join_contract(*joining, args));
+  });
+}
+
+void add_schema_changes(command& parent) {
+  const std::string rename_help =
+      "TABLE.OLD=NEW: this column was renamed; PostgreSQL shows that by itself";
+  const auto choices = std::make_shared<schema_choices>();
+  auto& draft_command = add_with_file(
+      parent, "draft",
+      "Write the next version of an adopted contract, after the schema has changed.\nIt takes "
+      "new tables and columns, wider types, renamed columns and dropped tables.",
+      {"tally sync draft sync.toml",
+       "tally sync draft sync.toml --rename orders.note=remark --except orders.cost"},
+      [choices](const settings& file, const invocation& args) {
+        return draft(file, *choices, args);
+      });
+  draft_command.option("--rename", choices->renames, rename_help);
+  declare_columns(draft_command, *choices);
+
+  const auto options = std::make_shared<accept_options>();
+  auto& accept_command = add_with_file(
+      parent, "accept",
+      "Share the new tables and columns of a contract.\nRewrites the file, and shows the "
+      "statements for columns that are missing. Old rows are backfilled.",
+      {"tally sync accept sync.toml", "tally sync accept sync.toml --except orders.cost --yes"},
+      [options](const settings& file, const invocation& args) {
+        return accept(file, *options, args);
+      });
+  accept_command.option("--except", options->choices.except.given,
+                        "TABLE or TABLE.COLUMN: keep it local");
+  accept_command.option("--rename", options->choices.renames, rename_help);
+  options->allowed.declare(accept_command);
+  accept_command.flag("--yes", options->is_confirmed, "Do not ask");
+}
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,117 @@
+#include "tools/sync/commands/common.hpp"
+
+#include "messages/base/ascii.hpp"
+#include "tools/cli/question.hpp"
+#include "tools/sync/commands/origin.hpp"
+
+namespace tallymesh::tally::sync {
+
+command& add_with_file(command& parent, std::string name, std::string description,
+                       std::vector<std::string> examples,
+                       std::function<outcome(const settings&, const invocation&)> work) {
+  const auto path = std::make_shared<std::string>();
+  auto& added = parent.add(std::move(name), std::move(description), std::move(examples));
+  added.argument("FILE", *path, "The file that adopt, join or init has written");
+  added.on_run([path, work = std::move(work)](const invocation& args) {
+    const auto file = load_settings(*path);
+    const auto done = file ? work(*file, args) : file.error();
+    return done ? *done : report(done.error());
+  });
+  return added;
+}
+
+result<examined> examined::connect(const settings& file) {
+  TALLYMESH_TRY(auto node, connect_gateway(file));
+  TALLYMESH_TRY(auto database, local_database::open(file));
+  return examined{std::move(database), chain_view(std::move(node))};
+}
+result<examined> examined::open(const settings& file) {
+  TALLYMESH_TRY(auto both, connect(file));
+  TALLYMESH_CHECK(head_height(both.chain.node, true));
+  TALLYMESH_CHECK(both.make_plan(file));
+  return both;
+}
+result<examined> examined::open_ready(const settings& file) {
+  TALLYMESH_TRY(auto both, open(file));
+  if (const auto problem = both.planned.problem(file.path); !problem.empty())
+    return make_error(errc::bad_config, problem);
+  TALLYMESH_TRY(const auto state, both.local.state());
+  if (!both.planned.is_loaded(state))
+    return make_error(errc::conflict,
+                      "the tables are not loaded yet; first run `tally sync run " + file.path
+                          + " --once`");
+  return both;
+}
+
+result<void> examined::make_plan(const settings& file) {
+  TALLYMESH_TRY(planned, sync::make_plan(file, local, chain));
+  TALLYMESH_TRY(const auto check, origin_check::open(file, local, chain.node));
+  const auto is_original = check.look();
+  if (!is_original && is_original.error().code != errc::bad_config) return is_original.error();
+  if (!is_original) planned.failed_preconditions.push_back(is_original.error().context);
+  return {};
+}
+
+result<void> require_confirmation(const std::string& consequence, bool is_confirmed,
+                                  const invocation& args) {
+  if (is_confirmed || (!args.json() && cli::agrees(printable(consequence) + ". Go on?")))
+    return {};
+  return make_error(errc::refused,
+                    consequence + "; nothing was changed. To confirm it, add --yes");
+}
+
+std::pair<std::string, std::string> split_at_equals(const std::string& text) {
+  const auto at = std::min(text.find('='), text.size());
+  return {text.substr(0, at), text.substr(std::min(at + 1, text.size()))};
+}
+
+std::string absolute_or_empty(const std::string& path) {
+  return path.empty() ? path : std::filesystem::absolute(path).lexically_normal().string();
+}
+
+/// The path of an SQLite database becomes absolute.
+static std::string absolute_connection(std::string connection) {
+  if (const auto start = connection.find("://") + 3;
+      connection.starts_with("sqlite") && start > 3)
+    connection.replace(start, connection.npos, absolute_or_empty(connection.substr(start)));
+  return connection;
+}
+
+void file_options::declare(command& to) {
+  to.required_option("--db", file.connection,
+                     "The database: postgresql://..., mysql://... or sqlite3://FILE");
+  to.option("--db-password-file", password_file,
+            "File with its password (default: TALLY_DB_PASSWORD)");
+  file.mesh.declare(to, true);
+}
+
+result<void> file_options::complete() {
+  const auto stem = to_lower(std::filesystem::path(file.path).stem().string());
+  file.name = is_name(stem, true) ? stem : "sync";
+  file.password_file = password_file;
+  file.connection = absolute_connection(file.connection);
+  TALLYMESH_TRY(const auto gateway, find_gateway(file.mesh));
+  if (file.mesh.url.empty()) file.mesh.node = gateway.node;
+  return {};
+}
+
+result<settings> write_file(settings file) {
+  file.connection = absolute_connection(file.connection);
+  for (auto* path : {&file.mesh.mesh, &file.mesh.ca, &file.mesh.key_file})
+    *path = absolute_or_empty(*path);
+  for (auto* path : {&file.password_file, &file.token_file})
+    *path = absolute_or_empty(*path);
+  for (auto& table : file.tables)
+    table.map = absolute_or_empty(table.map);
+  if (!file.mesh.token.empty())
+    file.token_file = std::filesystem::path(file.path).filename().replace_extension(".token");
+  const auto text = to_toml(file);
+  TALLYMESH_TRY(auto written, parse_settings(text, file.path));
+  if (!file.mesh.token.empty()) {
+    TALLYMESH_CHECK(configs::replace_file(written.token_file, file.mesh.token + "\n"));
+  }
+  TALLYMESH_CHECK(configs::replace_file(file.path, text));
+  return written;
+}
+
+} // namespace tallymesh::tally::sync

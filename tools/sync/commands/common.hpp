@@ -1,0 +1,58 @@
+// What the subcommands of `tally sync` share. Main thread.
+#pragma once
+
+#include "tools/sync/plan.hpp"
+
+namespace tallymesh::tally::sync {
+
+using outcome = result<exit_code>;
+
+/// A subcommand whose first argument is the file. `work` gets its content.
+command& add_with_file(command& parent, std::string name, std::string description,
+                       std::vector<std::string> examples,
+                       std::function<outcome(const settings&, const invocation&)> work);
+
+/// Both sides, and what is to be done.
+struct examined {
+  local_database local;
+  chain_view chain;
+  plan planned{};
+
+  static result<examined> connect(const settings& file);
+  static result<examined> open(const settings& file);
+  /// For commands that need all tables as the file describes them.
+  static result<examined> open_ready(const settings& file);
+
+  result<void> make_plan(const settings& file);
+};
+
+/// The options of a command that writes a new file.
+struct file_options {
+  settings file;
+  std::string password_file;
+
+  void declare(command& to);
+  /// Errors: those of find_gateway.
+  result<void> complete();
+};
+
+/// Also writes the token beside it, if `file` has one that is in no file. Returns what it has
+/// written. Errors: bad_config, storage.
+result<settings> write_file(settings file);
+
+/// R4.4. `consequence`: "this deletes 3 rows". Errors: refused.
+result<void> require_confirmation(const std::string& consequence, bool is_confirmed,
+                                  const invocation& args);
+
+/// "own" is what other commands call the same side.
+template <class Enum>
+result<Enum> choice_in(const std::string& option, const std::string& text) {
+  if (const auto named = enum_named<Enum>(text == "own" ? "local" : text)) return *named;
+  return make_error(errc::bad_config, option + " is " + text + ", expected "
+                                          + join(names_of(Enum()), std::identity(), " or "));
+}
+
+std::pair<std::string, std::string> split_at_equals(const std::string& text);
+std::string absolute_or_empty(const std::string& path);
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,83 @@
+#include "tools/sync/dialects/cascades.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+constexpr std::size_t max_depth = 15;  // of InnoDB
+constexpr std::size_t max_joins = 300; // each statement on the root opens them all
+
+struct route {
+  cascade_path path;
+  std::vector<std::string> tables{}, conditions{};
+  std::vector<const capture*> updated{};
+};
+
+/// Nothing if the key does not act on what `from` does to its parent.
+std::optional<route> extended(const route& from, const foreign_key& key, const capture& child) {
+  using enum foreign_key::action;
+  const auto& parent = from.path;
+  const auto action = parent.deletes ? key.on_delete : key.on_update;
+  // InnoDB refuses an update that comes back to a table.
+  if (action == none || std::ranges::count(from.updated, child.table.sql_name, [](auto* table) {
+                          return table->table.sql_name;
+                        }) > 0)
+    return std::nullopt;
+  auto next = from;
+  auto& path = next.path = {&child,
+                            "tally_" + std::to_string(from.tables.size() + 1),
+                            {},
+                            parent.deletes && action == cascade};
+  std::vector<std::string> changes;
+  for (const auto& part : key.parts) {
+    const auto old = parent.alias + "." + identifier(part.parent);
+    const auto assigned = parent.assigned.find(part.parent);
+    next.conditions.push_back(path.alias + "." + identifier(part.child) + " = " + old);
+    if (assigned != parent.assigned.end())
+      changes.push_back("not (binary " + old + " <=> binary " + assigned->second + ")");
+    if (action == set_null || assigned != parent.assigned.end())
+      path.assigned[part.child] = action == set_null ? "null" : assigned->second;
+  }
+  if (!parent.deletes && changes.empty()) return std::nullopt;
+  if (!parent.deletes)
+    next.conditions.push_back("(" + join(changes, std::identity(), " or ") + ")");
+  if (!path.deletes) next.updated.push_back(&child);
+  next.tables.push_back(child.table.sql_name + " " + path.alias);
+  path.source = " from " + join(next.tables, std::identity(), " straight_join ") + " where "
+                + join(next.conditions, std::identity(), " and ");
+  path.is_incomplete =
+      action == other || std::ranges::none_of(child.columns, &local_column::is_key);
+  return next;
+}
+
+} // namespace
+
+std::vector<cascade_path> cascade_paths(const capture& root, bool is_delete) {
+  std::vector<route> routes{{{&root, "old", {}, is_delete}}};
+  if (!is_delete) routes.front().updated = {&root};
+  for (const auto& column : is_delete ? std::span<const local_column>() : root.table.columns)
+    routes.front().path.assigned[column.name] = "new." + identifier(column.name);
+  std::size_t joins = 0;
+  for (std::size_t i = 0; i < routes.size(); ++i)
+    for (const auto& key : root.foreign_keys) {
+      const auto child =
+          std::ranges::find(root.others, key.child_table,
+                            [](const capture& other) { return other.table.sql_name; });
+      if (key.parent_table != routes[i].path.reached->table.sql_name
+          || child == root.others.end() || routes[i].path.is_incomplete
+          || routes[i].tables.size() == max_depth)
+        continue;
+      auto next = extended(routes[i], key, *child);
+      if (!next) continue;
+      next->path.is_incomplete |= (joins += next->tables.size()) > max_joins && i > 0;
+      routes.push_back(std::move(*next));
+    }
+  std::vector<cascade_path> paths;
+  for (auto& found : std::span(routes).subspan(1))
+    paths.push_back(std::move(found.path));
+  return paths;
+}
+
+} // namespace tallymesh::tally::sync

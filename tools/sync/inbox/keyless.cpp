@@ -1,0 +1,98 @@
+#include "tools/sync/inbox/keyless.hpp"
+
+#include "tools/sync/outbox/entries.hpp"
+#include "tools/tables/reconcile/table_snapshot.hpp"
+
+namespace tallymesh::tally::sync {
+
+std::string row_counts::digest_of(const value_map& row) const {
+  auto shared = bound_->project(row);
+  const auto opaque = opaque_fields(*bound_->declared, bound_->account, {});
+  std::erase_if(shared, [&](const auto& field) { return opaque.contains(field.first); });
+  constexpr std::size_t short_bytes = 15; // a string holds them without an allocation
+  return std::string(
+      as_text(hash(digest_kind::record, encode(shared)).raw).substr(0, short_bytes));
+}
+
+bool row_counts::take(const value_map& row) {
+  const auto found = counts_.find(digest_of(row));
+  if (found == counts_.end()) return false;
+  if (--found->second == 0) counts_.erase(found);
+  return true;
+}
+
+std::uint64_t row_counts::size() const {
+  std::uint64_t total = 0;
+  for (const auto& [row, count] : counts_)
+    total += count;
+  return total;
+}
+
+result<sent_rows> read_sent_rows(const binding& bound, local_database& local,
+                                 std::uint64_t head) {
+  const auto& sql = local.sql();
+  sent_rows rows{row_counts(bound)};
+  const auto read = [&]() -> result<void> {
+    TALLYMESH_TRY(const auto state, local.state());
+    rows.height = bound.receives ? state.number(state_key::local_height) : head;
+    TALLYMESH_CHECK(local.session().execute(
+        "select " + bound.rows_as_json(sql), [&](database::session::row row) {
+          rows.counts.add(bound.read(sql.restored(row[0].value_or(""))).values);
+        }));
+    TALLYMESH_CHECK(each_unsent_insert(local, bound, rows.height, [&](const entry& change) {
+      rows.counts.take(change.after->values);
+      rows.open.insert(change.key);
+    }));
+    TALLYMESH_TRY(const auto held,
+                  local.rows("select row_key from " + sql.inbox
+                             + " where chain_table = " + sql.text(bound.settings.chain)));
+    for (const auto& row : held)
+      rows.open.insert(row_key::from_text(row[0]));
+    return {};
+  };
+  TALLYMESH_CHECK(local.transaction(read, sql.words.begin_snapshot));
+  return rows;
+}
+
+static result<void> match_initial_load(const binding& bound, std::uint64_t height,
+                                       local_database& local, chain_view& chain) {
+  row_counts on_chain(bound);
+  if (bound.rules.may_read) {
+    TALLYMESH_CHECK(read_snapshot(
+        chain.node, bound.settings.chain, height, [&](const table_page& page) -> result<void> {
+          for (const auto& [key, encoded] : page.rows) {
+            TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
+            on_chain.add(row);
+          }
+          return local.run_all({"select 1"}); // the server ends an idle session
+        }));
+  }
+  std::vector<std::uint64_t> known;
+  TALLYMESH_CHECK(each_unsent_insert(local, bound, height, [&](const entry& change) {
+    if (change.action == entry_action::load && on_chain.take(change.after->values))
+      known.push_back(change.number);
+  }));
+  return local.transaction([&]() -> result<void> {
+    TALLYMESH_CHECK(in_parts(known, [&](const auto& part) {
+      return local.run_all(
+          {"delete from " + local.sql().outbox + " where number in " + number_list(part)});
+    }));
+    return local.set_state(state_key::unmatched + bound.settings.local, "");
+  });
+}
+
+result<void> match_initial_loads(const plan& planned, local_database& local,
+                                 chain_view& chain) {
+  TALLYMESH_TRY(const auto state, local.state());
+  for (const auto& bound : planned.tables) {
+    const auto& name = bound.settings.local;
+    if (!state.contains(state_key::unmatched + name)) continue;
+    // Later rows arrive as changes.
+    TALLYMESH_CHECK(match_initial_load(
+        bound, bound.receives ? state.number(state_key::receives + name) : planned.height,
+        local, chain));
+  }
+  return {};
+}
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,43 @@
+// Tables without a key (R7.5). Their rows have no identity, so equal rows are counted. Errors
+// are those of the database and the gateway. One thread.
+#pragma once
+
+#include "tools/sync/plan.hpp"
+
+#include <unordered_map>
+
+namespace tallymesh::tally::sync {
+
+/// How often each row occurs. It keeps a digest of each in memory.
+class row_counts {
+public:
+  explicit row_counts(const binding& bound) : bound_(&bound) {}
+
+  /// For rows of both sides.
+  void add(const value_map& row) { ++counts_[digest_of(row)]; }
+  /// Returns whether there was one left.
+  bool take(const value_map& row);
+  std::uint64_t size() const;
+
+private:
+  std::string digest_of(const value_map& row) const;
+
+  const binding* bound_;
+  std::unordered_map<std::string, std::uint64_t> counts_;
+};
+
+/// The local rows that the chain should have after a block.
+struct sent_rows {
+  row_counts counts;
+  std::set<row_key> open{}; ///< rows of the chain that are in the outbox or the inbox
+  std::uint64_t height = 0;
+};
+
+/// `head`: for a table that does not receive.
+result<sent_rows> read_sent_rows(const binding& bound, local_database& local,
+                                 std::uint64_t head);
+
+/// Takes the rows that the chain has already out of the initial loads.
+result<void> match_initial_loads(const plan& planned, local_database& local, chain_view& chain);
+
+} // namespace tallymesh::tally::sync
