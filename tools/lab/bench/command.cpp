@@ -108,6 +108,7 @@ void print(const comparison& measured) {
       {"paced_per_s", "  at changes/s"},
       {"single_per_s", "changes/s, 1 in a transaction"},
       {"grouped_per_s", "changes/s, 100 in a transaction"},
+      {"pgbench_per_s", "pgbench transactions/s; 2 writers, replication 1"},
       {"insert_us", "an insert of the application, µs"},
       {"capture_load_s", "first load to the chain, s"},
       {"load_s", "first load of the mirror, or COPY, s"},

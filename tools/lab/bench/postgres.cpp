@@ -8,8 +8,7 @@
 
 namespace tallymesh::tally::bench {
 
-/// The newest version that Debian has installed. Otherwise empty, so that PATH is searched.
-static fs::path postgres_programs() {
+fs::path postgres_programs() {
   fs::path newest;
   std::error_code missing;
   for (const auto& each : fs::directory_iterator("/usr/lib/postgresql", missing))

@@ -12,6 +12,8 @@ namespace tallymesh::tally::bench {
 using pg_connection = std::unique_ptr<PGconn, decltype(&PQfinish)>;
 using pg_result = std::unique_ptr<PGresult, decltype(&PQclear)>;
 
+/// The newest version that Debian has installed. Otherwise empty, so that PATH is searched.
+fs::path postgres_programs();
 /// Creates the data directory `name`. `more`: lines for its postgresql.conf.
 void create_cluster(workspace& space, const std::string& name, const std::string& more);
 /// Returns its address, when it accepts connections.

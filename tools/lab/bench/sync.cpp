@@ -4,6 +4,7 @@
 #include "tools/lab/bench/workloads.hpp"
 
 #include <algorithm>
+#include <array>
 #include <iostream>
 #include <thread>
 
@@ -148,6 +149,92 @@ double seconds_of_copy(PGconn* source, PGconn* target) {
   return now_s() - start;
 }
 
+/// Two databases with the tables of pgbench. The first has the rows.
+class bank {
+public:
+  bank(workspace& space, const std::array<std::string, 2>& servers, const std::string& name,
+       std::uint64_t accounts)
+      : space_(space) {
+    for (const auto& server : servers) {
+      first_value(connect_postgres(server).get(), "create database " + name);
+      const auto& address = addresses.emplace_back(server + " dbname=" + name);
+      space.run({program(), "-i", "-I", sessions_.empty() ? "dtgvp" : "dtp", address});
+      first_value(sessions_.emplace_back(connect_postgres(address)).get(),
+                  "delete from pgbench_accounts where aid > " + std::to_string(accounts));
+    }
+  }
+
+  PGconn* session(std::size_t side) const { return sessions_[side].get(); }
+
+  void wait_until_equal() const {
+    constexpr auto totals =
+        "select (count(*), sum(abalance), (select count(*) from pgbench_history), (select "
+        "sum(tbalance) from pgbench_tellers), (select sum(bbalance) from pgbench_branches)) "
+        "from pgbench_accounts";
+    wait_until(
+        "the tables of pgbench",
+        [&] {
+          std::this_thread::sleep_for(std::chrono::milliseconds(100)); // polling interval
+          return first_value(session(0), totals) == first_value(session(1), totals);
+        },
+        900);
+  }
+
+  /// The clock stops when both databases are equal.
+  double transactions_per_s(double seconds, std::size_t writers) {
+    constexpr std::uint64_t clients = 2, per_client = 250, max_backlog = 3000;
+    wait_until_equal();
+    std::uint64_t written = 0;
+    const auto is_near = [&](const pg_connection& side) {
+      return written < max_backlog
+                           + std::stoull(
+                               first_value(side.get(), "select count(*) from pgbench_history"));
+    };
+    const auto start = now_s();
+    while (now_s() < start + seconds) {
+      wait_until(
+          "the transactions of pgbench",
+          [&] { return std::ranges::all_of(sessions_, is_near); }, 900);
+      std::vector<pid_t> running;
+      for (const auto& address : std::span(addresses).first(writers))
+        running.push_back(space_.start({program(), "-n", "-c", std::to_string(clients), "-t",
+                                        std::to_string(per_client), address}));
+      for (const auto child : running)
+        wait_until("pgbench", [&] { return space_.has_succeeded(child, "pgbench"); });
+      written += writers * clients * per_client;
+    }
+    wait_until_equal();
+    return written / (now_s() - start);
+  }
+
+  std::vector<std::string> addresses;
+
+private:
+  static std::string program() { return postgres_programs() / "pgbench"; }
+
+  workspace& space_;
+  std::vector<pg_connection> sessions_;
+};
+
+/// The first node adopts, all vote, and the last one joins. Balances are counters.
+void share_bank(workspace& space, const bank& sides, const fs::path& tally,
+                const fs::path& mesh, std::uint64_t nodes) {
+  const auto last = "n" + std::to_string(nodes - 1);
+  space.run({tally, "sync", "adopt", "--file", "first.toml", "--db",
+             "postgresql://" + sides.addresses[0], "--mesh", mesh, "--node", "n0", "--writers",
+             last, "--counters",
+             "pgbench_accounts.abalance,pgbench_tellers.tbalance,pgbench_branches.bbalance"});
+  constexpr auto vote = R"(export TALLYMESH_MESH=$1
+    id=$("$0" contract propose bank.lua | grep -o '[0-9a-f]\{32\}' | head -n 1)
+    for n in $(seq 0 $2); do "$0" contract approve $id --node n$n; done
+    "$0" contract status $id --follow --node n$2)";
+  space.run({"sh", "-c", vote, tally, mesh, std::to_string(nodes - 1)});
+  space.run({tally, "sync", "join", "bank", "--file", "last.toml", "--db",
+             "postgresql://" + sides.addresses[1], "--mesh", mesh, "--node", last});
+  for (const auto* file : {"first.toml", "last.toml"})
+    space.start({tally, "sync", "run", file});
+}
+
 } // namespace
 
 std::pair<figures, figures> measure_sync(const settings& parameters) {
@@ -186,7 +273,8 @@ std::pair<figures, figures> measure_sync(const settings& parameters) {
   first_value(source.get(), "checkpoint");
   theirs["load_s"] = seconds_of_copy(source.get(), target.get());
   start = now_s();
-  start_sync(mirroring, to, parameters.nodes - 1, "--mirror", "bench.calls=through_mesh");
+  const auto mirror =
+      start_sync(mirroring, to, parameters.nodes - 1, "--mirror", "bench.calls=through_mesh");
   wait_until(
       "the mirror",
       [&] {
@@ -216,6 +304,18 @@ std::pair<figures, figures> measure_sync(const settings& parameters) {
   replicated.measure(parameters, theirs);
   first_value(target.get(), "drop subscription calls");
   replicated.measure_insert(theirs);
+
+  std::cerr << "measuring pgbench\n";
+  mirroring.stop(mirror);
+  bank published(servers, {from, to}, "published", rows);
+  first_value(published.session(0), "create publication bank for all tables");
+  first_value(published.session(1), "create subscription bank connection '"
+                                        + published.addresses[0] + "' publication bank");
+  theirs["pgbench_per_s"] = published.transactions_per_s(parameters.seconds, 1);
+  bank shared(servers, {from, to}, "bank", rows);
+  share_bank(capturing, shared, tally, mesh->directory(), parameters.nodes);
+  ours["pgbench_per_s"] =
+      shared.transactions_per_s(parameters.seconds, parameters.nodes > 1 ? 2 : 1);
   return {ours, theirs};
 }
 
