@@ -22,6 +22,9 @@ error too_many_digits() {
 
 result<number> number_in(datum_view value) {
   if (is_number(kind_of(value))) return number_of(value);
+  if (kind_of(value) == kind::extreme)
+    return invalid(describe(value)
+                   + " does not fit into 38 digits; leave its row out with WHERE");
   return invalid(describe(value)
                  + " is no number; use CAST, or for times unixepoch(x) and "
                    "date(x, '+1 day')");
