@@ -16,7 +16,8 @@ struct route {
 };
 
 /// Nothing if the key does not act on what `from` does to its parent.
-std::optional<route> extended(const route& from, const foreign_key& key, const capture& child) {
+std::optional<route> follow_foreign_key(const route& from, const foreign_key& key,
+                                        const capture& child) {
   using enum foreign_key::action;
   const auto& parent = from.path;
   const auto action = parent.deletes ? key.on_delete : key.on_update;
@@ -69,7 +70,7 @@ std::vector<cascade_path> cascade_paths(const capture& root, bool is_delete) {
           || child == root.others.end() || routes[i].path.is_incomplete
           || routes[i].tables.size() == max_depth)
         continue;
-      auto next = extended(routes[i], key, *child);
+      auto next = follow_foreign_key(routes[i], key, *child);
       if (!next) continue;
       next->path.is_incomplete |= (joins += next->tables.size()) > max_joins && i > 0;
       routes.push_back(std::move(*next));
