@@ -37,15 +37,26 @@ bool needs_dry_run(const entry& change) {
          && (change.action == entry_action::load || change.overwrites());
 }
 
+entry* first_of_row(const unit& entries, const row_key& key) {
+  return *std::ranges::find_if(
+      entries, [&](const entry* other) { return other->key == key || other->old_key == key; });
+}
+
 /// R4.2: the row could be erased between the dry run and the store.
 void guard_overwrite(const unit& entries, const entry& change) {
-  auto* first = *std::ranges::find_if(entries, [&](const entry* other) {
-    return other->key == change.key || other->old_key == change.key;
-  });
+  auto* first = first_of_row(entries, change.key);
   if (first == &change && change.table->may_read && change.action != entry_action::insert
       && change.old_key.empty() && change.steps.size() == 1
       && change.steps.front().expect.is_null())
     first->steps.front().expect = "present";
+}
+
+/// R7.1: for a row that was not found, so that there is nothing to add to. If it may only be
+/// hidden, the store must not replace what others have added.
+void store_whole_counters(const unit& entries, entry& change, bool may_exist) {
+  change.steps = {unconditional_store(change)};
+  if (may_exist && change.before && first_of_row(entries, change.key) == &change)
+    change.steps.front().expect = "absent";
 }
 
 /// R7.3: whether it has the id of an operation with several transactions.
@@ -304,7 +315,7 @@ bool sender::settles_by_dry_run(const unit& entries, std::span<const store_effec
     if (result == changed || result == unchanged)
       guard_overwrite(entries, *change);
     else if (!change->table->counters.empty() && !moved_keys(entries).contains(change->key))
-      change->steps = {unconditional_store(*change)}; // there is nothing to add to
+      store_whole_counters(entries, *change, result == unknown);
     if (why == nullptr) continue;
     round_.failures.push_back(
         {entries, entry_status::conflict, "conflict", why, height, change});
