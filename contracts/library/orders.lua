@@ -139,7 +139,7 @@ return {
       t.equal(#steps, 4)
       t.equal(steps[2].note, "packed")
       t.equal(steps[4].account, "clerk")
-      t.equal(steps[4].time, "2026-01-01T00:00:00.000Z")
+      t.equal(steps[4].time, "2026-01-01T00:00:00.000000Z")
       for _, node in ipairs({ "hq", "platform", "branch" }) do
         local inbox = t.find("distribution.deliveries", { node = node })
         t.equal(#inbox, 4, node)

@@ -285,8 +285,6 @@ static std::string options_text(const field& field) {
     add("scale", std::to_string(field.scale));
     break;
   case field_kind::datetime:
-    if (field.scale > 0) add("precision", std::to_string(field.scale));
-    break;
   case field_kind::boolean:
   case field_kind::date:
   case field_kind::local_datetime:

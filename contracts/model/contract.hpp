@@ -27,7 +27,7 @@ enum class field_kind : std::uint8_t {
   bytes,
   one_of,
   date,           ///< text: 2026-11-05
-  datetime,       ///< text: 2026-11-05T08:30:00.000Z, or with six decimals
+  datetime,       ///< text: 2026-11-05T08:30:00.000000Z
   local_datetime, ///< text: 2026-11-05T16:30:00.000000
   long_decimal,   ///< text with exactly `scale` decimals
   float32,        ///< the shortest text that identifies it
@@ -44,7 +44,7 @@ struct field {
   std::string name;
   field_kind kind{};
   bool optional = false;
-  std::uint8_t scale = 0; ///< decimals of a decimal; 6 for a datetime with microseconds
+  std::uint8_t scale = 0; ///< decimals of a decimal
   /// Limits on an int64, on a decimal in units of its scale, on digits of a long decimal, on
   /// characters of a text or of JSON, on bytes, or on the elements of a list.
   std::int64_t min = 0, max = 0;

@@ -217,8 +217,7 @@ std::optional<std::string> canonical_text(const field& type, std::string_view te
                                                  : std::nullopt;
   }
   const auto us = microseconds_from_text(text);
-  if (!us || (type.scale == 0 && *us % 1000 != 0)) return std::nullopt;
-  return type.scale == 0 ? datetime_text(*us / 1000) : microseconds_text(*us);
+  return us ? std::optional(microseconds_text(*us)) : std::nullopt;
 }
 
 std::optional<bytes> ordered_number(const field& type, std::string_view text) {

@@ -137,9 +137,7 @@ std::string date_fault(field_kind kind, std::string_view text) {
   if (kind == field_kind::date) return "write it like 2026-11-05";
   if (kind == field_kind::local_datetime)
     return "write it like 2026-11-05T16:30:00.000000, without an offset";
-  if (microseconds_from_text(text))
-    return "this time is finer than a millisecond; round it, or declare datetime{precision=6}";
-  return "write it like 2026-11-05T08:30:00.000Z, or with an offset from UTC: "
+  return "write it like 2026-11-05T08:30:00.000000Z, or with an offset from UTC: "
          "2026-11-05T16:30:00+08:00";
 }
 

@@ -212,7 +212,7 @@ std::size_t max_content_bytes(const field& x) {
   case field_kind::uuid:
     return uuid_bytes;
   default:
-    return datetime_bytes + (x.scale > 0 || x.kind == field_kind::local_datetime ? 3 : 0);
+    return datetime_bytes + 3;
   }
 }
 

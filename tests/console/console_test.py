@@ -616,7 +616,7 @@ class Tables(unittest.TestCase):
         browser.fill("[name=field-phone]", "55\n")
         browser.find(".toast", "已写入")
         self.assertEqual(mesh.get("/v1/tables/shop.orders/rows/5")["row"], {
-            "number": "5", "state": "done", "amount": "5.00", "placed": "2021-01-01T00:00:00.000Z", "due": "2021-02-01", "phone": "55"})
+            "number": "5", "state": "done", "amount": "5.00", "placed": "2021-01-01T00:00:00.000000Z", "due": "2021-02-01", "phone": "55"})
 
     def test_an_action_is_called_for_a_record(self):
         self.order(6)

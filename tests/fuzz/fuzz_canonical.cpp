@@ -40,7 +40,7 @@ static void check_json(std::string_view text) {
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   static const field types[] = {{.kind = field_kind::datetime},
-                                {.kind = field_kind::datetime, .scale = 6},
+
                                 {.kind = field_kind::local_datetime},
                                 {.kind = field_kind::float32},
                                 {.kind = field_kind::float64},

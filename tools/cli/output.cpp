@@ -280,10 +280,9 @@ std::string local_datetime(const std::string& utc) {
   const auto local_ms = (seconds + offset_s) * 1000;
   if (offset_s == 0 || offset_s % 60 != 0 || local_ms < contracts::min_datetime_ms
       || local_ms > contracts::max_datetime_ms)
-    return utc;
-  auto text = contracts::microseconds_text(*us + offset_s * std::int64_t{1'000'000});
-  if (utc.size() <= contracts::datetime_bytes)
-    text = contracts::without_zero_microseconds(text);
+    return us ? contracts::without_zero_microseconds(utc) : utc;
+  auto text = contracts::without_zero_microseconds(
+      contracts::microseconds_text(*us + offset_s * std::int64_t{1'000'000}));
   text.back() = offset_s < 0 ? '-' : '+';
   return text + contracts::datetime_text(std::abs(offset_s) * 1000).substr(11, 5);
 }

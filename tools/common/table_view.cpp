@@ -12,13 +12,9 @@ table_view::table_view(const api::table_list& tables, std::string_view name) {
     if (summary.table != name) continue;
     for (const auto& [field, type] : summary.fields) {
       fields_.emplace_back(field);
-      const auto is = [&, &text = type](const std::string& time) {
-        return text == time || text == "optional(" + time + ")"
-               || text == "encrypted(" + time + ")"
-               || text == "optional(encrypted(" + time + "))";
-      };
-      if (is("datetime{precision=6}")) fine_times_.emplace_back(field);
-      if (is("datetime{}") || is("datetime{precision=6}")) times_.emplace_back(field);
+      if (type == "datetime{}" || type == "optional(datetime{})"
+          || type == "encrypted(datetime{})" || type == "optional(encrypted(datetime{}))")
+        times_.emplace_back(field);
     }
   }
 }
@@ -57,15 +53,13 @@ result<std::int64_t> moment_of(std::string_view text, int days_later) {
 
 /// `relation`: eq, lt, lte, gt or gte.
 static result<void> add_time_condition(client::parameters& out, const std::string& field,
-                                       const std::string& relation, const std::string& text,
-                                       bool has_microseconds) {
+                                       const std::string& relation, const std::string& text) {
   const auto add = [&](const std::string& name, int days_later) -> result<void> {
     const auto us = moment_of(text, days_later);
     if (!us)
       return make_error(errc::bad_config,
                         "--where " + field + ": " + text + " " + us.error().context);
-    out.emplace_back(field + "." + name,
-                     contracts::without_zero_microseconds(contracts::microseconds_text(*us)));
+    out.emplace_back(field + "." + name, contracts::microseconds_text(*us));
     return {};
   };
   const auto time = configs::parse_time(text, configs::day_order::ymd);
@@ -76,8 +70,7 @@ static result<void> add_time_condition(client::parameters& out, const std::strin
   // Databases write "for ever" as the last day, which has no next one.
   if (is_day && relation == "lte" && moment_of(text, 0) && !moment_of(text, 1)) {
     out.emplace_back(field + ".lte",
-                     contracts::microseconds_text(contracts::max_datetime_ms * 1000
-                                                  + (has_microseconds ? 999 : 0)));
+                     contracts::microseconds_text(contracts::max_datetime_ms * 1000 + 999));
     return {};
   }
   if (!is_day || relation == "lt" || relation == "gte") return add(relation, 0);
@@ -104,8 +97,7 @@ result<client::parameters> table_view::conditions(const std::vector<std::string>
     if (text.empty() || std::ranges::count(times_, field) == 0)
       out.emplace_back(field + "." + relation, text);
     else
-      TALLYMESH_CHECK(add_time_condition(out, field, relation, text,
-                                         std::ranges::count(fine_times_, field) > 0));
+      TALLYMESH_CHECK(add_time_condition(out, field, relation, text));
   }
   return out;
 }

@@ -30,7 +30,7 @@ public:
   void name_zone() const;
 
 private:
-  std::vector<std::string> fields_, times_, fine_times_; ///< the last have microseconds
+  std::vector<std::string> fields_, times_;
 };
 
 /// Microseconds since 1970 of a day or a time, which is in the zone unless it has an offset.

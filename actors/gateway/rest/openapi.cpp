@@ -115,7 +115,7 @@ json::object schema_of(const contracts::field& field, const label_scope& labels)
     break;
   case field_kind::datetime:
     out["format"] = "date-time";
-    out["example"] = "2026-11-05T08:30:00.000Z";
+    out["example"] = "2026-11-05T08:30:00.000000Z";
     break;
   case field_kind::boolean:
   case field_kind::list:

@@ -34,9 +34,8 @@ std::string date_text(std::string text) {
   return text;
 }
 
-/// `decimals`: those that the field has.
-std::string datetime_text(std::string text, std::size_t decimals) {
-  const auto fraction_end = seconds_end + 1 + decimals;
+std::string datetime_text(std::string text) {
+  constexpr auto fraction_end = seconds_end + 7;
   constexpr std::int64_t day_ms = 24 * 60 * 60 * 1000;
   if (text.size() <= seconds_end) return text;
   const auto zone = std::min(text.find_first_of("Z+-", seconds_end), text.size());
@@ -96,9 +95,8 @@ std::string plain_text(const contracts::field& type, const text::xml_element& el
   case field_kind::date:
     return date_text(text);
   case field_kind::datetime:
-    return datetime_text(text, type.scale > 0 ? 6 : 3);
   case field_kind::local_datetime:
-    return datetime_text(text, 6);
+    return datetime_text(text);
   case field_kind::float32:
   case field_kind::float64:
   case field_kind::uuid:

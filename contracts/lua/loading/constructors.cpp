@@ -231,20 +231,15 @@ static int make_datetime_value(lua_State* lua) {
   if (ms < min_datetime_ms || ms > max_datetime_ms)
     raise(lua, "datetime takes milliseconds since 1970, and only times of the years 1 to 9999");
   sandbox::of(lua).spend(lua, 2 * vm_prices.formatted);
-  const auto text = datetime_text(ms);
+  const auto text = microseconds_text(ms * 1000);
   lua_pushlstring(lua, text.data(), text.size());
   return 1;
 }
 static int make_datetime(lua_State* lua) {
   // datetime{} is a type, datetime(ctx.time) a value.
   if (lua_gettop(lua) > 0 && !lua_istable(lua, 1)) return make_datetime_value(lua);
-  check_options(lua, "datetime", {"precision", "optional"}, "datetime{precision=6}");
-  const auto precision = whole_number_option(lua, "precision").value_or(3);
-  if (precision != 3 && precision != 6)
-    fail_at_line(lua, "the precision of datetime is 3 for milliseconds, or 6 for microseconds");
-  return make_type(lua, {.kind = field_kind::datetime,
-                         .optional = optional_option(lua),
-                         .scale = static_cast<std::uint8_t>(precision == 6 ? 6 : 0)});
+  check_options(lua, "datetime", {"optional"}, "datetime{}");
+  return make_type(lua, {.kind = field_kind::datetime, .optional = optional_option(lua)});
 }
 
 /// Reads a limit of a decimal: a whole number, or a text such as "0.05". The Lua number 0.05 is

@@ -7,7 +7,7 @@ import type { components, paths } from "./generated.js";
 type Schemas = components["schemas"];
 const [url, token] = process.argv.slice(2);
 const node = createClient<paths>({ baseUrl: url, headers: { Authorization: `Bearer ${token}` } });
-const number = "9223372036854775807", received = "2026-11-05T08:30:00.000Z";
+const number = "9223372036854775807", received = "2026-11-05T08:30:00.000000Z";
 const read = () => node.GET("/v1/tables/parcels.parcels/rows/{key}", { params: { path: { key: number } } });
 
 async function submit(operation: Schemas["store_parcels" | "call_receipt" | "delete_parcels"]) {

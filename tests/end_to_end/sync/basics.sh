@@ -225,7 +225,7 @@ END
   db "$zone insert into calls values (1, '2026-11-05 08:30:00', '$moment', 1250, 'O')"
   put calls '{"region":"north","id":2,"began":"2026-11-05T16:00:00Z","fee":"0.05","state":"closed"}' '{"region":"south","id":1}'
   once
-  chain_has calls '.[0] == {region: "north", id: "1", began: "2026-11-05T00:30:00.000Z", logged: "2026-11-05T00:30:00.250Z", fee: "12.50", state: "open"}'
+  chain_has calls '.[0] == {region: "north", id: "1", began: "2026-11-05T00:30:00.000000Z", logged: "2026-11-05T00:30:00.250000Z", fee: "12.50", state: "open"}'
   db_gives "select no, cents, st from calls where began >= '2026-11-06'" '2|5|C'
 
   # A column is renamed while a change waits.

@@ -191,7 +191,7 @@ BOOST_AUTO_TEST_CASE(texts_become_dates_if_all_of_them_are_dates) {
   BOOST_TEST(activate(declared(4, "text{max=30}")) == "");
   put({order("a", "2026-11-05T16:30:00+08:00", 100), order("b", "2026-11-05T08:29:59Z", 100)});
   BOOST_TEST(activate(declared(5, "datetime")) == "");
-  BOOST_TEST(ids(0, {"2026-11-05T08:30:00.000Z"}) == names{"a"},
+  BOOST_TEST(ids(0, {"2026-11-05T08:30:00.000000Z"}) == names{"a"},
              boost::test_tools::per_element());
   BOOST_TEST(ids(0, {}) == (names{"b", "a"}), boost::test_tools::per_element());
 }

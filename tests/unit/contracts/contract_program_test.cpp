@@ -436,9 +436,9 @@ BOOST_AUTO_TEST_CASE(dates_are_texts_for_actions_and_checked_when_they_are_store
     return code->run("go", *given, host);
   };
   BOOST_TEST((enter("2023-11-15T06:13:19+08:00", "2023-11-14").returned
-              == value("2023-11-14T22:13:19.000Z")));
+              == value("2023-11-14T22:13:19.000000Z")));
   BOOST_TEST((enter("2023-11-15T06:13:21+08:00", "2023-11-14").returned
-              == value("2023-11-14T22:13:20.000Z"))); // ctx.time
+              == value("2023-11-14T22:13:20.000000Z"))); // ctx.time
   CHECK_ENDS(enter("2023-11-14T00:00:00Z", "2023-11-31"), outcome::wrong_type, "day");
   BOOST_TEST((convert_params(go, {{"at", "2023-11-14"}, {"day", "2023-11-14"}}).error()
               == refusal{outcome::wrong_type, "at"}));

@@ -116,7 +116,7 @@ struct random_rows {
                                 value(""),
                                 value("2026-11-05"),
                                 value("2026-11-05T16:30:00+08:00"),
-                                value("2026-11-05T08:30:00.000Z")};
+                                value("2026-11-05T08:30:00.000000Z")};
     return all[below(std::size(all))];
   }
   value fitting(const field& x) {
@@ -552,31 +552,31 @@ BOOST_AUTO_TEST_CASE(only_existing_days_are_dates) {
   for (const auto* good :
        {"2026-11-05", "2024-02-29", "2000-02-29", "0001-01-01", "9999-12-31"})
     BOOST_TEST(is_date(good), good);
-  for (const auto* bad :
-       {"2026-11-31", "2026-13-01", "2026-02-29", "1900-02-29", "2026-00-01", "2026-01-00",
-        "0000-01-01", "10000-01-01", "2026-1-5", "2026/11/05", "01/12/2026", "20261105",
-        "2026-11-05 ", " 2026-11-05", "+026-11-05", "2026-11-05T00:00:00.000Z", "2026-11", ""})
+  for (const auto* bad : {"2026-11-31", "2026-13-01", "2026-02-29", "1900-02-29", "2026-00-01",
+                          "2026-01-00", "0000-01-01", "10000-01-01", "2026-1-5", "2026/11/05",
+                          "01/12/2026", "20261105", "2026-11-05 ", " 2026-11-05", "+026-11-05",
+                          "2026-11-05T00:00:00.000000Z", "2026-11", ""})
     BOOST_TEST(!is_date(bad), bad);
 }
 
-BOOST_AUTO_TEST_CASE(a_time_is_stored_in_utc_with_milliseconds) {
+BOOST_AUTO_TEST_CASE(a_time_is_stored_in_utc_with_microseconds) {
   const field at{.name = "at", .kind = field_kind::datetime};
   const std::pair<const char*, const char*> good[] = {
-      {"2026-11-05T08:30:00.000Z", "2026-11-05T08:30:00.000Z"},
-      {"2026-11-05T08:30:00Z", "2026-11-05T08:30:00.000Z"},
-      {"2026-11-05T08:30:00.5Z", "2026-11-05T08:30:00.500Z"},
-      {"2026-11-05T08:30:00.123000Z", "2026-11-05T08:30:00.123Z"},
-      {"2026-11-05T16:30:00+08:00", "2026-11-05T08:30:00.000Z"},
-      {"2026-12-31T20:00:00.001-05:30", "2027-01-01T01:30:00.001Z"},
-      {"2024-03-01T00:00:00+00:01", "2024-02-29T23:59:00.000Z"},
-      {"0001-01-01T00:00:00Z", "0001-01-01T00:00:00.000Z"},
-      {"9999-12-31T23:59:59.999Z", "9999-12-31T23:59:59.999Z"}};
+      {"2026-11-05T08:30:00.000000Z", "2026-11-05T08:30:00.000000Z"},
+      {"2026-11-05T08:30:00Z", "2026-11-05T08:30:00.000000Z"},
+      {"2026-11-05T08:30:00.5Z", "2026-11-05T08:30:00.500000Z"},
+      {"2026-11-05T08:30:00.123000Z", "2026-11-05T08:30:00.123000Z"},
+      {"2026-11-05T16:30:00+08:00", "2026-11-05T08:30:00.000000Z"},
+      {"2026-12-31T20:00:00.001-05:30", "2027-01-01T01:30:00.001000Z"},
+      {"2024-03-01T00:00:00+00:01", "2024-02-29T23:59:00.000000Z"},
+      {"0001-01-01T00:00:00Z", "0001-01-01T00:00:00.000000Z"},
+      {"9999-12-31T23:59:59.999000Z", "9999-12-31T23:59:59.999000Z"}};
   for (const auto& [given, kept] : good) {
     const auto converted = convert(at, given);
     BOOST_TEST((converted && *converted == value(kept)), given);
   }
   for (const auto* bad :
-       {"2026-11-05T08:30:00.000", "2026-11-05T08:30Z", "2026-11-05T08:30:00.0001Z",
+       {"2026-11-05T08:30:00.000", "2026-11-05T08:30Z", "2026-11-05T08:30:00.0000001Z",
         "2026-11-05T08:30:00.Z", "2026-11-05T24:00:00Z", "2026-11-05T08:60:00Z",
         "2026-11-05T08:30:60Z", "2026-02-30T08:30:00Z", "2026-11-05 08:30:00Z",
         "2026-11-05T08:30:00+8:00", "2026-11-05T08:30:00+24:00", "2026-11-05T08:30:00+08:60",
@@ -611,7 +611,7 @@ BOOST_AUTO_TEST_CASE(a_wrong_date_is_explained) {
              == "field x must be datetime{}: 2026-02-30 is no day");
   BOOST_TEST(
       fault(field_kind::datetime, "2026-11-05T08:30:00")
-      == "field x must be datetime{}: write it like 2026-11-05T08:30:00.000Z, or with an "
+      == "field x must be datetime{}: write it like 2026-11-05T08:30:00.000000Z, or with an "
          "offset from UTC: 2026-11-05T16:30:00+08:00");
 }
 
@@ -619,11 +619,12 @@ BOOST_AUTO_TEST_CASE(a_time_with_another_offset_is_the_same_key) {
   const auto parsed = parse_good("return { contract='c', version=1, tables={ t={ key={'at'}, "
                                  "fields={ at=datetime, day=optional(date) } } } }");
   const auto& table = parsed.tables[0];
-  const auto utc = key_of(table, value_list{"2026-11-05T08:30:00.000Z"});
+  const auto utc = key_of(table, value_list{"2026-11-05T08:30:00.000000Z"});
   BOOST_TEST((*utc == *key_of(table, value_list{"2026-11-05T16:30:00+08:00"})));
   const std::string texts[] = {"2026-11-05T16:30:00+08:00"};
   BOOST_TEST((*utc == *key_from_text(table, table.key, texts)));
-  BOOST_TEST((*decode_key(table, table.key, *utc) == value_list{"2026-11-05T08:30:00.000Z"}));
+  BOOST_TEST(
+      (*decode_key(table, table.key, *utc) == value_list{"2026-11-05T08:30:00.000000Z"}));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -155,20 +155,19 @@ BOOST_AUTO_TEST_SUITE(contract_types)
 
 BOOST_AUTO_TEST_CASE(a_type_is_shown_as_it_is_declared) {
   for (const auto* type :
-       {"local_datetime{}", "datetime{precision=6}", "decimal{precision=18, scale=2}",
+       {"local_datetime{}", "datetime{}", "decimal{precision=18, scale=2}",
         "decimal{precision=38, scale=38}", "float32{}", "float64{}", "uuid{}", "json{max=9}"})
     BOOST_TEST(table_with(type).find_field("x")->type_text() == type);
 }
 
 BOOST_AUTO_TEST_CASE(times_keep_their_microseconds) {
-  const std::string fine = "datetime{precision=6}";
+  const std::string fine = "datetime";
   BOOST_TEST(stored_as(fine, "2026-11-05T16:30:00.000001+08:00")
              == "2026-11-05T08:30:00.000001Z");
   BOOST_TEST(stored_as(fine, "2026-11-05T08:30:00Z") == "2026-11-05T08:30:00.000000Z");
   BOOST_TEST(stored_as("local_datetime", "2026-11-05 16:30:00.5")
              == "2026-11-05T16:30:00.500000");
   check_refused(fine, {"2026-11-05T08:30:00.0000001Z", "2026-11-05T08:30:00"}, "wrong_type");
-  check_refused("datetime", {"1969-12-31T23:59:59.999999Z"}, "wrong_type");
   check_refused("local_datetime",
                 {"2026-11-05T08:30:00Z", "2026-11-05T08:30:00+08:00", "2026-11-05", ""},
                 "wrong_type");
@@ -251,7 +250,7 @@ BOOST_AUTO_TEST_CASE(a_wrong_declaration_is_explained) {
       {"x = decimal{precision=39, scale=0}", "", "from 1 to 38"},
       {"x = decimal{precision=4, scale=5}", "", "a scale from 0 to 4"},
       {"x = decimal{precision=19, scale=0, min=0}", "", "has no min and max"},
-      {"x = datetime{precision=9}", "", "the precision of datetime is 3"},
+
       {"x = json{}", "", "write json{max=1000}"},
       {plain, "defaults = { x = 'one' }", "is no value of int64{}"},
       {plain, "defaults = { y = 1 }", "there is no field \"y\""},

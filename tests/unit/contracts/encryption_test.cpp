@@ -81,7 +81,7 @@ BOOST_AUTO_TEST_CASE(only_values_of_the_declared_type_come_out) {
            {raw, bytes()},
            {raw, bytes(32, 0x80)},
            {{.kind = field_kind::boolean}, false},
-           {{.kind = field_kind::datetime}, "2026-11-05T08:30:00.000Z"}})
+           {{.kind = field_kind::datetime}, "2026-11-05T08:30:00.000000Z"}})
     BOOST_TEST((round_trip(type, clear) == clear), type.type_text());
   BOOST_TEST(!round_trip(phone_type, std::string(41, 'x')));
   BOOST_TEST(!round_trip(phone_type, bytes{0xff}));

@@ -457,7 +457,7 @@ BOOST_AUTO_TEST_CASE(dates_are_checked_and_times_become_utc) {
   BOOST_TEST(answer.get().status == 202u, answer.get().body);
   const auto row = row_of(at.node.pending.front());
   BOOST_TEST((*find(row, "founded") == value("1933-08-15")));
-  BOOST_TEST((*find(row, "counted") == value("2026-11-05T08:30:00.000Z")));
+  BOOST_TEST((*find(row, "counted") == value("2026-11-05T08:30:00.000000Z")));
   const auto refused = at.post(store_city("4301", "a", "43", R"(,"founded":"2026-02-30")"));
   BOOST_TEST(refused.get().status == 422u);
   BOOST_TEST(text_of(refused.json(), "code") == "wrong_type");

@@ -113,7 +113,7 @@ BOOST_AUTO_TEST_CASE(messages_of_delphi_and_dotnet_are_understood) {
  ><code>4303</code><counted>2026-11-05T08:30:00.1234567+08:00</counted><name>湘潭市</name><people i:nil="true"/><provinceCode>43</provinceCode
  ></row></Store_cities></s:Body></s:Envelope>)");
   const auto row = stored(client, "4303");
-  BOOST_TEST(text_of(row, "counted") == "2026-11-05T00:30:00.123Z");
+  BOOST_TEST(text_of(row, "counted") == "2026-11-05T00:30:00.123456Z");
   BOOST_TEST(row.at("capital").as_bool());
 }
 

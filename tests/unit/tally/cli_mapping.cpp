@@ -141,7 +141,7 @@ std::string written(const std::string& rule, const std::string& example,
 
 BOOST_AUTO_TEST_CASE(values_are_written_as_the_column_has_them) {
   const std::string date = R"(as = "date")", time = R"(as = "datetime", zone = "+08:00")";
-  const std::string day = "2026-11-05", moment = "2026-11-05T17:30:00.000Z";
+  const std::string day = "2026-11-05", moment = "2026-11-05T17:30:00.000000Z";
   BOOST_TEST(written(date, "2025/1/2", day) == "2026/11/5");
   BOOST_TEST(written(date, "2025-01-02", day) == "2026-11-05");
   BOOST_TEST(written(date, "20250102", day) == "20261105");
@@ -151,7 +151,7 @@ BOOST_AUTO_TEST_CASE(values_are_written_as_the_column_has_them) {
   BOOST_TEST(written(date + R"(, order = "dmy")", "02.01.2025", day) == "05.11.2026");
   BOOST_TEST(written(date + R"(, order = "mdy")", "", day) == "11/05/2026");
   BOOST_TEST(written(time, "2025/1/2 3:04", moment) == "2026/11/6 1:30");
-  BOOST_TEST(written(time, "2025/1/2 3:04", "2026-11-05T17:30:09.000Z")
+  BOOST_TEST(written(time, "2025/1/2 3:04", "2026-11-05T17:30:09.000000Z")
              == "2026-11-06 01:30:09.000"); // the column's form has no seconds
   BOOST_TEST(written(time, "20250102 03:04:05", moment) == "20261106 01:30:00");
   BOOST_TEST(written(R"(as = "number")", "1,234.50", "-1234567.89") == "-1,234,567.89");

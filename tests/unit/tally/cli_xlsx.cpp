@@ -56,8 +56,8 @@ std::string row(const std::vector<std::string>& cells) {
 }
 
 std::string typed(text::cell_type type, std::string_view cell) {
-  constexpr const char* prefixes[] = {"",      "?",     "?",      "number ", "boolean ",
-                                      "bytes", "date ", "local ", "utc ",    "! "};
+  constexpr const char* prefixes[] = {"",      "?",      "?",    "number ", "boolean ", "bytes",
+                                      "date ", "local ", "utc ", "! ",      "! "};
   return prefixes[static_cast<std::size_t>(type)] + std::string(cell);
 }
 

@@ -83,8 +83,7 @@ public:
     if (kind == field_kind::one_of)
       return label(name + "." + content.to_text(), content.to_text());
     if (kind != field_kind::datetime) return content;
-    auto time = contracts::without_zero_microseconds(
-        local_datetime(content.to_text())); // 2026-11-24T14:05:18.000+08:00
+    auto time = local_datetime(content.to_text()); // 2026-11-24T14:05:18.000+08:00
     if (const auto at = time.find('T'); at != time.npos) time[at] = ' ';
     if (const auto at = time.find(".000"); at != time.npos && !configs::is_digit(time[at + 4]))
       time.replace(at, 4, " ");

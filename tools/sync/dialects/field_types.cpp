@@ -124,9 +124,7 @@ field required_field(database::product product, const local_column& column, bool
   case column_kind::local_datetime:
     return {.kind = field_kind::local_datetime};
   case column_kind::datetime:
-    return {.kind = field_kind::datetime,
-            .scale = static_cast<std::uint8_t>(
-                type.length.value_or(is_postgresql ? 6 : 0) > 3 ? 6 : 0)};
+    return {.kind = field_kind::datetime};
   case column_kind::dynamic:
     return sqlite_field(type);
   case column_kind::other:

@@ -329,7 +329,6 @@ public:
     case date:
       return {{}, "date", column_kind::date};
     case datetime:
-      return {{}, field.scale > 0 ? "datetime(6)" : "datetime(3)", column_kind::local_datetime};
     case local_datetime:
       return {{}, "datetime(6)", column_kind::local_datetime};
     case float32:

@@ -409,9 +409,7 @@ public:
     case date:
       return {{}, "date", column_kind::date};
     case datetime:
-      return {{},
-              field.scale > 0 ? "timestamp with time zone" : "timestamp(3) with time zone",
-              column_kind::datetime};
+      return {{}, "timestamp with time zone", column_kind::datetime};
     case local_datetime:
       return {{}, "timestamp without time zone", column_kind::local_datetime};
     case long_decimal:

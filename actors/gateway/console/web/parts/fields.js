@@ -17,9 +17,8 @@ export const isNumeric = (type) => ['int64', 'decimal', 'float32', 'float64'].in
 
 /** A range that ends at 23:59 includes that minute. */
 export function upperBound(type, text) {
-  const { kind, precision } = typeOf(type);
-  const end = kind === 'datetime' ? text?.replace(':00.000Z', ':59.999Z') : text;
-  return kind === 'datetime' && precision ? end?.replace(/(\.\d{3})Z$/, (_, ms) => `${ms}999Z`) : end;
+  if (typeOf(type).kind !== 'datetime') return text;
+  return text?.replace(/:00\.0+Z$/, ':59.999Z').replace(/(\.\d{3})Z$/, (_, ms) => `${ms}999Z`);
 }
 
 function isJson(text) {
@@ -80,15 +79,18 @@ function toLocal(text) {
   return shifted.toJSON()?.replace(/(:00)?\.000Z$|0*Z$/, '') ?? '';
 }
 
+const hasMicroseconds = (text) => /\.\d{3}(?!0*Z)\d/.test(text ?? '');
+
 /** `choiceText` gives the label of a value of one_of. `isBound`: it is one end of a range. */
 export function FieldInput({ type, multiline, isBound, choiceText = (choice) => choice, onText, ...rest }) {
-  const { kind, precision, choices = ['true', 'false'] } = typeOf(type);
+  const { kind, choices = ['true', 'false'] } = typeOf(type);
   const common = { ...rest, onInput: (event) => onText(event.target.value) };
+  const [isFine] = useState(() => !isBound && hasMicroseconds(rest.value));
   if (multiline || isNested(kind) || kind === 'json') return html`<textarea rows="3" ...${common} />`;
   // Without `max`, browsers take years of six digits.
   if (kind === 'date') return html`<input type="date" max="9999-12-31" ...${common} />`;
-  // The input of the browser has no microseconds, so such times are entered as text.
-  if (kind === 'datetime' && (isBound || !precision))
+  // The input of the browser has no microseconds, so a time that has them is edited as text.
+  if (kind === 'datetime' && !isFine)
     return html`<input type="datetime-local" step="any" max="9999-12-31T23:59" ...${rest} value=${toLocal(rest.value)}
       onInput=${(event) => onText(new Date(event.target.value).toJSON() ?? '')} />`;
   if (kind !== 'bool' && kind !== 'one_of') return html`<input type="text" pattern=${patterns[kind]?.source} autocomplete="off" ...${common} />`;
@@ -132,8 +134,8 @@ export function CheckedInput({ owner, field, fault, refusal, onText, ...rest }) 
 /** A line of a form. */
 export function Field({ owner, name, value, required, children, ...rest }) {
   const type = owner.fields[name];
-  const { optional, kind, precision } = typeOf(type);
-  const hint = kind === 'datetime' && precision ? t('type.microseconds') : t(`type.${kind}`);
+  const { optional, kind } = typeOf(type);
+  const hint = kind === 'datetime' && hasMicroseconds(value) ? t('type.microseconds') : t(`type.${kind}`);
   const fault = value ? faultOf(type, value) : required ? t('fault.required') : undefined;
   return html`
     <label>
