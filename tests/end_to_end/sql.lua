@@ -22,6 +22,7 @@ return {
       fields = { part = id, amount = decimal{scale=2}, whole = int64, tiny = decimal{scale=18}, raw = bytes{max=4} },
       read = anyone, store = anyone,
     },
+    shifts = { key = { "start" }, fields = { start = local_datetime }, read = anyone, store = anyone },
     group = {
       key = { "from" }, fields = { from = id, id = int64, ID = int64, limit = int64, text = optional(id) },
       index = { {"limit"} }, read = anyone, store = anyone,

@@ -62,6 +62,8 @@ tallymesh_test(unit_client LABEL unit SANITIZE LINK tallymesh_client SOURCES cli
 tallymesh_test(unit_tally LABEL unit LINK tallymesh_tally tallymesh_source_options tallymesh_database PkgConfig::libzip PkgConfig::sqlite3
   SOURCES tally/cli_inbox.cpp tally/cli_certificate.cpp tally/cli_consistency.cpp tally/cli_rows.cpp tally/cli_mapping.cpp tally/cli_xlsx.cpp tally/cli_query.cpp tally/cli_notations.cpp tally/cli_contract_draft.cpp tally/cli_client.cpp tally/cli_contract.cpp tally/reconcile_test.cpp contracts/contract_source_map_test.cpp)
 
+tallymesh_test(unit_sql LABEL unit LINK tallymesh_sql SOURCES tally/sql_values.cpp)
+
 tallymesh_test(unit_sandbox LABEL unit LINK tallymesh_job SOURCES tally/job_sandbox.cpp)
 
 tallymesh_test(unit_program LABEL unit SANITIZE TIMEOUT_S 600 LINK tallymesh_contracts

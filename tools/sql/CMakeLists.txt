@@ -9,6 +9,7 @@ add_library(tallymesh_sql STATIC
   tables/selection.cpp
   tables/table_reader.cpp
   tables/virtual_table.cpp
+  values/calendar.cpp
   values/datum.cpp
   values/functions.cpp
   values/number.cpp

@@ -1,4 +1,4 @@
-// The functions that a query can call, and CAST.
+// The functions that a query can call, CAST and EXTRACT.
 #include "messages/base/ascii.hpp"
 #include "tools/sql/language/translator.hpp"
 
@@ -22,8 +22,8 @@ constexpr signature signatures[] = {
     {"ceil", 1, "v"},
     {"coalesce", 2, "v..."},
     {"count", 0, "v", "as_integer"},
-    {"date", 1, "d...", "as_date"},
-    {"datetime", 1, "d...", "as_time"},
+    {"date", 1, "dv..."},
+    {"datetime", 1, "dv..."},
     {"dense_rank", 0, "", "as_integer"},
     {"first_value", 1, "v"},
     {"floor", 1, "v"},
@@ -48,13 +48,13 @@ constexpr signature signatures[] = {
     {"row_number", 0, "", "as_integer"},
     {"rtrim", 1, "tt"},
     {"sign", 1, "v"},
-    {"strftime", 2, "d..."},
+    {"strftime", 2, "vdv..."},
     {"substr", 2, "tii"},
     {"sum", 1, "v"},
-    {"time", 1, "d..."},
+    {"time", 1, "dv..."},
     {"trim", 1, "tt"},
     {"trunc", 1, "vv"},
-    {"unixepoch", 1, "v"},
+    {"unixepoch", 1, "d"},
     {"upper", 1, "t"},
 };
 
@@ -78,7 +78,7 @@ std::string converted_argument(const signature& function, std::size_t position,
   case 'c':
     return argument.condition();
   case 'd':
-    return argument.passed_to("calendar_text");
+    return argument.time();
   case 'i':
     return argument.passed_to("plain_integer");
   case 't':
@@ -94,7 +94,7 @@ std::string_view conversion_to(const token& type) {
   if (type.is_any({"decimal", "numeric", "real", "float"})) return "as_decimal";
   if (type.is_any({"timestamp", "timestamptz", "datetime"})) return "as_time";
   if (type.is("text")) return "as_text";
-  if (type.is("date")) return "as_date";
+  if (type.is("date")) return "date";
   return type.is("boolean") ? "as_boolean" : "";
 }
 
@@ -110,7 +110,7 @@ std::vector<std::string> function_names() {
 expression translator::call() {
   const auto& function = signature_of(to_lower(input_.expect_name()));
   input_.expect("(");
-  auto sql = std::string(function.name) + "(" + input_.accept_any({"distinct"}) + " ";
+  auto sql = std::string(function.name) + "(" + input_.accept_any({"distinct", "all"}) + " ";
   std::size_t count = 0;
   if (!input_.accept("*") && !input_.peek().is(")"))
     sql += list_of([&] { return converted_argument(function, count++, any_expression()); });
@@ -141,11 +141,38 @@ expression translator::cast() {
   const auto conversion = conversion_to(input_.peek());
   if (conversion.empty())
     input_.fail_expecting("integer, decimal, text, boolean, date or timestamp");
-  input_.take();
+  if (input_.take().is_any({"decimal", "numeric"}) && input_.peek().is("(")) {
+    const auto size = decimal_size();
+    input_.expect(")");
+    return {"as_sized_decimal(" + operand.value() + ", " + size + ")"};
+  }
   if (input_.peek().is("("))
-    throw syntax_error{"types have no size here; write round(x, 2) or substr(x, 1, 10)"};
+    throw syntax_error{"only decimal has a size here; write round(x, 2) or substr(x, 1, 10)"};
   input_.expect(")");
-  return {operand.passed_to(conversion)};
+  const bool is_to_time = conversion == "date" || conversion == "as_time";
+  return {std::string(conversion) + "(" + (is_to_time ? operand.time() : operand.value())
+          + ")"};
+}
+
+/// (precision) or (precision, scale)
+std::string translator::decimal_size() {
+  input_.expect("(");
+  const int precision = size_between(1, number::max_digits);
+  const int scale = input_.accept(",") ? size_between(0, precision) : 0;
+  input_.expect(")");
+  const auto sql = parameter(make_datum(kind::integer, number{precision})).sql;
+  return sql + ", " + parameter(make_datum(kind::integer, number{scale})).sql;
+}
+
+expression translator::extract() {
+  input_.expect("(");
+  if (!input_.peek().is_any({"year", "month", "day", "hour", "minute", "second"}))
+    input_.fail_expecting("YEAR, MONTH, DAY, HOUR, MINUTE or SECOND (strftime has more)");
+  const auto part = to_lower(input_.take().source);
+  input_.expect("from");
+  const auto operand = any_expression();
+  input_.expect(")");
+  return {"extract('" + part + "', " + operand.time() + ")"};
 }
 
 } // namespace tallymesh::tally::sql

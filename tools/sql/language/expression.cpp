@@ -1,18 +1,25 @@
 // Operators and literals, from the lowest precedence to the highest.
+#include "messages/base/ascii.hpp"
 #include "messages/base/bytes.hpp"
 #include "tools/sql/language/translator.hpp"
+#include "tools/sql/values/calendar.hpp"
 
 namespace tallymesh::tally::sql {
 
 using form = expression::form;
 
 std::string expression::value() const {
+  if (type == form::interval)
+    throw syntax_error{"an interval can only be added to a date or time, or subtracted from "
+                       "one; for a computed distance, write date(x, n || ' days')"};
   return (type == form::condition ? "as_boolean(" + sql + ")" : sql) + " COLLATE exact";
 }
 
 std::string expression::condition() const {
   return type == form::condition ? sql : passed_to("plain_truth");
 }
+
+std::string expression::time() const { return type == form::now ? "now()" : value(); }
 
 std::string expression::passed_to(std::string_view function) const {
   return std::string(function) + "(" + value() + ")";
@@ -103,12 +110,16 @@ expression translator::arithmetic(std::initializer_list<std::string_view> symbol
                                   expression (translator::*operand)()) {
   auto first = (this->*operand)();
   if (!input_.peek().is_any(symbols)) return first;
-  std::string used, operands = first.value();
+  std::string used, operands;
   while (input_.peek().is_any(symbols)) {
-    used += input_.take().source;
-    operands += ", " + (this->*operand)().value();
+    const char symbol = input_.take().source.front();
+    auto next = (this->*operand)();
+    if (used.empty() && symbol == '+' && first.type == form::interval) std::swap(first, next);
+    const bool moves_in_time = next.type == form::interval && (symbol == '+' || symbol == '-');
+    used += !moves_in_time ? symbol : symbol == '+' ? '>' : '<';
+    operands += ", " + (moves_in_time ? next.sql : next.value());
   }
-  return {"arithmetic('" + used + "', " + operands + ")"};
+  return {"arithmetic('" + used + "', " + first.value() + operands + ")"};
 }
 
 expression translator::signed_operand() {
@@ -126,10 +137,16 @@ expression translator::primary() {
   if (input_.accept("case")) return case_expression();
   if (input_.accept("null")) return {"NULL"};
   if (first.is_any({"true", "false"})) return parameter(make_boolean(input_.take().is("true")));
-  if (input_.accept("current_date")) return {"as_date('now')"};
-  if (input_.accept("current_timestamp")) return {"as_time('now')"};
+  if (input_.accept("current_date")) return {"date(now())"};
+  if (input_.accept("current_timestamp")) return {"now()"};
   if (!first.is_name()) return literal();
+  const auto second = input_.peek(1).type;
+  if (second == token::kind::text && first.is_any({"date", "timestamp"})) return date_literal();
+  if ((second == token::kind::text || second == token::kind::number)
+      && input_.accept("interval"))
+    return interval_literal();
   if (!input_.peek(1).is("(")) return column();
+  if (input_.accept("extract")) return extract();
   if (input_.accept("exists")) return {"EXISTS " + parenthesized_select(), form::condition};
   return input_.accept("cast") ? cast() : call();
 }
@@ -171,8 +188,11 @@ expression translator::case_expression() {
 
 expression translator::literal() {
   const auto& written = input_.peek();
-  if (written.type == token::kind::text)
-    return parameter(make_literal(input_.take().content()));
+  if (written.type == token::kind::text) {
+    const auto text = input_.take().content();
+    return {parameter(make_literal(text)).sql,
+            equals_ignoring_case(text, "now") ? form::now : form::other};
+  }
   if (written.type == token::kind::bytes) {
     const auto raw = from_hex(written.content());
     if (!raw) input_.fail_expecting("pairs of hexadecimal digits");
@@ -185,6 +205,47 @@ expression translator::literal() {
   if (input_.take().source.find_first_of(".eE") != written.source.npos)
     return parameter(make_datum(kind::decimal, *exact));
   return {parameter(make_datum(kind::integer, *exact)).sql, form::integer, written.source};
+}
+
+/// date '2026-11-05' or timestamp '2026-11-05 08:30:00'
+expression translator::date_literal() {
+  if (input_.take().is("timestamp")) return {"as_time(" + literal().time() + ")"};
+  if (!is_day_text(input_.peek().content()))
+    input_.fail_expecting("a day that exists, such as '2026-11-05',");
+  return {literal().passed_to("date")};
+}
+
+/// '3' month, '90' day (3) or '3 months'
+expression translator::interval_literal() {
+  if (input_.peek().type != token::kind::text)
+    input_.fail_expecting("quotes, as in interval '3' month,");
+  auto text = input_.take().content();
+  const bool has_unit = !number::from_text(trim(text));
+  if (!has_unit && input_.peek().type != token::kind::word)
+    input_.fail_expecting("YEAR, MONTH, DAY, HOUR, MINUTE or SECOND");
+  // The size of SECOND limits the decimals in some dialects, and the other digits in others.
+  const bool may_have_size = !has_unit && !input_.peek().is_any({"second", "seconds"});
+  if (!has_unit) text += " " + input_.take().content();
+  if (const auto distance = interval::from_text(text); !distance)
+    throw syntax_error{distance.error().context};
+  if (may_have_size && input_.accept("(")) {
+    size_between(1, number::max_digits);
+    input_.expect(")");
+  }
+  if (input_.peek().is_any({"to", "year", "month", "day", "hour", "minute", "second"}))
+    throw syntax_error{
+        "an interval has only one unit; add several intervals, and write AS before a name"};
+  return {parameter(std::move(text)).sql, form::interval};
+}
+
+int translator::size_between(int least, int most) {
+  for (int size = least; size <= most; ++size)
+    if (input_.peek().source == std::to_string(size)) {
+      input_.take();
+      return size;
+    }
+  input_.fail_expecting("a number from " + std::to_string(least) + " to "
+                        + std::to_string(most));
 }
 
 /// Equal literals share a parameter, so that SQLite recognizes equal expressions.

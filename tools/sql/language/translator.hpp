@@ -16,6 +16,8 @@ struct expression {
     condition, ///< gives SQLite's own 0 or 1
     column,    ///< only a name
     integer,   ///< only digits; in ORDER BY and GROUP BY, the position of a column
+    now,       ///< the text 'now'; in a table, this text is no time
+    interval,  ///< no value, but an operand of + and -
   };
 
   std::string sql;
@@ -25,6 +27,8 @@ struct expression {
   /// As a datum, with the collation.
   std::string value() const;
   std::string condition() const;
+  /// As a value where a date or time is expected.
+  std::string time() const;
   /// As the argument of a function.
   std::string passed_to(std::string_view function) const;
 };
@@ -95,12 +99,17 @@ private:
   expression column();
   expression case_expression();
   expression literal();
+  expression date_literal();
+  expression interval_literal();
   expression parameter(datum value);
+  int size_between(int least, int most);
 
   // calls.cpp
   expression call();
   std::string filter_and_window();
   expression cast();
+  std::string decimal_size();
+  expression extract();
 
   token_cursor input_;
   translation output_;

@@ -3,6 +3,7 @@
 #include "configs/mapping/times.hpp"
 #include "contracts/rows/dates.hpp"
 #include "tools/common/table_view.hpp"
+#include "tools/sql/values/calendar.hpp"
 
 #include <cmath>
 #include <cstring>
@@ -15,6 +16,7 @@ namespace {
 /// A number is its kind, its scale, and its units in 8 or 16 bytes. With 8, it fits into a
 /// std::string without an allocation.
 constexpr std::size_t number_header_bytes = 2;
+constexpr int rounded_flag = 0x80; ///< in the byte of the scale
 constexpr std::size_t date_bytes = 10;
 
 template <class Units>
@@ -81,7 +83,9 @@ int compare_as_floats(datum_view left, datum_view right) {
 
 number number_of(datum_view value) {
   const bool is_short = value.size() == number_header_bytes + sizeof(std::int64_t);
-  return {is_short ? units_in<std::int64_t>(value) : units_in<int128>(value), value[1]};
+  const int scale = static_cast<std::uint8_t>(value[1]);
+  return {is_short ? units_in<std::int64_t>(value) : units_in<int128>(value),
+          scale & ~rounded_flag, (scale & rounded_flag) != 0};
 }
 
 datum make_datum(kind type, std::string_view content) {
@@ -91,8 +95,9 @@ datum make_datum(kind type, std::string_view content) {
 
 datum make_datum(kind type, number exact) {
   const auto short_units = static_cast<std::int64_t>(exact.units);
-  return short_units == exact.units ? encoded_number(type, exact.scale, short_units)
-                                    : encoded_number(type, exact.scale, exact.units);
+  const int scale = exact.scale | (exact.is_rounded ? rounded_flag : 0);
+  return short_units == exact.units ? encoded_number(type, scale, short_units)
+                                    : encoded_number(type, scale, exact.units);
 }
 
 datum make_boolean(bool truth) { return make_datum(kind::boolean, number{truth ? 1 : 0}); }
@@ -129,16 +134,13 @@ std::string describe(datum_view value) {
 
 result<std::string> utc_text(datum_view value) {
   if (kind_of(value) == kind::time) return std::string(content_of(value));
-  if (is_number(kind_of(value)) || kind_of(value) == kind::bytes)
-    return make_error(errc::malformed, describe(value) + " is no time");
   // A condition compares each row with the same few texts.
   constexpr std::size_t max_cached = 1000;
   static std::map<datum, std::string, std::less<>> cache;
   if (const auto known = cache.find(value); known != cache.end()) return known->second;
-  const auto us = moment_of(content_of(value));
-  if (!us) return make_error(errc::malformed, describe(value) + " " + us.error().context);
+  TALLYMESH_TRY(const auto us, instant_of(value));
   if (cache.size() == max_cached) cache.clear();
-  return cache[datum(value)] = contracts::microseconds_text(*us);
+  return cache[datum(value)] = contracts::microseconds_text(us);
 }
 
 std::string json_text(datum_view value) {

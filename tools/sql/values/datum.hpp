@@ -53,7 +53,7 @@ std::string to_text(datum_view value);
 std::string describe(datum_view value);
 
 /// A time, a date or a text as a time in UTC. Without an offset, it is read in the zone of the
-/// command. Errors: malformed.
+/// command. A date stands for its first moment. Errors: malformed.
 result<std::string> utc_text(datum_view value);
 
 /// The same as `to_text`, but a time is in UTC.

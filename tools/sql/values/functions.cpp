@@ -2,7 +2,7 @@
 
 #include "contracts/rows/dates.hpp"
 #include "messages/base/ascii.hpp"
-#include "tools/cli/output.hpp"
+#include "tools/sql/values/calendar.hpp"
 
 #include <boost/container/small_vector.hpp>
 #include <sqlite3.h>
@@ -10,8 +10,6 @@
 namespace tallymesh::tally::sql {
 
 namespace {
-
-using arguments = std::span<const datum_view>;
 
 error invalid(std::string message) { return make_error(errc::malformed, std::move(message)); }
 
@@ -27,7 +25,7 @@ result<number> number_in(datum_view value) {
                    + " does not fit into 38 digits; leave its row out with WHERE");
   return invalid(describe(value)
                  + " is no number; use CAST, or for times unixepoch(x) and "
-                   "date(x, '+1 day')");
+                   "x + interval '1' day");
 }
 
 result<datum> checked_datum(kind type, std::optional<number> exact) {
@@ -54,11 +52,19 @@ result<datum> calculate(datum_view left_value, char symbol, datum_view right_val
   return checked_datum(kind::decimal, divide(left, right));
 }
 
-/// arithmetic('+-', a, b, c) is a + b - c.
+result<datum> move_in_time(datum_view start, char symbol, datum_view interval_text) {
+  TALLYMESH_TRY(auto distance, interval::from_text(interval_text));
+  if (symbol == '<') distance.count = -distance.count;
+  return add_interval(start, distance);
+}
+
+/// arithmetic('+-', a, b, c) is a + b - c. The symbols > and < add and subtract an interval.
 result<datum> arithmetic(arguments args) {
   datum total(args[1]);
   for (std::size_t i = 2; i < args.size(); ++i) {
-    TALLYMESH_TRY(total, calculate(total, args[0][i - 2], args[i]));
+    const char symbol = args[0][i - 2];
+    const auto step = symbol == '>' || symbol == '<' ? move_in_time : calculate;
+    TALLYMESH_TRY(total, step(total, symbol, args[i]));
   }
   return total;
 }
@@ -100,6 +106,18 @@ result<datum> as_decimal(arguments args) {
   return make_datum(kind::decimal, *exact);
 }
 
+/// as_sized_decimal(x, precision, scale)
+result<datum> as_sized_decimal(arguments args) {
+  TALLYMESH_TRY(const auto exact, as_decimal(args));
+  TALLYMESH_TRY(const auto precision, small_integer(args[1]));
+  TALLYMESH_TRY(const auto scale, small_integer(args[2]));
+  const auto sized = rounded(number_of(exact), scale, rounding::half_away_from_zero);
+  if (sized && compare({sized->units < 0 ? -sized->units : sized->units, precision}, {1}) < 0)
+    return make_datum(kind::decimal, *sized);
+  return invalid(describe(args[0]) + " does not fit into decimal(" + to_text(args[1]) + ", "
+                 + to_text(args[2]) + "); allow more digits before the point");
+}
+
 result<datum> as_integer(arguments args) {
   TALLYMESH_TRY(const auto exact, as_decimal(args));
   if (const auto whole = with_scale(number_of(exact), 0))
@@ -120,22 +138,6 @@ result<datum> as_time(arguments args) {
   return make_datum(kind::time, utc);
 }
 
-/// What the clocks of the zone show: 2026-11-05T16:30:00.000.
-result<std::string> wall_clock_text(datum_view value) {
-  constexpr auto length = contracts::datetime_bytes - 1;
-  if (kind_of(value) == kind::local_time)
-    return std::string(content_of(value).substr(0, length));
-  TALLYMESH_TRY(const auto utc, utc_text(value));
-  return cli::local_datetime(utc).substr(0, length);
-}
-
-result<datum> as_date(arguments args) {
-  if (!is_number(kind_of(args[0])) && contracts::is_date(content_of(args[0])))
-    return make_datum(kind::date, content_of(args[0]));
-  TALLYMESH_TRY(const auto local, wall_clock_text(args[0]));
-  return make_datum(kind::date, local.substr(0, local.find('T')));
-}
-
 // --- Arguments for SQLite's own functions
 
 result<datum> plain_text(arguments args) {
@@ -144,21 +146,6 @@ result<datum> plain_text(arguments args) {
   auto text = to_text(args[0]);
   if (text.find('\0') == text.npos) return text;
   return invalid(describe(args[0]) + " contains U+0000, where text functions would stop");
-}
-
-/// SQLite's date functions know no zones, so they get what the clocks of the zone show.
-result<datum> calendar_text(arguments args) {
-  const auto type = kind_of(args[0]);
-  if (type == kind::date) return datum(content_of(args[0]));
-  if (!is_text(type) || kind_of(make_literal(content_of(args[0]))) == kind::time_literal)
-    return wall_clock_text(args[0]);
-  const auto lower = to_lower(args[0]);
-  if (lower == "localtime" || lower == "utc" || args[0].find("%s") != lower.npos
-      || args[0].find("%J") != lower.npos)
-    return invalid(describe(args[0])
-                   + " is not supported: date functions use the zone of --zone, and "
-                     "unixepoch(x) gives seconds");
-  return datum(args[0]);
 }
 
 result<datum> seconds_since_1970(arguments args) {
@@ -191,15 +178,9 @@ void call(sqlite3_context* context, int count, sqlite3_value** values) {
   finish(context, Function({given.data(), given.size()}));
 }
 
-/// Like `call`, and 'now' stands for the time of the query.
-template <result<datum> (*Function)(arguments)>
-void call_with_time(sqlite3_context* context, int count, sqlite3_value** values) {
-  if (!equals_ignoring_case(datum_in(values[0]), "now"))
-    return call<Function>(context, count, values);
-  const auto now =
-      make_datum(kind::time, contracts::microseconds_text(state_of(context).now_ms * 1000));
-  const datum_view given = now;
-  finish(context, Function({&given, 1}));
+void time_of_query(sqlite3_context* context, int, sqlite3_value**) {
+  const auto utc = contracts::microseconds_text(state_of(context).now_ms * 1000);
+  set_result(context, make_datum(kind::time, utc));
 }
 
 void plain_integer(sqlite3_context* context, int, sqlite3_value** values) {
@@ -234,7 +215,10 @@ int collate(void* state, int left_size, const void* left, int right_size, const 
 struct [[gnu::packed]] running_sum {
   int128 units;
   int scale;
-  std::int64_t count;
+  std::int64_t count, rounded_count;
+  bool has_lost_digits;
+
+  number total() const { return {units, scale, rounded_count > 0}; }
 };
 
 template <class State>
@@ -252,16 +236,21 @@ void add_to_sum(sqlite3_context* context, int, sqlite3_value** values) {
   if (sum == nullptr || kind_of(value) == kind::null) return;
   const auto term = number_in(value);
   if (!term) return fail(context, term.error());
-  const auto total = add({sum->units, sum->scale}, {Sign * term->units, term->scale});
+  const auto total = Sign > 0 ? add(sum->total(), *term) : subtract(sum->total(), *term);
   if (!total) return fail(context, too_many_digits());
-  *sum = {total->units, total->scale, sum->count + Sign};
+  const bool has_lost_digits =
+      sum->has_lost_digits || total->scale < sum->scale || total->scale < term->scale;
+  // The rounding error of a large term would stay in the sum of the small ones that follow.
+  if (Sign < 0 && has_lost_digits) return fail(context, too_many_digits());
+  *sum = {total->units, total->scale, sum->count + Sign,
+          sum->rounded_count + (term->is_rounded ? Sign : 0), has_lost_digits};
 }
 
 template <bool IsAverage>
 void finish_sum(sqlite3_context* context) {
   const auto* sum = aggregate_of<running_sum>(context);
   if (sum == nullptr || sum->count == 0) return;
-  const number total{sum->units, sum->scale};
+  const auto total = sum->total();
   finish(context,
          checked_datum(kind::decimal, IsAverage ? divide(total, {sum->count}) : total));
 }
@@ -289,21 +278,26 @@ constexpr std::pair<const char*, void (*)(sqlite3_context*, int, sqlite3_value**
     {"abs", call<absolute>},
     {"arithmetic", call<arithmetic>},
     {"as_boolean", call<as_boolean>},
-    {"as_date", call_with_time<as_date>},
     {"as_decimal", call<as_decimal>},
     {"as_integer", call<as_integer>},
+    {"as_sized_decimal", call<as_sized_decimal>},
     {"as_text", call<as_text>},
-    {"as_time", call_with_time<as_time>},
-    {"calendar_text", call_with_time<calendar_text>},
+    {"as_time", call<as_time>},
     {"ceil", call<round_to<rounding::up>>},
+    {"date", call<date_of>},
+    {"datetime", call<datetime_of>},
+    {"extract", call<extract_part>},
     {"floor", call<round_to<rounding::down>>},
+    {"now", time_of_query},
     {"plain_integer", plain_integer},
     {"plain_text", call<plain_text>},
     {"plain_truth", plain_truth},
     {"round", call<round_to<rounding::half_away_from_zero>>},
     {"sign", call<sign>},
+    {"strftime", call<format_time>},
+    {"time", call<time_of_day>},
     {"trunc", call<round_to<rounding::toward_zero>>},
-    {"unixepoch", call_with_time<seconds_since_1970>},
+    {"unixepoch", call<seconds_since_1970>},
 };
 
 } // namespace

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <boost/multiprecision/cpp_int.hpp>
 #include <charconv>
 
 namespace tallymesh::tally::sql {
@@ -24,10 +25,10 @@ constexpr int128 full_units = powers_of_ten[number::max_digits - 1];
 int sign_of(int128 units) { return (units > 0) - (units < 0); }
 int128 magnitude_of(int128 units) { return units < 0 ? -units : units; }
 
-std::optional<number> checked(int128 units, int scale) {
+std::optional<number> checked(int128 units, int scale, bool is_rounded = false) {
   constexpr auto limit = powers_of_ten.back();
   if (units >= limit || units <= -limit || scale > number::max_scale) return std::nullopt;
-  return number{units, scale};
+  return number{units, scale, is_rounded};
 }
 
 /// `scale` is at least that of `exact`.
@@ -48,6 +49,39 @@ bool align(number& left, number& right) {
   const auto longer = widened(shorter, std::max(left.scale, right.scale));
   if (longer) shorter = *longer;
   return longer.has_value();
+}
+
+/// Holds each sum and product of two numbers.
+using wide_units = boost::multiprecision::int512_t;
+
+wide_units units_at(number exact, int scale) {
+  return exact.units * pow(wide_units(10), static_cast<unsigned>(scale - exact.scale));
+}
+
+/// Drops as few decimals as it must. Nothing if fewer digits remain than a quotient has.
+std::optional<number> shortened(const wide_units& units, int scale) {
+  const wide_units magnitude = abs(units);
+  int dropped = std::max(scale - number::max_scale, 0);
+  wide_units unit = pow(wide_units(10), static_cast<unsigned>(dropped));
+  for (; magnitude + unit / 2 >= unit * powers_of_ten.back(); ++dropped)
+    unit *= 10;
+  const auto kept = static_cast<int128>((magnitude + unit / 2) / unit);
+  const bool is_too_small =
+      dropped > 0 && magnitude != 0 && kept < powers_of_ten[quotient_digits - 1];
+  if (dropped > scale || is_too_small) return std::nullopt;
+  return number{kept * units.sign(), scale - dropped, true};
+}
+
+/// One step of a long division.
+int128 next_digit(int128& rest, int128 divisor) {
+  if (rest < full_units) {
+    const auto digit = rest * 10 / divisor;
+    rest = rest * 10 - digit * divisor;
+    return digit;
+  }
+  const wide_units tenfold = wide_units(rest) * 10;
+  rest = static_cast<int128>(tenfold % divisor);
+  return static_cast<int128>(tenfold / divisor);
 }
 
 std::optional<int> exponent_in(std::string_view text) {
@@ -90,39 +124,51 @@ int compare(number left, number right) {
 }
 
 std::optional<number> add(number left, number right) {
+  const bool is_rounded = left.is_rounded || right.is_rounded;
+  const int scale = std::max(left.scale, right.scale);
   int128 units = 0;
-  if (!align(left, right) || __builtin_add_overflow(left.units, right.units, &units))
-    return std::nullopt;
-  return checked(units, left.scale);
+  if (align(left, right) && !__builtin_add_overflow(left.units, right.units, &units))
+    if (const auto sum = checked(units, scale, is_rounded)) return sum;
+  if (!is_rounded) return std::nullopt;
+  return shortened(units_at(left, scale) + units_at(right, scale), scale);
 }
 
 std::optional<number> subtract(number left, number right) {
-  return add(left, {-right.units, right.scale});
+  right.units = -right.units;
+  return add(left, right);
 }
 
 std::optional<number> multiply(number left, number right) {
+  const bool is_rounded = left.is_rounded || right.is_rounded;
+  const int scale = left.scale + right.scale;
   int128 units = 0;
-  if (__builtin_mul_overflow(left.units, right.units, &units)) return std::nullopt;
-  return checked(units, left.scale + right.scale);
+  if (!__builtin_mul_overflow(left.units, right.units, &units))
+    if (const auto product = checked(units, scale, is_rounded)) return product;
+  if (!is_rounded) return std::nullopt;
+  return shortened(wide_units(left.units) * right.units, scale);
 }
 
 std::optional<number> divide(number left, number right) {
   const auto dividend = magnitude_of(left.units), divisor = magnitude_of(right.units);
   auto units = dividend / divisor, rest = dividend % divisor;
   int scale = left.scale - right.scale;
-  while (scale < left.scale || (rest != 0 && units < powers_of_ten[quotient_digits - 1])) {
-    if (units >= full_units || rest >= full_units) return std::nullopt;
-    units = units * 10 + rest * 10 / divisor;
-    rest = rest * 10 % divisor;
+  while (units < full_units
+         && (scale < left.scale || (rest != 0 && units < powers_of_ten[quotient_digits - 1]))) {
+    units = units * 10 + next_digit(rest, divisor);
     ++scale;
   }
+  if (scale < 0) return std::nullopt;
   if (rest >= divisor - rest) ++units;
-  return checked(units * sign_of(left.units) * sign_of(right.units), scale);
+  return checked(units * sign_of(left.units) * sign_of(right.units), scale,
+                 rest != 0 || left.is_rounded || right.is_rounded);
 }
 
-std::optional<number> remainder(number left, number right) {
-  if (!align(left, right)) return std::nullopt;
-  return number{left.units % right.units, left.scale};
+number remainder(number left, number right) {
+  const bool is_rounded = left.is_rounded || right.is_rounded;
+  const int scale = std::max(left.scale, right.scale);
+  if (align(left, right)) return {left.units % right.units, scale, is_rounded};
+  return {static_cast<int128>(units_at(left, scale) % units_at(right, scale)), scale,
+          is_rounded};
 }
 
 std::optional<number> rounded(number exact, int decimals, rounding mode) {

@@ -1,5 +1,6 @@
-// Exact numbers of up to 38 digits. A result that does not fit is returned as nothing, and is
-// never rounded or wrapped around. Value type and pure functions; any thread.
+// Exact numbers of up to 38 digits. A result that does not fit is returned as nothing, unless
+// an operand stems from a rounded quotient: then it loses its last decimals. Value type and
+// pure functions; any thread.
 #pragma once
 
 #include <optional>
@@ -13,7 +14,8 @@ __extension__ using int128 = __int128;
 /// `units / 10^scale`.
 struct number {
   int128 units = 0;
-  int scale = 0; ///< from 0 to max_scale
+  int scale = 0;           ///< from 0 to max_scale
+  bool is_rounded = false; ///< it stems from a quotient that does not end
   static constexpr int max_digits = 38, max_scale = 76;
 
   /// Reads "12", "-12.50", ".5" or "1e6".
@@ -30,10 +32,10 @@ std::optional<number> multiply(number left, number right);
 /// A quotient that does not end is rounded to at least 20 significant digits. `right` is not 0.
 std::optional<number> divide(number left, number right);
 /// Has the sign of `left`. `right` is not 0.
-std::optional<number> remainder(number left, number right);
+number remainder(number left, number right);
 
 enum class rounding { half_away_from_zero, toward_zero, down, up };
-/// With this many decimals; -2 rounds to hundreds.
+/// With this many decimals; -2 rounds to hundreds. The result counts as exact.
 std::optional<number> rounded(number exact, int decimals, rounding mode);
 /// With this many decimals. Nothing if that would change the value.
 std::optional<number> with_scale(number exact, int scale);

@@ -22,6 +22,9 @@ constexpr std::string_view help_text = R"(End each query with a semicolon. Ctrl-
   .schema CONTRACT.TABLE                   list columns, key and indexes
   .quit                                    leave; Ctrl-D does the same
 
+Standard forms: date '2026-11-05' + interval '3' month, timestamp '2026-11-05 08:30',
+  extract(year from x), cast(x as decimal(10, 2))
+
 Functions:)";
 
 std::atomic<bool> has_received_sigint = false;

@@ -1,0 +1,316 @@
+#include "tools/sql/values/calendar.hpp"
+
+#include "configs/mapping/times.hpp"
+#include "contracts/rows/dates.hpp"
+#include "messages/base/ascii.hpp"
+#include "tools/cli/output.hpp"
+#include "tools/common/table_view.hpp"
+
+#include <algorithm>
+#include <chrono>
+
+namespace tallymesh::tally::sql {
+
+namespace {
+
+namespace chrono = std::chrono;
+using time_point = chrono::sys_time<chrono::microseconds>;
+
+/// A date, a time or a local time.
+struct moment {
+  kind type;
+  time_point clock;         ///< what calendar and clock show; for a time, those of the zone
+  chrono::seconds offset{}; ///< of a time, east of UTC
+
+  time_point utc() const { return clock - offset; }
+  chrono::sys_days day() const { return chrono::floor<chrono::days>(clock); }
+  chrono::year_month_day date() const { return day(); }
+  chrono::hh_mm_ss<chrono::microseconds> time() const {
+    return chrono::hh_mm_ss(clock - day());
+  }
+};
+
+// --- Zones
+
+chrono::seconds offset_at(time_point utc) {
+  const auto unix_s = chrono::floor<chrono::seconds>(utc).time_since_epoch().count();
+  return chrono::seconds(configs::utc_offset_s(cli::zone(), unix_s));
+}
+
+moment time_at(time_point utc) {
+  const auto offset = offset_at(utc);
+  return {kind::time, utc + offset, offset};
+}
+
+/// As in PostgreSQL: a time that the clocks skip moves forward with them, and of a time that
+/// they repeat, the second one counts. No zone changes its clocks twice in two days.
+moment time_showing(time_point clock) {
+  const auto later = time_at(clock - offset_at(clock + chrono::days(1)));
+  return later.clock == clock ? later : time_at(clock - offset_at(clock - chrono::days(1)));
+}
+
+moment first_moment_of(chrono::sys_days day) {
+  auto first = time_at(day - offset_at(day - chrono::days(1)));
+  if (first.clock == day) return first;
+  first = time_showing(day);
+  // The clocks may have skipped midnight from some minutes before it.
+  for (constexpr chrono::seconds step(1); time_at(first.utc() - step).clock >= day;)
+    first = time_at(first.utc() - step);
+  return first;
+}
+
+// --- From and to values
+
+result<moment> within_years(const moment& value) {
+  const auto ms = chrono::floor<chrono::milliseconds>(value.utc()).time_since_epoch().count();
+  if (ms >= contracts::min_datetime_ms && ms <= contracts::max_datetime_ms) return value;
+  return make_error(
+      errc::malformed,
+      "a date or time is outside the years 1 to 9999; leave its row out with WHERE");
+}
+
+std::optional<chrono::sys_days> day_in(std::string_view text) {
+  constexpr int max_digits = 8;
+  if (std::ranges::count_if(text, [](char c) { return c >= '0' && c <= '9'; }) > max_digits)
+    return std::nullopt;
+  const auto written = configs::parse_time(text, configs::day_order::ymd);
+  if (!written || !written->civil.is_midnight() || written->offset_s) return std::nullopt;
+  return chrono::year(written->civil.year) / written->civil.month / written->civil.day;
+}
+
+time_point point_in(std::string_view utc) {
+  return time_point(chrono::microseconds(contracts::microseconds_from_text(utc).value()));
+}
+
+/// A text or a local time, in the zone unless it has an offset.
+result<moment> read_in_zone(datum_view value) {
+  const auto us = moment_of(content_of(value));
+  if (us) return time_at(time_point(chrono::microseconds(*us)));
+  auto message = describe(value) + " " + us.error().context;
+  if (us.error().reason == "not_a_date")
+    message += "; write '2026-11-05', '2026-11-05 08:30' or current_timestamp";
+  return make_error(errc::malformed, std::move(message));
+}
+
+result<moment> moment_in(datum_view value) {
+  const auto type = kind_of(value);
+  if (type == kind::time) return time_at(point_in(content_of(value)));
+  if (type == kind::local_time)
+    return moment{type, point_in(std::string(content_of(value)) + 'Z')};
+  if (type != kind::date && !is_text(type))
+    return make_error(errc::malformed, describe(value) + " is no date or time");
+  if (const auto day = day_in(content_of(value))) return moment{kind::date, *day};
+  return read_in_zone(value);
+}
+
+result<datum> datum_of(const moment& value) {
+  TALLYMESH_CHECK(within_years(value));
+  auto text = contracts::microseconds_text(value.utc().time_since_epoch().count());
+  if (value.type != kind::time) text.erase(text.find(value.type == kind::date ? 'T' : 'Z'));
+  return make_datum(value.type, text);
+}
+
+// --- Intervals and modifiers
+
+struct interval_unit {
+  std::string_view name;
+  interval::unit type;
+  std::int64_t factor;
+  std::int64_t max_per_year;
+};
+
+constexpr interval_unit interval_units[] = {
+    {"year", interval::unit::months, 12, 1},
+    {"month", interval::unit::months, 1, 12},
+    {"week", interval::unit::days, 7, 53},
+    {"day", interval::unit::days, 1, 366},
+    {"hour", interval::unit::microseconds, 3'600'000'000, 8784},
+    {"minute", interval::unit::microseconds, 60'000'000, 527'040},
+    {"second", interval::unit::microseconds, 1'000'000, 31'622'400},
+};
+
+/// A day that the month does not have becomes its last one.
+chrono::sys_days months_later(chrono::year_month_day date, std::int64_t count) {
+  const auto later = date + chrono::months(count);
+  return later.ok() ? chrono::sys_days(later) : later.year() / later.month() / chrono::last;
+}
+
+moment shifted(const moment& start, interval distance) {
+  if (distance.type == interval::unit::microseconds) {
+    const auto end = start.utc() + chrono::microseconds(distance.count);
+    if (start.type == kind::local_time) return {start.type, end};
+    return start.type == kind::date ? time_showing(end) : time_at(end);
+  }
+  if (distance.count == 0) return start; // it may be the first of a repeated time
+  const auto day = distance.type == interval::unit::days
+                       ? start.day() + chrono::days(distance.count)
+                       : months_later(start.date(), distance.count);
+  const auto clock = day + (start.clock - start.day());
+  return start.type == kind::time ? time_showing(clock) : moment{start.type, clock};
+}
+
+result<moment> modified(const moment& start, datum_view modifier) {
+  const auto text = to_lower(trim(to_text(modifier)));
+  const auto day_type = start.type == kind::local_time ? start.type : kind::date;
+  const auto date = start.date();
+  if (text == "start of day") return moment{day_type, start.day()};
+  if (text == "start of month")
+    return moment{day_type, chrono::sys_days(date.year() / date.month() / 1)};
+  if (text == "start of year") return moment{day_type, chrono::sys_days(date.year() / 1 / 1)};
+  if (text.size() == 9 && text.starts_with("weekday ") && text[8] >= '0' && text[8] <= '6') {
+    const auto ahead = chrono::weekday(text[8] - '0') - chrono::weekday(start.day());
+    return shifted(start, {interval::unit::days, ahead.count()});
+  }
+  if (text.find_first_of("+-.0123456789") != 0)
+    return make_error(errc::malformed,
+                      describe(modifier)
+                          + " is no modifier; there are '+3 days' and the like, 'start of "
+                            "day', 'start of month', 'start of year' and 'weekday 0' to "
+                            "'weekday 6', and --zone sets the zone");
+  TALLYMESH_TRY(const auto distance, interval::from_text(text));
+  return shifted(start, distance);
+}
+
+/// A value and its modifiers.
+result<moment> evaluated(arguments args) {
+  TALLYMESH_TRY(auto value, moment_in(args[0]));
+  for (const auto modifier : args.subspan(1)) {
+    TALLYMESH_TRY(const auto next, modified(value, modifier));
+    TALLYMESH_TRY(value, within_years(next));
+  }
+  return value;
+}
+
+// --- Formats
+
+std::string zero_padded(std::int64_t count, std::size_t width) {
+  const auto digits = std::to_string(count);
+  return std::string(width - std::min(width, digits.size()), '0') + digits;
+}
+
+/// What strftime writes for % and this letter.
+std::optional<std::string> format_field(const moment& value, char letter) {
+  const auto field = [&](char other) { return format_field(value, other).value(); };
+  const auto date = value.date();
+  const auto days_before = (value.day() - chrono::sys_days(date.year() / 1 / 1)).count();
+  const chrono::weekday weekday(value.day());
+  switch (letter) {
+  case 'Y':
+    return zero_padded(int(date.year()), 4);
+  case 'm':
+    return zero_padded(unsigned(date.month()), 2);
+  case 'd':
+    return zero_padded(unsigned(date.day()), 2);
+  case 'H':
+    return zero_padded(value.time().hours().count(), 2);
+  case 'M':
+    return zero_padded(value.time().minutes().count(), 2);
+  case 'S':
+    return zero_padded(value.time().seconds().count(), 2);
+  case 'f':
+    return field('S') + '.' + zero_padded(value.time().subseconds().count() / 1000, 3);
+  case 'F':
+    return field('Y') + '-' + field('m') + '-' + field('d');
+  case 'T':
+    return field('H') + ':' + field('M') + ':' + field('S');
+  case 'j':
+    return zero_padded(days_before + 1, 3);
+  case 'w':
+    return zero_padded(weekday.c_encoding(), 1);
+  case 'W':
+    return zero_padded((days_before + 7 - (weekday - chrono::Monday).count()) / 7, 2);
+  case '%':
+    return "%";
+  default:
+    return std::nullopt;
+  }
+}
+
+} // namespace
+
+result<interval> interval::from_text(std::string_view text) {
+  constexpr int max_years = 10'000;
+  const auto fault = [&](const std::string& why) {
+    return make_error(errc::malformed, describe(text) + " is no interval; " + why);
+  };
+  const auto words = trim(text);
+  const auto space = std::min(words.find(' '), words.size());
+  const auto amount = number::from_text(words.substr(0, space));
+  auto name = to_lower(trim(words.substr(space)));
+  if (name.ends_with('s')) name.pop_back();
+  const auto* found = std::ranges::find(interval_units, name, &interval_unit::name);
+  if (!amount || found == std::end(interval_units))
+    return fault("write one number and years, months, weeks, days, hours, minutes or seconds");
+  const auto limit = found->max_per_year * max_years;
+  if (compare(*amount, number{limit}) > 0 || compare(*amount, number{-limit}) < 0)
+    return fault("dates lie in the years 1 to 9999");
+  const auto product = multiply(*amount, number{found->factor});
+  const auto whole = product ? with_scale(*product, 0) : std::nullopt;
+  if (!whole) return fault("it must come to whole months, days or microseconds");
+  return interval{found->type, static_cast<std::int64_t>(whole->units)};
+}
+
+bool is_day_text(std::string_view text) { return day_in(text).has_value(); }
+
+result<std::int64_t> instant_of(datum_view value) {
+  TALLYMESH_TRY(auto found,
+                kind_of(value) == kind::local_time ? read_in_zone(value) : moment_in(value));
+  if (found.type == kind::date) found = first_moment_of(found.day());
+  TALLYMESH_CHECK(within_years(found));
+  return found.utc().time_since_epoch().count();
+}
+
+result<datum> add_interval(datum_view value, interval distance) {
+  TALLYMESH_TRY(const auto start, moment_in(value));
+  return datum_of(shifted(start, distance));
+}
+
+result<datum> date_of(arguments args) {
+  TALLYMESH_TRY(const auto value, evaluated(args));
+  return datum_of({kind::date, value.day()});
+}
+
+result<datum> datetime_of(arguments args) {
+  TALLYMESH_TRY(const auto value, evaluated(args));
+  return datum_of(value.type == kind::date ? first_moment_of(value.day()) : value);
+}
+
+result<datum> time_of_day(arguments args) {
+  TALLYMESH_TRY(const auto value, evaluated(args));
+  return format_field(value, 'T').value();
+}
+
+result<datum> format_time(arguments args) {
+  if (!is_text(kind_of(args[0])))
+    return make_error(errc::malformed,
+                      describe(args[0]) + " is no format; write strftime('%Y-%m', x)");
+  TALLYMESH_TRY(const auto value, evaluated(args.subspan(1)));
+  std::string written;
+  auto rest = content_of(args[0]);
+  for (std::size_t at = 0; (at = rest.find('%')) != rest.npos; rest.remove_prefix(at + 2)) {
+    const auto field = at + 1 < rest.size() ? format_field(value, rest[at + 1]) : std::nullopt;
+    if (!field)
+      return make_error(errc::malformed,
+                        describe(args[0])
+                            + " is no format; there are %Y %m %d %F %H %M %S %T %f %j %w %W "
+                              "and %%, and unixepoch(x) gives seconds");
+    written.append(rest.substr(0, at)).append(*field);
+  }
+  return written.append(rest);
+}
+
+result<datum> extract_part(arguments args) {
+  TALLYMESH_TRY(const auto value, moment_in(args[1]));
+  const auto whole = [](std::int64_t count) {
+    return make_datum(kind::integer, number{count});
+  };
+  const auto time = value.time();
+  if (args[0] == "year") return whole(int(value.date().year()));
+  if (args[0] == "month") return whole(unsigned(value.date().month()));
+  if (args[0] == "day") return whole(unsigned(value.date().day()));
+  if (args[0] == "hour") return whole(time.hours().count());
+  if (args[0] == "minute") return whole(time.minutes().count());
+  return make_datum(kind::decimal, number{(time.seconds() + time.subseconds()).count(), 6});
+}
+
+} // namespace tallymesh::tally::sql
