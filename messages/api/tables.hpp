@@ -16,6 +16,8 @@ struct table_summary {
   std::uint64_t records = 0;
   std::vector<std::string> key;
   named<std::string> fields; ///< The type of each field, in declared order
+  /// What a new row gets for the fields that it leaves out, as texts
+  std::optional<named<std::string>> defaults;
   std::vector<std::vector<std::string>> indexes;
   /// The fields that are hidden in all or in some of the rows that the account reads. Rows
   /// leave them out
@@ -25,8 +27,8 @@ struct table_summary {
   std::optional<named<label_texts>> labels;
 };
 BOOST_DESCRIBE_STRUCT(table_summary, (),
-                      (table, readable, all_rows, records, key, fields, indexes, hidden, label,
-                       labels))
+                      (table, readable, all_rows, records, key, fields, defaults, indexes,
+                       hidden, label, labels))
 
 using table_list = std::vector<table_summary>;
 
@@ -82,6 +84,8 @@ struct access_report {
     std::string right; ///< read, store, delete, erase, distribute, see FIELD or call ACTION
     bool given = false;
     std::optional<std::string> only_where; ///< If node_in limits it: province is 37
+    /// The same by field or parameter. At least one of them must have one of its values
+    std::optional<named<std::vector<std::string>>> only_values;
     std::optional<std::string> needs_role; ///< A role that would give it
     nullable<std::string> by; ///< The entry in the contract's list that includes the account
     std::uint64_t line = 0;   ///< Of that entry or of the list in the source; 0: there is none
@@ -97,7 +101,7 @@ struct access_report {
   std::vector<explained_right> rights;
 };
 BOOST_DESCRIBE_STRUCT(access_report::explained_right, (),
-                      (right, given, only_where, needs_role, by, line))
+                      (right, given, only_where, only_values, needs_role, by, line))
 BOOST_DESCRIBE_STRUCT(access_report, (),
                       (account, active, tier, table, contract, version, source, author, roles,
                        rights))

@@ -123,6 +123,24 @@ void add_hidden(api::table_summary& summary, const contracts::read_rights& right
   }
 }
 
+std::optional<api::named<std::string>> defaults_of(const contracts::table& table) {
+  api::named<std::string> texts;
+  for (const auto& field : table.fields)
+    if (!field.default_value.is_null())
+      texts.emplace_back(field.name, field.default_value.to_text());
+  if (texts.empty()) return std::nullopt;
+  return texts;
+}
+
+std::optional<api::named<std::vector<std::string>>>
+only_values_of(const contracts::explained_right& right) {
+  if (right.only_values.empty()) return std::nullopt;
+  api::named<std::vector<std::string>> by_field;
+  for (const auto& [name, values] : right.only_values)
+    by_field.emplace_back(name, texts_of(values));
+  return by_field;
+}
+
 response binary(const bytes& encoded) {
   return {200, "application/octet-stream", {encoded.begin(), encoded.end()}};
 }
@@ -147,6 +165,7 @@ result<api::table_list> get_tables(const call& handled) {
                     .records = summary.rows,
                     .key = names_of(table.key),
                     .fields = types_of(table.fields),
+                    .defaults = defaults_of(table),
                     .label = label_of(table.labels),
                     .labels = part_labels_of(table.labels)});
     for (const auto& index : table.indexes)
@@ -203,6 +222,7 @@ result<api::access_report> get_access(const call& handled) {
     out.rights.push_back({.right = right.right,
                           .given = right.given,
                           .only_where = if_set(right.only_where),
+                          .only_values = only_values_of(right),
                           .needs_role = if_set(right.needs_role),
                           .by = if_set(right.granted_by),
                           .line = right.line});

@@ -30,13 +30,18 @@ std::string text_of(const grantee& x) {
   return x.role.empty() ? text : "role(" + x.role + ", " + text + ")";
 }
 
-std::string own_values_text(const std::vector<grantee>& list, const actor& actor) {
-  std::map<std::string, std::set<std::string>> by_field;
+static values_by_field own_values_by_field(const std::vector<grantee>& list,
+                                           const actor& actor) {
+  values_by_field by_field;
   for (const auto& each : list)
     for (auto& text : own_values(each, actor))
       by_field[each.name].insert(std::move(text));
+  return by_field;
+}
+
+std::string own_values_text(const std::vector<grantee>& list, const actor& actor) {
   std::string text;
-  for (const auto& [name, values] : by_field) {
+  for (const auto& [name, values] : own_values_by_field(list, actor)) {
     text += (text.empty() ? "" : ", or ") + name;
     const char* separator = " is ";
     for (const auto& each : values)
@@ -69,8 +74,10 @@ public:
       explained.given = true;
       explained.granted_by = text_of(*entry);
       explained.line = lines_.line_of(path + "[" + std::to_string(entry->place + 1) + "]");
-      if (row.empty() && entry->type == grantee::kind::node_in)
+      if (row.empty() && entry->type == grantee::kind::node_in) {
         explained.only_where = own_values_text(list, actor_);
+        explained.only_values = own_values_by_field(list, actor_);
+      }
     } else {
       explained.needs_role = missing_role(list, actor_, row);
     }

@@ -6,6 +6,8 @@
 
 namespace tallymesh::contracts {
 
+using values_by_field = std::map<std::string, std::set<std::string>>;
+
 struct explained_right {
   /// "read", "store", "delete", "erase", "distribute", "see amount", "call accept"
   std::string right;
@@ -14,7 +16,8 @@ struct explained_right {
   std::size_t line = 0;   ///< of that entry, or of the list; 0: the file has no such list
   /// If the right is given only for some rows or arguments: "province is 37 or 38".
   std::string only_where = {};
-  std::string needs_role = {}; ///< that would give the right, if it is not given
+  values_by_field only_values = {}; ///< the same for programs
+  std::string needs_role = {};      ///< that would give the right, if it is not given
 };
 
 /// Lists rights on the table, then hidden fields, then actions. `is_author`: `actor` created
