@@ -42,7 +42,8 @@ SCREENS = {
     "deliveries": "A-1", "statements": "625.00", "statement/2026-11/CNY/hq/platform": "7.50",
     "discrepancies": "shop.items", f"discrepancy/{ASKED}": "A-1", f"operation/{RECOUNTED}": "shop.recount",
     "block/1": "1", "proposals": "admin@hq", "accounts": "clerk",
-    "table/shop.orders?by=1": "1,234.50", "record/shop.orders/20261105": "1,234.50",
+    "table/shop.orders": "1,234.50", "record/shop.orders/20261105": "1,234.50",
+    "proof/shop.items/A-1": RECOUNTED,
 }
 
 
@@ -435,7 +436,7 @@ class Screens(unittest.TestCase):
     def test_a_range_selects_rows(self):
         mesh.store("items", *({"id": f"R{i}", "count": i} for i in range(4)))
         browser.go("table/shop.items")
-        Select(browser.find(".filter span select")).select_by_visible_text("is between")
+        Select(browser.find(".filter select")).select_by_visible_text("is between")
         browser.fill("[placeholder=from]", "R1\tR2\n")
         browser.find("a", "Clear")
         self.assertEqual(wait_for(lambda: browser.texts("td a")), ["R1", "R2"])
@@ -489,8 +490,8 @@ class Screens(unittest.TestCase):
         key, formula = "<img src=x>,/?#%", '=1+"2"'
         mesh.store("items", {"id": key, "count": -5, "shelf": formula})
         browser.go("table/shop.items")
-        Select(browser.find(".filter select")).select_by_index(1)
-        browser.fill(".filter input", formula + "\n")
+        Select(browser.find("select.chip")).select_by_value("shelf")
+        browser.fill("[name='shelf.eq']", formula + "\n")
         browser.find("a", "Clear")
         browser.find("td a", key)
         browser.find("button", "Export CSV").click()
@@ -577,10 +578,13 @@ class Tables(unittest.TestCase):
     def test_filters_take_local_times_dates_and_choices(self):
         self.order(3, placed="2026-11-06T15:59:30Z")
         self.order(4, placed="2026-11-06T16:00:00Z")
-        for by, inputs, found in ((1, {"placed.gte": "2026-11-06T00:00", "placed.lte": "2026-11-06T23:59"}, ["20261105", "3"]),
-                                  (2, {"due.eq": "2026-11-30"}, ["20261105"]),
-                                  (3, {"state.eq": "new", "paid.eq": "false"}, ["20261105"])):
-            browser.go(f"table/shop.orders?by={by}")
+        for modes, inputs, found in (({"placed": "range"}, {"placed.gte": "2026-11-06T00:00", "placed.lte": "2026-11-06T23:59"}, ["20261105", "3"]),
+                                     ({"due": "eq"}, {"due.eq": "2026-11-30"}, ["20261105"]),
+                                     ({"state": "eq", "paid": "eq"}, {"state.eq": "new", "paid.eq": "false"}, ["20261105"])):
+            browser.go("table/shop.orders")
+            for field, mode in modes.items():
+                Select(browser.find("select.chip")).select_by_value(field)
+                Select(browser.find(f"[aria-label='Condition for {field.title()}']")).select_by_value(mode)
             for name, value in inputs.items():
                 self.enter(name, value)
             browser.find("button", "Filter").click()
@@ -626,14 +630,98 @@ class Tables(unittest.TestCase):
         browser.find("button", "Change the price").click()
         browser.find("label", "New amount").click()
         browser.fill("[name=field-amount]", "2000")
-        browser.fill("[name=field-parts]", "[true]")
-        browser.find("dialog .primary").click()
-        browser.find("label:has([name=field-parts]) .fault", "does not fit")
-        self.assertEqual(len(browser.problems()), 1)  # the refused request
-        browser.fill("[name=field-parts]", "[9223372036854775807]")
+        browser.find("button", "Add a row").click()
+        browser.fill("[name='field-parts.0']", "true\n")
+        browser.find(".grid .fault", "whole number")
+        browser.fill("[name='field-parts.0']", "9223372036854775807")
         self.submit()
         browser.find("dd", "2,000.00")
         browser.find("dd", "9223372036854775807")
+
+    def test_lines_are_entered_and_shown_in_a_grid(self):
+        browser.go("table/shop.depots")
+        browser.find("summary", "Actions").click()
+        browser.find("button", "Supply").click()
+        self.assertFalse(browser.find("[aria-label='Remove row 1']").is_enabled())
+        for _ in range(2):
+            browser.find("button", "Add a row").click()
+        self.assertFalse(browser.find("button", "Add a row").is_enabled())
+        self.assertEqual(browser.texts(".grid th bdi"), ["Product", "Price", "gift"])
+        self.assertEqual(browser.texts("[name='field-lines.0.product'] option"), ["", "SIM card", "a}, b"])
+        for name, value in {"region": "37", "code": "D", "lines.0.product": "sim", "lines.0.price": "1.234", "lines.1.price": "2",
+                            "lines.2.product": "a}, b", "lines.2.price": "92233720368547758.07", "address.floor": "3"}.items():
+            self.enter(f"field-{name}", value)
+        browser.find("dialog .primary").click()
+        for name, fault in (("lines.0.price", "2 decimals"), ("lines.1.product", "Fill in"), ("address.city", "Fill in")):
+            browser.find(f"[name='field-{name}'] + .fault", fault)
+        self.assertEqual(browser.violations(), [])
+
+        browser.find("[aria-label='Remove row 2']").click()
+        self.enter("field-lines.0.price", "1.2")
+        self.enter("field-address.city", "Jinan")
+        self.submit()
+
+        browser.find(".toast a").click()
+        browser.find(".structure dd", "Jinan")
+        self.assertEqual(browser.texts(".structure td"), ["1.20", "sim", "92233720368547758.07", "a}, b"])
+        self.assertEqual(browser.violations(), [])
+
+    def test_a_form_has_the_defaults_and_offers_only_own_values(self):
+        offered = lambda name: browser.texts(f"select[name=field-{name}] option")[1:]
+        browser.go("table/shop.depots")
+        browser.find("button", "Add a record").click()
+        self.assertEqual(browser.find("[name=field-note]").get_property("value"), "new")
+        self.assertEqual(offered("region"), ["37", "38 or 39"])
+        for name, value in {"region": "38 or 39", "code": "D", "note": ""}.items():
+            self.enter(f"field-{name}", value)
+        self.submit()
+        self.assertEqual(mesh.get("/v1/tables/shop.depots/rows/38%20or%2039,D")["row"], {"region": "38 or 39", "code": "D", "size": "5"})
+
+        browser.go("table/shop.routes")  # one of two fields must name the own node
+        browser.find("button", "Add a record").click()
+        for origin, destinations in (("coop", ["hq"]), ("hq", ["hq", "coop"])):
+            self.enter("field-from", origin)
+            self.assertEqual(offered("to"), destinations)
+
+        mesh.call("shop.store", {"table": "depots", "row": {"region": "32", "code": "D"}}, node="coop")
+        for region, actions in (("38 or 39", ["Actions"]), ("32", [])):
+            browser.go(f"record/shop.depots/{region}/D")
+            self.assertEqual(browser.texts(".dropdown summary"), actions)
+
+    def test_a_key_of_dots_does_not_open_another_record(self):
+        mesh.store("many", {"id": "."}, {"id": "history"})
+        browser.go("record/shop.many/.")
+        browser.find("[role=alert]", "cannot open")
+
+    def test_a_long_list_is_complete_or_refused(self):
+        read = """const real = window.fetch, rows = Array(1000).fill({ row: {} });
+                  let pages = arguments[0];
+                  window.fetch = async (path, ...rest) => (path.includes('/long/') ? Response.json({ rows, next: --pages && 'x' }) : real(path, ...rest));
+                  return import('/console/api.js').then((api) => api.rowsOf('long')).then((all) => all.length, (failure) => failure.code)
+                    .finally(() => (window.fetch = real));"""
+        self.assertEqual([browser.run(read, pages) for pages in (11, 101)], [11000, "too_many_rows"])
+
+    def test_a_printed_proof_says_what_its_file_proves(self):
+        mesh.call("shop.store", {"table": "depots", "row": {"region": "37", "code": "P", "size": 4711}}, id="2" * 32)
+        wait_for(lambda: "proof" in mesh.get("/v1/tables/shop.depots/rows/37,P/proof"))
+        browser.prefer("zh", "light")
+        browser.go("record/shop.depots/37/P")
+        browser.find("a", "打印版").click()
+        browser.find("h2", "验证方法")
+        browser.find("button", "下载证明").click()
+        file = scratch / "shop.depots-37-P.proof"
+        wait_for(file.exists)
+
+        proven = json.loads(mesh.tally("verify", file, "--genesis", mesh.directory / "genesis.toml", "-o", "json"))
+        operation = proven["operations"][0]
+        facts = dict(zip(browser.texts("dt"), browser.texts("dd")))
+        self.assertEqual([facts[x] for x in ("操作", "操作人", "区块", "size")],
+                         [operation["id"], operation["author"], f"{proven['height']:,}", operation["changes"][0]["row"]["size"]])
+        self.assertEqual(facts["第 1 纪元的投票节点"].split("、"), re.findall(r"^— (\w+)", file.read_text(), re.M))
+        printed = subprocess.check_output(["pdftotext", "-", "-"], input=browser.pdf()).decode()
+        self.assertEqual(printed.count("\f"), 1)
+        for text in ("未验证任何签名", "2" * 32, f"tally verify {file.name}"):
+            self.assertIn(text, printed)
 
     def test_a_downloaded_proof_verifies(self):
         wait_for(lambda: "proof" in mesh.get("/v1/tables/shop.items/rows/A-1/proof"))

@@ -2,6 +2,7 @@
 local all = { "anyone" }
 local id = text{max=40}
 local script = "<img src=x onerror=alert(1)>"
+local own = node_in("region", { ["37"] = "hq", ["38 or 39"] = "hq", ["32"] = "coop" })
 local wide = { id = id }
 for i = 1, 255 do wide["f" .. i] = int64 end
 
@@ -16,6 +17,11 @@ return {
     cards = { key = { "id" }, fields = { id = id, pin = optional(id), note = optional(id) },
               read = { "author" }, store = all, hide = { pin = { "service" }, note = { "author" } } },
     notes = { key = { "id" }, fields = { id = id }, read = { "author" }, store = all, distribute = all },
+    depots = { key = { "region", "code" },
+               fields = { region = id, code = id, size = int64, note = optional(id) }, defaults = { size = 5, note = "new" },
+               read = all, store = { own } },
+    routes = { key = { "from", "to" }, fields = { from = id, to = one_of{"hq", "coop"} },
+               read = all, store = { node_in("from"), node_in("to") } },
     orders = {
       label = { en = "Orders", zh = "订单" },
       key = { "number" }, index = { { "placed" }, { "due" }, { "state", "paid" }, { "phone" } }, unique = { { "phone" } },
@@ -37,6 +43,13 @@ return {
                 run = function(ctx, p)
                   ctx.store("orders", { number = p.number, amount = p.amount, phone = p.parts and tostring(p.parts[1]) })
                 end },
+    supply = { may = { own }, label = { en = "Supply", zh = "补货" },
+               params = { region = id, code = id,
+                          lines = list{ record{ product = one_of{"sim", "a}, b"}, price = decimal{scale=2}, gift = optional(bool) }, min=1, max=3 },
+                          address = optional(record{ city = text{min=1, max=9}, floor = optional(int64) }) },
+               labels = { lines = { en = "Lines", zh = "明细" }, ["lines.product"] = { en = "Product", zh = "产品" },
+                          ["lines.product.sim"] = { en = "SIM card", zh = "SIM 卡" }, ["lines.price"] = { en = "Price", zh = "单价" } },
+               run = function(ctx, p) ctx.emit("supplied", { lines = p.lines, address = p.address }) end },
     recount = { may = all, params = { id = id, count = int64 },
                 run = function(ctx, p) ctx.store("items", { id = p.id, count = p.count }) end },
   },

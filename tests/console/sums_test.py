@@ -259,7 +259,7 @@ class Sums(unittest.TestCase):
 
     def test_a_title_sorts_all_selected_rows(self):
         done = [x for x in ORDERS if x["state"] == "done"]
-        browser.go("table/sales.orders?by=1&state.eq=done")
+        browser.go("table/sales.orders?state.eq=done")
         for direction, sign in (("ascending", 1), ("descending", -1)):
             expected = [str(x["number"]) for x in sorted(done, key=lambda x: sign * x["amount"])]
             browser.find("th a", "金额").click()
@@ -276,6 +276,40 @@ class Sums(unittest.TestCase):
         self.assertEqual([x[0] for x in result()[:2]], [".", "a,b/c"])
         browser.go("table/sales.days?sort=-day")
         self.assertEqual([x[2] for x in result()], ["2.00", "1.00"])
+
+    def test_choices_are_sorted_by_their_labels(self):
+        browser.go("table/sales.orders?sort=state&number.lte=3")
+        self.assertEqual([x[2] for x in result()], ["新建", "已退款", "已完成"])  # xin, yi tui, yi wan
+
+    def test_rows_sums_and_files_follow_a_filter_without_an_index(self):
+        chosen = sorted((x for x in ORDERS if "江" in x["province"] and x["amount"] >= 500), key=lambda x: x["amount"])
+        numbers = [str(x["number"]) for x in chosen]
+        browser.go("table/sales.orders?sort=amount")
+        for field in ("省份", "金额"):
+            Select(browser.find("select.chip")).select_by_visible_text(field)
+        Select(browser.find("[aria-label^=省份]")).select_by_value("contains")
+        browser.fill("[name='province.contains']", "江")
+        browser.fill("[name='amount.gte']", "500\n")
+        browser.find("a", "清除")
+        self.assertEqual([x[0] for x in result()], numbers[:50])
+        self.assertEqual([str(int(x[0])) for x in export()[0][2:]], numbers)
+        browser.find(".tabs a", "分组汇总").click()
+        browser.find(".result")
+        self.assertEqual(result(), [[str(len(numbers))]])
+
+        browser.go("table/sales.orders?cost.gte=1")
+        browser.find("[role=alert]", "无法给出结果")
+        browser.go("table/sales.orders?nothing.eq=1")
+        browser.find("[role=alert]", "链接")
+        self.assertEqual(browser.texts("table"), [])
+
+    def test_a_csv_file_has_the_filtered_rows_in_their_order(self):
+        chosen = sorted((x for x in ORDERS if x["amount"] >= 500), key=lambda x: -x["amount"])
+        browser.go("table/sales.orders?amount.gte=500&sort=-amount")
+        browser.find("button", "导出 CSV").click()
+        file = wait_for(lambda: next(scratch.glob("*.csv"), None), lambda: browser.texts(".notice"))
+        self.addCleanup(file.unlink)
+        self.assertEqual([x.split(",")[0] for x in file.read_text("utf-8-sig").splitlines()[1:]], [str(x["number"]) for x in chosen])
 
     def test_the_screens_say_why_jobs_are_off(self):
         browser.run("""const real = window.fetch, off = { code: 'no_sandbox' };

@@ -40,15 +40,23 @@ export function withQuery(path, query = {}) {
 
 export const get = async (path, query, options) => (await send(withQuery(path, query), options)).json();
 export const tablePath = (table) => `/v1/tables/${encodeURIComponent(table)}`;
-export const rowPath = (table, key) => `${tablePath(table)}/rows/${key.map(encodeURIComponent).join(',')}`;
 
-/** The first `most` rows that the query selects. */
-export async function rowsOf(table, query = {}, most = 10000) {
+export function rowPath(table, key) {
+  // Browsers remove these from a path, which could then name another row.
+  if (/^\.\.?$/.test(key)) throw new Failure({ code: 'dot_key' });
+  return `${tablePath(table)}/rows/${key.map(encodeURIComponent).join(',')}`;
+}
+
+const maxRows = 100000;
+
+/** The first `most` rows that the query selects. Without `most`, all of them or a Failure. */
+export async function rowsOf(table, query = {}, most = Infinity) {
   const rows = [];
   let after;
   do {
     const page = await get(`${tablePath(table)}/rows`, { ...query, limit: Math.min(most - rows.length, 1000), after });
     rows.push(...page.rows.map((each) => each.row));
+    if (rows.length > maxRows) throw new Failure({ code: 'too_many_rows', detail: table });
     after = page.next;
   } while (after && rows.length < most);
   return rows;

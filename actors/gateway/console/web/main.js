@@ -15,6 +15,7 @@ import { Login, Switch } from './screens/login.js';
 import { Mesh, Partner } from './screens/mesh.js';
 import { MembershipProposal } from './screens/membership.js';
 import { Overview } from './screens/overview.js';
+import { ProofPage } from './screens/proof.js';
 import { Proposal, Proposals } from './screens/proposals.js';
 import { Record } from './screens/record.js';
 import { Statement } from './screens/statement.js';
@@ -27,7 +28,7 @@ import { html, render, useErrorBoundary, useLayoutEffect, useState } from './ui.
 // Each screen, and the entry of the menu that it belongs to.
 const screens = new Map(Object.entries({
   overview: [Overview, 'overview'],
-  compare: [Compare, 'overview'],
+  compare: [Compare, 'compare'],
   mesh: [Mesh, 'mesh'],
   partner: [Partner, 'mesh'],
   admin: [Proposals, 'admin'],
@@ -42,6 +43,7 @@ const screens = new Map(Object.entries({
   changes: [TableChanges, 'find'],
   sums: [Sums, 'find'],
   record: [Record, 'find'],
+  proof: [ProofPage, 'find'],
   operation: [Operation, 'find'],
   block: [Block, 'find'],
   deliveries: [Deliveries, 'deliveries'],

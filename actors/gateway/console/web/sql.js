@@ -1,7 +1,8 @@
 // Writes the SQL for a table. `conditions` maps "FIELD.RELATION" to a text, as in requests for rows.
 // Both can come from a link, so only declared names and checked or quoted values get into a query.
 import { Failure } from './api.js';
-import { fieldOf, typeOf } from './parts/values.js';
+import { locale } from './format.js';
+import { choiceOf, fieldOf, typeOf } from './parts/values.js';
 
 const quoted = (text, quote = '"') => quote + text.replaceAll(quote, quote + quote) + quote;
 const symbols = { eq: '=', gt: '>', gte: '>=', lt: '<', lte: '<=' };
@@ -66,9 +67,19 @@ export function select(table, columns, conditions) {
   return `SELECT ${columns.join(', ')}\nFROM ${table.table.split('.').map((name) => quoted(name)).join('.')}${where && `\nWHERE ${where}`}`;
 }
 
+/** Choices are sorted by the labels that the reader sees. */
+function sortKey(table, field) {
+  const name = column(table, field);
+  const { choices } = typeOf(table.fields[field]);
+  if (!choices) return name;
+  const { compare } = new Intl.Collator(locale, { numeric: true });
+  const sorted = choices.toSorted((a, b) => compare(choiceOf(table, field, a), choiceOf(table, field, b)));
+  return `CASE ${name} ${sorted.map((choice, place) => `WHEN ${quoted(choice, "'")} THEN ${place}`).join(' ')} END`;
+}
+
 /** `sort` is a field, with "-" before it for the descending order. The key orders equal values. */
 export function sortedRows(table, fields, conditions, sort) {
-  const first = sort ? [column(table, sort.replace(/^-/, '')) + (sort[0] === '-' ? ' DESC' : '')] : [];
+  const first = sort ? [sortKey(table, sort.replace(/^-/, '')) + (sort[0] === '-' ? ' DESC' : '')] : [];
   const order = [...first, ...table.key.map((name) => column(table, name))];
   return `${select(table, fields.map((name) => column(table, name)), conditions)}\nORDER BY ${order.join(', ')}`;
 }

@@ -10,7 +10,6 @@ const patterns = {
   datetime: /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,6})?(Z|(\+|-)\d\d:\d\d)$/,
   local_datetime: /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d{1,6})?$/,
 };
-const isNested = (kind) => kind === 'list' || kind === 'record';
 
 export { typeOf };
 export const isNumeric = (type) => ['int64', 'decimal', 'float32', 'float64'].includes(typeOf(type).kind);
@@ -30,20 +29,10 @@ function isJson(text) {
   }
 }
 
-/** Numbers become strings, because JSON.parse would round them. Undefined if the text is no JSON. */
-function parseExactly(text) {
-  try {
-    return JSON.parse(text.replace(/"(?:[^"\\]|\\.)*"|-?\d[\d.]*/g, (part) => (part[0] === '"' ? part : `"${part}"`)));
-  } catch {
-    return undefined;
-  }
-}
-
 /** The value of an operation for the text of an input. */
 export function valueFrom(type, text) {
   const { optional, kind } = typeOf(type);
   if (optional && text === '') return null;
-  if (isNested(kind)) return parseExactly(text);
   return kind === 'bool' ? text === 'true' : text;
 }
 
@@ -57,11 +46,17 @@ function numberFault(text, { scale = 0, precision, min, max }) {
   if (!fits) return t('fault.digits');
 }
 
+/** Ignores the limits of the type. */
+export function notationFault(type, text) {
+  const { kind } = typeOf(type);
+  if (patterns[kind]?.test(text) === false) return t(patterns[kind] === float ? 'fault.decimal' : `fault.${kind}`);
+}
+
 /** Why the node would refuse this text, if it would. */
 export function faultOf(type, text) {
-  const { kind, ...limits } = typeOf(type);
-  if (isNested(kind)) return parseExactly(text) === undefined ? t('fault.json') : undefined;
-  if (patterns[kind]?.test(text) === false) return t(patterns[kind] === float ? 'fault.decimal' : `fault.${kind}`);
+  const { kind, choices, ...limits } = typeOf(type);
+  const fault = choices?.includes(text) === false ? t('fault.choice') : notationFault(type, text);
+  if (fault) return fault;
   if (kind === 'json' && !isJson(text)) return t('fault.json');
   if (kind === 'int64' || kind === 'decimal') return numberFault(text, limits);
   const length = kind === 'bytes' ? text.length / 2 : [...text].length;
@@ -69,6 +64,8 @@ export function faultOf(type, text) {
   if (length < limits.min) return t('fault.short', digits(limits.min));
   if (length > limits.max) return t('fault.long', digits(limits.max));
 }
+
+export const faultIn = (type, text, required) => (text ? faultOf(type, text) : required ? t('fault.required') : undefined);
 
 /** A time in UTC as the reader's clock shows it, in the shortest form, which browsers use too. */
 function toLocal(text) {
@@ -81,23 +78,23 @@ function toLocal(text) {
 
 const hasMicroseconds = (text) => /\.\d{3}(?!0*Z)\d/.test(text ?? '');
 
-/** `choiceText` gives the label of a value of one_of. `isBound`: it is one end of a range. */
-export function FieldInput({ type, multiline, isBound, choiceText = (choice) => choice, onText, ...rest }) {
+/** `choiceText` gives the label of a value of one_of. `isBound`: it is one end of a range. `only` lists the values to offer. */
+export function FieldInput({ type, multiline, isBound, only, choiceText = (choice) => choice, onText, ...rest }) {
   const { kind, choices = ['true', 'false'] } = typeOf(type);
   const common = { ...rest, onInput: (event) => onText(event.target.value) };
   const [isFine] = useState(() => !isBound && hasMicroseconds(rest.value));
-  if (multiline || isNested(kind) || kind === 'json') return html`<textarea rows="3" ...${common} />`;
+  if (multiline || kind === 'json') return html`<textarea rows="3" ...${common} />`;
   // Without `max`, browsers take years of six digits.
   if (kind === 'date') return html`<input type="date" max="9999-12-31" ...${common} />`;
   // The input of the browser has no microseconds, so a time that has them is edited as text.
   if (kind === 'datetime' && !isFine)
     return html`<input type="datetime-local" step="any" max="9999-12-31T23:59" ...${rest} value=${toLocal(rest.value)}
       onInput=${(event) => onText(new Date(event.target.value).toJSON() ?? '')} />`;
-  if (kind !== 'bool' && kind !== 'one_of') return html`<input type="text" pattern=${patterns[kind]?.source} autocomplete="off" ...${common} />`;
+  if (!only && kind !== 'bool' && kind !== 'one_of') return html`<input type="text" pattern=${patterns[kind]?.source} autocomplete="off" ...${common} />`;
   return html`
     <select ...${common}>
       <option value="" />
-      ${choices.map((each) => html`<option value=${each}>${kind === 'bool' ? t(`value.${each}`) : choiceText(each)}</option>`)}
+      ${(only ?? choices).map((each) => html`<option value=${each}>${kind === 'bool' ? t(`value.${each}`) : choiceText(each)}</option>`)}
     </select>`;
 }
 
@@ -109,7 +106,7 @@ export function CheckedInput({ owner, field, fault, refusal, onText, ...rest }) 
   const box = useRef();
   const [tried, setTried] = useState({});
   const message = tried.incomplete ? t('fault.incomplete') : (tried.once && fault) || refusal;
-  useLayoutEffect(() => box.current.firstChild.setCustomValidity(fault ?? ''), [fault]);
+  useLayoutEffect(() => box.current.firstChild.setCustomValidity(fault ?? ''));
   useLayoutEffect(() => void (refusal && box.current.firstChild.focus()), [refusal]);
 
   function onInvalid(event) {
@@ -131,17 +128,20 @@ export function CheckedInput({ owner, field, fault, refusal, onText, ...rest }) 
     </span>`;
 }
 
+export function hintOf(type, text) {
+  const { optional, kind, min = 0, max } = typeOf(type);
+  const hint = kind === 'datetime' && hasMicroseconds(text) ? t('type.microseconds') : t(`type.${kind}`, { min: Number(min), max: Number(max) });
+  return hint + (optional ? t('type.optional') : '');
+}
+
 /** A line of a form. */
-export function Field({ owner, name, value, required, children, ...rest }) {
+export function Field({ owner, name, path = name, value, required, children, ...rest }) {
   const type = owner.fields[name];
-  const { optional, kind } = typeOf(type);
-  const hint = kind === 'datetime' && hasMicroseconds(value) ? t('type.microseconds') : t(`type.${kind}`);
-  const fault = value ? faultOf(type, value) : required ? t('fault.required') : undefined;
+  const fault = value && rest.only?.includes(value) === false ? t('fault.choice') : faultIn(type, value, required);
   return html`
     <label>
-      <span><${Label} owner=${owner} name=${name} /> <span class="muted">${hint}${optional && t('type.optional')}</span></span>
-      <${CheckedInput} owner=${owner} field=${name} name="field-${name}" value=${value} fault=${fault} aria-required=${required} ...${rest} />
-      ${isNested(kind) && html`<small><code>${type}</code></small>`}
+      <span><${Label} owner=${owner} name=${name} /> <span class="muted">${rest.only ? t('type.own') : hintOf(type, value)}</span></span>
+      <${CheckedInput} owner=${owner} field=${name} name="field-${path}" value=${value} fault=${fault} aria-required=${required} ...${rest} />
       ${children}
     </label>`;
 }

@@ -9,7 +9,7 @@ import { Badge } from './basics.js';
 import { Icon } from './icons.js';
 import { Preferences } from './preferences.js';
 
-const sections = ['overview', 'mesh', 'find', 'deliveries', 'statements', 'discrepancies'];
+const sections = ['overview', 'mesh', 'find', 'compare', 'deliveries', 'statements', 'discrepancies'];
 
 function Search({ text = '' }) {
   const input = useRef();
@@ -52,7 +52,7 @@ export function Frame({ section, search, logOut, children }) {
         <div class="brand"><img src="/console/icon.svg" alt="" /><span>Tallymesh<small>${t('at_node', live.session)}</small></span></div>
         <div class="menu">
           ${[...sections, ...(live.session.admin ? ['admin'] : [])].map((each) => html`
-            <a href=${to([each])} aria-current=${each === section ? 'page' : null}><${Icon} name=${each} />${t(each)}</a>`)}
+            <a href=${to([each])} aria-current=${each === section ? 'page' : null}><${Icon} name=${each} />${t(each === 'compare' ? 'compare.title' : each)}</a>`)}
         </div>
         <div class="account">
           <b>${live.session.account}</b>

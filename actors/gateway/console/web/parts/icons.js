@@ -10,6 +10,7 @@ const paths = {
   deliveries: 'M3 11l2-7h10l2 7v5H3zM3 11h4l1 2h4l1-2h4',
   statements: 'M4 3h12v14H4zM7 7h6M7 10h6M7 13h3',
   discrepancies: 'M3 7h14M3 13h14M13 3L7 17',
+  compare: 'M2.5 4h6v12h-6zM11.5 4h6v12h-6zM5 8h1M5 12h1M14 8h1M14 12h1',
   upload: 'M10 13V3M6 7l4-4 4 4M3 12v5h14v-5',
   hidden: 'M2 10q8-10 16 0q-8 10-16 0M4 17L16 3',
   encrypted: 'M4 9h12v8H4zM7 9V6a3 3 0 0 1 6 0v3',

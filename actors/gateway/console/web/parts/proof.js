@@ -1,12 +1,13 @@
 // Saves the proof of a row's last change.
 import { get, rowPath } from '../api.js';
 import { t } from '../format.js';
+import { to } from '../routes.js';
 import { html, useState } from '../ui.js';
 import { Card, Problem, withCode } from './basics.js';
 import { download } from './csv.js';
 
 /** The nodes sign a block shortly after it is final. */
-async function fetchProof(path, attempts = 10) {
+export async function fetchProof(path, attempts = 10) {
   try {
     return (await get(`${path}/proof`)).proof;
   } catch (error) {
@@ -16,22 +17,26 @@ async function fetchProof(path, attempts = 10) {
   }
 }
 
+export const verifyCommand = (file) => `tally verify ${file} --genesis genesis.toml`;
+/** The name must be safe in a shell, because the reader copies the command. */
+export const proofFile = (table, key) => `${[table, ...key].join('-').replace(/[^\p{L}\p{N}._-]/gu, '_').slice(0, 80)}.proof`;
+export const saveProof = (proof, table, key) => download([proof], proofFile(table, key), 'application/octet-stream');
+
 export function Proof({ table, row, rights }) {
   const [{ busy, error }, setState] = useState({});
   const key = table.key.map((name) => row[name]);
-  // The name must be safe in a shell, because the reader copies the command.
-  const file = `${[table.table, ...key].join('-').replace(/[^\p{L}\p{N}._-]/gu, '_').slice(0, 80)}.proof`;
   const isWhole = rights.every((x) => x.given || !x.right.startsWith('see '));
 
   function save() {
     setState({ busy: true });
-    fetchProof(rowPath(table.table, key)).then((proof) => download([proof], file, 'application/octet-stream'))
+    fetchProof(rowPath(table.table, key)).then((proof) => saveProof(proof, table.table, key))
       .then(() => setState({}), (failure) => setState({ error: failure }));
   }
 
   return html`
     <${Card} title=${t('proof')} actions=${isWhole && html`<button disabled=${busy} onClick=${save}>${t('proof.download')}</button>`}>
       ${error && html`<${Problem} error=${error} />`}
-      <p class="padded muted">${withCode(isWhole ? t('proof.about', { file }) : t('proof.hidden'))}</p>
+      <p class="padded muted">${withCode(isWhole ? t('proof.about', { command: verifyCommand(proofFile(table.table, key)) }) : t('proof.hidden'))}</p>
+      ${isWhole && html`<footer><a href=${to(['proof', table.table, ...key])}>${t('proof.print')}</a></footer>`}
     <//>`;
 }

@@ -3,18 +3,41 @@
 import { get } from '../api.js';
 import { decimal, isUnreadable, locale, t, time, unreadableText } from '../format.js';
 import { html } from '../ui.js';
-import { Value, Withheld } from './basics.js';
+import { Facts, Table, Value, Withheld } from './basics.js';
+
+const maxGridColumns = 32;
 
 /** A field can have the name of a member that all objects inherit. */
 export const fieldOf = (row, name) => (row && Object.hasOwn(row, name) ? row[name] : undefined);
 
-/** Reads a type such as "optional(encrypted(text{max=32}))". Its limits stay text. */
-export function typeOf(text = '') {
-  const [, optional, kind, inner = ''] = text.match(/^(optional\()?(?:encrypted\()?(\w+)\{(.*)\}/s) ?? [];
-  if (kind === 'one_of') return { optional: Boolean(optional), kind, choices: inner.slice(1, -1).split('", "') };
-  const limits = Array.from(inner.matchAll(/\b(min|max|scale|precision)="?([-\d.]+)/g), (match) => match.slice(1));
-  return { optional: Boolean(optional), kind, ...Object.fromEntries(limits) };
+/** Splits at the commas that are in no braces. */
+function optionsOf(text) {
+  const options = [''];
+  let depth = 0;
+  for (const token of text.split(/(one_of\{".*?"\}(?=\)*(?:[,}]|$))|[{}]|, )/s)) {
+    depth += (token === '{') - (token === '}');
+    if (token === ', ' && depth === 0) options.push('');
+    else options[options.length - 1] += token;
+  }
+  return options;
 }
+
+/**
+ * Reads a type such as "optional(encrypted(text{max=32}))". Its limits stay text.
+ * A list has the type of its `element`, and a record those of its `members`.
+ */
+export function typeOf(text = '') {
+  const [, optional, kind, inner = ''] = text.match(/^(optional\()*(?:encrypted\()?(\w+)\{(.*)\}/s) ?? [];
+  const type = { optional: Boolean(optional), kind };
+  if (kind === 'one_of') return { ...type, choices: inner.slice(1, -1).split('", "') };
+  const options = optionsOf(inner);
+  if (kind === 'list') type.element = options.shift();
+  const named = Object.fromEntries(options.filter(Boolean).map((option) => option.split(/=(.*)/s)));
+  if (kind === 'record') return { ...type, members: named };
+  return { ...type, ...Object.fromEntries(Object.entries(named).map(([name, limit]) => [name, limit.replaceAll('"', '')])) };
+}
+
+export const isEncrypted = (type) => /^(optional\()?encrypted/.test(type);
 
 /** Returns a function from a name to its table. A table that the account cannot see has no fields. */
 export async function loadTables() {
@@ -64,6 +87,19 @@ export function FieldValue({ table, name, row }) {
   if (!hidden) return html`<${Value} of=${value} />`;
   const isCertain = hidden === 'all' || !typeOf(table.fields[name]).optional;
   return html`<${Withheld} icon="hidden">${t(isCertain ? 'value.hidden' : 'value.hidden_or_none')}<//>`;
+}
+
+const isRecord = (value) => typeof value === 'object' && value !== null && !Array.isArray(value) && !isUnreadable(value);
+
+/** A value without a declared type, such as the content of an event. A list is a grid, and a record has its fields. */
+export function Structure({ of }) {
+  const part = (value) => html`<${Structure} of=${value} />`;
+  if (isRecord(of)) return html`<${Facts} of=${Object.entries(of).map(([name, value]) => [html`<${Name}>${name}<//>`, part(value)])} />`;
+  if (!Array.isArray(of)) return html`<${Value} of=${of} />`;
+  if (of.length === 0) return html`<${Value} of="" />`;
+  const names = of.every(isRecord) ? [...new Set(of.flatMap(Object.keys))] : [];
+  if (names.length === 0 || names.length > maxGridColumns) return html`<ol>${of.map((value) => html`<li>${part(value)}</li>`)}</ol>`;
+  return html`<${Table} rows=${of} columns=${names.map((name) => [html`<${Name}>${name}<//>`, (row) => part(fieldOf(row, name))])} />`;
 }
 
 /** Sorts names of fields as the contract declares them. Those of older versions come last. */

@@ -4,7 +4,7 @@ import { number, t, time } from '../format.js';
 import { useLive, useLoad } from '../live.js';
 import { Badge, BlockLink, Card, Empty, Facts, Loaded, Page, Problem } from '../parts/basics.js';
 import { Change } from '../parts/changes.js';
-import { keyText, loadTables, Name, titleOf } from '../parts/values.js';
+import { keyText, loadTables, Name, Structure, titleOf } from '../parts/values.js';
 import { to, toRecord } from '../routes.js';
 import { html, useState } from '../ui.js';
 
@@ -21,8 +21,9 @@ const Receipt = ({ receipt, block, author, call }) => html`
       [t('block'), html`<${BlockLink} height=${block.height} />`],
       [t('operation.lane'), nodeLink(receipt.lane)],
       [t('operation.changes'), number(receipt.changes)],
-      ...receipt.events.map((x) => [t('operation.event'), html`<code>${x.name} ${JSON.stringify(x.what)}</code>`]),
     ]} />
+    ${receipt.events.map((x) => html`
+      <div class="padded structure"><span class="muted">${t('operation.event')}</span> <code>${x.name}</code><${Structure} of=${x.what} /></div>`)}
   <//>`;
 
 function Changes({ changes, changes_left_out: leftOut, tableOf }) {

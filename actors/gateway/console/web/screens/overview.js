@@ -19,16 +19,16 @@ const pauseMs = 10000; // this screen reads much, and stays open all day
 const periodsWithTasks = 12;
 
 async function ownStatements() {
-  const closed = (await loadPeriods()).filter((each) => each.state === 'closed').slice(0, periodsWithTasks);
-  const all = await Promise.all(closed.map(({ period }) => rowsOf('settlement.statements', { period })));
-  return all.flat().filter(partnerIn);
+  const closed = (await loadPeriods()).filter((each) => each.state === 'closed');
+  const all = await Promise.all(closed.slice(0, periodsWithTasks).map(({ period }) => rowsOf('settlement.statements', { period })));
+  return { statements: all.flat().filter(partnerIn), hasOlder: closed.length > periodsWithTasks };
 }
 
 async function load() {
-  const [lateness, accounts, { discrepancies, complete }, statements, inbox, voting, tableOf] = await Promise.all([
+  const [lateness, accounts, { discrepancies, complete }, own, inbox, voting, tableOf] = await Promise.all([
     get('/v1/lateness'), rowsOf('settlement.accounts'), loadDiscrepancies(), ownStatements(), loadInbox(), loadVotingTasks(), loadTables(),
   ]);
-  return { partners: lateness.nodes, accounts, discrepancies, statements, inbox, voting, complete, tableOf };
+  return { partners: lateness.nodes, accounts, discrepancies, ...own, inbox, voting, complete, tableOf };
 }
 
 function tasksIn({ discrepancies, statements, inbox, voting, tableOf }) {
@@ -50,7 +50,7 @@ function tasksIn({ discrepancies, statements, inbox, voting, tableOf }) {
 }
 
 /** Shows the first lines, and the others on request and on paper. */
-function Summary({ title, all, lines, empty, complete = true }) {
+function Summary({ title, all, lines, empty, note, complete = true }) {
   const [expanded, setExpanded] = useState(false);
   const rest = lines.slice(mostLines);
   return html`
@@ -60,6 +60,7 @@ function Summary({ title, all, lines, empty, complete = true }) {
         <footer class="unprinted"><button class="quiet" onClick=${() => setExpanded(true)}>${t('more', { n: rest.length })}</button></footer>
         <div class="printed">${rest}</div>`}
       ${!complete && html`<footer class="muted">${t('only_first', { n: lines.length })}</footer>`}
+      ${note && html`<footer class="muted">${note}</footer>`}
     <//>`;
 }
 
@@ -113,7 +114,8 @@ export function Overview() {
       <${Verdict} withAdvice />
       <${Loaded} from=${loaded}>${(data) => html`
         <div class="halves">
-          <${Summary} title=${t('tasks')} lines=${tasksIn(data).map(taskLine)} empty=${t('tasks.none')} />
+          <${Summary} title=${t('tasks')} lines=${tasksIn(data).map(taskLine)} empty=${t('tasks.none')} complete=${data.complete}
+            note=${data.hasOlder && t('tasks.older', { n: periodsWithTasks })} />
           <${Owed} accounts=${loaded.newest.accounts} />
           <${Late} partners=${loaded.newest.partners} />
           <${Summary} title=${t('discrepancies.open')} all="#/discrepancies" empty=${t('discrepancies.none')}

@@ -1,12 +1,12 @@
 // Groups and sums the rows of a table. The choices become SQL, which the user can also edit.
 import { describeTable, Failure } from '../api.js';
-import { t, time } from '../format.js';
+import { t } from '../format.js';
 import { useLoad } from '../live.js';
 import { Loaded, Problem } from '../parts/basics.js';
-import { FieldInput, isNumeric, upperBound } from '../parts/fields.js';
+import { Adder, Chip, Choice, conditionsOf, Filters, filtersOf, newFilter, readableFields } from '../parts/filters.js';
 import { JobState, runSql, termTitle, useJobsOff, useQuery } from '../parts/query.js';
 import { Result } from '../parts/result.js';
-import { choiceOf, fieldOf, Label, labelOf, Name, typeOf } from '../parts/values.js';
+import { Label, labelOf, Name } from '../parts/values.js';
 import { to } from '../routes.js';
 import { kindOf, summary, termsOf } from '../sql.js';
 import { html, useLayoutEffect, useState } from '../ui.js';
@@ -20,19 +20,6 @@ const pause = (signal) => new Promise((resolve) => {
   signal.addEventListener('abort', resolve);
 });
 
-const Chip = ({ pressed, onClick, children }) => html`
-  <button type="button" class="chip" aria-pressed=${pressed} onClick=${onClick}>${children}</button>`;
-
-const Choice = ({ title, children }) => html`
-  <div class="choices" role="group" aria-label=${title}><b>${title}</b><div>${children}</div></div>`;
-
-/** `options` lists [value, label]. */
-const Adder = ({ label, options, add }) => options.length > 0 && html`
-  <select class="chip" aria-label=${label} value="" onChange=${(event) => add(event.target.value)}>
-    <option value="">${label}</option>
-    ${options.map(([value, text]) => html`<option value=${value}>${text}</option>`)}
-  </select>`;
-
 /** The likely terms are buttons, and the others are in a menu. */
 function Terms({ title, table, terms, isLikely, chosen, choose }) {
   const likely = terms.filter(isLikely).slice(0, maxChips);
@@ -44,82 +31,6 @@ function Terms({ title, table, terms, isLikely, chosen, choose }) {
       <${Adder} label=${t('sums.more')} add=${toggle} options=${terms.filter((x) => !shown.includes(x)).map((x) => [x.id, termTitle(table, x)])} />
     <//>`;
 }
-
-/** Not all browsers have an input for months. `value` is such as "2026-11", or empty. */
-function Months({ value, onText }) {
-  const [year, setYear] = useState(parseInt(value) || new Date().getFullYear());
-  const text = (inYear, month) => `${inYear}-${String(month).padStart(2, '0')}`;
-  function step(years) {
-    setYear(year + years);
-    if (value) onText(text(year + years, value.slice(5)));
-  }
-  return html`
-    <span class="year">
-      <button type="button" class="chip" aria-label=${t('sums.year.previous')} onClick=${() => step(-1)}>‹</button>
-      ${year}
-      <button type="button" class="chip" aria-label=${t('sums.year.next')} onClick=${() => step(1)}>›</button>
-    </span>
-    <span class="months">
-      ${Array.from({ length: 12 }, (_, i) => text(year, i + 1)).map((month, i) => html`
-        <${Chip} pressed=${month === value} onClick=${() => onText(month === value ? '' : month)}>
-          ${time(Date.UTC(2000, i), { month: 'short', timeZone: 'UTC' })}
-        <//>`)}
-    </span>`;
-}
-
-/** The ways to filter by a field. The first is the default. */
-function modesOf(table, field) {
-  const { kind, optional } = typeOf(table.fields[field]);
-  const modes = isNumeric(table.fields[field]) ? ['range', 'eq']
-    : kind?.includes('date') ? ['month', 'range', 'eq']
-    : { text: ['eq', 'contains', 'range'], json: ['contains', 'eq'] }[kind] ?? ['eq'];
-  return [...modes, ...(optional ? ['missing'] : [])];
-}
-
-const relationsOf = (mode) => (mode === 'range' ? ['gte', 'lte'] : [mode]);
-
-/** A filter is {field, mode, texts}, with a text for each relation. Undefined if a condition has no control. */
-function filtersOf(table, conditions) {
-  const filters = [];
-  for (const [name, text] of Object.entries(conditions)) {
-    const [field, is = 'eq'] = name.split('.');
-    const mode = is === 'gte' || is === 'lte' ? 'range' : is;
-    if (!text || is === 'range' || !table.columns.includes(field) || !modesOf(table, field).includes(mode)) return undefined;
-    if (!filters.some((x) => x.field === field)) filters.push({ field, mode, texts: {} });
-    const filter = filters.find((x) => x.field === field);
-    if (filter.mode !== mode) return undefined;
-    filter.texts[is] = text;
-  }
-  return filters;
-}
-
-function conditionsOf(table, filters) {
-  const bound = (field, is, text) => (is === 'lte' ? upperBound(table.fields[field], text) : text);
-  const all = filters.flatMap(({ field, mode, texts }) =>
-    relationsOf(mode).map((is) => [`${field}.${is}`, is === 'missing' ? 'true' : bound(field, is, texts[is])]));
-  return Object.fromEntries(all.filter(([, text]) => text));
-}
-
-function Filter({ table, filter: { field, mode, texts }, change, remove }) {
-  const name = labelOf(table, field);
-  const setText = (is) => (text) => change({ field, mode, texts: { ...texts, [is]: text } });
-  const input = (is) => html`
-    ${is === 'lte' && '–'}
-    <${FieldInput} key=${is} type=${table.fields[field]} name="${field}.${is}" aria-label="${name} ${t(`filter.${is}`)}" value=${texts[is] ?? ''}
-      isBound=${mode === 'range'} placeholder=${mode === 'range' ? t(`filter.${is}`) : ''} choiceText=${(choice) => choiceOf(table, field, choice)} onText=${setText(is)} />`;
-  return html`
-    <div class="filter">
-      <${Label} owner=${table} name=${field} />
-      <select aria-label=${t('filter.how', { name })} value=${mode} onChange=${(event) => change({ field, mode: event.target.value, texts: {} })}>
-        ${modesOf(table, field).map((each) => html`<option value=${each}>${t(`filter.${each}`)}</option>`)}
-      </select>
-      ${mode === 'month' ? html`<${Months} value=${texts.month} onText=${setText('month')} />` : mode !== 'missing' && relationsOf(mode).map(input)}
-      <button type="button" class="quiet" aria-label=${t('sums.remove', { name })} onClick=${remove}>×</button>
-    </div>`;
-}
-
-const newFilter = (table, field) => ({ field, mode: modesOf(table, field)[0], texts: {} });
-const readableFields = (table) => table.columns.filter((name) => fieldOf(table.hidden, name) !== 'all');
 
 function Choices({ table, terms, state: { groups, values, filters }, change }) {
   const fields = readableFields(table);
@@ -134,13 +45,7 @@ function Choices({ table, terms, state: { groups, values, filters }, change }) {
       <${Terms} title=${t('sums.values')} table=${table} terms=${offered.filter((x) => !x.isGroup)} chosen=${values}
         isLikely=${(x) => x.how === 'count' || (x.how === 'sum' && !table.key.includes(x.field))}
         choose=${(ids) => change({ values: ids.length ? ids : ['.count'] })} />
-      <${Choice} title=${t('filter')}>
-        ${filters.map((filter, i) => html`
-          <${Filter} key=${filter.field} table=${table} filter=${filter} change=${(next) => change({ filters: filters.with(i, next) })}
-            remove=${() => change({ filters: filters.toSpliced(i, 1) })} />`)}
-        <${Adder} label=${t('sums.add_filter')} add=${(field) => change({ filters: [...filters, newFilter(table, field)] })}
-          options=${fields.filter((name) => !filters.some((x) => x.field === name)).map((name) => [name, labelOf(table, name)])} />
-      <//>
+      <${Filters} table=${table} filters=${filters} change=${(next) => change({ filters: next })} />
     </form>`;
 }
 

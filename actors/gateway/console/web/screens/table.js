@@ -1,16 +1,17 @@
 // The rows of a table with filters and sorting, and its latest changes.
 import { describeTable, get, rowPath, tablePath } from '../api.js';
-import { list, t } from '../format.js';
+import { list, locale, t } from '../format.js';
 import { useEvent, useLoad } from '../live.js';
 import { Card, Empty, Loaded, Page, Pager, Problem, Table, Tabs, Value } from '../parts/basics.js';
 import { Change, changeId } from '../parts/changes.js';
 import { saveCsv } from '../parts/csv.js';
-import { CheckedInput, faultOf, isNumeric, upperBound } from '../parts/fields.js';
+import { faultOf, isNumeric } from '../parts/fields.js';
+import { conditionsOf, Filters, filtersOf } from '../parts/filters.js';
 import { Forms } from '../parts/forms.js';
 import { JobState, runSql, saveWorkbook, useJob, useQuery } from '../parts/query.js';
-import { fieldOf, FieldValue, isolated, keyText, Label, labelOf, titleOf, typeOf } from '../parts/values.js';
+import { fieldOf, FieldValue, keyText, Label, labelOf, titleOf } from '../parts/values.js';
 import { to, toRecord } from '../routes.js';
-import { sortedRows } from '../sql.js';
+import { kindOf, sortedRows } from '../sql.js';
 import { html, useLayoutEffect, useState } from '../ui.js';
 
 const mostColumns = 16;
@@ -26,66 +27,45 @@ export const TablePage = ({ name, table, tab, conditions, actions, children }) =
     ${children}
   <//>`;
 
-/** Offers only what the key or an index answers: values of its first fields, then one range. */
-function Filter({ table, by, sort, conditions }) {
-  const orders = [table.key, ...table.indexes];
-  const [order, setOrder] = useState(orders[Number(by)] ? Number(by) : 0);
-  const [texts, setTexts] = useState(conditions);
-  const [ranges, setRanges] = useState(Object.fromEntries(Object.keys(conditions).map((x) => [x.split('.')[0], !x.endsWith('.eq')])));
-  const kindOf = (name) => typeOf(table.fields[name]).kind;
-  const isRange = (name) => fieldOf(ranges, name) ?? kindOf(name).endsWith('datetime');
-  const last = orders[order].findIndex((name) => isRange(name) || !texts[`${name}.eq`]);
-  const fields = last < 0 ? orders[order] : orders[order].slice(0, last + 1);
-  const relationsOf = (name) => (isRange(name) ? ['gte', 'lte'] : ['eq']);
-  const label = (name) => isolated(labelOf(table, name));
+/** Whether the key or an index answers the conditions: values of its first fields, then one range. Otherwise a job does. */
+function isIndexed(table, conditions) {
+  const all = Object.entries(conditions).map(([name, text]) => [text, ...name.split('.')]);
+  const fields = new Set(all.map(([, field]) => field));
+  // An account that reads only some rows can use no range, and not every index.
+  const [orders, lastRelations] = table.all_rows ? [[table.key, ...table.indexes], ['eq', 'gte', 'lte']] : [[table.key], ['eq']];
+  const answers = (order) => all.every(([text, field, is = 'eq']) => order.slice(0, fields.size).includes(field)
+    && (field === order[fields.size - 1] ? lastRelations.includes(is) : is === 'eq') && !faultOf(table.fields[field], text));
+  return all.length === 0 || orders.some((order) => !order.some((name) => fieldOf(table.hidden, name)) && answers(order));
+}
+
+function Filter({ table, sort, conditions }) {
+  const given = filtersOf(table, conditions) ?? [];
+  const [filters, setFilters] = useState(given.length ? given : [{ field: table.key[0], mode: 'eq', texts: {} }]);
 
   function submit(event) {
     event.preventDefault();
-    const bound = (name, is, text) => (is === 'lte' ? upperBound(table.fields[name], text) : text);
-    const given = fields.flatMap((name) => relationsOf(name).map((is) => [`${name}.${is}`, bound(name, is, texts[`${name}.${is}`])]));
-    location.hash = to(['table', table.table], { by: order, sort, ...Object.fromEntries(given.filter(([, text]) => text)) });
-  }
-
-  function input(name, is) {
-    const text = texts[`${name}.${is}`] ?? '';
-    const isFree = !text || (is !== 'eq' && kindOf(name) === 'text'); // a bound can be shorter than a valid text
-    return html`
-      ${is === 'lte' && '–'}
-      <${CheckedInput} key=${is} owner=${table} field=${name} name="${name}.${is}" aria-label="${label(name)} ${t(`filter.${is}`)}" value=${text}
-        placeholder=${is === 'eq' ? '' : t(`filter.${is}`)} fault=${isFree ? undefined : faultOf(table.fields[name], text)}
-        isBound=${is !== 'eq'} onText=${(typed) => setTexts({ ...texts, [`${name}.${is}`]: typed })} />`;
+    location.hash = to(['table', table.table], { ...conditionsOf(table, filters), sort });
   }
 
   return html`
-    <form class="filter" onSubmit=${submit}>
-      <select aria-label=${t('filter.by')} value=${order} onChange=${(event) => setOrder(Number(event.target.value))}>
-        ${orders.map((names, i) => !names.some((name) => fieldOf(table.hidden, name) === 'all') && html`
-          <option value=${i}>${t(i ? 'filter.index' : 'filter.key', { names: list(names.map(label)) })}</option>`)}
-      </select>
-      ${fields.map((name) => html`
-        <span key=${name} class="actions">
-          <${Label} owner=${table} name=${name} />
-          ${kindOf(name) === 'bool' || kindOf(name) === 'one_of' ? t('filter.eq') : html`
-            <select aria-label=${t('filter.how', { name: label(name) })} value=${isRange(name) ? 'range' : ''}
-              onChange=${(event) => setRanges({ ...ranges, [name]: Boolean(event.target.value) })}>
-              <option value="">${t('filter.eq')}</option>
-              <option value="range">${t('filter.range')}</option>
-            </select>`}
-          ${relationsOf(name).map((is) => input(name, is))}
-        </span>`)}
-      <button>${t('filter')}</button>
-      ${Object.keys(conditions).length > 0 && html`<a href=${to(['table', table.table])}>${t('filter.clear')}</a>`}
+    <form class="card padded chooser" onSubmit=${submit}>
+      <${Filters} table=${table} filters=${filters} change=${setFilters}>
+        <span class="actions">
+          <button>${t('filter')}</button>
+          ${Object.keys(conditions).length > 0 && html`<a href=${to(['table', table.table])}>${t('filter.clear')}</a>`}
+        </span>
+      <//>
     </form>`;
 }
 
-/** `view` is {by, sort, conditions}. */
-function Rows({ table, page, view: { by, sort, conditions } }) {
+/** `view` is {sort, conditions}. */
+function Rows({ table, page, view: { sort, conditions } }) {
   const filtered = Object.keys(conditions).length > 0;
   const direction = (name) => (sort === name ? 'ascending' : sort === `-${name}` ? 'descending' : undefined);
   function title(name) {
     const label = html`<${Label} owner=${table} name=${name} />`;
     const next = { ascending: `-${name}`, descending: undefined, undefined: name }[direction(name)];
-    return fieldOf(table.hidden, name) === 'all' ? label : html`<a class="sort" href=${to(['table', table.table], { by, ...conditions, sort: next })}>${label}</a>`;
+    return fieldOf(table.hidden, name) === 'all' ? label : html`<a class="sort" href=${to(['table', table.table], { ...conditions, sort: next })}>${label}</a>`;
   }
   const columns = table.columns.slice(0, mostColumns).map((name, i) => [
     title(name),
@@ -110,7 +90,7 @@ function RowsInKeyOrder({ table, view, after }) {
   return html`<${Loaded} from=${rows}>${(page) => html`<${Rows} table=${table} page=${page} view=${view} />`}<//>`;
 }
 
-/** SQL fails on a value that the account cannot read, so it only sorts the keys. `after` is "HEIGHT-ROWS". */
+/** SQL fails on a value that the account cannot read, so it only selects and sorts the keys. `after` is "HEIGHT-ROWS". */
 async function loadSorted(table, { sort, conditions }, after, options) {
   const [, at, skipped = 0] = after?.match(/^(\d{1,15})-(\d{1,9})$/)?.map(Number) ?? [];
   const query = `${sortedRows(table, table.key, conditions, sort)}\nLIMIT ${sortedPageRows + 1} OFFSET ${skipped}`;
@@ -125,16 +105,17 @@ async function loadSorted(table, { sort, conditions }, after, options) {
 
 function SortedRows({ table, view, after }) {
   const job = useQuery();
-  const { by, sort, conditions } = view;
+  const { sort, conditions } = view;
   useLayoutEffect(() => void job.start((options) => loadSorted(table, view, after, options)), []);
   useEvent('performed', () => after || job.retry());
-  const update = () => (after ? (location.hash = to(['table', table.table], { by, ...conditions, sort })) : job.retry());
+  const update = () => (after ? (location.hash = to(['table', table.table], { ...conditions, sort })) : job.retry());
   return html`
     <${JobState} of=${job} />
-    ${job.error && html`<p><a href=${to(['table', table.table], { by, ...conditions })}>${t('sort.none')}</a></p>`}
+    ${job.error && sort && html`<p><a href=${to(['table', table.table], conditions)}>${t('sort.none')}</a></p>`}
     ${job.data && html`
       <${Rows} table=${table} page=${job.data} view=${view} />
-      <p class="muted">${t('sort.as_of', job.data)} <button class="quiet" onClick=${update}>${t('sort.update')}</button></p>`}`;
+      <p class="muted">${t('sort.as_of', job.data)} <button class="quiet" onClick=${update}>${t('sort.update')}</button></p>
+      ${sort && kindOf(table, sort.replace(/^-/, '')) === 'text' && html`<p class="muted">${t('sort.texts')}</p>`}`}`;
 }
 
 /** Leaves out the fields that SQL may be unable to read, and says so in the file. */
@@ -145,18 +126,20 @@ async function saveSelection(table, { sort, conditions }, options) {
   await saveWorkbook(table, query, await runSql({ query: `${query} LIMIT 0` }, options), options, warnings);
 }
 
-export function TableRows({ parts: [name], query: { by, after, sort, ...conditions } }) {
+export function TableRows({ parts: [name], query: { after, sort, ...conditions } }) {
   const described = useLoad(() => describeTable(name));
   const [saving, setSaving] = useState({});
   const workbook = useJob();
-  const view = { by, sort, conditions };
+  const view = { sort, conditions };
+  // The form would not show such a condition, so the rows would seem to be all.
+  const isBroken = described.data && !filtersOf(described.data, conditions);
 
   function save() {
     setSaving({ busy: true });
     saveCsv(described.data, conditions).then(() => setSaving({}), (error) => setSaving({ error }));
   }
 
-  const actions = described.data && html`
+  const actions = described.data && !isBroken && html`
     <span class="muted">${t('rows.total', { n: described.data.records })}</span>
     <button disabled=${workbook.busy} onClick=${() => workbook.start((options) => saveSelection(described.data, view, options))}>${t('xlsx')}</button>
     <button disabled=${saving.busy} onClick=${save}>${t(saving.busy ? 'csv.busy' : 'csv')}</button>
@@ -167,7 +150,8 @@ export function TableRows({ parts: [name], query: { by, after, sort, ...conditio
       <${JobState} of=${workbook} />
       <${Loaded} from=${described}>${(table) => html`
         <${Filter} table=${table} ...${view} />
-        <${sort ? SortedRows : RowsInKeyOrder} table=${table} view=${view} after=${after} />`}
+        ${isBroken ? html`<${Problem} error=${{ code: 'bad_link' }} />` : html`
+          <${sort || !isIndexed(table, conditions) ? SortedRows : RowsInKeyOrder} key=${locale} table=${table} view=${view} after=${after} />`}`}
       <//>
     <//>`;
 }

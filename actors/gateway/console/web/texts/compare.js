@@ -60,6 +60,7 @@ export default {
   'compare.different': ['The file and {table} differ in {n} {n|row|rows}.', '文件与“{table}”有 {n} 条记录不一致。'],
   'compare.nothing': ['Neither the file nor {table} has a row to compare.', '文件和“{table}”中都没有可比对的记录。'],
   'compare.only': ['Only rows in which {name} is {value}.', '仅比对“{name}”为“{value}”的记录。'],
+  'compare.only.others': ['A row that has another value on the chain counts as only in your file.', '链上该字段为其他取值的记录，会计为仅您方有。'],
   'compare.not': ['Not compared: {names}.', '未比对：{names}。'],
   'compare.not.hidden': ['{name} (hidden from you)', '{name}（无权查看）'],
   'compare.not.hidden_in': ['{name} (hidden from you in {n} {n|row|rows})', '{name}（{n} 条记录中无权查看）'],

@@ -38,7 +38,8 @@ export default {
   'sql.zone': ['Time zone', '时区'],
   'sql.saved': ['Exported', '导出时间'],
   'xlsx': ['Export XLSX', '导出 XLSX'],
-  'sort.as_of': ['Sorted at height {height}. Later changes are not shown.', '按区块高度 {height} 时的数据排序，不含此后的变更。'],
+  'sort.as_of': ['As of height {height}. Later changes are not shown.', '以上为区块高度 {height} 时的数据，不含此后的变更。'],
+  'sort.texts': ['Texts are sorted by their Unicode numbers: 10 comes before 9, and Z before a.', '文本按字符编码排序，而不是按拼音或数值，例如 10 排在 9 之前。'],
   'sort.none': ['Show the records without sorting', '取消排序'],
   'sort.update': ['Update', '刷新'],
 

@@ -43,7 +43,7 @@ export function Verdict({ table, result, where: [only] }) {
         <${Icon} name=${tone} />
         <div class="grow" translate=${false}>
           <h2>${t(`compare.${verdict}`, { n: result.different || result.equal, table: isolated(titleOf(table)) })}</h2>
-          ${only && html`<p class="shown">${t('compare.only', { name: isolated(labelOf(table, only.field)), value: isolated(textOf(table, only.field, only.value)) })}</p>`}
+          ${only && html`<p class="shown">${t('compare.only', { name: isolated(labelOf(table, only.field)), value: isolated(textOf(table, only.field, only.value)) })} ${t('compare.only.others')}</p>`}
           ${rest.length > 0 && html`<p class="shown">${t('compare.not', { names: rest.join(locale === 'zh-CN' ? '；' : '; ') })}</p>`}
           <p>${t('compare.counts', { ...result, time: time(result.time_ms) })}</p>
         </div>

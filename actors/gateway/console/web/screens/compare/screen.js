@@ -44,7 +44,7 @@ export function Compare() {
     <button disabled=${isBusy} onClick=${compare}>${t('compare.again')}</button>` : html`
     <button class="primary" disabled=${isBusy || !checked || Boolean(failedPrecondition)} onClick=${begin}>${t('compare.start')}</button>`;
   return html`
-    <${Page} title=${t('compare.title')} about=${html`<${Name}>${file.name}<//> · ${size(file.size)}`} back=${['#/', t('overview')]} actions=${actions}>
+    <${Page} title=${t('compare.title')} about=${html`<${Name}>${file.name}<//> · ${size(file.size)}`} actions=${actions}>
       ${failed && html`<${Failed} ...${failed} />`}
       ${failedPrecondition && html`<p class="notice warn" role="status" translate=${false}>${failedPrecondition}</p>`}
       ${result ? html`
