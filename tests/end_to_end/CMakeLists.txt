@@ -65,6 +65,8 @@ mesh_test(proofs 240)
 mesh_test(contract_life 240)
 mesh_test(deliveries 240)
 mesh_test(settlement 240 CONTRACT interconnect)
+long_test_size(order_nodes 4 32)
+mesh_test(orders ${long_timeout_s} ${order_nodes} CONTRACT orders)
 mesh_test(actions 240)
 mesh_test(xml_messages 240 ${CMAKE_SOURCE_DIR}/configs/examples/messages CONTRACT interconnect)
 mesh_test(long_bodies 240 50000) # rows
