@@ -36,8 +36,12 @@ exit_code act(const place& where, std::string_view contract, std::string_view ac
   const auto at = find_gateway(where);
   if (!at) return report(at.error());
   client::connection client(at->target);
-  const auto receipt =
-      perform(client, {std::string(contract), std::string(action), std::move(arguments)});
+  return act(client, {std::string(contract), std::string(action), std::move(arguments)}, args);
+}
+
+exit_code act(client::connection& client, const client::operation& request,
+              const invocation& args) {
+  const auto receipt = perform(client, request);
   if (!receipt) {
     report(receipt.error());
     // Refused by the gateway.

@@ -17,6 +17,8 @@ result<void> add_assignments(json::object& arguments, const std::vector<std::str
 /// Calls an action and prints the result.
 exit_code act(const place& where, std::string_view contract, std::string_view action,
               json::object arguments, const invocation& args);
+exit_code act(client::connection& client, const client::operation& request,
+              const invocation& args);
 
 /// The fields of the rows that connection::each_row visits.
 result<std::vector<json::value>> list_table(client::connection& client, std::string_view table,

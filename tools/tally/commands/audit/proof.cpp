@@ -144,11 +144,11 @@ result<fetched_proof> proof_of_row(client::connection& client, const std::string
 }
 
 result<fetched_proof> prove_entry(const proof_options& options, const trust_anchor& anchor) {
-  TALLYMESH_TRY(auto book,
-                book_reader::open({.where = options.where, .currency = options.currency}));
+  TALLYMESH_TRY(auto book, book_reader::open({.where = options.where}));
+  TALLYMESH_TRY(const auto currency, book.one_currency(options.currency));
   auto key = key_parts(options.key);
   if (key.size() != 2) return make_error(errc::bad_config, "expected PAYER,NUMBER");
-  key.insert(key.begin(), book.currency);
+  key.insert(key.begin(), currency);
   return proof_of_row(book.client, "settlement.entries", key, options, anchor);
 }
 
@@ -257,7 +257,7 @@ void add_proof(command& program) {
   auto& entry = add("entry", "Prove an entry of a settlement statement.",
                     "tally proof entry coop,17 --to entry.proof", prove_entry);
   entry.argument("ENTRY", options->key, "PAYER,NUMBER, as the statement shows them");
-  entry.option("--currency", options->currency, "Default: the first currency of the mesh");
+  entry.option("--currency", options->currency, "Required if the mesh has several");
   add_verify_file(program);
 }
 

@@ -35,32 +35,21 @@ std::int64_t units_at(const json::value& row, std::string_view field) {
 
 std::string text_of_units(std::int64_t units) { return decimal{units, 4}.to_text(); }
 
-result<currency_facts> currencies(client::connection& client) {
-  TALLYMESH_TRY(const auto rows, list_table(client, "settlement.currencies"));
-  currency_facts known;
-  for (const auto& each : rows)
-    known.decimals[text_at(each, "currency")] =
-        static_cast<std::size_t>(std::clamp<std::int64_t>(number_at(each, "decimals"), 0, 4));
-  const auto book = list_table(client, "settlement.book");
-  if (!book) return book.error();
-  if (!book->empty()) known.first = text_at(book->front(), "currency");
-  return known;
-}
-
 } // namespace
 
 result<book_reader> book_reader::open(const settle_options& options) {
   TALLYMESH_TRY(const auto at, find_gateway(options.where));
   book_reader reader{client::connection(at.target)};
-  TALLYMESH_TRY(auto known, currencies(reader.client));
-  reader.known_ = std::move(known);
-  reader.currency = options.currency.empty() ? reader.known_.first : options.currency;
+  TALLYMESH_TRY(const auto currencies, list_table(reader.client, "settlement.currencies"));
+  for (const auto& each : currencies)
+    reader.decimals_[text_at(each, "currency")] =
+        static_cast<std::size_t>(std::clamp<std::int64_t>(number_at(each, "decimals"), 0, 4));
   return reader;
 }
 
 std::string book_reader::money_of(const std::string& in, const std::string& amount) const {
-  const auto found = known_.decimals.find(in);
-  return money_text(amount, found == known_.decimals.end() ? 4 : found->second);
+  const auto found = decimals_.find(in);
+  return money_text(amount, found == decimals_.end() ? 4 : found->second);
 }
 
 std::string book_reader::default_limit(const std::string& code) {
@@ -70,9 +59,42 @@ std::string book_reader::default_limit(const std::string& code) {
   return "0";
 }
 
-exit_code no_statement(const std::string& a, const std::string& b, const std::string& period) {
+result<std::string> book_reader::one_currency(const std::string& given) const {
+  if (!given.empty() || decimals_.empty()) return given;
+  if (decimals_.size() == 1) return decimals_.begin()->first;
+  std::vector<std::string> names;
+  for (const auto& each : decimals_)
+    names.push_back(printable(each.first));
+  return make_error(errc::bad_config, "the mesh has several currencies (" + joined(names)
+                                          + "); choose one with --currency");
+}
+
+result<std::vector<json::value>> book_reader::statements(const std::string& period,
+                                                         const std::string& one,
+                                                         const std::string& other) {
+  std::vector<json::value> all;
+  for (const auto& each : decimals_) {
+    TALLYMESH_TRY(auto found, find_fields(client, "settlement.statements",
+                                          {period, each.first, std::min(one, other),
+                                           std::max(one, other)}));
+    if (found) all.push_back(std::move(*found));
+  }
+  return all;
+}
+
+std::vector<json::value> in_currency(std::vector<json::value> rows,
+                                     const std::string& currency) {
+  std::erase_if(rows, [&](const json::value& row) {
+    return !currency.empty() && text_at(row, "currency") != currency;
+  });
+  return rows;
+}
+
+exit_code no_statement(const std::string& a, const std::string& b,
+                       const settle_options& options) {
   std::cerr << "nothing was settled between " << printable(a) << " and " << printable(b)
-            << " in period " << printable(period) << '\n';
+            << " in period " << printable(options.period)
+            << (options.currency.empty() ? "" : " in " + printable(options.currency)) << '\n';
   return exit_code::differs;
 }
 
@@ -95,10 +117,7 @@ exit_code run_balances(const settle_options& options, const invocation& args) {
   if (!book) return report(book.error());
   auto rows = list_table(book->client, "settlement.accounts");
   if (!rows) return report(rows.error());
-  if (!options.currency.empty())
-    std::erase_if(*rows, [&](const json::value& x) {
-      return text_at(x, "currency") != options.currency;
-    });
+  *rows = in_currency(std::move(*rows), options.currency);
   std::vector<std::vector<cell>> lines;
   for (const auto& each : *rows) {
     const auto units = units_at(each, "balance");
@@ -136,11 +155,8 @@ exit_code run_periods(const settle_options& options, const invocation& args) {
 
 std::vector<json::value> of_period(std::vector<json::value> rows, const std::string& period,
                                    const std::string& currency) {
-  std::erase_if(rows, [&](const json::value& x) {
-    return text_at(x, "period") != period
-           || (!currency.empty() && text_at(x, "currency") != currency);
-  });
-  return rows;
+  std::erase_if(rows, [&](const json::value& x) { return text_at(x, "period") != period; });
+  return in_currency(std::move(rows), currency);
 }
 
 /// The net positions and payments of a closed period.
@@ -221,45 +237,31 @@ exit_code run_statements(const settle_options& options, const invocation& args) 
                lines, "no statements, because nothing was settled in this period");
 }
 
-result<std::vector<json::value>> entries_between(book_reader& book,
-                                                 const settle_options& options) {
-  std::vector<json::value> all;
-  for (const auto& [payer, payee] :
-       {std::pair(options.first, options.second), std::pair(options.second, options.first)}) {
+result<void> add_entries(book_reader& book, const json::value& statement,
+                         std::vector<json::value>& entries) {
+  for (const auto& [payer, payee] : {std::pair("a", "b"), std::pair("b", "a")}) {
     auto rows = list_table(book.client, "settlement.entries",
-                           {{"period", options.period},
-                            {"currency", book.currency},
-                            {"payer", payer},
-                            {"payee", payee}});
-    if (!rows) return rows;
-    std::move(rows->begin(), rows->end(), std::back_inserter(all));
+                           {{"period", text_at(statement, "period")},
+                            {"currency", text_at(statement, "currency")},
+                            {"payer", text_at(statement, payer)},
+                            {"payee", text_at(statement, payee)}});
+    if (!rows) return rows.error();
+    std::move(rows->begin(), rows->end(), std::back_inserter(entries));
   }
-  return all;
+  return {};
 }
 
-/// All entries between two nodes.
-exit_code run_statement(const settle_options& options, const invocation& args) {
-  auto book = book_reader::open(options);
-  if (!book) return report(book.error());
-  const auto& a = std::min(options.first, options.second);
-  const auto& b = std::max(options.first, options.second);
-  const auto entries = entries_between(*book, options);
-  if (!entries) return report(entries.error());
-  const auto found = find_fields(book->client, "settlement.statements",
-                                 {options.period, book->currency, a, b});
-  if (!found) return report(found.error());
-  if (!*found) return no_statement(a, b, options.period);
-  const auto& statement = *found;
-  if (args.json()) {
-    print_json(json::value{{"statement", *statement},
-                           {"entries", json::array(entries->begin(), entries->end())}});
-    return exit_code::ok;
-  }
+/// `entries`: of all currencies.
+void print_statement(const book_reader& book, const json::value& statement,
+                     const std::vector<json::value>& entries) {
+  const auto a = text_at(statement, "a"), b = text_at(statement, "b"),
+             currency = text_at(statement, "currency");
   std::vector<std::vector<cell>> lines;
-  for (const auto& entry : *entries) {
+  for (const auto& entry : entries) {
+    if (text_at(entry, "currency") != currency) continue;
     const auto state = text_at(entry, "state");
     lines.push_back({text_at(entry, "payer"), std::to_string(number_at(entry, "number")),
-                     text_at(entry, "payee"), book->money(entry, "amount"),
+                     text_at(entry, "payee"), currency, book.money(entry, "amount"),
                      text_at(entry, "row", text_at(entry, "reference", "-")),
                      time_text(number_at(entry, "time_ms")),
                      cell(text_at(entry, "kind") == "payment" ? "payment received" : state,
@@ -270,6 +272,7 @@ exit_code run_statement(const settle_options& options, const invocation& args) {
               {{"payer"},
                {"number", true},
                {"payee"},
+               {"currency"},
                {"amount", true},
                {"for"},
                {"time"},
@@ -278,12 +281,35 @@ exit_code run_statement(const settle_options& options, const invocation& args) {
               lines);
   std::cout << '\n';
   print_table(std::cout, {{""}, {"amount", true}},
-              {{a + " owes " + b, book->money(*statement, "a_owes")},
-               {b + " owes " + a, book->money(*statement, "b_owes")},
-               {a + " says", text_at(*statement, "a_says")},
-               {b + " says", text_at(*statement, "b_says")},
-               {"disputed entries", std::to_string(number_at(*statement, "disputed"))},
-               {"revision", std::to_string(number_at(*statement, "revision"))}});
+              {{a + " owes " + b, book.money(statement, "a_owes") + " " + currency},
+               {b + " owes " + a, book.money(statement, "b_owes") + " " + currency},
+               {a + " says", text_at(statement, "a_says")},
+               {b + " says", text_at(statement, "b_says")},
+               {"disputed entries", std::to_string(number_at(statement, "disputed"))},
+               {"revision", std::to_string(number_at(statement, "revision"))}});
+}
+
+/// All entries between two nodes.
+exit_code run_statement(const settle_options& options, const invocation& args) {
+  auto book = book_reader::open(options);
+  if (!book) return report(book.error());
+  const auto all = book->statements(options.period, options.first, options.second);
+  if (!all) return report(all.error());
+  const auto statements = in_currency(*all, options.currency);
+  if (statements.empty()) return no_statement(options.first, options.second, options);
+  std::vector<json::value> entries;
+  for (const auto& each : statements)
+    if (const auto added = add_entries(*book, each, entries); !added)
+      return report(added.error());
+  if (args.json()) {
+    print_json(json::value{{"statements", json::array(statements.begin(), statements.end())},
+                           {"entries", json::array(entries.begin(), entries.end())}});
+    return exit_code::ok;
+  }
+  for (const auto& each : statements) {
+    if (&each != &statements.front()) std::cout << '\n';
+    print_statement(*book, each, entries);
+  }
   return exit_code::ok;
 }
 
@@ -314,7 +340,8 @@ void add_settle_queries(command& group) {
            {"tally settle statements 2026-11"}, statements, run_statements)
       .argument("PERIOD", statements->period, "Name of the period");
   const auto statement = std::make_shared<settle_options>();
-  auto& one = add_view(group, "statement", "Show all entries between two nodes in a period.",
+  auto& one = add_view(group, "statement",
+                       "Show all entries between two nodes in a period, for each currency.",
                        {"tally settle statement 2026-11 hq coop"}, statement, run_statement);
   one.argument("PERIOD", statement->period, "Name of the period");
   one.argument("NODE", statement->first, "First node");

@@ -13,37 +13,62 @@ namespace {
 
 /// Shows what is being confirmed.
 void print_before_confirming(const book_reader& book, const json::value& statement) {
-  const auto a = text_at(statement, "a"), b = text_at(statement, "b");
-  std::cout << printable(a) << " owes " << printable(b) << ' '
-            << book.money(statement, "a_owes") << ", " << printable(b) << " owes "
-            << printable(a) << ' ' << book.money(statement, "b_owes") << ", "
-            << number_at(statement, "entries") << " entries, revision "
+  const auto a = printable(text_at(statement, "a")), b = printable(text_at(statement, "b")),
+             currency = printable(text_at(statement, "currency"));
+  std::cout << a << " owes " << b << ' ' << book.money(statement, "a_owes") << ' ' << currency
+            << ", " << b << " owes " << a << ' ' << book.money(statement, "b_owes") << ' '
+            << currency << ", " << number_at(statement, "entries") << " entries, revision "
             << number_at(statement, "revision") << '\n';
 }
 
-/// Confirms the given revision, or the current one after showing it. The mesh refuses if the
-/// statement has changed since.
+client::operation confirmation_of(const json::value& statement, const settle_options& options) {
+  const auto current = std::to_string(number_at(statement, "revision"));
+  return {"settlement",
+          "confirm",
+          {{"period", options.period},
+           {"with", options.first},
+           {"currency", text_at(statement, "currency")},
+           {"revision", options.revision.empty() ? current : options.revision}}};
+}
+
+/// Names the statements that --currency has left out, unless `node` has confirmed them before.
+void warn_of_unconfirmed(const std::vector<json::value>& statements, const std::string& node,
+                         const std::string& confirmed_currency) {
+  for (const auto& each : statements)
+    if (text_at(each, "currency") != confirmed_currency
+        && text_at(each, text_at(each, "a") == node ? "a_says" : "b_says") != "confirmed")
+      std::cerr << printable(node) << " has not confirmed the statement in "
+                << printable(text_at(each, "currency")) << '\n';
+}
+
+/// Confirms the given revision, or the current ones after showing them. The mesh refuses all if
+/// a statement has changed since.
 exit_code run_confirm(const settle_options& options, const invocation& args) {
   auto book = book_reader::open(options);
   if (!book) return report(book.error());
-  auto revision = options.revision;
-  if (revision.empty()) {
-    const auto status = book->client.status();
-    if (!status) return report(status.error());
-    const auto me = status->node;
-    const auto statement =
-        find_fields(book->client, "settlement.statements",
-                    {options.period, book->currency, std::min(me, options.first),
-                     std::max(me, options.first)});
-    if (!statement) return report(statement.error());
-    if (!*statement) return no_statement(me, options.first, options.period);
-    if (!args.json()) print_before_confirming(*book, **statement);
-    revision = std::to_string(number_at(**statement, "revision"));
+  const auto self = book->client.whoami();
+  if (!self) return report(self.error());
+  const auto all = book->statements(options.period, self->home, options.first);
+  if (!all) return report(all.error());
+  const auto chosen = in_currency(*all, options.currency);
+  if (chosen.empty()) return no_statement(self->home, options.first, options);
+  if (chosen.size() > 1 && !options.revision.empty())
+    return report(make_error(errc::bad_config,
+                             "the statement of each currency has its own revision; choose one "
+                             "with --currency"));
+  std::vector<client::operation> steps;
+  for (const auto& each : chosen) {
+    if (options.revision.empty() && !args.json()) print_before_confirming(*book, each);
+    steps.push_back(confirmation_of(each, options));
   }
-  json::object given{
-      {"period", options.period}, {"with", options.first}, {"revision", revision}};
-  if (!options.currency.empty()) given["currency"] = options.currency;
-  return act(options.where, "settlement", "confirm", std::move(given), args);
+  const auto code =
+      act(book->client,
+          steps.size() == 1 ? steps.front() : client::operation::transaction(steps), args);
+  if (!options.currency.empty())
+    warn_of_unconfirmed(*all, self->home, options.currency);
+  else if (code == exit_code::differs && steps.size() > 1)
+    std::cerr << "nothing was confirmed; --currency confirms one statement alone\n";
+  return code;
 }
 
 using fill = void (*)(const settle_options&, json::object& arguments);
@@ -51,10 +76,16 @@ using fill = void (*)(const settle_options&, json::object& arguments);
 exit_code run_action(const settle_options& options, const char* action, fill with,
                      const invocation& args) {
   json::object arguments;
-  if (!options.currency.empty()) arguments["currency"] = options.currency;
+  if (options.has_currency) {
+    const auto book = book_reader::open(options);
+    if (!book) return report(book.error());
+    const auto currency = book->one_currency(options.currency);
+    if (!currency) return report(currency.error());
+    arguments["currency"] = *currency;
+  }
   with(options, arguments);
   // The gateway checks that numbers are valid.
-  for (const auto* optional : {"reference", "table", "key", "corrects"})
+  for (const auto* optional : {"currency", "reference", "table", "key", "corrects"})
     if (const auto* found = arguments.if_contains(optional);
         found != nullptr && found->is_string() && found->get_string().empty())
       arguments.erase(optional);
@@ -73,8 +104,8 @@ command& add_action(command& group, std::string name, std::string description,
 }
 
 void currency_option(command& to, const settle_options_ptr& options) {
-  to.option("--currency", options->currency,
-            "Currency (default: the first currency of the mesh)");
+  options->has_currency = true;
+  to.option("--currency", options->currency, "Currency; required if the mesh has several");
 }
 
 void add_rules(command& group) {
@@ -131,9 +162,10 @@ void add_periods(command& group) {
 
   const auto agreed = std::make_shared<settle_options>();
   auto& confirm = group.add("confirm",
-                            "Confirm the statement between your node and another one.\nWithout "
-                            "--revision it shows and confirms the current revision. It is "
-                            "refused if the statement has\nchanged in the meantime.",
+                            "Confirm the statements between your node and another one, in all "
+                            "currencies or in none.\nWithout --revision it shows and confirms "
+                            "the current revisions. It is refused if a statement has\n"
+                            "changed in the meantime.",
                             {"tally settle confirm 2026-11 coop --revision 17",
                              "tally settle confirm 2026-11 hq --node coop"});
   agreed->where.declare(confirm, true);
@@ -142,7 +174,7 @@ void add_periods(command& group) {
   confirm.argument("OTHER", agreed->first, "The other node of the statement");
   confirm.option("--revision", agreed->revision,
                  "Revision, as shown by `tally settle statement`");
-  currency_option(confirm, agreed);
+  confirm.option("--currency", agreed->currency, "Only the statement in this currency");
 
   const auto paid = std::make_shared<settle_options>();
   auto& pays = add_action(group, "paid", "Confirm that a payment has arrived.",

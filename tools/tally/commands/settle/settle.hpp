@@ -13,33 +13,38 @@ struct settle_options {
   std::string currency, period, first, second, third;
   std::string reference, table, key, corrects, revision;
   std::uint64_t decimals = 2;
+  bool has_currency = false; ///< the command is about exactly one currency
 };
 using settle_options_ptr = std::shared_ptr<settle_options>;
-
-struct currency_facts {
-  std::map<std::string, std::size_t> decimals;
-  std::string first; ///< the default
-};
 
 /// Connects to a node and formats amounts in their currencies.
 class book_reader {
 public:
   static result<book_reader> open(const settle_options& options);
   std::string money(const json::value& row, std::string_view field) const {
-    return money_of(text_at(row, "currency", currency), text_at(row, field, "0"));
+    return money_of(text_at(row, "currency"), text_at(row, field, "0"));
   }
   std::string money_of(const std::string& in, const std::string& amount) const;
   std::string default_limit(const std::string& code);
+  /// `given`, or else the only currency. Errors: bad_config, if the mesh has several.
+  result<std::string> one_currency(const std::string& given) const;
+  /// Those between two nodes, one for each currency in which they have settled.
+  result<std::vector<json::value>> statements(const std::string& period, const std::string& one,
+                                              const std::string& other);
 
   client::connection client;
-  std::string currency;
 
 private:
   explicit book_reader(client::connection to) : client(std::move(to)) {}
-  currency_facts known_;
+  std::map<std::string, std::size_t> decimals_; ///< by currency
 };
 
-exit_code no_statement(const std::string& a, const std::string& b, const std::string& period);
+/// The rows in this currency. An empty one stands for all.
+std::vector<json::value> in_currency(std::vector<json::value> rows,
+                                     const std::string& currency);
+
+exit_code no_statement(const std::string& a, const std::string& b,
+                       const settle_options& options);
 
 void add_settle_queries(command& group); ///< balances, periods, statements ...
 

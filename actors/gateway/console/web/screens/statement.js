@@ -78,7 +78,7 @@ function Content({ title, statement, entries, closed, height, warning, outdated 
     </div>
     ${warning && html`<p class="notice warn">${t(warning)}</p>`}
     <small class="unprinted">${proof}</small>
-    <${Card}><${Table} columns=${columns} rows=${entries} printed=${html`<b>${title} · ${currency}</b><br />${proof}`} /><//>`;
+    <${Card}><${Table} columns=${columns} rows=${entries} printed=${html`<b>${title}</b><br />${proof}`} /><//>`;
 }
 
 export function Statement({ parts }) {
@@ -86,7 +86,7 @@ export function Statement({ parts }) {
   const last = useRef();
   const loaded = useLoad(async () => (last.current = await load(parts, last.current)), (data) => data.entries.map((x) => `${x.payer} ${x.number}`));
   const { statement, closed } = loaded.data ?? {};
-  const title = t('statement.title', { period, a, b });
+  const title = t('statement.title', { period, a, b, currency });
   const actions = statement && html`
     <${PrintButton} />
     ${closed && mustConfirm(statement) && html`

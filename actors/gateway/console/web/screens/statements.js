@@ -44,6 +44,7 @@ const Lists = ({ shown, statements, payments }) => html`
     ${statements.length === 0 ? html`<${Empty} icon="statements" hint=${t('statements.hint')}>${t('statements.none')}<//>` : html`
       <${Table} rows=${statements} columns=${[
         [t('statement.parties'), (x) => html`<a href=${toStatement(x)}>${x.a} – ${x.b}</a>`],
+        [t('statement.currency'), (x) => x.currency],
         [t('statement.balance'), netText, 'wrapped'],
         [t('entries'), (x) => number(x.entries), 'number wide'],
         [t('state'), (x) => html`<${StatementState} of=${x} closed=${shown.state === 'closed'} />`],
