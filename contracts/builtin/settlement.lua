@@ -7,9 +7,9 @@ local node = text{max=64, min=1}
 local currency = text{max=8, min=1}
 local some_currency = optional(currency) -- left out: the mesh's first
 local period = text{max=16, min=1}
-local money = decimal{scale=4}
-local positive = decimal{scale=4, min="0.0001"}
-local not_negative = decimal{scale=4, min=0}
+local money = decimal{scale=4, currency_in="currency"}
+local positive = decimal{scale=4, min="0.0001", currency_in="currency"}
+local not_negative = decimal{scale=4, min=0, currency_in="currency"}
 local number = int64{min=0}
 local says = one_of{"open", "confirmed", "disputed"}
 

@@ -118,7 +118,7 @@ return {
     tariffs = {
       key    = { "service", "from_day" },
       fields = { service = service, from_day = date, unit = text{max=16},
-                 price = decimal{scale=4, min=0, max=100000} },
+                 price = decimal{scale=4, min=0, max=100000, currency="CNY"} },
       read   = everyone, store = { "level1" }, distribute = { "level1" },
     },
     usage = {
@@ -128,7 +128,7 @@ return {
                  quantity = int64{min=1, max=1000000000},
                  state = one_of{"reported", "settled", "internal", "corrected", "set_aside"},
                  problem = optional(text{max=64}), -- why the record was set aside
-                 amount = optional(decimal{scale=2, min=0}),
+                 amount = optional(decimal{scale=2, min=0, currency="CNY"}),
                  payer = optional(text{max=64}), payee = optional(text{max=64}) },
       index  = { {"state", "month"}, {"from_province", "to_province"} },
       read   = everyone, settles = true,

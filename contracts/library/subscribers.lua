@@ -5,7 +5,7 @@ local own = node_in("company") -- the field names the company's node
 local company = text{max=64, min=1}
 local number = text{max=20, min=1}
 local product = text{max=32, min=1}
-local fee = decimal{scale=2, min=0}
+local fee = decimal{scale=2, min=0, currency="CNY"}
 local readers = { "level1", own }
 
 return {

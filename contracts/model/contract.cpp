@@ -293,6 +293,8 @@ static std::string options_text(const field& field) {
   case field_kind::uuid:
     break;
   }
+  if (!field.currency.empty()) add("currency", '"' + field.currency + '"');
+  if (!field.currency_in.empty()) add("currency_in", '"' + field.currency_in + '"');
   return options;
 }
 

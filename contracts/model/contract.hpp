@@ -56,6 +56,8 @@ struct field {
   /// value.
   bool is_encrypted = false;
   value default_value = {}; ///< for a new row that leaves the field out; null: none
+  /// An amount of money has one of these: its currency, or the field that holds the currency.
+  std::string currency = {}, currency_in = {};
 
   bool is_nested() const { return kind == field_kind::list || kind == field_kind::record; }
   bool is_float() const { return kind == field_kind::float32 || kind == field_kind::float64; }

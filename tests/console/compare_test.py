@@ -424,6 +424,18 @@ class Refusals(Clerk):
         result = self.upload("compare", write_workbook("residue.xlsx", {"a": rows}))
         self.assertEqual([x["key"] for x in result["rows"]], [["R3"]])
 
+    def test_each_currency_has_a_total_of_its_own(self):
+        def totals(fields, *rows):
+            result = self.upload("compare", write_csv("fees.csv", [fields, *rows]), fields, table="trade.fees", where=[])
+            return [(x["currency"], x["yours"]["sum"], x["chain"]["sum"], x["difference"]) for x in result["totals"]]
+
+        store("fees", {"id": "F1", "coin": "CNY", "fee": "1"})
+        self.assertEqual(totals(("id", "fee"), ["F1", "3"]), [("CNY", "3.00", "1.00", "2.00")])
+        store("fees", {"id": "F2", "coin": "JPY", "fee": "500"})
+        self.assertEqual(totals(("id", "coin", "fee"), ["F1", "CNY", "1"], ["F2", "USD", "500"]),
+                         [("CNY", "1.00", "1.00", "0.00"), ("JPY", "0.00", "500.00", "-500.00"), ("USD", "500.00", "0.00", "500.00")])
+        self.assertEqual([x[3] for x in totals(("id", "fee"), ["F1", "1"], ["F2", "500"])], [None, None])
+
     def test_a_point_that_can_separate_thousands_is_asked_about(self):
         path = write_csv("point.csv", [["number", "customer", "amount"], ["P1", "point", "1.250"], ["P2", "point", "900"]])
         self.assertEqual(self.upload("preview", path)["rules"][2]["decimal"], "")

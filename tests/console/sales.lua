@@ -23,6 +23,10 @@ return {
                  card = optional(encrypted(name, { "coop", "platform" })) },
       labels = { group = { en = "<img src=x onerror=alert(1)>" } },
       read = all, store = all },
+    fees = {
+      key = { "id" },
+      fields = { id = int64, shop = name, coin = name, amount = decimal{scale=2, currency_in="coin"}, tax = int64{currency="CNY"} },
+      read = all, store = all },
     days = {
       label = { en = "Daily totals", zh = "日报" }, key = { "shop", "day" }, fields = { shop = name, day = date, amount = money },
       labels = { amount = { en = "Amount", zh = "金额" } },

@@ -172,6 +172,18 @@ class Sums(unittest.TestCase):
         self.assertEqual([x[0] for x in result()], [f"{YEAR}年{month}月" for month in (10, 11, 12)])
         self.assertEqual(rows_in("tfoot tr"), [["总计", f"{sum(amounts) / len(amounts):,.4f}", f"{min(amounts):,}"]])
 
+    def test_different_currencies_are_never_added(self):
+        store("fees", *({"id": i, "shop": shop, "coin": coin, "amount": amount, "tax": 1}
+                        for i, (shop, coin, amount) in enumerate([("a", "CNY", "1.50"), ("a", "JPY", "500"), ("b", "CNY", "2")])))
+        open_sums("fees", group="shop", values="tax.sum,amount.sum")
+        expected = [["a", "CNY", "1", "1.50"], ["a", "JPY", "1", "500.00"], ["b", "CNY", "1", "2.00"]]
+        self.assertEqual(result(), expected)
+        self.assertEqual(browser.texts("thead th"), ["shop", "coin", "tax合计 (CNY)", "amount合计"])
+        self.assertEqual(browser.texts("tfoot, .bars"), [])
+        self.assertEqual(export()[0][1:], [[*x[:2], *map(Decimal, x[2:])] for x in expected])
+        open_sums("fees", group="shop", values="amount.sum", **{"coin.eq": "CNY"})
+        self.assertEqual((len(result()), rows_in("tfoot tr")), (2, [["总计", "3.50"]]))
+
     def test_an_invalid_filter_gives_no_result(self):
         for query, message in (({"amount.gte": "0 OR 1"}, "无效"), ({"placed.month": "2026-13"}, "无效"), ({"nothing.eq": "1"}, "链接"),
                                ({"group": "1) from x --"}, "链接"), ({"amount.gt": "1"}, "链接")):

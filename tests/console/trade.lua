@@ -22,5 +22,6 @@ return {
   tables = {
     orders = orders({ en = "Orders", zh = "订单" }, { en = "Order number", zh = "订单号" }),
     returns = orders({ en = "Returns", zh = "退货单" }, { en = "Return number", zh = "退货单号" }),
+    fees = { key = { "id" }, fields = { id = id, coin = id, fee = decimal{scale=2, currency_in="coin"} }, read = all, store = all },
   },
 }

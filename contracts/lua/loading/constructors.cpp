@@ -185,9 +185,31 @@ static int make_json(lua_State* lua) {
   return make_sized(lua, field_kind::json, "json", "json{max=1000}");
 }
 
+/// Empty if it is left out.
+static std::string name_option(lua_State* lua, const char* option, const char* example) {
+  std::string name;
+  if (lua_getfield(lua, 1, option) != LUA_TNIL) {
+    if (lua_type(lua, -1) != LUA_TSTRING || !is_identifier(text_at(lua, -1), true))
+      fail_at_line(lua, std::string(option) + " takes a name of letters, digits and _: write "
+                            + example);
+    name = text_at(lua, -1);
+  }
+  lua_pop(lua, 1);
+  return name;
+}
+
+static void read_currency(lua_State* lua, field& amount) {
+  amount.currency = name_option(lua, "currency", "currency=\"CNY\"");
+  amount.currency_in = name_option(lua, "currency_in", "currency_in=\"currency\"");
+  if (!amount.currency.empty() && !amount.currency_in.empty())
+    fail_at_line(lua, "an amount has either currency or currency_in; take one out");
+}
+
 static int make_int64(lua_State* lua) {
-  check_options(lua, "int64", {"min", "max", "optional"}, "int64{min=0}");
+  check_options(lua, "int64", {"min", "max", "optional", "currency", "currency_in"},
+                "int64{min=0}");
   field field{.kind = field_kind::int64, .optional = optional_option(lua)};
+  read_currency(lua, field);
   field.min = whole_number_option(lua, "min").value_or(int64_min);
   field.max = whole_number_option(lua, "max").value_or(int64_max);
   if (field.min > field.max) fail_at_line(lua, "int64 needs min <= max");
@@ -272,7 +294,8 @@ static std::optional<std::int64_t> decimal_option(lua_State* lua, const char* na
 static int make_decimal(lua_State* lua) {
   // decimal{scale=2} is a type, decimal("12.50", 2) a value.
   if (lua_gettop(lua) > 0 && !lua_istable(lua, 1)) return make_decimal_value(lua);
-  check_options(lua, "decimal", {"scale", "precision", "min", "max", "optional"},
+  check_options(lua, "decimal",
+                {"scale", "precision", "min", "max", "optional", "currency", "currency_in"},
                 "decimal{scale=2, min=0}");
   const auto scale = whole_number_option(lua, "scale"),
              precision = whole_number_option(lua, "precision");
@@ -288,6 +311,7 @@ static int make_decimal(lua_State* lua) {
                                             .min = int64_min,
                                             .max = int64_max};
   field.optional = optional_option(lua);
+  read_currency(lua, field);
   const auto min = decimal_option(lua, "min", field), max = decimal_option(lua, "max", field);
   field.min = std::max(field.min, min.value_or(field.min));
   field.max = std::min(field.max, max.value_or(field.max));

@@ -93,6 +93,7 @@ private:
   field& plain_field(table& owner, const std::string& path, const std::string& name) const;
   void read_defaults(table& into, const std::string& path);
   void read_counters(table& into, const std::string& path);
+  void check_currencies(const table& owner, const std::string& path) const;
   void read_renames(table& into, const std::string& path);
   /// Empty for nil.
   std::string read_sql_name(const std::string& path);
@@ -665,6 +666,7 @@ table declaration_parser::read_table(const std::string& contract_name,
   });
   with("hide", [&] { read_hidden(table, path + ".hide"); });
   with("fields", [&] { read_encrypted(table, path + ".fields"); });
+  check_currencies(table, path + ".fields");
   table.has_wide_index =
       std::any_of(table.indexes.begin(), table.indexes.end(),
                   [&](const field_numbers& index) { return is_wide_index(table, index); });
@@ -736,6 +738,24 @@ void declaration_parser::read_counters(table& into, const std::string& path) {
     const auto& field = plain_field(into, path, name);
     if (!field.is_exact_number()) fail(path, name + " is neither an int64 nor a decimal");
     into.counters.push_back(static_cast<field_number>(&field - into.fields.data()));
+  }
+}
+
+/// Whoever sees an amount must see its currency.
+void declaration_parser::check_currencies(const table& owner, const std::string& path) const {
+  for (const auto& amount : owner.fields) {
+    if (amount.currency_in.empty()) continue;
+    const auto here = path + "." + amount.name;
+    const auto* holder = owner.find_field(amount.currency_in);
+    if (holder == nullptr
+        || (holder->kind != field_kind::text && holder->kind != field_kind::one_of))
+      fail(here, "currency_in must name a text or a one_of of this table, and "
+                     + in_quotes(amount.currency_in) + " is none");
+    const auto is_holder = [&](const auto& hidden) {
+      return &owner.fields[hidden.first] == holder;
+    };
+    if (holder->is_encrypted || std::ranges::any_of(owner.hidden, is_holder))
+      fail(here, holder->name + " holds its currency, so it cannot be hidden or encrypted");
   }
 }
 

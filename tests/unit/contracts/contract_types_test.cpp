@@ -156,7 +156,8 @@ BOOST_AUTO_TEST_SUITE(contract_types)
 BOOST_AUTO_TEST_CASE(a_type_is_shown_as_it_is_declared) {
   for (const auto* type :
        {"local_datetime{}", "datetime{}", "decimal{precision=18, scale=2}",
-        "decimal{precision=38, scale=38}", "float32{}", "float64{}", "uuid{}", "json{max=9}"})
+        "decimal{precision=38, scale=38}", "float32{}", "float64{}", "uuid{}", "json{max=9}",
+        "int64{min=0, currency=\"JPY\"}", "decimal{precision=30, scale=2, currency=\"CNY\"}"})
     BOOST_TEST(table_with(type).find_field("x")->type_text() == type);
 }
 
@@ -250,7 +251,13 @@ BOOST_AUTO_TEST_CASE(a_wrong_declaration_is_explained) {
       {"x = decimal{precision=39, scale=0}", "", "from 1 to 38"},
       {"x = decimal{precision=4, scale=5}", "", "a scale from 0 to 4"},
       {"x = decimal{precision=19, scale=0, min=0}", "", "has no min and max"},
-
+      {"x = decimal{scale=2, currency='¥'}", "", "write currency=\"CNY\""},
+      {"x = int64{currency='CNY', currency_in='y'}", "", "either currency or currency_in"},
+      {"x = int64{currency_in='y'}", "", "must name a text or a one_of"},
+      {"x = int64{currency_in='x'}", "", "must name a text or a one_of"},
+      {"x = int64{currency_in='y'}, y = text{max=3}", "hide = { y = {'hq'} }",
+       "cannot be hidden"},
+      {"x = int64{currency_in='y'}, y = encrypted(text{max=3}, {'hq'})", "", "or encrypted"},
       {"x = json{}", "", "write json{max=1000}"},
       {plain, "defaults = { x = 'one' }", "is no value of int64{}"},
       {plain, "defaults = { y = 1 }", "there is no field \"y\""},

@@ -51,6 +51,7 @@ json::value total_json(const field_total& total) {
   };
   const auto difference = total.difference();
   return {{"field", total.field},
+          {"currency", valid_utf8(total.currency)},
           {"yours", side(total.yours)},
           {"chain", side(total.chain)},
           {"difference", difference ? json::value(difference->to_text()) : json::value()}};

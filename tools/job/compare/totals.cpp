@@ -4,7 +4,7 @@
 #include "tools/tables/reconcile/tolerance.hpp"
 
 #include <algorithm>
-#include <boost/algorithm/string/predicate.hpp>
+#include <map>
 
 namespace tallymesh::tally::job {
 
@@ -12,19 +12,43 @@ namespace {
 
 enum class selected { no, yes, unknown };
 
-/// The values of the fields with "currency" in their names.
-class currencies {
-public:
-  void add(std::string_view field, std::string_view text) {
-    if (text.empty() || !boost::icontains(field, "currency")) return;
-    are_mixed_ |= first_.emplace(field, text).first->second != text;
-  }
-  bool are_mixed() const { return are_mixed_; }
+/// Other integers can be years or identifiers.
+bool is_summed(const contracts::field& field) {
+  if (field.kind != contracts::field_kind::int64) return field.is_exact_number();
+  return !field.currency.empty() || !field.currency_in.empty();
+}
 
-private:
-  std::map<std::string, std::string> first_;
-  bool are_mixed_ = false;
+/// The totals of one field.
+struct currency_totals {
+  /// A field with more has no totals: its column of currencies holds something else.
+  static constexpr std::size_t max_currencies = 200;
+
+  const contracts::field* field = nullptr;
+  std::map<std::string, field_total> by_currency{};
+  std::size_t unassigned = 0; ///< rows of the file whose currency is not known
+
+  bool has_too_many() const { return by_currency.size() > max_currencies; }
+  field_total& in(const std::string& currency) {
+    if (has_too_many()) return by_currency.begin()->second;
+    const column_sum zero{{0, field->scale}};
+    return by_currency.try_emplace(currency, field_total{field->name, currency, zero, zero})
+        .first->second;
+  }
 };
+
+/// Of a row of the file. A file without a column for it has the table's currency, if the table
+/// has only one.
+std::optional<std::string> currency_in_file(const compared_file& compared,
+                                            const currency_totals& totals,
+                                            const json::value& cells) {
+  const auto& holder = totals.field->currency_in;
+  if (holder.empty()) return totals.field->currency;
+  if (member(cells, holder) != nullptr) return text_at(cells, holder);
+  if (totals.by_currency.size() == 1
+      && std::ranges::count(compared.outcome.not_in_file, holder) > 0)
+    return totals.by_currency.begin()->first;
+  return std::nullopt;
+}
 
 /// `row` lacks the fields whose cells cannot be read.
 selected is_selected(const contracts::table& table, const value_map& where,
@@ -43,7 +67,7 @@ selected is_selected(const contracts::table& table, const value_map& where,
 }
 
 result<void> add_file(const compared_file& compared, const value_map& where,
-                      std::vector<field_total>& totals, currencies& seen) {
+                      std::vector<currency_totals>& totals) {
   TALLYMESH_TRY(auto reader, row_reader::open(compared.request.source));
   progress bar("adding up the file", 0);
   for (std::uint64_t count = 0;; bar.update(++count)) {
@@ -53,23 +77,26 @@ result<void> add_file(const compared_file& compared, const value_map& where,
     const auto selection = is_selected(compared.table.declared, where, cells);
     if (selection == selected::no) continue;
     const auto& table = compared.table.declared;
-    for (const auto& field : table.fields)
-      seen.add(field.name, text_at(cells, field.name));
     const bool has_key = std::ranges::none_of(table.key, [&](auto number) {
       const auto* cell = member(cells, table.fields[number].name);
       return cell != nullptr && cell->is_null();
     });
-    for (auto& total : totals)
-      if (const auto* cell = member(cells, total.field);
-          cell == nullptr || !has_key || selection == selected::unknown)
-        ++total.yours.left_out;
-      else if (!cell->is_null())
-        total.yours.add(text_at(cells, total.field));
+    for (auto& total : totals) {
+      const auto* cell = member(cells, total.field->name);
+      if (cell != nullptr && cell->is_null()) continue;
+      const auto currency = currency_in_file(compared, total, cells);
+      if (!currency)
+        ++total.unassigned;
+      else if (cell == nullptr || !has_key || selection == selected::unknown)
+        ++total.in(*currency).yours.left_out;
+      else
+        total.in(*currency).yours.add(text_at(cells, total.field->name));
+    }
   }
 }
 
 result<void> add_chain(const compared_file& compared, const value_map& where,
-                       std::vector<field_total>& totals, currencies& seen) {
+                       std::vector<currency_totals>& totals) {
   progress bar("adding up the table", 0);
   std::uint64_t count = 0;
   const auto add_page = [&](const table_page& page) -> result<void> {
@@ -80,11 +107,13 @@ result<void> add_chain(const compared_file& compared, const value_map& where,
         return held != nullptr && *held == condition.second;
       };
       if (!std::ranges::all_of(where, holds)) continue;
-      for (const auto& [name, held] : row)
-        if (const auto* text = held.as<std::string>()) seen.add(name, *text);
       // A hidden value is null and an encrypted one a marker; neither has the text of a number.
       for (auto& total : totals)
-        if (const auto* held = find(row, total.field)) total.chain.add(held->to_text());
+        if (const auto* held = find(row, total.field->name)) {
+          const auto* currency = find(row, total.field->currency_in);
+          total.in(currency ? currency->to_text() : total.field->currency)
+              .chain.add(held->to_text());
+        }
     }
     bar.update(count += page.rows.size());
     return {};
@@ -112,23 +141,29 @@ std::optional<sql::number> field_total::difference() const {
 
 result<std::vector<field_total>> totals_of(const compared_file& compared) {
   const auto& table = compared.table.declared;
-  std::vector<field_total> totals;
+  std::vector<currency_totals> totals;
   for (const auto* field : contracts::in_declared_order(table.fields))
-    if (field->is_exact_number() && field->kind != contracts::field_kind::int64
-        && std::ranges::count(table.key, field - table.fields.data()) == 0
+    if (is_summed(*field) && std::ranges::count(table.key, field - table.fields.data()) == 0
         && std::ranges::count(compared.outcome.compared, field->name) > 0)
-      totals.push_back({field->name, {{0, field->scale}}, {{0, field->scale}}});
-  if (totals.empty()) return totals;
+      totals.push_back({field});
+  std::vector<field_total> listed;
+  if (totals.empty()) return listed;
   value_map where; // the comparison has checked these fields
   for (const auto& [name, text] : compared.request.where) {
     TALLYMESH_TRY(auto wanted, contracts::value_from_text(*table.find_field(name), text));
     put(where, name, std::move(wanted));
   }
-  currencies seen;
-  TALLYMESH_CHECK(add_file(compared, where, totals, seen));
-  TALLYMESH_CHECK(add_chain(compared, where, totals, seen));
-  if (seen.are_mixed()) totals.clear();
-  return totals;
+  TALLYMESH_CHECK(add_chain(compared, where, totals));
+  TALLYMESH_CHECK(add_file(compared, where, totals));
+  for (auto& each : totals) {
+    if (each.by_currency.empty()) each.in(each.field->currency);
+    if (each.has_too_many()) continue;
+    for (auto& [currency, total] : each.by_currency) {
+      total.yours.left_out += each.unassigned;
+      listed.push_back(std::move(total));
+    }
+  }
+  return listed;
 }
 
 } // namespace tallymesh::tally::job

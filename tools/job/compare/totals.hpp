@@ -16,13 +16,15 @@ struct column_sum {
 
 struct field_total {
   std::string field;
+  std::string currency; ///< empty: the field declares none, or these rows have none
   column_sum yours, chain;
 
   /// Yours less the chain's. Nothing unless both sums are complete.
   std::optional<sql::number> difference() const;
 };
 
-/// Reads the file and the table once more, if there is a decimal field. Errors: those of both.
+/// Reads the file and the table once more, if there is a decimal field or an amount of money.
+/// A field has one total for each currency. Errors: those of both.
 result<std::vector<field_total>> totals_of(const compared_file& compared);
 
 } // namespace tallymesh::tally::job

@@ -135,10 +135,14 @@ public:
       if (const auto wanted = contracts::value_from_text(*table_.find_field(field), text))
         lines.push_back(either("only rows with ", "仅比对：") + label(field) + " = "
                         + shown(field, *wanted).to_text());
-    for (const auto& each : totals)
-      lines.push_back(either("total of " + label(each.field) + ": yours ",
-                             label(each.field) + "合计：文件 ")
+    for (const auto& each : totals) {
+      const auto name = label(each.field)
+                        + (each.currency.empty()
+                               ? ""
+                               : either(" in " + each.currency, "（" + each.currency + "）"));
+      lines.push_back(either("total of " + name + ": yours ", name + "合计：文件 ")
                       + sum(each.yours) + either(", chain ", "，链上 ") + sum(each.chain));
+    }
     add_not_compared(lines);
     return lines;
   }

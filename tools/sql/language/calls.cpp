@@ -56,6 +56,7 @@ constexpr signature signatures[] = {
     {"trunc", 1, "vv"},
     {"unixepoch", 1, "d"},
     {"upper", 1, "t"},
+    {"without_currency", 1, "v"},
 };
 
 const signature& signature_of(const std::string& name) {

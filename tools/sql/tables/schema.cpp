@@ -51,12 +51,16 @@ void add_fields(table_schema& schema, const contracts::table& table,
   if (!schema.source.is_history)
     for (const auto& each : table.indexes)
       schema.indexes.push_back(columns_of(each));
+  const auto first_column = schema.columns.size();
   for (std::size_t i = 0; i < fields.size(); ++i) {
     const auto readable_in = hidden.is_always_visible(fields[i]->name)  ? visibility::all_rows
                              : hidden.is_partly_hidden(fields[i]->name) ? visibility::some_rows
                                                                         : visibility::no_rows;
     schema.columns.push_back(
         {column_name(fields, i), *fields[i], readable_in, readable_in == visibility::all_rows});
+    if (const auto* holder = table.find_field(fields[i]->currency_in))
+      schema.columns.back().currency_column =
+          first_column + (std::ranges::find(fields, holder) - fields.begin());
   }
 }
 

@@ -5,6 +5,8 @@
 #include "tools/sql/language/translation.hpp"
 #include "tools/tables/reconcile/table_snapshot.hpp"
 
+#include <optional>
+
 namespace tallymesh::tally::sql {
 
 /// Names of fields begin with a letter, so they differ from these.
@@ -18,7 +20,8 @@ struct table_column {
   std::string name; ///< in SQL
   contracts::field field;
   visibility readable_in = visibility::all_rows;
-  bool is_in_star = true; ///< SELECT * includes it
+  bool is_in_star = true;                          ///< SELECT * includes it
+  std::optional<std::size_t> currency_column = {}; ///< that of field.currency_in
 };
 
 /// Indexes into table_schema::columns.

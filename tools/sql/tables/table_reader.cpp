@@ -109,6 +109,7 @@ void table_reader::use_column(std::size_t column) {
   // Only a scan tells a hidden value from a missing one.
   if (!schema_.source.is_history && schema_.columns[column].readable_in != visibility::all_rows)
     may_select_ = false;
+  if (const auto currency = schema_.columns[column].currency_column) use_column(*currency);
 }
 
 std::size_t table_reader::slot_of(std::size_t column) const {

@@ -258,6 +258,13 @@ error undecryptable_error(const table_cursor& cursor, const table_column& column
           + "; leave the column out, or exclude such rows by their key at the start of WHERE");
 }
 
+/// Empty unless the column has amounts of money.
+std::string currency_at(const table_cursor& cursor, const table_column& column) {
+  if (!column.currency_column) return column.field.currency;
+  const auto& held = cursor.value_of(*column.currency_column);
+  return is_text(kind_of(held)) && !held.empty() ? to_text(held) : "no currency";
+}
+
 int read_column(sqlite3_vtab_cursor* base, sqlite3_context* context, int column) {
   const auto& cursor = cursor_of(base);
   const auto& value = cursor.value_of(column);
@@ -267,7 +274,11 @@ int read_column(sqlite3_vtab_cursor* base, sqlite3_context* context, int column)
         undecryptable_error(cursor, schema.columns[column], content_of(value)));
   if (kind_of(value) == kind::hidden)
     return cursor.table.status_of(hidden_error(schema, schema.columns[column]));
-  set_result(context, value);
+  if (const auto currency = currency_at(cursor, schema.columns[column]);
+      !currency.empty() && is_number(kind_of(value)))
+    set_result(context, with_currency(value, currency));
+  else
+    set_result(context, value);
   return SQLITE_OK;
 }
 

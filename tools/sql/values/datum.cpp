@@ -14,8 +14,9 @@ namespace tallymesh::tally::sql {
 namespace {
 
 /// A number is its kind, its scale, and its units in 8 or 16 bytes. With 8, it fits into a
-/// std::string without an allocation.
+/// std::string without an allocation. An amount of money has 16, and then its currency.
 constexpr std::size_t number_header_bytes = 2;
+constexpr std::size_t long_number_bytes = number_header_bytes + sizeof(int128);
 constexpr int rounded_flag = 0x80; ///< in the byte of the scale
 constexpr std::size_t date_bytes = 10;
 
@@ -29,7 +30,7 @@ datum encoded_number(kind type, int scale, Units units) {
 
 template <class Units>
 Units units_in(datum_view value) {
-  TALLYMESH_INVARIANT(value.size() == number_header_bytes + sizeof(Units));
+  TALLYMESH_INVARIANT(value.size() >= number_header_bytes + sizeof(Units));
   Units units = 0;
   std::memcpy(&units, value.data() + number_header_bytes, sizeof units);
   return units;
@@ -98,6 +99,17 @@ datum make_datum(kind type, number exact) {
   const int scale = exact.scale | (exact.is_rounded ? rounded_flag : 0);
   return short_units == exact.units ? encoded_number(type, scale, short_units)
                                     : encoded_number(type, scale, exact.units);
+}
+
+datum with_currency(datum_view amount, std::string_view currency) {
+  const int scale_and_flag = static_cast<std::uint8_t>(amount[1]);
+  return encoded_number(kind_of(amount), scale_and_flag, number_of(amount).units)
+      .append(currency);
+}
+
+std::string_view currency_of(datum_view value) {
+  const bool is_amount = is_number(kind_of(value)) && value.size() > long_number_bytes;
+  return is_amount ? value.substr(long_number_bytes) : std::string_view();
 }
 
 datum make_boolean(bool truth) { return make_datum(kind::boolean, number{truth ? 1 : 0}); }

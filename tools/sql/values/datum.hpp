@@ -43,6 +43,10 @@ number number_of(datum_view value);
 
 datum make_datum(kind type, std::string_view content = {});
 datum make_datum(kind type, number exact);
+/// The number as an amount of money. It is compared and shown like any other number.
+datum with_currency(datum_view amount, std::string_view currency);
+/// Empty unless it is an amount of money.
+std::string_view currency_of(datum_view value);
 datum make_boolean(bool truth);
 /// A text as it is written in a query.
 datum make_literal(std::string_view text);

@@ -154,6 +154,35 @@ result<datum> seconds_since_1970(arguments args) {
   return checked_datum(kind::integer, rounded({us, 6}, 0, rounding::down));
 }
 
+// --- Currencies
+
+error mixed_currencies(std::string_view one, std::string_view other) {
+  return invalid(
+      "amounts in " + cli::printable(one) + " and in " + cli::printable(other)
+      + " cannot be combined; group or filter by their currency, or convert them, as "
+        "in sum(without_currency(amount) * rate)");
+}
+
+/// A number that is computed from amounts of money has their currency.
+result<datum> inherit_currency(result<datum> computed, arguments args) {
+  if (!computed || !is_number(kind_of(*computed)) || kind_of(*computed) == kind::boolean)
+    return computed;
+  std::string_view common;
+  for (const auto each : args) {
+    const auto currency = currency_of(each);
+    if (common.empty()) common = currency;
+    if (!currency.empty() && currency != common) return mixed_currencies(common, currency);
+  }
+  if (common.empty()) return computed;
+  return with_currency(*computed, common);
+}
+
+void without_currency(sqlite3_context* context, int, sqlite3_value** values) {
+  const auto value = datum_in(values[0]);
+  if (currency_of(value).empty()) return set_result(context, value);
+  set_result(context, make_datum(kind_of(value), number_of(value)));
+}
+
 // --- Callbacks
 
 query_state& state_of(sqlite3_context* context) {
@@ -175,7 +204,8 @@ void call(sqlite3_context* context, int count, sqlite3_value** values) {
   boost::container::small_vector<datum_view, 4> given;
   for (auto* each : std::span(values, count))
     if (kind_of(given.emplace_back(datum_in(each))) == kind::null) return;
-  finish(context, Function({given.data(), given.size()}));
+  const arguments args{given.data(), given.size()};
+  finish(context, inherit_currency(Function(args), args));
 }
 
 void time_of_query(sqlite3_context* context, int, sqlite3_value**) {
@@ -217,6 +247,7 @@ struct [[gnu::packed]] running_sum {
   int scale;
   std::int64_t count, rounded_count;
   bool has_lost_digits;
+  const std::string* currency; ///< in query_state; null: no term had one
 
   number total() const { return {units, scale, rounded_count > 0}; }
 };
@@ -242,8 +273,14 @@ void add_to_sum(sqlite3_context* context, int, sqlite3_value** values) {
       sum->has_lost_digits || total->scale < sum->scale || total->scale < term->scale;
   // The rounding error of a large term would stay in the sum of the small ones that follow.
   if (Sign < 0 && has_lost_digits) return fail(context, too_many_digits());
-  *sum = {total->units, total->scale, sum->count + Sign,
-          sum->rounded_count + (term->is_rounded ? Sign : 0), has_lost_digits};
+  const auto* currency = sum->count == 0 ? nullptr : sum->currency;
+  if (const auto own = currency_of(value); !own.empty()) {
+    if (currency == nullptr) currency = &*state_of(context).currencies.emplace(own).first;
+    if (*currency != own) return fail(context, mixed_currencies(*currency, own));
+  }
+  *sum = {total->units,      total->scale,
+          sum->count + Sign, sum->rounded_count + (term->is_rounded ? Sign : 0),
+          has_lost_digits,   currency};
 }
 
 template <bool IsAverage>
@@ -251,8 +288,9 @@ void finish_sum(sqlite3_context* context) {
   const auto* sum = aggregate_of<running_sum>(context);
   if (sum == nullptr || sum->count == 0) return;
   const auto total = sum->total();
-  finish(context,
-         checked_datum(kind::decimal, IsAverage ? divide(total, {sum->count}) : total));
+  auto value = checked_datum(kind::decimal, IsAverage ? divide(total, {sum->count}) : total);
+  if (value && sum->currency != nullptr) *value = with_currency(*value, *sum->currency);
+  finish(context, value);
 }
 
 /// SQLite would take the first row of a subquery and ignore the others.
@@ -298,6 +336,7 @@ constexpr std::pair<const char*, void (*)(sqlite3_context*, int, sqlite3_value**
     {"time", call<time_of_day>},
     {"trunc", call<round_to<rounding::toward_zero>>},
     {"unixepoch", call<seconds_since_1970>},
+    {"without_currency", without_currency},
 };
 
 } // namespace

@@ -4,6 +4,8 @@
 
 #include "tools/sql/values/datum.hpp"
 
+#include <set>
+
 struct sqlite3;
 struct sqlite3_context;
 struct sqlite3_value;
@@ -17,6 +19,7 @@ struct query_state {
   /// The first one. A collation cannot return an error, so the query's rows are valid only if
   /// this is empty at the end.
   std::optional<error> failure{};
+  std::set<std::string, std::less<>> currencies{}; ///< those to which sums point
 
   /// Keeps the error and interrupts the query.
   void fail(error reason);

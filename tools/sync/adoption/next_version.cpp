@@ -44,6 +44,8 @@ void follow_rename(table_draft& table, const std::string field, const std::strin
     for (auto& index : *lists)
       std::ranges::replace(index, field, name);
   std::ranges::replace(table.counters, field, name);
+  for (auto& amount : table.fields)
+    if (amount.type.currency_in == field) amount.type.currency_in = name;
   for (auto* old_names : {&table.renamed, &table.aliases}) {
     for (auto& [old, present] : *old_names)
       if (present == field) present = name;

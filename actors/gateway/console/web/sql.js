@@ -84,12 +84,12 @@ export function sortedRows(table, fields, conditions, sort) {
   return `${select(table, fields.map((name) => column(table, name)), conditions)}\nORDER BY ${order.join(', ')}`;
 }
 
-/** What a summary can show: {id, field, how, sql, isGroup}. The id is ".count", "FIELD" or "FIELD.HOW". */
+/** What a summary can show: {id, field, how, sql, isGroup, currency, currencyIn}. The id is ".count", "FIELD" or "FIELD.HOW". */
 export function termsOf(table) {
   const ofField = (field) => {
     const name = column(table, field);
-    const { kind, scale = 0 } = typeOf(table.fields[field]);
-    const term = (how, sql, isGroup) => ({ id: how ? `${field}.${how}` : field, field, how, sql, isGroup });
+    const { kind, scale = 0, currency, currency_in: currencyIn } = typeOf(table.fields[field]);
+    const term = (how, sql, isGroup) => ({ id: how ? `${field}.${how}` : field, field, how, sql, isGroup, currency, currencyIn });
     const extremes = [term('min', `min(${name})`), term('max', `max(${name})`)];
     const periods = [term('month', `strftime('%Y-%m', ${name})`, true), term('year', `strftime('%Y', ${name})`, true)];
     const itself = term('', name, true);
@@ -102,12 +102,14 @@ export function termsOf(table) {
   return [{ id: '.count', how: 'count', sql: 'count(*)' }, ...table.columns.flatMap(ofField)];
 }
 
-/** The request of the job. `groups` and `values` are terms. */
-export function summary(table, groups, values, conditions) {
+/** The request of the job. `chosen` and `values` are terms. Amounts are also grouped by their currency. */
+export function summary(table, chosen, values, conditions) {
   const of = (terms) => select(table, terms.map((term) => term.sql), conditions);
+  const currencies = termsOf(table).filter((term) => !term.how && values.some((x) => x.currencyIn && x.currencyIn === term.field));
+  const groups = [...chosen, ...currencies.filter((term) => !chosen.some((x) => x.id === term.id))];
   if (groups.length === 0) return { query: of(values) };
   const places = groups.map((_, i) => i + 1).join(', ');
-  // Amounts in different currencies have no total.
-  const hasTotal = !groups.some((term) => /currency/i.test(term.field));
-  return { query: `${of([...groups, ...values])}\nGROUP BY ${places}\nORDER BY ${places}`, total: hasTotal ? of(values) : undefined };
+  // The job returns a total only if it is one row, and so of one currency.
+  const total = currencies.length ? `${of(values)}\nGROUP BY ${currencies.map((term) => term.sql).join(', ')}` : of(values);
+  return { query: `${of([...groups, ...values])}\nGROUP BY ${places}\nORDER BY ${places}`, total: chosen.length ? total : undefined };
 }

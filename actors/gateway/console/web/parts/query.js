@@ -76,7 +76,10 @@ export function JobState({ of: { busy, progress = {}, error, cancel, retry } }) 
     </div>`;
 }
 
-export const termTitle = (table, { field, how }) => (how ? t(`term.${how}`, { name: field && labelOf(table, field) }) : labelOf(table, field));
+export function termTitle(table, { field, how, currency }) {
+  if (!how) return labelOf(table, field);
+  return t(`term.${how}`, { name: field && labelOf(table, field) }) + (currency ? ` (${currency})` : '');
+}
 
 /** The columns of a result, with `title`, and with `field` and `how` if they are terms of the table. */
 export function columnsOf(table, result) {

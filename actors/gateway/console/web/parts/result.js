@@ -25,6 +25,9 @@ function Chart({ table, columns, rows, count }) {
   const measured = columns.findLastIndex((x) => isNumber(x) && !x.isGroup);
   const labels = columns.flatMap((x, i) => (i < measured && (x.isGroup || (!x.how && !isNumber(x))) ? [i] : []));
   if (rows.length < 2 || labels.length === 0 || labels.length > maxLabelColumns) return null;
+  // Bars of different currencies cannot be compared.
+  const currencyAt = columns.findIndex((x) => x.field && !x.how && x.field === columns[measured].currencyIn);
+  if (currencyAt >= 0 && rows.some((row) => row[currencyAt] !== rows[0][currencyAt])) return null;
   const shown = rows.slice(0, maxBars);
   const sizes = shown.map((row) => Number(row[measured]));
   const low = Math.min(0, ...sizes);

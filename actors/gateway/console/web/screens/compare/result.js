@@ -56,7 +56,7 @@ const sum = (side) => html`${decimal(side.sum)}${side.left_out > 0 && html`<smal
 const Totals = ({ table, totals }) => html`
   <${Card} title=${t('compare.totals')}>
     <${Table} rows=${totals} columns=${[
-      [t('discrepancy.field'), (x) => html`<${Label} owner=${table} name=${x.field} />`],
+      [t('discrepancy.field'), (x) => html`<${Label} owner=${table} name=${x.field} />${x.currency && html` (<${Name}>${x.currency}<//>)`}`],
       [t('compare.yours'), (x) => sum(x.yours), 'number'],
       [t('compare.chain'), (x) => sum(x.chain), 'number'],
       [t('compare.difference'), (x) => (x.difference === null ? '–' : html`<b class=${/[1-9]/.test(x.difference) ? 'fault' : null}>${decimal(x.difference)}</b>`), 'number'],
