@@ -60,6 +60,7 @@ add_library(tallymesh_contracts STATIC
   builtin/erasure.cpp
   builtin/lifecycle.cpp
   builtin/membership.cpp
+  builtin/misfits.cpp
   builtin/netting.cpp
   builtin/reconciliation.cpp
   builtin/settlement.cpp

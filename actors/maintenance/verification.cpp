@@ -103,10 +103,23 @@ contracts::call_facts facts_at(const storage::ledger_head& head,
           .epoch = epoch};
 }
 
+/// Any account that may write can cause these at any time, so they do not speak against the
+/// version. Its change waits for such rows.
+bool depends_on_other_rows(const contracts::activation_refusal& why) {
+  return why.why == contracts::activation_fault::row_does_not_fit
+         && (why.cause == to_string(outcome::not_unique)
+             || why.cause == to_string(outcome::missing_reference));
+}
+
+void note_waiting(findings& into, const std::string& why) {
+  into.note(why + "; after the last vote, it waits until such rows are corrected");
+}
+
 /// The contracts that would be in force, or why the proposed one cannot be activated.
 struct dry_run_activation {
   std::optional<std::string> why_not;
   contracts::contract_set_ptr rules;
+  bool can_wait = false; ///< see depends_on_other_rows
 };
 dry_run_activation activate(const candidate& x, const contracts::contract_set& now,
                             const storage::ledger_head& head, contracts::overlay& over,
@@ -119,7 +132,7 @@ dry_run_activation activate(const candidate& x, const contracts::contract_set& n
   auto why = contracts::activate(tx, x.source, x.proposer);
   gas_left -= std::min(gas_left, tx.gas_used());
   if (!why) return {std::string(to_string(why.error().why)) + " " + why.error().detail, {}};
-  if (*why) return {public_text(**why, x), {}};
+  if (*why) return {public_text(**why, x), {}, depends_on_other_rows(**why)};
   return {std::nullopt, tx.new_rules()};
 }
 
@@ -143,7 +156,11 @@ void try_steps(findings& into, const candidate& x, const contracts::contract_ent
       const auto step = run_step(tx, *changing.declared.find_table(plan.before->name), {});
       work = std::chrono::steady_clock::now() - began;
       gas_left -= std::min(gas_left, tx.gas_used() - used);
-      if (step && step->misfit) return into.refuse(public_text(*step->misfit, x));
+      if (step && !step->misfits.empty()) {
+        const auto bad = std::ranges::find_if_not(step->misfits, depends_on_other_rows);
+        if (bad != step->misfits.end()) return into.refuse(public_text(*bad, x));
+        note_waiting(into, public_text(step->misfits.front(), x));
+      }
       if (step) checked_rows += step->rows;
       if (step && !step->is_last && step->rows > 0) step_rows = step->rows;
     }
@@ -176,6 +193,7 @@ void fit_rows(findings& into, const candidate& x, contracts::contract declared,
   contracts::overlay over;
   over.begin_block(head.height + 1);
   auto tried = activate(x, now, head, over, below, code, gas_left);
+  if (tried.can_wait && !declared.has_migrate) return note_waiting(into, *tried.why_not);
   if (tried.why_not) return into.refuse(std::move(*tried.why_not));
   const auto& entry = *tried.rules->find_entry(declared.name);
   if (!entry.change) return;

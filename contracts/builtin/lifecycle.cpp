@@ -2,6 +2,7 @@
 
 #include "contracts/builtin/accounts.hpp"
 #include "contracts/builtin/membership.hpp"
+#include "contracts/builtin/misfits.hpp"
 #include "contracts/builtin/row_id.hpp"
 #include "contracts/builtin/sources.hpp"
 #include "contracts/execution/activation.hpp"
@@ -26,15 +27,6 @@ bool flag_in(const value_map& row, std::string_view field) {
 value digest_value(const digest& x) { return bytes(x.raw.begin(), x.raw.end()); }
 std::int64_t signed_height(const transaction& tx) {
   return static_cast<std::int64_t>(tx.facts().height);
-}
-
-/// Cuts the text without splitting a UTF-8 character.
-std::string clipped(std::string text, std::size_t max_bytes) {
-  if (text.size() <= max_bytes) return text;
-  while (max_bytes > 0 && (static_cast<unsigned char>(text[max_bytes]) & 0xC0) == 0x80)
-    --max_bytes;
-  text.resize(max_bytes);
-  return text;
 }
 
 value or_null(const value_map& row, std::string_view field) {
@@ -96,10 +88,7 @@ result<void, refusal> close(transaction& tx, const value_map& proposal, decision
     return text.empty() ? value() : value(clipped(std::move(text), max_bytes));
   };
   if (auto& about = decision.about; about.row_key) {
-    TALLYMESH_CHECK(tx.put("mesh.misfits", make_row({{"proposal", text_in(proposal, "id")},
-                                                     {"row", clipped(about.row, 600)},
-                                                     {"row_key", *about.row_key},
-                                                     {"table", about.table}})));
+    TALLYMESH_CHECK(record_misfits(tx, text_in(proposal, "id"), {about}));
     if (!may_read(*tx.rules().find_table(about.table), the_public)) about.row.clear();
   }
   TALLYMESH_CHECK(
@@ -187,8 +176,9 @@ result<void, refusal> open_proposal(transaction& tx, std::string_view kind,
   if (taken) return refuse(outcome::not_unique, "id");
   const bool verified = kind == "install" || kind == "rollback";
   if (verified) {
-    TALLYMESH_TRY(const auto limited, reached_hourly_limit(tx, {"mesh.proposals", 3, "time_ms"},
-                                                           max_proposals_per_hour));
+    TALLYMESH_TRY(const auto limited,
+                  reached_hourly_limit(tx, {"mesh.proposals", 3, "time_ms", "proposer"},
+                                       max_proposals_per_hour));
     if (limited) return refused("too_often");
     if (auto base = base_of(tx, contract); !base.is_null()) put(row, "base", std::move(base));
   }
@@ -443,22 +433,21 @@ public:
                                         {"phase_ms", tx_.facts().time_ms},
                                         {"rows", std::int64_t{0}}}),
                               value()));
-    return continue_after("");
+    return continue_after("", false);
   }
 
   result<void, refusal> step(const value_map& progress) {
+    if (text_in(progress, "phase") == waiting_phase) return check_misfits(progress);
     const auto& table = text_in(progress, "table");
-    const auto before = tx_.mark();
-    TALLYMESH_TRY(auto done,
+    TALLYMESH_TRY(const auto done,
                   run_step(tx_, *tx_.rules().find_table(table), cursor_in(progress)));
-    if (done.misfit) {
-      tx_.rewind(before);
-      return abandon(refusal_for(std::move(*done.misfit)));
-    }
+    TALLYMESH_TRY(const auto added, record_misfits(tx_, id_, done.misfits));
+    const auto misfits = number_in(progress, "misfits") + added;
     const auto rows = number_in(progress, "rows") + static_cast<std::int64_t>(done.rows);
-    TALLYMESH_CHECK(save_step(number_in(progress, "step") + 1, make_row({{"rows", rows}}),
+    TALLYMESH_CHECK(save_step(number_in(progress, "step") + 1,
+                              make_row({{"misfits", misfits}, {"rows", rows}}),
                               done.cursor ? value(*done.cursor) : value()));
-    return done.is_last ? continue_after(table) : result<void, refusal>();
+    return done.is_last ? continue_after(table, misfits > 0) : result<void, refusal>();
   }
 
   /// While building. The old version stays, and the new index entries are removed.
@@ -502,10 +491,22 @@ private:
     return save(std::move(fields));
   }
 
-  result<void, refusal> continue_after(std::string_view table) {
+  result<void, refusal> continue_after(std::string_view table, bool has_misfits) {
     if (const auto* next = next_table_to_visit(entry().declared, table))
       return save({{"cursor", value()}, {"table", next->full_name}});
-    return change().phase == change_phase::building ? switch_versions() : end();
+    if (change().phase != change_phase::building) return end();
+    return has_misfits ? save(make_row({{"phase", std::string(waiting_phase)}}))
+                       : switch_versions();
+  }
+
+  /// `table` and `cursor` stay where building has ended, for `abandon`.
+  result<void, refusal> check_misfits(const value_map& progress) {
+    TALLYMESH_TRY(auto left, recheck_misfits(tx_, progress));
+    TALLYMESH_CHECK(
+        save_step(number_in(progress, "step") + 1,
+                  make_row({{"first_misfit", std::move(left.first)}, {"misfits", left.count}}),
+                  or_null(progress, "cursor")));
+    return left.count == 0 ? switch_versions() : result<void, refusal>();
   }
 
   result<void, refusal> switch_versions() {
@@ -574,7 +575,8 @@ result<void, refusal> install(transaction& tx, const value_map& proposal) {
   const auto proposer = party_named(tx.rules().mesh(), text_in(proposal, "proposer"));
   TALLYMESH_INVARIANT(proposer.has_value()); // a retired node keeps its name
   TALLYMESH_TRY(auto why, activate(tx, text_in(*kept, "source"), *proposer,
-                                   proposed_version{name, number_in(proposal, "version")}));
+                                   proposed_version{name, number_in(proposal, "version")},
+                                   on_misfit::begin_steps));
   if (why) {
     tx.rewind(before);
     return close(tx, proposal, refusal_for(std::move(*why)));

@@ -20,7 +20,7 @@ namespace tallymesh::contracts::lifecycle {
 /// | already_open     | the account has an open proposal of this kind for this contract    |
 /// | unknown_party    | the rules name a node or an account that the mesh does not have    |
 /// | too_many_open    | the account or its node has too many open proposals                |
-/// | too_often        | the node has made max_proposals_per_hour proposals                 |
+/// | too_often        | the account has used its share of max_proposals_per_hour           |
 /// | bad_threshold    | the rules require fewer than f+1 nodes, or more than may approve   |
 /// | not_open         | the proposal is decided, withdrawn or expired                      |
 /// | not_proposer     | only the proposer may withdraw a proposal                          |
@@ -42,6 +42,7 @@ result<bool, refusal> breaks_rules(transaction& tx, const mesh_facts& before,
 /// Limits on open proposals, since every node has to verify each of them.
 constexpr std::size_t max_open_of_account = 4, max_open_of_node = 12;
 /// After so many proposals of a node, decided or not, it cannot propose a source or a rollback.
+/// Its accounts share them (has_used_share).
 constexpr std::size_t max_proposals_per_hour = 100;
 
 constexpr std::int64_t proposal_days = 14;

@@ -65,10 +65,12 @@ return {
                  {"node", "state"}, {"node", "time_ms"} },
       read   = anyone,
     },
-    -- The row that has prevented a version. A gateway shows it to those who may read that row.
+    -- The rows for which a version waits, or that have prevented it. A gateway shows each to those who may
+    -- read that row. `id` is a digest of `row_key`.
     misfits = {
-      key    = { "proposal" },
-      fields = { proposal = id, table = party, row = text{max=600}, row_key = row_key },
+      key    = { "proposal", "table", "id" },
+      fields = { proposal = id, table = party, id = digest, row = text{max=600}, row_key = row_key,
+                 cause = name, detail = text{max=64} },
       read   = { "author" }, -- read_rights.cpp says who counts as the author
     },
     -- The changes that run in steps now, with the digests of both versions.
@@ -87,12 +89,14 @@ return {
     progress = {
       key    = { "proposal" },
       fields = { proposal = id, contract = name,
-                 phase = one_of{"building", "finishing", "undoing", "done"},
+                 phase = one_of{"building", "waiting", "finishing", "undoing", "done"},
+                 misfits = optional(natural), -- its rows in that table
+                 first_misfit = optional(row_key), -- it has none before this key
                  table = optional(party), cursor = optional(row_key), rows = natural,
                  step = natural, ready = optional(voters), -- that have asked for this step
                  height = natural, phase_ms = int64, time_ms = int64 },
       read   = anyone,
-      hide   = { cursor = {} },
+      hide   = { cursor = {}, first_misfit = {} },
     },
     -- For a version of a table: the number under which each index is stored, and since and
     -- until when older rows are converted as they are read.

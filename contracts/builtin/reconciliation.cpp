@@ -18,6 +18,19 @@ result<void, refusal> store(transaction& tx, value_map row) {
   return tx.put(discrepancies_table, row);
 }
 
+/// An account can ask only about a table in which it may read or store some rows.
+result<void, refusal> check_subject(transaction& tx, const std::string& name) {
+  const auto* subject = tx.rules().find_table(name);
+  if (subject == nullptr) return refuse(outcome::unknown_table, name);
+  TALLYMESH_CHECK(tx.charge_rights(subject->readers));
+  TALLYMESH_CHECK(tx.charge_rights(subject->storers));
+  const auto& author = tx.facts().author;
+  if (covered_in_part(subject->readers, author) || covers_author(subject->readers, author)
+      || covered_in_part(subject->storers, author))
+    return {};
+  return refuse(outcome::forbidden, name);
+}
+
 result<void, refusal> open(transaction& tx, const value_map& arguments) {
   const auto& facts = tx.facts();
   const std::string from(facts.author.node),
@@ -27,8 +40,13 @@ result<void, refusal> open(transaction& tx, const value_map& arguments) {
     return refused("unknown_node");
   if (static_cast<block_height>(number_in(arguments, "height")) > facts.height)
     return refuse(outcome::out_of_range, "height");
-  TALLYMESH_TRY(const auto others, tx.find(discrepancies_table, 0, {from, "open"}, max_open));
-  if (others.size() == max_open) return refused("too_many");
+  TALLYMESH_CHECK(check_subject(tx, text_in(arguments, "subject")));
+  TALLYMESH_TRY(const auto of_node,
+                tx.count_entries(discrepancies_table, 0, {from, "open"}, max_open));
+  TALLYMESH_TRY(
+      const auto of_account,
+      tx.count_entries(discrepancies_table, 2, {full_name(facts.author), "open"}, max_open));
+  if (has_used_share(of_account, of_node, max_open)) return refused("too_many");
   TALLYMESH_TRY(const auto same, tx.get(discrepancies_table, {id}));
   if (same) return refused("id_taken");
   auto row = arguments;
@@ -184,7 +202,7 @@ result<void, refusal> certify(transaction& tx, const value_map& arguments) {
   const bool is_admin = is_named("admins", facts.author, tx.rules().mesh());
   TALLYMESH_TRY(
       const auto limited,
-      reached_hourly_limit(tx, {certificates_table, by_node, "ordered_ms"},
+      reached_hourly_limit(tx, {certificates_table, by_node, "ordered_ms", "ordered_by"},
                            max_orders_per_hour + (is_admin ? reserved_orders_per_hour : 0)));
   if (limited) return refused("too_often");
   const auto id = row_id(full_name(facts.author), facts.operation);

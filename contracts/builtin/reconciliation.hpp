@@ -23,23 +23,24 @@ constexpr std::size_t max_orders_per_hour = 300, reserved_orders_per_hour = 60;
 /// The field `row` of `attachments_table`, for an encoded key.
 value attached_row(bytes_view row_key);
 
-/// Discrepancies that one node may have open.
+/// Discrepancies that one node may have open. Its accounts share them (has_used_share).
 constexpr std::size_t max_open = 1000;
 
 /// The events `opened` and `ordered` have the id of a new discrepancy or certificate
 /// (row_id.hpp).
 ///
-/// Its actions refuse with forbidden (it is for the other node to do this), not_found,
+/// Its actions refuse with forbidden (it is for the other node to do this, or the account has
+/// no right on the subject), unknown_table, not_found,
 /// wrong_state (it has ended), and refused_by_contract with one of these codes:
 ///
 /// | code         | cause                                      |
 /// |--------------|--------------------------------------------|
 /// | unknown_node | there is no such node, or it is one's own  |
-/// | too_many     | the node has max_open open discrepancies  |
+/// | too_many     | the account has used its share of max_open |
 /// | id_taken     | this operation has already opened one      |
 /// | not_answered | `link` and `close` need an answer          |
 /// | busy         | a quorum has not signed this account's last certificate yet |
-/// | too_often    | the node has ordered max_orders_per_hour certificates |
+/// | too_often    | the account has used its share of max_orders_per_hour |
 builtin contract();
 
 } // namespace tallymesh::contracts::reconciliation

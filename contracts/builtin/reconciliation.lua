@@ -35,7 +35,7 @@ return {
                  corrections = optional(text{max=20000}), -- the newest, a line each: "OPERATION account@node"
                  note = optional(note),
                  changed_ms = int64, changed_by = party },
-      index  = { {"from", "state"}, {"to", "state"} },
+      index  = { {"from", "state"}, {"to", "state"}, {"opened_by", "state"} },
       read   = { "author" },
     },
     -- The newest own values that a node has attached to a row of another table. They are erased with that

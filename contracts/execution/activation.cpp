@@ -79,7 +79,7 @@ std::uint64_t linking_gas(const contract_set& rules, const contract& next) {
 /// One activation. Each step returns the first fault that it finds.
 class activation {
 public:
-  explicit activation(transaction& tx) : tx_(tx) {}
+  activation(transaction& tx, on_misfit then) : tx_(tx), on_misfit_(then) {}
 
   fault run(std::string_view source, const actor& proposer,
             const std::optional<proposed_version>& proposed) {
@@ -123,7 +123,8 @@ private:
     const auto start = tx_.mark();
     tx_.set_rules(*rules);
     auto why = convert(plans_for(before, after.declared), after, proposer);
-    if (!why || after.declared.has_migrate || why->why != activation_fault::too_much_work)
+    if (!why || after.declared.has_migrate) return why;
+    if (why->why != activation_fault::too_much_work && on_misfit_ == on_misfit::refuse)
       return why;
     tx_.rewind(start);
     begin_steps(*now, after);
@@ -259,6 +260,7 @@ private:
   }
 
   transaction& tx_;
+  const on_misfit on_misfit_;
 };
 
 } // namespace
@@ -294,12 +296,13 @@ std::optional<std::string> mismatch(const proposed_version& proposed,
 }
 
 result<fault, refusal> activate(transaction& tx, std::string_view source, const actor& proposer,
-                                const std::optional<proposed_version>& proposed) {
+                                const std::optional<proposed_version>& proposed,
+                                on_misfit then) {
   const auto before = tx.mark();
   fault why;
   {
     const transaction::separate_gas budget(tx, std::min(tx.gas_of_activation(), migration_gas));
-    why = activation(tx).run(source, proposer, proposed);
+    why = activation(tx, then).run(source, proposer, proposed);
   }
   if (!why) return why;
   tx.rewind(before);

@@ -46,6 +46,9 @@ struct proposed_version {
 /// Says how the source differs from the proposal; nothing if it does not.
 std::optional<std::string> mismatch(const proposed_version& proposed, const contract& declared);
 
+/// What a row that does not fit means for a version without `migrate`.
+enum class on_misfit : std::uint8_t { refuse, begin_steps };
+
 /// Activates the version for all following actions. The migration runs on behalf of `proposer`.
 /// If the rows need more than at_once_gas, the old version stays in force instead, with a
 /// `change` in the phase building (change_steps.hpp). It must not have one yet.
@@ -54,6 +57,7 @@ std::optional<std::string> mismatch(const proposed_version& proposed, const cont
 /// gas budget of its own. Refusal: block_full.
 result<std::optional<activation_refusal>, refusal>
 activate(transaction& tx, std::string_view source, const actor& proposer,
-         const std::optional<proposed_version>& proposed = {});
+         const std::optional<proposed_version>& proposed = {},
+         on_misfit then = on_misfit::refuse);
 
 } // namespace tallymesh::contracts

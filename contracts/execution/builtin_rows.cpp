@@ -45,14 +45,28 @@ const std::string& text_in(const value_map& row, std::string_view field) {
   return *found->as<std::string>();
 }
 
+std::string clipped(std::string text, std::size_t max_bytes) {
+  if (text.size() <= max_bytes) return text;
+  while (max_bytes > 0 && (static_cast<unsigned char>(text[max_bytes]) & 0xC0) == 0x80)
+    --max_bytes;
+  text.resize(max_bytes);
+  return text;
+}
+
 result<bool, refusal> reached_hourly_limit(transaction& tx, const node_time_index& rows,
                                            std::size_t count) {
   constexpr std::int64_t hour_ms = 3'600'000;
   const auto& facts = tx.facts();
   TALLYMESH_TRY(const auto newest,
                 tx.find(rows.table, rows.index, {std::string(facts.author.node)}, count, true));
-  return newest.size() == count
-         && number_in(newest.back(), rows.time_field) + hour_ms > facts.time_ms;
+  const auto self = full_name(facts.author);
+  std::size_t of_account = 0, of_node = 0;
+  for (const auto& each : newest) {
+    if (number_in(each, rows.time_field) + hour_ms <= facts.time_ms) break;
+    ++of_node;
+    of_account += text_in(each, rows.account_field) == self;
+  }
+  return has_used_share(of_account, of_node, count);
 }
 
 std::string key_text(const value_list& key) {

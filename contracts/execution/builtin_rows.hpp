@@ -15,14 +15,23 @@ std::int64_t number_in(const value_map& row, std::string_view field);
 std::int64_t units_in(const value_map& row, std::string_view field); ///< of a decimal
 const std::string& text_in(const value_map& row, std::string_view field);
 
+/// Cuts the text without splitting a UTF-8 character.
+std::string clipped(std::string text, std::size_t max_bytes);
+
+/// Whether an account may use no more of a quota of its node. It must leave as much free as it
+/// has used itself, so one alone gets half.
+constexpr bool has_used_share(std::size_t of_account, std::size_t of_node, std::size_t quota) {
+  return of_node + of_account >= quota;
+}
+
 /// An index of a table over the fields "node" and `time_field`.
 struct node_time_index {
   std::string_view table;
   std::uint8_t index;
-  std::string_view time_field;
+  std::string_view time_field, account_field;
 };
-/// Whether the author's node has added `count` rows within the last hour. It limits operations
-/// that all nodes answer with work and operations of their own.
+/// Whether the author has used its share of the `count` rows that its node may add in an hour.
+/// It limits operations that all nodes answer with work and operations of their own.
 result<bool, refusal> reached_hourly_limit(transaction& tx, const node_time_index& rows,
                                            std::size_t count);
 

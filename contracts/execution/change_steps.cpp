@@ -10,10 +10,30 @@ static bytes key_after(bytes key) {
   return key;
 }
 
+result<std::vector<activation_refusal>, refusal> misfits_of(transaction& tx, const table& table,
+                                                            const bytes& key,
+                                                            const shared_bytes& row,
+                                                            const refusal& cause) {
+  const auto& change = *table.change;
+  const auto& plan = change.plan;
+  TALLYMESH_CHECK(tx.charge(prices.value * row_view(row).size()));
+  std::vector all{misfit(plan, key, row, cause)};
+  if (cause.why != outcome::not_unique) return all;
+  TALLYMESH_TRY(const auto next, plan.checks_values
+                                     ? tx.converted(*change.after, *plan.after, plan.migrates,
+                                                    key, row, max_migrated_row_gas)
+                                     : row);
+  TALLYMESH_TRY(const auto other, tx.find_duplicate(*plan.after, key, row_view(next)));
+  if (!other) return all;
+  TALLYMESH_TRY(const auto stored, tx.held(table, other->key));
+  if (stored.row) all.push_back(misfit(plan, other->key, *stored.row, cause));
+  return all;
+}
+
 result<step_result, refusal> run_step(transaction& tx, const table& table,
                                       const std::optional<bytes>& cursor) {
   constexpr std::size_t page_rows = 32;
-  // The last row may need as much as an operation, for its check.
+  // The last row may need several conversions.
   const transaction::separate_gas budget(tx, step_gas + 2 * default_operation_gas);
   const auto end_gas = tx.gas_used() + step_gas;
   step_result step{cursor};
@@ -27,12 +47,12 @@ result<step_result, refusal> run_step(transaction& tx, const table& table,
           !done) {
         if (done.error().why == outcome::block_full) return done.error();
         TALLYMESH_INVARIANT(table.change->phase == change_phase::building);
-        step.misfit = misfit(table.change->plan, key, *stored.row, done.error());
-        return step;
+        TALLYMESH_TRY(const auto found, misfits_of(tx, table, key, *stored.row, done.error()));
+        step.misfits.insert(step.misfits.end(), found.begin(), found.end());
       }
       step.cursor = key;
       step.rows += stored.row.has_value();
-      if (tx.gas_used() >= end_gas) return step;
+      if (tx.gas_used() >= end_gas || step.misfits.size() >= max_step_misfits) return step;
     }
     step.is_last = page.size() < page_rows;
     if (step.is_last) return step;

@@ -9,18 +9,28 @@ namespace tallymesh::contracts {
 
 constexpr std::string_view progress_table = "mesh.progress";
 
+/// A step ends when it has found so many rows that do not fit, since each is recorded.
+constexpr std::size_t max_step_misfits = 256;
+
 struct step_result {
   std::optional<bytes> cursor; ///< the last key that was visited
   std::uint64_t rows = 0;      ///< visited, without deleted ones
   bool is_last = false;        ///< of this table
-  /// A row does not fit the new version. The caller must rewind the step.
-  std::optional<activation_refusal> misfit;
+  /// Rows that do not fit the new version, see `misfits_of`.
+  std::vector<activation_refusal> misfits = {};
 };
 
 /// Visits the rows after `cursor` (none: from the first one), for about step_gas from a budget
 /// of its own. `table` has a change. Refusal: block_full.
 result<step_result, refusal> run_step(transaction& tx, const table& table,
                                       const std::optional<bytes>& cursor);
+
+/// The row that does not fit for this cause, and the row whose unique values it repeats, if
+/// any. `table` has a change in the phase building.
+result<std::vector<activation_refusal>, refusal> misfits_of(transaction& tx, const table& table,
+                                                            const bytes& key,
+                                                            const shared_bytes& row,
+                                                            const refusal& cause);
 
 /// The first table of the contract after `previous` (a full name; empty: the first of all) that
 /// the present phase must visit. Null if there is none.

@@ -307,9 +307,13 @@ result<value, refusal> engine::perform(transaction& tx, std::string_view contrac
                                        const encoded_map& arguments) {
   auto encoding = arguments.encoding();
   TALLYMESH_CHECK(tx.charge(decoding_gas(encoding, true)));
-  if (contract_name.empty() && action_name == transaction_action)
-    return perform_steps(tx, arguments);
-  return perform_step(tx, contract_name, action_name, arguments);
+  if (contract_name != "mesh")
+    tx.defer_constraints(); // an activation needs each answer at once
+  auto returned = contract_name.empty() && action_name == transaction_action
+                      ? perform_steps(tx, arguments)
+                      : perform_step(tx, contract_name, action_name, arguments);
+  if (returned) TALLYMESH_CHECK(tx.check_deferred());
+  return returned;
 }
 
 result<value, refusal> engine::perform_steps(transaction& tx, const encoded_map& arguments) {
@@ -326,6 +330,7 @@ result<value, refusal> engine::perform_steps(transaction& tx, const encoded_map&
   };
   std::size_t unchanged = 0;
   for (std::size_t i = 0; i < steps.size(); ++i) {
+    tx.defer_constraints(static_cast<std::uint16_t>(i + 1));
     auto done = perform_next(steps[i]);
     if (done) continue;
     if (done.error().why == outcome::no_change) {

@@ -4,6 +4,7 @@
 #include "messages/encoding/encoding.hpp"
 
 #include <algorithm>
+#include <utility>
 
 namespace tallymesh::contracts {
 
@@ -224,17 +225,14 @@ result<void, refusal> transaction::walk_index(const table& table, std::uint8_t i
   return paid;
 }
 
-result<std::vector<value_map>, refusal> transaction::find(std::string_view table,
-                                                          std::uint8_t index,
-                                                          const value_list& prefix,
-                                                          std::size_t limit, bool descending) {
-  TALLYMESH_TRY(const auto definition, table_named(table));
-  if (index >= definition->indexes.size())
-    return refuse(outcome::malformed_arguments, definition->name);
-  TALLYMESH_TRY(auto start, encode_prefix(*definition, definition->indexes[index], prefix));
+result<std::vector<bytes>, refusal>
+transaction::keys_in_index(const table& table, std::uint8_t index, const value_list& prefix,
+                           std::size_t limit, bool descending) {
+  if (index >= table.indexes.size()) return refuse(outcome::malformed_arguments, table.name);
+  TALLYMESH_TRY(auto start, encode_prefix(table, table.indexes[index], prefix));
   result<void, refusal> paid;
   std::vector<bytes> keys;
-  TALLYMESH_CHECK(walk_index(*definition, index, keys_with(std::move(start), descending),
+  TALLYMESH_CHECK(walk_index(table, index, keys_with(std::move(start), descending),
                              [&](bytes_view, bytes_view row_key) {
                                if (keys.size() == limit) return false;
                                if (paid = charge(prices.visited); !paid) return false;
@@ -242,6 +240,24 @@ result<std::vector<value_map>, refusal> transaction::find(std::string_view table
                                return keys.size() < limit;
                              }));
   TALLYMESH_CHECK(std::move(paid));
+  return keys;
+}
+
+result<std::size_t, refusal> transaction::count_entries(std::string_view table,
+                                                        std::uint8_t index,
+                                                        const value_list& prefix,
+                                                        std::size_t limit) {
+  TALLYMESH_TRY(const auto definition, table_named(table));
+  TALLYMESH_TRY(const auto keys, keys_in_index(*definition, index, prefix, limit, false));
+  return keys.size();
+}
+
+result<std::vector<value_map>, refusal> transaction::find(std::string_view table,
+                                                          std::uint8_t index,
+                                                          const value_list& prefix,
+                                                          std::size_t limit, bool descending) {
+  TALLYMESH_TRY(const auto definition, table_named(table));
+  TALLYMESH_TRY(const auto keys, keys_in_index(*definition, index, prefix, limit, descending));
   std::vector<value_map> rows;
   rows.reserve(keys.size());
   for (const auto& key : keys) {
@@ -266,21 +282,22 @@ static bool has_all(const table& table, const field_numbers& fields, const row_v
                      [&](field_number number) { return row.has(table.fields[number].name); });
 }
 
-result<void, refusal> transaction::check_unique(const table& table, const bytes& key,
-                                                const row_view& row) {
+result<std::optional<transaction::duplicate_row>, refusal>
+transaction::find_duplicate(const table& table, const bytes& key, const row_view& row) {
+  std::optional<duplicate_row> found;
   for (const auto index : table.unique) {
     const auto& fields = table.indexes[index];
     if (!has_all(table, fields, row)) continue;
-    bool taken = false;
-    TALLYMESH_CHECK(walk_index(table, index, keys_with(index_key(table, fields, row)),
-                               [&](bytes_view, bytes_view row_key) {
-                                 taken = !std::equal(row_key.begin(), row_key.end(),
-                                                     key.begin(), key.end());
-                                 return !taken;
-                               }));
-    if (taken) return refuse(outcome::not_unique, table.fields[fields.front()].name);
+    TALLYMESH_CHECK(walk_index(
+        table, index, keys_with(index_key(table, fields, row)),
+        [&](bytes_view, bytes_view row_key) {
+          if (order_of(row_key, key) == 0) return true;
+          found = duplicate_row{to_bytes(row_key), table.fields[fields.front()].name};
+          return false;
+        }));
+    if (found) break;
   }
-  return {};
+  return found;
 }
 
 /// Values of `row` converted to the types of another table's fields; nothing if they do not
@@ -336,11 +353,44 @@ result<void, refusal> transaction::check_referrers(const table& table, const row
   return {};
 }
 
+result<void, refusal> transaction::check_relations(const table& table, const bytes& key,
+                                                   const row_view& row) {
+  TALLYMESH_TRY(const auto other, find_duplicate(table, key, row));
+  if (other) return refuse(outcome::not_unique, other->field);
+  return check_references(table, row);
+}
+
+/// Each violation begins with a write that sees it, so only these writes are checked again.
+result<void, refusal> transaction::refuse_or_defer(refusal broken, deferred_check later) {
+  if (!deferring_step_ || broken.why == outcome::out_of_gas) return broken;
+  later.step = *deferring_step_;
+  deferred_.push_back(std::move(later));
+  return {};
+}
+
+result<void, refusal> transaction::check_again(const deferred_check& written) {
+  TALLYMESH_TRY(const auto definition, table_named(written.table));
+  TALLYMESH_TRY(const auto now, held(*definition, written.key));
+  if (now.row.has_value() == written.deleted.has_value()) return {}; // a later write undid it
+  if (written.deleted) return check_referrers(*definition, row_view(*written.deleted));
+  TALLYMESH_CHECK(check_relations(*definition, written.key, row_view(*now.row)));
+  if (definition->change)
+    TALLYMESH_CHECK(other_entries_moved(*definition->change, written.key, {}, now.row));
+  return {};
+}
+
+result<void, refusal> transaction::check_deferred() {
+  deferring_step_.reset();
+  for (const auto& written : std::exchange(deferred_, {}))
+    if (const auto met = check_again(written); !met)
+      return refusal{met.error().why, met.error().detail, written.step};
+  return {};
+}
+
 result<void, refusal> transaction::check_constraints(const table& table, const bytes& key,
                                                      bytes_view row) {
-  const row_view fields(row);
-  TALLYMESH_CHECK(check_unique(table, key, fields));
-  TALLYMESH_CHECK(check_references(table, fields));
+  if (const auto related = check_relations(table, key, row_view(row)); !related)
+    TALLYMESH_CHECK(refuse_or_defer(related.error(), {table.full_name, key}));
   if (!table.has_check) return {};
   if (runner_ == nullptr) return refuse(outcome::contract_error, table.name);
   TALLYMESH_TRY(const auto values, decoded(row));
@@ -421,7 +471,8 @@ result<void, refusal> transaction::remove(const table& table, std::span<const va
   TALLYMESH_TRY(auto at, opened(table, std::move(encoded)));
   if (!at.exists()) return refuse(outcome::not_found, table.name);
   TALLYMESH_CHECK(may_change(table, at.key));
-  TALLYMESH_CHECK(check_referrers(table, at.row()));
+  if (const auto unused = check_referrers(table, at.row()); !unused)
+    TALLYMESH_CHECK(refuse_or_defer(unused.error(), {table.full_name, at.key, at.before.row}));
   std::vector<index_change> moved;
   append_index_changes(
       table, {.table = table.full_name, .key = at.key, .before = at.before.row}, moved);

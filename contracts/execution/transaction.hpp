@@ -111,6 +111,9 @@ public:
   result<std::vector<value_map>, refusal> find(std::string_view table, std::uint8_t index,
                                                const value_list& prefix, std::size_t limit,
                                                bool descending = false);
+  /// The number of such rows, up to `limit`. It reads no row, so their size does not matter.
+  result<std::size_t, refusal> count_entries(std::string_view table, std::uint8_t index,
+                                             const value_list& prefix, std::size_t limit);
   struct keyed_row {
     bytes key;
     held_row held;
@@ -167,6 +170,19 @@ public:
 
   /// Unique, references and the table's own check.
   result<void, refusal> check_constraints(const table& table, const bytes& key, bytes_view row);
+  /// From now on, a write may break `unique` and `references` until `check_deferred`. `step`:
+  /// for the refusal.
+  void defer_constraints(std::uint16_t step = 0) { deferring_step_ = step; }
+  /// Checks the rows of these writes again. Refusals: not_unique, missing_reference,
+  /// referenced, breaks_next_version.
+  result<void, refusal> check_deferred();
+  struct duplicate_row {
+    bytes key;
+    std::string_view field; ///< the first of the unique ones
+  };
+  /// Another row that has unique values of this one.
+  result<std::optional<duplicate_row>, refusal>
+  find_duplicate(const table& table, const bytes& key, const row_view& row);
   /// Checks only the size of the block, and that the row fits a version that is being activated
   /// in steps (breaks_next_version). `indexes` is moved from.
   result<void, refusal> write(const table& table, bytes key, held_row before,
@@ -180,9 +196,12 @@ public:
   result<std::vector<keyed_row>, refusal> stored_rows(const table& table, bytes from,
                                                       std::size_t limit);
   /// Does the work of the present phase for a row from `stored_rows` that exists. Refusals:
-  /// block_full; while building, why the row does not fit.
+  /// block_full; while building, why the row does not fit. It gets its index entries even then.
   result<void, refusal> follow_change(const table& table, const bytes& key,
                                       const held_row& stored);
+  /// While building: why a stored row does not fit. Paid from a separate budget.
+  result<void, refusal> check_next_version(const table_change& change, const bytes& key,
+                                           const shared_bytes& row);
   /// See convert_row. The function in `migrate` gets at most `max_gas`.
   result<shared_bytes, refusal> converted(const contract_entry& version, const table& to,
                                           bool migrates, bytes_view key, bytes_view row,
@@ -270,15 +289,34 @@ private:
                                    const table_source::entry_visitor& visit);
   /// Asks the guards of the built-in contracts. Refusal: settled.
   result<void, refusal> may_change(const table& table, const bytes& key);
-  result<void, refusal> check_unique(const table& table, const bytes& key, const row_view& row);
+  result<std::vector<bytes>, refusal> keys_in_index(const table& table, std::uint8_t index,
+                                                    const value_list& prefix, std::size_t limit,
+                                                    bool descending);
+  /// Unique and references.
+  result<void, refusal> check_relations(const table& table, const bytes& key,
+                                        const row_view& row);
   result<void, refusal> check_references(const table& table, const row_view& row);
   result<void, refusal> check_referrers(const table& table, const row_view& row);
+  /// A write that has broken `unique` or `references`.
+  struct deferred_check {
+    std::string table;
+    bytes key;
+    std::optional<shared_bytes> deleted = {}; ///< the row, unless it was stored
+    std::uint16_t step = 0;
+  };
+  /// Returns `broken`, unless constraints are deferred.
+  result<void, refusal> refuse_or_defer(refusal broken, deferred_check later);
+  result<void, refusal> check_again(const deferred_check& written);
 
   /// Converts a row that still has the form of the previous version.
   result<void, refusal> make_present(const table& table, bytes_view key, held_row& stored);
   /// Checks the row against the next version, and appends its entries in the new indexes.
   result<void, refusal> add_new_entries(const table_change& change, const bytes& key,
                                         shared_bytes row, std::vector<index_change>& to);
+  /// Appends the entries of a row in the new indexes, whether it fits or not.
+  result<void, refusal> append_new_entries(const table_change& change, const bytes& key,
+                                           const shared_bytes& row, bool add,
+                                           std::vector<index_change>& to);
   /// For the entries that a stored row can have in the version that is not in force.
   result<void, refusal> remove_other_entries(const table_change& change, const bytes& key,
                                              const held_row& stored,
@@ -299,6 +337,8 @@ private:
   std::vector<event> events_;
   std::size_t event_bytes_ = 0;
   std::set<std::pair<const table*, bytes>> erased_;
+  std::optional<std::uint16_t> deferring_step_;
+  std::vector<deferred_check> deferred_; ///< not rewound, since checking again is harmless
   mark_t start_;
 };
 

@@ -62,6 +62,27 @@ result<void, refusal> transaction::add_new_entries(const table_change& change, c
                                  : result<void, refusal>();
 }
 
+result<void, refusal> transaction::check_next_version(const table_change& change,
+                                                      const bytes& key,
+                                                      const shared_bytes& row) {
+  const separate_gas budget(*this, default_operation_gas);
+  std::vector<index_change> unused;
+  return add_new_entries(change, key, row, unused);
+}
+
+result<void, refusal> transaction::append_new_entries(const table_change& change,
+                                                      const bytes& key, const shared_bytes& row,
+                                                      bool add, std::vector<index_change>& to) {
+  const auto& plan = change.plan;
+  if (plan.added.empty()) return {};
+  const auto next = plan.checks_values ? converted(*change.after, *plan.after, plan.migrates,
+                                                   key, row, max_converted_row_gas)
+                                       : row;
+  if (next) append_entries(*plan.after, plan.added, key, *next, add, to);
+  // A row that cannot be converted has no such entries.
+  return next || gas_used_ < gas_limit_ ? result<void, refusal>() : charge(UINT64_MAX);
+}
+
 result<void, refusal> transaction::remove_other_entries(const table_change& change,
                                                         const bytes& key,
                                                         const held_row& stored,
@@ -72,13 +93,7 @@ result<void, refusal> transaction::remove_other_entries(const table_change& chan
     append_entries(*plan.before, plan.dropped, key, *stored.row, false, to);
     return {};
   }
-  if (plan.added.empty()) return {};
-  const auto row = plan.checks_values ? converted(*change.after, *plan.after, plan.migrates,
-                                                  key, *stored.row, max_converted_row_gas)
-                                      : *stored.row;
-  if (row) append_entries(*plan.after, plan.added, key, *row, false, to);
-  // A row that does not fit has no such entries.
-  return row || gas_used_ < gas_limit_ ? result<void, refusal>() : charge(UINT64_MAX);
+  return append_new_entries(change, key, *stored.row, false, to);
 }
 
 result<std::vector<index_change>, refusal>
@@ -102,17 +117,21 @@ result<void, refusal> transaction::follow_change(const table& table, const bytes
                                                  const held_row& stored) {
   const auto& change = *table.change;
   std::vector<index_change> moved;
+  result<void, refusal> fits;
   if (change.phase == change_phase::building) {
-    TALLYMESH_CHECK(add_new_entries(change, key, *stored.row, moved));
+    const separate_gas budget(*this, default_operation_gas); // a check can use up all of it
+    fits = add_new_entries(change, key, *stored.row, moved);
   } else {
     TALLYMESH_CHECK(remove_other_entries(change, key, stored, moved));
   }
+  if (!fits && moved.empty())
+    TALLYMESH_CHECK(append_new_entries(change, key, *stored.row, true, moved));
   TALLYMESH_CHECK(charge(step_entry_gas * moved.size()));
   auto present = stored;
   TALLYMESH_CHECK(make_present(table, key, present));
   if (present.row != stored.row) return write(table, key, stored, std::move(present.row), {});
   over_.change_entries(moved);
-  return {};
+  return fits;
 }
 
 } // namespace tallymesh::contracts

@@ -276,7 +276,7 @@ class Screens(unittest.TestCase):
             self.assertRegex(chinese, "[\u4e00-\u9fff]", key)
             self.assertEqual(set(re.findall(r"\{\w+\}", english)), set(re.findall(r"\{\w+\}", chinese)), key)
 
-    def test_a_large_change_shows_its_progress_and_the_row_that_stops_it(self):
+    def test_a_large_change_shows_its_progress_and_the_rows_that_it_waits_for(self):
         source = """return {{ contract = "lines", version = {}, tables = {{ lines = {{ key = {{ "id" }}, {}
           fields = {{ id = int64, number = int64 }}, read = {{ "level1" }}, store = {{ "level1" }} }} }} }}"""
         rows = 30_000
@@ -314,8 +314,11 @@ class Screens(unittest.TestCase):
         finally:
             signal_peers(signal.SIGCONT)
         browser.prefer("en", "light")
-        browser.find("dl", "A record does not fit")
-        browser.find("dd bdi", str(rows))
+        browser.find("h2", "Waiting for records that do not fit")
+        browser.find("td bdi", str(rows))
+        self.assertEqual(browser.violations(), [])
+        mesh.call("lines.store", {"table": "lines", "row": {"id": rows, "number": rows}})
+        browser.find("dl", "It came into force")
 
     def test_one_changed_field_of_256_is_one_line(self):
         mesh.store("wide", {"id": "W", **{f"f{i}": i for i in range(1, 256)}}, {"id": "W", "f200": 0}, {"id": "W", "f7": 8})

@@ -27,9 +27,10 @@ struct certifying : mesh_in_memory {
       return rules()->find_entry("reconciliation")->native->perform(tx, "certify", given);
     });
   }
-  outcome attest(std::string_view node, std::string_view account = "node") {
+  outcome attest(std::string_view node, std::string_view account = "node",
+                 const std::string& orderer = "clerk@hq") {
     return act("reconciliation", node, "attest",
-               {{"id", row_id("clerk@hq", last_id())},
+               {{"id", row_id(orderer, last_id())},
                 {"records", n(1)},
                 {"content", bytes(32)},
                 {"signature", bytes(64)}},
@@ -84,6 +85,19 @@ BOOST_AUTO_TEST_CASE(all_accounts_of_a_node_share_a_limit_and_administrators_hav
   BOOST_TEST(certify("hq", "*.*", 0, {}, "guest").why == outcome::done);
   time_ms += 3'600'000;
   BOOST_TEST(certify("desk", "*.*", 0, {}, "guest").why == outcome::done);
+}
+
+BOOST_AUTO_TEST_CASE(one_account_leaves_half_of_the_orders_to_its_colleagues) {
+  const auto order_and_sign = [&] {
+    const auto refused = certify("desk", "*.*", 0, {}, "guest");
+    for (const auto* node : {"hq", "coop", "east", "west"})
+      attest(node, "node", "guest@desk");
+    return refused.detail;
+  };
+  for (std::size_t i = 0; i < reconciliation::max_orders_per_hour / 2; ++i)
+    BOOST_TEST(order_and_sign() == "");
+  BOOST_TEST(order_and_sign() == "too_often");
+  BOOST_TEST(certify("desk", "*.*", 0, {}, "colleague").why == outcome::done);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -14,6 +14,7 @@ return {
               fields = { id = id, price = decimal{scale=2}, note = optional(id), pin = optional(id) } },
     lines = { key = {"head", "n"}, fields = { head = id, n = int64 }, read = all, store = all, delete = all,
               references = { { fields = {"head"}, table = "heads" } } },
+    seats = { key = {"id"}, fields = { id = id, number = int64 }, unique = { {"number"} }, read = all, store = all },
     drop_box = { key = {"id"}, fields = { id = id }, store = all },
     calls = { key = {"from", "to"}, fields = { from = int64, to = id },
               read = { node_in("from", { [37] = "sd" }), node_in("to") },
@@ -21,6 +22,12 @@ return {
               erase = { node_in("to") }, distribute = { node_in("to") } },
   },
   actions = {
+    swap = { may = all, params = { a = id, b = id },
+      run = function(ctx, p)
+        local a, b = ctx.get("seats", p.a), ctx.get("seats", p.b)
+        ctx.store("seats", { id = p.b, number = a.number })
+        if b then ctx.store("seats", { id = p.a, number = b.number }) end
+      end },
     sum = { may = all,
       params = { lines = list{ record{ price = decimal{scale=2}, tags = optional(list{ id, max=2 }) }, max=3 } },
       run = function(ctx, p)
@@ -54,10 +61,27 @@ return {
       t.store("heads", { id = "a" }, { pin = "1234" })
     end,
 
+    ["unique values and references are checked at the end"] = function(t)
+      local function seat(name, number) return store("seats", { id = name, number = number }) end
+      t.transaction{ seat("a", 1), seat("b", 2) }
+      t.transaction{ seat("a", 2), seat("b", 1) }
+      t.equal(t.refused("not_unique", { seat("c", 3), seat("a", 1), seat("d", 4) }), 2)
+      t.equal(t.refused("not_unique", { seat("a", 1), seat("c", 1), seat("b", 2) }), 1)
+      t.run("swap", { a = "a", b = "b" })
+      t.equal(t.get("seats", "a").number, 1)
+      t.refused("not_unique", "swap", { a = "a", b = "new" })
+
+      local head, drop_head = store("heads", { id = "a", price = 1 }), call("delete", { table = "heads", key = {"a"} })
+      t.transaction{ store("lines", { head = "a", n = 1 }), head }
+      t.transaction{ drop_head, head }
+      t.transaction{ drop_head, call("delete", { table = "lines", key = {"a", 1} }) }
+      t.equal(t.get("heads", "a"), nil)
+    end,
+
     ["steps see each other, in their order"] = function(t)
       local head, line = store("heads", { id = "a", price = 1 }), store("lines", { head = "a", n = 1 })
       local drop_head = call("delete", { table = "heads", key = {"a"} })
-      t.equal(t.refused("missing_reference", { line, head }), 1)
+      t.equal(t.refused("missing_reference", { line, store("heads", { id = "b", price = 1 }) }), 1)
       t.equal(t.refused("referenced", { head, line, drop_head }), 3)
       t.equal(t.get("heads", "a"), nil)
       t.transaction{ head, head, store("heads", { id = "a", price = 2 }, { price = 1 }), line }

@@ -281,9 +281,10 @@ BOOST_AUTO_TEST_CASE(a_source_is_activated_only_with_the_proposed_name_and_versi
 }
 
 BOOST_AUTO_TEST_CASE(withdrawn_proposals_count_towards_the_limit_of_an_hour) {
-  for (std::size_t i = 0; i < lifecycle::max_proposals_per_hour; ++i)
+  for (std::size_t i = 0; i < lifecycle::max_proposals_per_hour / 2; ++i)
     BOOST_TEST(act("hq", "withdraw", {{"proposal", propose(second, "hq")}}) == "done");
-  BOOST_TEST(offer("hq", second, "second") == "too_often");
+  BOOST_TEST(offer("hq", second) == "too_often");
+  propose(second, "hq", "second"); // one account cannot use up the limit of its node
   BOOST_TEST(act("hq", "propose_freeze", {{"contract", "shop"}}) == "done");
   propose(second, "coop");
   time_ms += 3'600'000;
@@ -484,16 +485,26 @@ BOOST_AUTO_TEST_CASE(only_the_node_itself_can_send_its_verdict) {
              == "forbidden");
 }
 
-BOOST_AUTO_TEST_CASE(rows_stored_after_the_verdicts_can_still_cause_a_refusal) {
+BOOST_AUTO_TEST_CASE(rows_stored_after_the_verdicts_delay_a_version_but_do_not_defeat_it) {
   put_order("a", 7);
   const auto proposal = propose(narrow);
   all_good(proposal);
   put_order("b", 500);
   all_approve(proposal);
+  const auto step = [&](std::int64_t number) {
+    for (const auto* node : {"hq", "coop", "east", "west"})
+      act(node, "advance", {{"proposal", proposal}, {"step", number}}, "node");
+  };
+  step(0);
   BOOST_TEST(version() == 1u);
-  BOOST_TEST(state(proposal) == "refused row_does_not_fit shop.orders b out_of_range amount");
+  BOOST_TEST(text_in(row("mesh.progress", {proposal}), "phase") == "waiting");
   BOOST_TEST(row("mesh.contracts", {"shop"}).empty());
   BOOST_TEST(row("mesh.versions", {"shop", digest_of(narrow)}).empty());
+
+  put_order("b", 50);
+  step(1);
+
+  BOOST_TEST(state(proposal) == "accepted in_force");
 }
 
 BOOST_AUTO_TEST_CASE(a_refusal_does_not_name_rows_that_not_everyone_may_read) {
@@ -503,7 +514,9 @@ BOOST_AUTO_TEST_CASE(a_refusal_does_not_name_rows_that_not_everyone_may_read) {
   BOOST_TEST(version() == 2u);
   put_order("b", 500);
   // The next version would allow everyone to read the table, but it is not in force.
-  const auto proposal = propose(shop(3, "amount = int64{max=100}"));
+  auto source = shop(3, "amount = int64{max=100}");
+  source.insert(source.find("tables ="), "migrate = function() end, "); // so it cannot wait
+  const auto proposal = propose(source);
   all_good(proposal);
   all_approve(proposal);
   BOOST_TEST(state(proposal) == "refused row_does_not_fit shop.orders out_of_range amount");

@@ -1,5 +1,6 @@
 // Large tables change in steps, while they are read and written. Three nodes must agree: one
 // that stores its blocks late, one that restarts after each block, and one that never executes.
+#include "contracts/builtin/misfits.hpp"
 #include "contracts/builtin/row_id.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/execution/change_steps.hpp"
@@ -43,6 +44,7 @@ const std::string migrated = shop(2, "group = int64, code = text{max=12}", R"(
 
 using arguments = std::initializer_list<std::pair<std::string_view, value>>;
 using work = std::function<result<void, refusal>(transaction&)>;
+using texts = std::set<std::string>;
 using entry_list = std::set<std::tuple<int, bytes, bytes>>;
 
 entry_list entries_in(const table_source& tables) {
@@ -219,7 +221,8 @@ struct steps_fixture {
     for (const auto node : {"hq", "coop", "east", "west"})
       BOOST_TEST_REQUIRE(act("node", node, "advance", {{"proposal", id}, {"step", number}})
                          == "done");
-    BOOST_TEST(last_gas < step_gas + at_once_gas + 5'000'000); // a waiting version may follow
+    // A waiting version may follow, or the check of the last row may never end.
+    BOOST_TEST(last_gas < step_gas + at_once_gas + 5'000'000);
     write_randomly();
     end_block();
   }
@@ -229,6 +232,34 @@ struct steps_fixture {
     for (const auto present = phase(); !present.empty() && phase() == present; ++steps)
       step();
     return steps;
+  }
+
+  void build_until_waiting() {
+    while (phase() == "building"
+           && text_in(row("mesh.progress", proposal), "phase") != "waiting")
+      step();
+  }
+  /// Such as "17 not_unique".
+  std::set<std::string> misfits() {
+    std::set<std::string> all;
+    run("clerk", "hq", [&](transaction& tx) -> result<void, refusal> {
+      TALLYMESH_TRY(const auto rows, tx.range("mesh.misfits", {proposal}, SIZE_MAX));
+      for (const auto& each : rows)
+        all.insert(text_in(each, "row") + " " + text_in(each, "cause"));
+      return {};
+    });
+    return all;
+  }
+  /// Whether voters would ask for a step of the change that waits.
+  bool is_step_due() {
+    const auto progress = row("mesh.progress", proposal);
+    bool is_due = false;
+    run("node", "hq", [&](transaction& tx) -> result<void, refusal> {
+      is_due = lifecycle::recheck_misfits(tx, progress).value().has_changed;
+      tx.rewind();
+      return {};
+    });
+    return is_due;
   }
 
   /// Each node has exactly the entries that its rows give in the version in force.
@@ -274,7 +305,7 @@ BOOST_AUTO_TEST_CASE(changes_that_all_rows_satisfy_read_no_row) {
                "group = int64, serial = optional(int64), plan = optional(one_of{'b', 'a'}), "
                "remark = optional(text{max=9})",
                rest, "local limits = { top = 6 }\n"));
-  BOOST_TEST(state().starts_with("refused row_does_not_fit check_failed"));
+  BOOST_TEST(state() == "activating");
 }
 
 BOOST_AUTO_TEST_CASE(an_index_is_built_and_another_removed_while_rows_change) {
@@ -343,19 +374,91 @@ BOOST_AUTO_TEST_CASE(an_index_is_built_again_if_its_field_takes_the_values_of_an
   check_indexes();
 }
 
-BOOST_AUTO_TEST_CASE(a_row_that_does_not_fit_ends_the_change_and_is_named_to_its_readers) {
+BOOST_AUTO_TEST_CASE(a_change_waits_for_duplicates_and_continues_when_they_are_resolved) {
   put({{"group", 1L}, {"id", 10'000L}, {"serial", -5L}});
-  put({{"group", 1L}, {"id", 10'001L}, {"serial", -5L}});
+  put({{"group", 1L}, {"id", 10'001L}, {"serial", -6L}});
+  put({{"group", 1L}, {"id", 10'002L}, {"serial", -7L}});
   approve(migrated);
+  BOOST_TEST(put({{"group", 1L}, {"id", -1L}, {"serial", -5L}}) == "done");
+  BOOST_TEST(put({{"group", 1L}, {"id", -2L}, {"serial", -6L}}) == "done");
 
-  BOOST_TEST(finish_phase() > 2);
+  build_until_waiting();
+  step();
 
-  BOOST_TEST(state() == "refused row_does_not_fit not_unique code");
-  BOOST_TEST(text_in(row("mesh.misfits", proposal), "row") == "10001");
-  BOOST_TEST(put({{"group", 1L}, {"id", 10'002L}, {"serial", -5L}}) == "done");
+  BOOST_TEST(state() == "activating");
+  BOOST_TEST(
+      (misfits()
+       == texts{"-1 not_unique", "-2 not_unique", "10000 not_unique", "10001 not_unique"}));
+  BOOST_TEST(!is_step_due());
+  BOOST_TEST(put({{"group", 1L}, {"id", -3L}, {"serial", -7L}})
+             == "breaks_next_version not_unique code");
+  BOOST_TEST(remove(-1) == "done");
+  BOOST_TEST(is_step_due());
+  step();
+  BOOST_TEST((misfits() == texts{"-2 not_unique", "10001 not_unique"}));
+  BOOST_TEST(put({{"id", 10'001L}, {"serial", -8L}}) == "done");
+  step();
+  BOOST_TEST(state() == "accepted in_force");
+  BOOST_TEST(misfits().empty());
+  finish_phase();
+  check_indexes();
+}
+
+BOOST_AUTO_TEST_CASE(votes_cancel_a_change_that_waits_for_rows_of_any_kind) {
+  for (const std::int64_t serial : {-1, -2, -3})
+    put({{"group", 1L}, {"id", 10'000 - serial}, {"serial", serial}});
+  approve(shop(2, first_fields, R"(unique = { {"serial"} },
+    check = function(row) while row.serial == -1 do end return true end,
+    migrate = { from = 1, row = function(old)
+      while old.serial == -2 do end
+      return { id = old.id, ballast = old.ballast, group = old.group, serial = old.serial }
+    end })"));
+  build_until_waiting();
+  BOOST_TEST((misfits() == texts{"10001 out_of_gas", "10002 out_of_gas"}));
+
+  for (const auto node : {"desk", "hq"})
+    act("clerk", node, "reject", {{"proposal", proposal}});
+  end_block();
+
+  BOOST_TEST(state() == "refused cancelled");
   finish_phase();
   BOOST_TEST(version() == 1u);
   check_indexes();
+}
+
+BOOST_AUTO_TEST_CASE(a_change_waits_for_more_missing_references_than_one_step_checks) {
+  constexpr std::int64_t orphans = 5 * max_step_misfits;
+  for (std::int64_t id = 0; id < 7; ++id)
+    put({{"id", id}}, "shop.groups");
+  for (std::int64_t id = 1; id <= orphans; ++id)
+    put({{"group", 7L}, {"id", -id}, {"serial", -id}});
+  approve(
+      shop(2, first_fields, R"(references = { { fields = {"group"}, table = "groups" } })"));
+  build_until_waiting();
+  BOOST_TEST(std::ssize(misfits()) == orphans);
+
+  put({{"id", 7L}}, "shop.groups");
+  while (phase() == "building" && is_step_due())
+    step();
+
+  BOOST_TEST(state() == "accepted in_force");
+  check_indexes();
+}
+
+BOOST_AUTO_TEST_CASE(rows_can_swap_values_that_the_next_version_makes_unique) {
+  approve(with_unique);
+  const auto store_pair = [&](std::int64_t first, std::int64_t second) {
+    return run("clerk", "hq", [&](transaction& tx) -> result<void, refusal> {
+      tx.defer_constraints();
+      TALLYMESH_CHECK(tx.put("shop.items", make_row({{"id", 0L}, {"serial", first}})));
+      TALLYMESH_CHECK(tx.put("shop.items", make_row({{"id", 2L}, {"serial", second}})));
+      return tx.check_deferred();
+    });
+  };
+
+  BOOST_TEST(store_pair(-1, -2) == "done");
+  BOOST_TEST(store_pair(-2, -1) == "done");
+  BOOST_TEST(store_pair(-3, -3) == "breaks_next_version not_unique serial");
 }
 
 BOOST_AUTO_TEST_CASE(votes_cancel_a_change_and_an_approved_version_follows_it) {

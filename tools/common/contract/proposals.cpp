@@ -56,6 +56,29 @@ result<void> add_progress(client::connection& client, json::value& details) {
   return add_predecessor(client, details);
 }
 
+/// The key of the row that has prevented the version; empty if the account may not read it.
+std::string misfit_key(const json::value& proposal) {
+  const auto& misfits = list_at(proposal, "misfits");
+  return misfits.empty() || waits_for_rows(proposal) ? text_at(proposal, "outcome_row")
+                                                     : text_at(misfits.front(), "row");
+}
+
+void print_misfits(const json::value& proposal) {
+  std::vector<std::vector<cell>> lines;
+  for (const auto& each : list_at(proposal, "misfits")) {
+    const auto detail = text_at(each, "detail");
+    lines.push_back({text_at(each, "table"), text_at(each, "row"),
+                     text_at(each, "cause") + (detail.empty() ? "" : " (" + detail + ")")});
+  }
+  std::cout << "\nrows that do not fit the new version\n";
+  if (!lines.empty()) print_table(std::cout, {{"table"}, {"key"}, {"cause"}}, lines);
+  if (std::ssize(lines) < number_at(proposal.at("progress"), "misfits"))
+    std::cout << "not all are shown; each account gets those that it may read with\n"
+              << "  tally list mesh.misfits --where proposal="
+              << printable(text_at(proposal, "id")) << '\n';
+  std::cout << "correct or delete them; the change then continues without a new vote\n";
+}
+
 } // namespace
 
 result<json::value> with_votes(client::connection& client, const json::value& proposal) {
@@ -133,10 +156,7 @@ std::string outcome_text(const json::value& proposal) {
     }
   for (const auto* field : {"outcome_node", "outcome_table"})
     if (const auto part = text_at(proposal, field); !part.empty()) text += " " + part;
-  const auto* misfit = member(proposal, "misfit");
-  if (const auto row = misfit ? text_at(*misfit, "row") : text_at(proposal, "outcome_row");
-      !row.empty())
-    text += " row " + row;
+  if (const auto row = misfit_key(proposal); !row.empty()) text += " row " + row;
   if (const auto cause = text_at(proposal, "outcome_cause"); !cause.empty()) {
     const auto detail = text_at(proposal, "outcome_detail");
     text += " " + cause + (detail.empty() ? "" : " (" + detail + ")");
@@ -154,6 +174,7 @@ std::string state_text(const json::value& proposal) {
 
 void print_next_steps(const json::value& proposal) {
   const auto id = printable(text_at(proposal, "id"));
+  if (waits_for_rows(proposal)) print_misfits(proposal);
   if (runs_steps(proposal) || member(proposal, "waits_for") != nullptr)
     std::cout << "next: tally contract status " << id << " --follow\n";
   if (text_at(proposal, "state") == "activating")
@@ -164,8 +185,7 @@ void print_next_steps(const json::value& proposal) {
     return;
   std::cout << "next: correct the rows or the contract, and propose it again; the old version "
                "has all its data\n";
-  if (!text_at(proposal, "outcome_table").empty() && text_at(proposal, "outcome_row").empty()
-      && member(proposal, "misfit") == nullptr)
+  if (!text_at(proposal, "outcome_table").empty() && misfit_key(proposal).empty())
     std::cout << "      only accounts that may read a row see its key here\n";
 }
 

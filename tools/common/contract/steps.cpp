@@ -39,11 +39,17 @@ result<void> add_steps(client::connection& client, json::value& proposal) {
     add_remainder(*progress, median_verdict(proposal, "rows"));
     proposal.as_object()["progress"] = std::move(*progress);
   }
-  if (text_at(proposal, "state") != "refused") return {};
-  auto misfit = find_fields(client, "mesh.misfits", {id});
-  if (!misfit && misfit.error().code != errc::forbidden) return misfit.error();
-  if (misfit && *misfit) proposal.as_object()["misfit"] = std::move(**misfit);
+  if (text_at(proposal, "outcome_table").empty() && !waits_for_rows(proposal)) return {};
+  constexpr std::size_t max_misfits = 100;
+  TALLYMESH_TRY(const auto misfits,
+                list_table(client, "mesh.misfits", {{"proposal", id}}, max_misfits));
+  proposal.as_object()["misfits"] = json::array(misfits.begin(), misfits.end());
   return {};
+}
+
+bool waits_for_rows(const json::value& proposal) {
+  const auto* progress = member(proposal, "progress");
+  return progress != nullptr && text_at(*progress, "phase") == "waiting";
 }
 
 bool runs_steps(const json::value& proposal) {
@@ -54,6 +60,9 @@ bool runs_steps(const json::value& proposal) {
 std::string steps_text(const json::value& proposal) {
   if (!runs_steps(proposal)) return {};
   const auto& progress = *member(proposal, "progress");
+  if (waits_for_rows(proposal))
+    return "waiting for rows that do not fit: "
+           + grouped(static_cast<std::uint64_t>(number_at(progress, "misfits")));
   const auto rows = static_cast<std::uint64_t>(number_at(progress, "rows"));
   const auto total = static_cast<std::uint64_t>(number_at(progress, "total_rows"));
   auto text =
@@ -68,7 +77,8 @@ std::string steps_text(const json::value& proposal) {
 std::string phase_meaning(const json::value& proposal) {
   if (!runs_steps(proposal)) return {};
   const auto phase = text_at(*member(proposal, "progress"), "phase");
-  if (phase == "building") return "the old version applies, and writes must fit both versions";
+  if (phase == "building" || phase == "waiting")
+    return "the old version applies, and writes must fit both versions";
   if (phase == "finishing")
     return "the new version applies; the nodes rewrite rows and remove old index entries";
   return "the old version applies; the nodes remove what they have built";

@@ -9,11 +9,13 @@ namespace tallymesh::tally {
 /// Adds these members to a proposal that has its verdicts, each only if it is known:
 /// - `estimated_seconds`: the median of the nodes' estimates;
 /// - `progress`: its row of `mesh.progress`, with `total_rows` and `remaining_ms` of the phase;
-/// - `misfit`: its row of `mesh.misfits`.
+/// - `misfits`: its first rows of `mesh.misfits` that the account may read.
 result<void> add_steps(client::connection& client, json::value& proposal);
 
 /// Whether nodes still run steps for it. They do so even after it was accepted or refused.
 bool runs_steps(const json::value& proposal);
+/// Whether its steps have stopped until rows are corrected.
+bool waits_for_rows(const json::value& proposal);
 /// Such as "building crm.customers: 400,000 of 1,000,000 rows, 40 %, about 12.0 s left". Empty
 /// unless it runs steps.
 std::string steps_text(const json::value& proposal);

@@ -282,8 +282,8 @@ private:
                         "the nodes are still working on this account's last order");
     if (receipt.detail == "too_often")
       return make_error(errc::conflict,
-                        "this node has ordered too many comparisons and certificates within an "
-                        "hour; try again later, or as an administrator");
+                        "this account or its node has ordered too many comparisons and "
+                        "certificates within an hour; try again later");
     return make_error(errc::conflict, "the order was refused: " + receipt.explanation());
   }
 

@@ -25,7 +25,8 @@ std::string_view meaning_of(std::string_view code) {
                        "`tally contract status`"},
       {"unknown_party", "there is no such node or account"},
       {"too_many_open", "you or your node have too many open proposals; withdraw one"},
-      {"too_often", "your node has made too many proposals within an hour; try again later"},
+      {"too_often",
+       "you or your node have made too many proposals within an hour; try again later"},
       {"bad_threshold", "the number must be higher than the number of nodes that may be "
                         "faulty, and not higher than the number of nodes that can approve"},
       {"not_open", "the proposal has already been decided, withdrawn or expired"},

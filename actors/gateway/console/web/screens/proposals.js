@@ -83,14 +83,29 @@ export function Proposals() {
 /** `cache` keeps the comparison of the sources, which never change. */
 async function loadProposal(id, cache) {
   const { row } = await get(rowPath('mesh.proposals', [id]));
-  const [rules, mesh, verdicts, votes, [progress], [misfit]] = await Promise.all([
+  const [rules, mesh, verdicts, votes, [progress], misfits] = await Promise.all([
     rowsOf('mesh.rules'), get('/v1/nodes'),
-    ...['verdicts', 'approvals', 'progress', 'misfits'].map((table) => rowsOf(`mesh.${table}`, { proposal: id })),
+    ...['verdicts', 'approvals', 'progress'].map((table) => rowsOf(`mesh.${table}`, { proposal: id })),
+    rowsOf('mesh.misfits', { proposal: id }, maxLines),
   ]);
   if (row.digest) cache.sources ??= await compareSources(row);
   // The fields `approvals` and `verdicts` of the row are those of proposed rules.
-  return { ...row, proposed: row, rule: rulesFor(rules, row.contract), mesh, sources: cache.sources, verdicts, votes, progress, misfit };
+  return { ...row, proposed: row, rule: rulesFor(rules, row.contract), mesh, sources: cache.sources, verdicts, votes, progress, misfits };
 }
+
+const Cause = ({ code, detail }) => html`${hasText(`code.${code}`) && t(`code.${code}`)} <${Detail} text=${[code, detail].join(' ')} />`;
+
+/** The node names only the rows that this account may read. */
+const Waiting = ({ progress, misfits }) => html`
+  <${Card} title=${t('phase.waiting')}>
+    <div class="change steps"><p>${t('phase.waiting.about')}</p></div>
+    ${misfits.length > 0 && html`<${Table} rows=${misfits} columns=${[
+      [t('table'), (x) => html`<a href=${to(['table', x.table])}>${x.table}</a>`],
+      [t('proposal.row'), (x) => html`<${Name}>${x.row}<//>`],
+      [t('proposal.cause'), (x) => html`<${Cause} code=${x.cause} detail=${x.detail} />`, 'wrapped'],
+    ]} />`}
+    ${misfits.length < progress.misfits && html`<footer class="muted">${t('misfits.more', { shown: misfits.length, total: Number(progress.misfits) })}</footer>`}
+  <//>`;
 
 function Progress({ id, progress, verdicts }) {
   const [rows, total] = [Number(progress.rows), median(verdicts, 'rows')];
@@ -120,16 +135,14 @@ function approvalsNeeded({ rule, mesh }) {
 
 function factsOf(x) {
   const seconds = median(x.verdicts, 'seconds');
-  const row = x.misfit?.row ?? x.outcome_row;
+  const row = x.outcome_table && (x.misfits[0]?.row ?? x.outcome_row);
   const outcome = [`proposal.outcome.${x.outcome}`, 'proposal.outcome.other'].find(hasText);
   return [
     [t('state'), html`<${State} of=${x} />`],
     x.outcome && [t('result'), html`${t(outcome)}${outcome.endsWith('.other') && html`<${Detail} text=${x.outcome} />`}`],
     x.outcome_table && [t('table'), html`<${Name}>${x.outcome_table}<//>`],
     row && [t('proposal.row'), html`<${Name}>${row}<//>`],
-    x.outcome_cause && [t('proposal.cause'), html`
-      ${hasText(`code.${x.outcome_cause}`) && t(`code.${x.outcome_cause}`)}
-      <${Detail} text=${[x.outcome_cause, x.outcome_detail].join(' ')} />`],
+    x.outcome_cause && [t('proposal.cause'), html`<${Cause} code=${x.outcome_cause} detail=${x.outcome_detail} />`],
     seconds > 0 && !hasEnded(x) && [t('proposal.estimate'), t('progress.about', { time: duration(1000 * seconds) })],
     isOpen(x) && [t('votes'), t('votes.of', { n: x.votes.filter((each) => each.approve).length, needed: approvalsNeeded(x) })],
     [t('author'), x.proposer],
@@ -202,7 +215,7 @@ export function Proposal({ parts: [id] }) {
     <${Page} title=${loaded.data ? titleOf(loaded.data) : t('proposals')} about=${html`<code>${id}</code>`} back=${['#/proposals', t('proposals')]}
       actions=${loaded.data && html`<${Votes} of=${loaded.data} />`}>
       <${Loaded} from=${loaded}>${(x) => html`
-        ${runsSteps(x.progress) && html`<${Progress} ...${x} />`}
+        ${runsSteps(x.progress) && html`<${x.progress.phase === 'waiting' ? Waiting : Progress} ...${x} />`}
         <${Effect} of=${x} />
         ${x.sources && html`<${Source} ...${x.sources} />`}
         <div class="halves"><${Card} title=${t('proposal')}><${Facts} of=${factsOf(x)} /><//><${Nodes} ...${x} /></div>`}

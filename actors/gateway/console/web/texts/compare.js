@@ -173,7 +173,7 @@ export default {
     '无法生成更正文件：有主键无法读取，或链上的值无法按您的文件格式准确写出。请改用报告。'],
   'code.formula_in_corrections': ['There are no corrections: a spreadsheet would run one of the values as a formula. Use the report.',
     '无法生成更正文件：其中有值会被电子表格当作公式执行。请改用报告。'],
-  'code.too_many_discrepancies': ['Your node has too many open discrepancies. Close or withdraw some, then compare again.', '本节点未结的差异单过多，请先关闭或撤回一些，再重新比对。'],
+  'code.too_many_discrepancies': ['Your account or node has too many open discrepancies. Close or withdraw some, then compare again.', '本账号或本节点未结的差异单过多，请先关闭或撤回一些，再重新比对。'],
   'code.needs_signature': ['This contract needs your signature, so the console cannot store for you.', '该合约要求账号签名，控制台无法代您写入。'],
   'code.plan_changed': ['The changes are no longer those of the preview. Compare again.', '将要写入的内容与预览不再相同，请重新比对。'],
 };

@@ -1,0 +1,28 @@
+// The table mesh.misfits: the rows that do not fit an approved version. Its change waits until
+// they are corrected, so that no single account can defeat a vote by storing a row.
+// CONTRACTS.md explains it. Pure; one thread.
+#pragma once
+
+#include "contracts/execution/activation.hpp"
+
+namespace tallymesh::contracts::lifecycle {
+
+/// In mesh.progress: all rows are visited and indexed, and some do not fit. For the tables, the
+/// phase is still building.
+constexpr std::string_view waiting_phase = "waiting";
+
+/// Returns how many of these rows were not recorded yet.
+result<std::int64_t, refusal> record_misfits(transaction& tx, const std::string& proposal,
+                                             const std::vector<activation_refusal>& rows);
+
+struct remaining_misfits {
+  std::int64_t count = 0;
+  bytes first;              ///< there is none before this key of mesh.misfits
+  bool has_changed = false; ///< false: the step would be useless
+};
+/// Checks the first misfits again, for about step_gas, and removes those that fit now or were
+/// deleted. `progress`: a row of mesh.progress in waiting_phase. Refusals: block_full;
+/// wrong_state if `tx` has the contracts of another height.
+result<remaining_misfits, refusal> recheck_misfits(transaction& tx, const value_map& progress);
+
+} // namespace tallymesh::contracts::lifecycle
