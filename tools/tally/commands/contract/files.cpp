@@ -6,6 +6,7 @@
 #include "tools/tables/contract_draft.hpp"
 #include "tools/tally/commands/contract/contract.hpp"
 
+#include <algorithm>
 #include <fstream>
 #include <iostream>
 #include <map>
@@ -57,6 +58,52 @@ exit_code run_new(const contract_options& options, const invocation&) {
   return exit_code::ok;
 }
 
+/// Whether all who can store rows of the table may read all of its rows.
+bool writers_read_all(const contracts::contract& declared, const contracts::table& table) {
+  using kind = contracts::grantee::kind;
+  const auto reads_all = [&](const contracts::grantee& writer) {
+    return std::ranges::any_of(table.readers, [&](const contracts::grantee& reader) {
+      const bool is_same = reader.type == writer.type && reader.at == writer.at
+                           && reader.name == writer.name && reader.type != kind::node_in;
+      return (is_same || reader.type == kind::anyone)
+             && (reader.role.empty() || reader.role == writer.role);
+    });
+  };
+  return std::ranges::all_of(table.storers, reads_all)
+         && std::ranges::all_of(declared.actions, [&](const contracts::action& each) {
+              return std::ranges::all_of(each.may, reads_all);
+            });
+}
+
+/// What the refusal `not_unique` tells about the rows of others; empty if nothing.
+std::string revealed_by(const contracts::table& table, const contracts::field_numbers& unique) {
+  using kind = contracts::grantee::kind;
+  const auto name_of = [&](contracts::field_number number) {
+    return table.fields[number].name;
+  };
+  for (const auto& reader : table.readers)
+    if (reader.type == kind::node_in && std::ranges::count(unique, reader.name, name_of) == 0)
+      return "rows with another " + reader.name + "; add " + reader.name + " to these fields";
+  if (std::ranges::count(table.readers, kind::author, &contracts::grantee::type) > 0)
+    return "rows of other authors";
+  return {};
+}
+
+std::vector<std::string> unique_warnings(const contracts::contract& declared) {
+  std::vector<std::string> warnings;
+  for (const auto& table : declared.tables)
+    for (const auto index : table.unique) {
+      const auto revealed = revealed_by(table, table.indexes[index]);
+      if (revealed.empty() || writers_read_all(declared, table)) continue;
+      std::string names;
+      for (const auto number : table.indexes[index])
+        names += (names.empty() ? "" : ", ") + table.fields[number].name;
+      warnings.push_back("table " + table.full_name + ": unique {" + names
+                         + "} lets a writer find out which values exist in " + revealed);
+    }
+  return warnings;
+}
+
 json::value as_json(const contracts::contract& x) {
   json::array tables, actions;
   for (const auto& table : x.tables) {
@@ -70,11 +117,13 @@ json::value as_json(const contracts::contract& x) {
   }
   for (const auto& action : x.actions)
     actions.push_back({{"action", action.name}, {"doc", action.doc}});
+  const auto warnings = unique_warnings(x);
   return {{"contract", x.name},
           {"version", x.version},
           {"digest", x.source.hex()},
           {"tables", std::move(tables)},
-          {"actions", std::move(actions)}};
+          {"actions", std::move(actions)},
+          {"warnings", json::array(warnings.begin(), warnings.end())}};
 }
 
 exit_code run_check(const contract_options& options, const invocation& args) {
@@ -102,6 +151,8 @@ exit_code run_check(const contract_options& options, const invocation& args) {
     std::cout << "  action " << action.name << (action.doc.empty() ? "" : ": ")
               << printable(action.doc) << '\n';
   if (checked->has_encrypted_fields()) std::cout << "note: " << encryption_price << '\n';
+  for (const auto& each : unique_warnings(*checked))
+    std::cout << "warning: " << printable(each) << '\n';
   return exit_code::ok;
 }
 
