@@ -1,5 +1,7 @@
 #include "configs/mapping/field_rule.hpp"
 
+#include "configs/mapping/amounts.hpp"
+
 #include <algorithm>
 #include <boost/json.hpp>
 
@@ -54,11 +56,9 @@ std::string with_point(std::string digits, std::size_t decimals) {
 /// Removes thousands separators, but only where they belong.
 std::optional<std::string> read_number(const field_rule& rule, std::string_view text) {
   const char point = rule.decimal_comma ? ',' : '.', thousands = rule.decimal_comma ? '.' : ',';
-  std::string out;
-  if (text.starts_with('-') || text.starts_with('+')) {
-    if (text[0] == '-') out = "-";
-    text.remove_prefix(1);
-  }
+  const auto amount = split_amount(text);
+  std::string out = amount.is_negative ? "-" : "";
+  text = amount.digits;
   const auto end = std::min(text.find(point), text.size());
   const auto whole = text.substr(0, end);
   const auto fraction = text.substr(std::min(end + 1, text.size()));

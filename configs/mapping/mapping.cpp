@@ -38,6 +38,23 @@ std::optional<fixed_form> read_form(section& section, std::string_view key, pres
   return form;
 }
 
+void read_file_columns(section& section, file_form& out) {
+  out.record = read_form(section, "record", presence::optional);
+  if (out.record) {
+    if (section.has("separator") || section.has("columns"))
+      section.fail("record", "expected either record, or separator with columns");
+    for (const auto& each : out.record->parts())
+      if (each.width > 0) out.columns.push_back(each.text);
+  } else {
+    section.text("separator", out.separator, presence::required, 8);
+    if (out.separator.empty()) section.fail("separator", "expected at least one character");
+    out.columns = read_names(section, "columns");
+  }
+  if (out.columns.empty()) section.fail("columns", "expected the names of the columns");
+  for (std::size_t i = 0; i < out.columns.size(); ++i)
+    if (out.columns[i] == "_") out.columns[i] = "#" + std::to_string(i);
+}
+
 /// `transactions`: a file can have the same fields as the messages of one of them.
 file_form read_file_form(section& section, const std::vector<transaction_rule>& transactions,
                          const translations& tables) {
@@ -45,9 +62,7 @@ file_form read_file_form(section& section, const std::vector<transaction_rule>& 
   if (auto name = read_form(section, "name", presence::required)) out.name = std::move(*name);
   out.header = read_form(section, "header", presence::optional);
   out.trailer = read_form(section, "trailer", presence::optional);
-  section.text("separator", out.separator, presence::required, 1);
-  out.columns = read_names(section, "columns");
-  if (out.columns.empty()) section.fail("columns", "expected the names of the columns");
+  read_file_columns(section, out);
   if (const auto* where = section.find("where"))
     out.where = read_texts(section.state(), "file.where", *where);
   for (const auto& [field, part] : out.where)
@@ -94,8 +109,8 @@ result<mapping> mapping::parse(std::string_view text, const std::string& file,
                    {"name", "match", "action", "store", "arguments", "codes", "answer"}))
     transactions.push_back(read_transaction(each, tables));
   for (auto& each : root.tables("file", max_files,
-                                {"name", "header", "trailer", "separator", "columns", "where",
-                                 "fields", "transaction"}))
+                                {"name", "header", "trailer", "separator", "columns", "record",
+                                 "where", "fields", "transaction"}))
     out.files_.push_back(read_file_form(each, transactions, tables));
   if (root.has("message")) {
     auto messages =
@@ -116,7 +131,8 @@ const file_form* mapping::use_for(std::string_view file_name) {
   });
   if (found == files_.end()) return nullptr;
   rules_ = bound(found->fields);
-  ignored_.clear();
+  ignored_ = found->columns;
+  std::erase_if(ignored_, [](const auto& name) { return !name.starts_with('#'); });
   return &*found;
 }
 

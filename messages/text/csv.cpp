@@ -67,7 +67,8 @@ result<void> csv_reader::skip_to_header(std::size_t header_line) {
 
 /// Finds the separator and the line end in the first line. Skips a line such as "sep=;".
 result<void> csv_reader::read_format() {
-  constexpr std::string_view separators = ",;\t";
+  constexpr std::string_view separators = ",;\t|^~\x01\x1F";
+  constexpr std::size_t usual = 3; // the others count only if none of these is there
   std::array<std::size_t, separators.size()> counts{};
   bool quoted = false;
   std::size_t end = 0;
@@ -91,8 +92,9 @@ result<void> csv_reader::read_format() {
   if (text.starts_with("sep=") && end == 5) {
     separator_ = text[4];
     text_.skip(end);
-  } else if (const auto commonest = std::max_element(counts.begin(), counts.end());
-             *commonest > 0) {
+  } else {
+    auto commonest = std::max_element(counts.begin(), counts.begin() + usual);
+    if (*commonest == 0) commonest = std::max_element(counts.begin(), counts.end());
     separator_ = separators[static_cast<std::size_t>(commonest - counts.begin())];
   }
   for (const char each : {separator_, '\n', '\r', '"'})

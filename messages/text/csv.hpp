@@ -1,5 +1,5 @@
-// Reads CSV as people have it: separated by commas, semicolons or tabs, with LF, CRLF or CR
-// line ends. Quotes as in RFC 4180. One thread.
+// Reads CSV as people have it: separated by commas, semicolons, tabs or bars, with LF, CRLF or
+// CR line ends. Quotes as in RFC 4180. One thread.
 #pragma once
 
 #include "messages/text/text_stream.hpp"
@@ -18,8 +18,11 @@ constexpr std::size_t max_fields = 1024;
 /// In a text file, a NUL is padding or damage, or shows that the encoding is another one.
 constexpr std::string_view nul_fault = "the line contains a NUL character";
 
-/// Columns with such a name are not part of the data.
-inline bool is_remark(std::string_view column) { return column.starts_with('#'); }
+/// The columns that `tally` adds to its own files. They are not part of the data.
+inline bool is_remark(std::string_view column) {
+  return column == "#line" || column == "#why" || column == "#changed_at"
+         || column == "#changed_by";
+}
 
 /// What a workbook or a database knows about a cell, and the form that its text then has. The
 /// notations of a mapping apply only to the first two.

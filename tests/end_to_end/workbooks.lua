@@ -5,7 +5,7 @@ return {
     items = {
       key = { "id" },
       fields = { id = text{max=64}, body = optional(text{max=200}), number = optional(int64),
-                 amount = optional(decimal{scale=2}), day = optional(date) },
+                 amount = optional(decimal{scale=2}), day = optional(date), at = optional(datetime) },
       read = { "anyone" }, store = { "anyone" }, delete = { "anyone" },
     },
   },

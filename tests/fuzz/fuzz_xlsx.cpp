@@ -1,5 +1,7 @@
-// A workbook: the first byte says which of its parts the input is, or that it is the archive.
+// A workbook: the first byte says which of its parts the input is, or that it is the archive,
+// which may also be a packed file.
 #include "messages/base/bytes.hpp"
+#include "tools/tables/source/archive.hpp"
 #include "tools/tables/source/xlsx/reader.hpp"
 
 #include <array>
@@ -46,6 +48,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   if (size == 0) return 0;
   static const std::string path = "/dev/shm/fuzz_xlsx." + std::to_string(::getpid());
   write(path, data[0] % 6, {reinterpret_cast<const char*>(data + 1), size - 1});
+  static_cast<void>(unpack(path, [](std::string_view) { return result<void>(); }));
   auto rows = xlsx::table_reader::open("f", path, {});
   ::unlink(path.c_str());
   if (!rows) return 0;

@@ -15,8 +15,11 @@ add_library(tallymesh_tables STATIC
   reconcile/tolerance.cpp
   reconcile/workbook.cpp
   workbook_writer.cpp
+  source/archive.cpp
   source/cells.cpp
   source/column_form.cpp
+  source/exports.cpp
+  source/footers.cpp
   source/json_rows.cpp
   source/lines.cpp
   source/mapping_guess.cpp
@@ -35,7 +38,7 @@ add_library(tallymesh_tables STATIC
 tallymesh_target(tallymesh_tables)
 target_link_libraries(tallymesh_tables
   PUBLIC tallymesh_common
-  PRIVATE PkgConfig::libzip PkgConfig::sodium PkgConfig::utf8proc PkgConfig::xlsxwriter Threads::Threads)
+  PRIVATE PkgConfig::libzip PkgConfig::sodium PkgConfig::utf8proc PkgConfig::xlsxwriter Threads::Threads ZLIB::ZLIB)
 
 # The organisations' own databases.
 add_library(tallymesh_database STATIC

@@ -339,6 +339,7 @@ result<contract_draft> draft_contract(const std::string& name, const row_source&
 
   contract_draft out;
   if (!sample.sheet.empty()) out.unsure.push_back("rows: read from " + printable(sample.sheet));
+  if (sample.footers.count > 0) out.unsure.push_back("rows: " + sample.footers.summary());
   if (sample.invalid > 0)
     out.unsure.push_back("rows: " + grouped(sample.invalid)
                          + " cannot be read completely; `tally store --dry-run` says why");

@@ -80,7 +80,7 @@ BOOST_AUTO_TEST_CASE(numbers_and_times_get_their_types_and_a_mapping) {
       {"c", "date{}", R"("c", as = "date" })"},
       {"d", "date{}", R"("d", as = "date", order = "dmy" })"},
       {"e", "datetime{}", R"("e", as = "datetime", zone = ")"},
-      {"f", "datetime{}", R"("f", as = "datetime" })"}};
+      {"f", "datetime{}", R"(f = "f")"}};
   for (const auto& [field, type, rule] : expected) {
     BOOST_TEST(drafted.type(field) == type);
     BOOST_TEST(drafted.draft.mapping.find(rule) != std::string::npos, drafted.draft.mapping);

@@ -118,7 +118,7 @@ BOOST_AUTO_TEST_CASE(random_numbers_are_written_and_read_back) {
             .to_text();
     const auto written = *form.write(value);
     BOOST_TEST_REQUIRE(read_as(form.rule(), written) == value);
-    for (const auto* rest : {"x", "-", ".", ",", "e1", "%", " 1"})
+    for (const auto* rest : {"x", "--", ".", ",", "e1", "%", " 1"})
       BOOST_TEST_REQUIRE(!read_value(form.rule(), written + rest), written + rest);
   }
 }

@@ -304,7 +304,7 @@ BOOST_AUTO_TEST_CASE(a_line_is_forwarded_unchanged) {
 
 BOOST_AUTO_TEST_CASE(removing_remarks_changes_no_other_member) {
   const auto got =
-      read(R"({"#line":2, "a\"" : 12345678901234567.89,"#x":{"y":["}"]},"b":"\"#","b":1 })",
+      read(R"({"#line":2, "a\"" : 12345678901234567.89,"#why":{"y":["}"]},"b":"\"#","b":1 })",
            row_format::ndjson);
   BOOST_TEST(got.objects.at(0) == R"({"a\"" : 12345678901234567.89,"b":"\"#","b":1})");
 }

@@ -324,6 +324,20 @@ BOOST_AUTO_TEST_CASE(the_first_visible_sheet_is_read_unless_another_is_named) {
   BOOST_TEST(has(read(book_with("")), "the sheet 一月 is empty"));
 }
 
+BOOST_AUTO_TEST_CASE(a_cover_and_a_sheet_without_the_headings_are_skipped) {
+  const auto with_first = [](const std::string& rows) {
+    auto held = book_with(rows);
+    held["xl/sheet2.xml"] = "<worksheet>" + row({"id", "a", "b"}) + "</worksheet>";
+    held["xl/workbook.xml"] = workbook("<sheet name='a' r:id='1'/><sheet name='b' r:id='2'/>");
+    return held;
+  };
+  BOOST_TEST(read(with_first("")) == "1:id|a|b|");
+  BOOST_TEST(read(with_first(row({"Report"}) + row({"Month", "May"}))) == "1:id|a|b|");
+  BOOST_TEST(read(with_first(row({"x", "y", "z"}))) == "1:x|y|z|");
+  BOOST_TEST(read(with_first(row({"x", "y", "z"})), {"", 0, {"id", "a"}}) == "1:id|a|b|");
+  BOOST_TEST(read(with_first(row({"id", "a"})), {"", 0, {"id", "a", "b"}}) == "1:id|a|");
+}
+
 BOOST_AUTO_TEST_CASE(the_header_is_found_below_titles_or_chosen) {
   const auto table = row({"", "id", "a", "", "b", "c"}) + row({"", "x", "y", "", "z", "w"});
   const auto titled = book_with(row({"Orders"}) + row({"Month", "11"}) + row({}) + table);

@@ -25,7 +25,7 @@ bool cell_encoder::read(std::size_t field, const text::text_row& row) {
   if (!is_mapped_ && row.type(column) == text::cell_type::untyped) { // needs no copy
     cell = row.cells[column];
     if (cell.empty()) return true;
-    if (configs::is_rounded_number(cell) || cell == unreadable_mark) return false;
+    if (configs::is_rounded_number(cell) || cell[0] == '#' || cell[0] == '\'') return false;
   } else {
     auto read = read_cell(rules_[field], declared.kind, row);
     if (read && !*read) return true;

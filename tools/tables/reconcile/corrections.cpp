@@ -185,9 +185,7 @@ private:
     value_map found;
     auto problem = row.problem;
     if (problem.empty())
-      if (const auto valid =
-              contracts::read_fields(table_, row.object, reader_.has_blank_cells(), found);
-          !valid)
+      if (const auto valid = contracts::read_fields(table_, row.object, false, found); !valid)
         problem = valid.error().context;
     for (const auto& [name, content] : corrected) {
       const auto* read = find(found, name);
@@ -218,7 +216,7 @@ private:
 
   void begin() {
     if (form_.is_marked) out_.text = "\xEF\xBB\xBF";
-    if (std::string_view(",;\t").find(form_.separator) == std::string_view::npos)
+    if (std::string_view(",;\t|^~\x01\x1F").find(form_.separator) == std::string_view::npos)
       out_.text += "sep=" + std::string(1, form_.separator) + form_.line_end;
     add({reader_.columns().begin(), reader_.columns().end()});
   }
@@ -285,13 +283,13 @@ result<corrections> corrections_of(const reconcile_result& x, const row_source& 
                                    const contracts::table& table) {
   for (const auto& row : x.differences)
     if (row.type == row_difference::kind::unreadable && row.encoded_key.empty()
-        && x.count(row_difference::kind::only_chain) > 0)
+        && row.fault.code != unclear_footer && x.count(row_difference::kind::only_chain) > 0)
       return error{errc::malformed,
                    "no corrections: the key in line " + std::to_string(row.line)
                        + " cannot be read, so it is not known which rows you lack",
                    "no_corrections"};
   auto source = original;
-  source.fields = table.fields;
+  source.set_target(table);
   TALLYMESH_TRY(auto reader, row_reader::open(source));
   if (!reader.has_columns()) return json_corrections(x, table, std::move(reader));
   return csv_corrections(x, source, table, std::move(reader)).make();

@@ -59,6 +59,7 @@ public:
     TALLYMESH_TRY(terms.fields, fields_of_file(reader));
     terms.where = where_;
     TALLYMESH_CHECK(compare_rows(reader, std::move(terms)));
+    out_.footers = reader.footers();
     TALLYMESH_CHECK(explain());
     if (request_.keeps_rows)
       for (auto& each : out_.differences)
@@ -80,7 +81,7 @@ private:
                                              + request_.table.substr(dot + 1));
     out_.table = request_.table;
     out_.file = request_.source.name();
-    request_.source.fields = table_->fields;
+    request_.source.set_target(*table_);
     TALLYMESH_TRY(hidden_, hidden_parts_of(client_, *table_));
     return {};
   }
@@ -193,7 +194,6 @@ private:
   /// others.
   template <class Needed, class Visit, class Refuse>
   result<void> each_local(row_reader& reader, Needed is_needed, Visit visit, Refuse refuse) {
-    const bool blank_is_missing = reader.has_blank_cells();
     for (;;) {
       TALLYMESH_TRY(auto row, next_needed(reader, is_needed));
       if (!row) return {};
@@ -203,8 +203,7 @@ private:
           row->problem = "the field " + std::string(*twice) + " is given twice";
       if (!row->problem.empty())
         refuse(*row, row->problem);
-      else if (const auto typed =
-                   contracts::read_fields(*table_, row->object, blank_is_missing, fields);
+      else if (const auto typed = contracts::read_fields(*table_, row->object, false, fields);
                !typed)
         refuse(*row, typed.error().context);
       else if (is_wanted(fields))
@@ -224,7 +223,7 @@ private:
 
   /// Keeps the key of a row that does not fit the table, so that the chain's row does not count
   /// as missing. A number that does not fit, such as 1.505 for two decimals, is still compared.
-  void add_unreadable(const input_row& row, std::string problem, bool blank_is_missing) {
+  void add_unreadable(const input_row& row, std::string problem) {
     value_map fields;
     bool is_complete = row.problem.empty();
     auto fault = row.fault;
@@ -234,7 +233,7 @@ private:
       const auto* field = table_->find_field(name);
       value_map one;
       const auto fits = contracts::read_fields(
-          *table_, json::serialize(json::object{{name, input}}), blank_is_missing, one);
+          *table_, json::serialize(json::object{{name, input}}), false, one);
       if (!fits && field != nullptr && fits.error().context == problem)
         fault = {field->kind == contracts::field_kind::one_of ? "unknown_choice"
                                                               : "does_not_fit",
@@ -387,7 +386,7 @@ private:
                 {added.error().why == outcome::missing_field ? "no_key" : "does_not_fit"});
         },
         [&](const input_row& row, const std::string& problem) {
-          add_unreadable(row, problem, reader.has_blank_cells());
+          add_unreadable(row, problem);
         });
   }
 

@@ -71,6 +71,7 @@ struct row_difference {
 struct reconcile_result {
   std::string table, file;
   std::string sheet; ///< as row_reader names it
+  footer_list footers;
   block_height height = 0;
   std::int64_t time_ms = 0; ///< of the block
   std::size_t yours = 0, chain = 0, equal = 0;

@@ -186,6 +186,7 @@ void print_reconciliation(std::ostream& out, const reconcile_result& outcome,
       << " in yours and " << grouped(outcome.chain) << " on the chain\n";
   if (!outcome.not_in_file.empty())
     out << "not compared, because the file lacks them: " << joined(outcome.not_in_file) << '\n';
+  if (outcome.footers.count > 0) out << outcome.footers.summary() << '\n';
   if (outcome.is_equal()) return;
   std::vector<std::vector<cell>> causes, rows;
   for (const auto& [cause_text, group] : causes_of(outcome))
@@ -219,6 +220,7 @@ json::value summary_json(const reconcile_result& outcome) {
   return {{"table", outcome.table},
           {"file", outcome.file},
           {"sheet", outcome.sheet},
+          {"footers", outcome.footers.to_json()},
           {"height", outcome.height},
           {"time_ms", outcome.time_ms},
           {"verdict", outcome.is_equal() ? "equal" : "different"},
@@ -282,6 +284,7 @@ std::string as_html(const reconcile_result& outcome) {
   if (!outcome.not_in_file.empty())
     out += "<p>Not compared, because the file lacks them: "
            + escaped(joined(outcome.not_in_file)) + ".</p>\n";
+  if (outcome.footers.count > 0) out += "<p>" + escaped(outcome.footers.summary()) + ".</p>\n";
   if (outcome.is_equal()) return out;
   out += "<h2>Causes</h2>\n<table>" + html_row({"rows", "outdated", "cause"}, "th");
   for (const auto& [cause_text, group] : causes_of(outcome))

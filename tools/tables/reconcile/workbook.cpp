@@ -95,7 +95,8 @@ result<void> write_workbook(const reconcile_result& outcome, const std::string& 
                       + " in yours and " + grouped(outcome.chain) + " on the chain",
                   outcome.not_in_file.empty() ? std::string()
                                               : "not compared, because the file lacks them: "
-                                                    + joined(outcome.not_in_file)}};
+                                                    + joined(outcome.not_in_file),
+                  outcome.footers.summary()}};
   return write_workbook(outcome, file, english, nullptr);
 }
 

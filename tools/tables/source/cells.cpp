@@ -1,5 +1,7 @@
 #include "tools/tables/source/cells.hpp"
 
+#include "tools/tables/source/exports.hpp"
+
 #include <algorithm>
 #include <charconv>
 #include <cmath>
@@ -27,10 +29,11 @@ std::string_view without_zero_fraction(std::string_view number) {
 /// 46.63 for 46.63000000000102, the result of a subtraction in a spreadsheet.
 std::string without_residue(std::string_view number, int decimals) {
   constexpr double max_residue = 1e-8, max_number = 1e9;
-  constexpr int max_decimals = 6; // more could not be told from a residue
+  constexpr int max_decimals = 6;            // more could not be told from a residue
+  constexpr std::size_t min_characters = 14; // a shorter number was typed
   double exact = 0, rounded = 0;
   std::from_chars(number.begin(), number.end(), exact);
-  if (decimals > max_decimals || std::abs(exact) >= max_number
+  if (decimals > max_decimals || number.size() < min_characters || std::abs(exact) >= max_number
       || std::ssize(number.substr(std::min(number.find('.'), number.size()))) <= decimals + 1)
     return std::string(number);
   char text[32];
@@ -85,6 +88,9 @@ result<std::string> read_present_cell(const field_rule& rule, std::optional<fiel
       && (target.value_or(field_kind::bytes) != field_kind::bytes
           || rule.as > reading_as::text))
     return cell_fault("is binary, but the field is not; convert it in the query");
+  if (rule.as == reading_as::automatic && target == field_kind::datetime)
+    if (auto time = configs::read_value({.as = reading_as::datetime, .zone = rule.zone}, text))
+      return time;
   auto read = configs::read_value(rule, text);
   // 5.0 is 5, but 5.000 may be 5000.
   if (read && rule.as == reading_as::number && target == field_kind::int64
@@ -104,6 +110,12 @@ result<std::optional<std::string>> read_cell(const configs::bound_rule& bound,
   const auto text = is_constant ? std::string_view(rule.constant) : row.cells[bound.column];
   const auto type = is_constant ? cell_type::untyped : row.type(bound.column);
   if (type == cell_type::null) return std::nullopt;
+  if (type == cell_type::untyped && !is_constant && rule.as != reading_as::text)
+    if (auto exact = unmarked_text(text)) {
+      if (!rule.values && rule.as == reading_as::automatic) return exact;
+      TALLYMESH_TRY(exact, configs::read_value(rule, *exact));
+      return exact;
+    }
   const bool can_be_blank = type == cell_type::untyped ? !is_constant
                                                        : type == cell_type::text
                                                              && (rule.blank == blank_as::missing
@@ -112,6 +124,10 @@ result<std::optional<std::string>> read_cell(const configs::bound_rule& bound,
     return rule.blank == blank_as::empty ? std::optional<std::string>("") : std::nullopt;
   TALLYMESH_TRY(auto value, read_present_cell(rule, target, text, type));
   return std::optional(std::move(value));
+}
+
+void drop_residues(configs::field_rule& rule, const contracts::field& target) {
+  if (target.is_exact_number()) rule.residue_after = rule.decimals > 0 ? 0 : target.scale;
 }
 
 std::vector<std::string> untyped_cells(const std::vector<configs::bound_rule>& rules,

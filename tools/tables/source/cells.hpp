@@ -17,6 +17,9 @@ result<std::optional<std::string>> read_cell(const configs::bound_rule& bound,
                                              std::optional<contracts::field_kind> target,
                                              const text::text_row& row);
 
+/// Makes the rule drop the residues that a spreadsheet leaves beyond the decimals of the field.
+void drop_residues(configs::field_rule& rule, const contracts::field& target);
+
 /// The cells for a CSV file from which the same rules read the same values.
 std::vector<std::string> untyped_cells(const std::vector<configs::bound_rule>& rules,
                                        const text::text_row& row);

@@ -48,10 +48,10 @@ std::string without_remarks(std::string_view object) {
     std::size_t end = 1;
     while (rest[end] != '"')
       end += rest[end] == '\\' ? 2 : 1;
+    const auto name = rest.substr(1, end - 1);
     end = rest.find_first_not_of(whitespace, rest.find(':', end) + 1);
     end += end_of_value(rest.substr(end));
-    if (!text::is_remark(rest.substr(1)))
-      (kept += kept.empty() ? "" : ",") += rest.substr(0, end);
+    if (!text::is_remark(name)) (kept += kept.empty() ? "" : ",") += rest.substr(0, end);
     rest.remove_prefix(end);
   }
   return "{" + kept + "}";

@@ -11,8 +11,8 @@ struct json_row {
   std::string problem; ///< why the object is invalid
 };
 
-/// Removes the members whose names begin with # from a valid object. The others keep their
-/// text, so that no number is rounded.
+/// Removes the members that `tally` has added, such as #line, from a valid object. The others
+/// keep their text, so that no number is rounded.
 std::string without_remarks(std::string_view object);
 
 class json_reader {

@@ -1,6 +1,6 @@
 #include "tools/tables/source/mapping_guess.hpp"
 
-#include "messages/base/ascii.hpp"
+#include "tools/tables/source/exports.hpp"
 
 #include <algorithm>
 
@@ -8,20 +8,12 @@ namespace tallymesh::tally {
 
 namespace {
 
-/// Letters and digits in lower case, so that "Order ID" is order_id.
-std::string plain(std::string_view name) {
-  std::string out;
-  for (const char c : name)
-    if (std::string_view(" _-.").find(c) == std::string_view::npos) out += to_lower(c);
-  return out;
-}
-
 /// `path`: of a field, or of one of its values.
 bool has_label(const contracts::table& table, const std::string& path, std::string_view text) {
   const auto found = table.labels.find(path);
   return found != table.labels.end()
          && std::ranges::any_of(found->second, [&](const auto& each) {
-              return plain(each.second) == plain(text);
+              return plain_name(each.second) == plain_name(text);
             });
 }
 
@@ -135,7 +127,7 @@ std::optional<guessed_rule> rule_by_labels(const contracts::table& table,
       for (const auto& [language, label] : used->second)
         for (const auto& other : field.choices)
           if (const auto all = table.labels.find(field.name + "." + other);
-              plain(label) == plain(text) && all != table.labels.end()
+              plain_name(label) == plain_name(text) && all != table.labels.end()
               && all->second.contains(language)
               && choices_for(all->second.at(language)).size() == 1)
             choices.emplace(all->second.at(language), other);
@@ -151,11 +143,15 @@ mapping_guess guess_rules(const contracts::table& table, std::vector<sampled_col
     auto same = std::ranges::find(columns, field.name, &sampled_column::name);
     if (same == columns.end())
       same = std::ranges::find_if(
-          columns, [&](const auto& x) { return plain(x.name) == plain(field.name); });
+          columns, [&](const auto& x) { return plain_name(x.name) == plain_name(field.name); });
     if (same == columns.end())
       same = std::ranges::find_if(columns, [&](const auto& x) {
         const auto is_named = [&](const auto& other) {
-          return plain(other.name) == plain(x.name) || has_label(table, other.name, x.name);
+          const auto title = other.kind == contracts::field_kind::datetime
+                                 ? split_heading(x.name).title
+                                 : x.name;
+          return plain_name(other.name) == plain_name(title)
+                 || has_label(table, other.name, title) || has_label(table, other.name, x.name);
         };
         return is_named(field) && std::ranges::count_if(table.fields, is_named) == 1;
       });

@@ -3,6 +3,7 @@
 #include "messages/base/clock.hpp"
 #include "tools/cli/output.hpp"
 #include "tools/common/mesh.hpp"
+#include "tools/tables/source/exports.hpp"
 
 #include <boost/container_hash/hash.hpp>
 #include <charconv>
@@ -16,6 +17,7 @@ using configs::day_order, configs::reading_as;
 named_cell member_cell(const json::key_value_pair& member) {
   named_cell out{std::string(member.key()), {}};
   const auto& content = member.value();
+  if (content.is_string()) out.type = text::cell_type::text;
   if (content.is_number()) out.type = text::cell_type::number;
   if (content.is_double()) {
     char digits[400];
@@ -72,6 +74,7 @@ sample_rows(const row_source& source, std::size_t max_rows,
     ++out.rows;
     visit(*cells);
   }
+  out.footers = reader.footers();
   return out;
 }
 
@@ -100,7 +103,9 @@ std::string guessed_rule::toml() const {
 
 std::optional<value> read_as_field(const configs::field_rule& rule,
                                    const contracts::field& target, const named_cell& cell) {
-  const auto text = read_cell({rule, 0}, target.kind, {0, {cell.text}, {}, {cell.type}});
+  bound_rule bound{rule, 0};
+  drop_residues(bound.rule, target);
+  const auto text = read_cell(bound, target.kind, {0, {cell.text}, {}, {cell.type}});
   if (!text || !*text) return std::nullopt;
   auto read = contracts::value_from_text(target, **text);
   return read ? std::optional(std::move(*read)) : std::nullopt;
@@ -153,6 +158,8 @@ std::optional<guessed_rule> notation_guess::best() const {
   else if (out.rule.decimal_comma && !has_comma_)
     out.doubt = "1.200 is read as 1200; or do some cells have too many decimals?";
   if (out.rule.zone.empty()) return out;
+  out.rule.zone = split_heading(out.rule.column).zone;
+  if (!out.rule.zone.empty()) return out;
   out.rule.zone = cli::zone();
   out.doubt +=
       (out.doubt.empty() ? "" : "; ") + ("are the times those of " + out.rule.zone + "?");

@@ -16,6 +16,7 @@ struct sample_summary {
   std::size_t invalid = 0; ///< rows that were left out, or have an unreadable cell
   bool has_columns = false;
   std::string sheet; ///< as row_reader names it
+  footer_list footers{};
 };
 
 /// Shows the first rows to `visit`. Blank and unreadable cells have no text. Errors: those of

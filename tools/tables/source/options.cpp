@@ -13,20 +13,23 @@ void row_source::declare(command& to) {
   to.optional_argument(
       "FILE", file,
       "CSV file with field names in the first line, NDJSON, an array in JSON, or XLSX; "
-      "- for standard input");
+      "also in .gz or .zip; - for standard input");
   declare_options(to);
 }
 
 void row_source::declare_options(command& to) {
   to.option("--format", format,
             "csv, ndjson, json or xlsx (default: by content and file name)");
-  to.option("--sheet", sheet, "Sheet of a workbook (default: the first visible one)");
+  to.option("--sheet", sheet,
+            "Sheet of a workbook (default: the visible one that has the table)");
   to.option("--header-row", header_row,
             "Row with the field names (default: the first; in a sheet, the first after titles)",
             1, UINT32_MAX);
   to.option(
       "--encoding", encoding,
       "Encoding such as UTF-8, GB18030 or Big5 (default: recognised over the whole file)");
+  to.flag("--keep-footers", keeps_footers,
+          "Read lines that look like totals or notes below the table as records");
   query.connect = connect_for;
   to.option("--db", query.connection,
             "Read from this database instead, such as \"postgresql://host=db dbname=erp\" or "

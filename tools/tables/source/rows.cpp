@@ -1,6 +1,9 @@
 #include "tools/tables/source/rows.hpp"
 
+#include "configs/mapping/amounts.hpp"
 #include "tools/common/mesh.hpp"
+#include "tools/tables/source/archive.hpp"
+#include "tools/tables/source/exports.hpp"
 
 #include <algorithm>
 #include <boost/algorithm/string/predicate.hpp>
@@ -10,10 +13,27 @@
 
 namespace tallymesh::tally {
 
+static std::string file_name(const row_source& source) {
+  return source.file == "-" ? "standard input" : source.file;
+}
+
+/// Whether rows are read as they arrive, without a look at the whole input.
+static bool is_streamed(const row_source& source) {
+  return source.file == "-" && !source.encoding.empty() && source.format != "xlsx";
+}
+
+/// Of an archive, that of the file in it.
+static result<std::string> base_name(const row_source& source) {
+  if (source.file.empty() || is_streamed(source)) return source.file;
+  TALLYMESH_TRY(auto plain, plain_file_of(source.file));
+  return std::move(plain.name);
+}
+
 /// By the name, otherwise by the first character.
-static result<row_format> format_of(const row_source& source, const text::text_stream& text) {
+static result<row_format> format_of(const row_source& source, const std::string& name,
+                                    const text::text_stream& text) {
   const auto is = [&](std::string_view format) {
-    return source.format.empty() ? boost::iends_with(source.file, "." + std::string(format))
+    return source.format.empty() ? boost::iends_with(name, "." + std::string(format))
                                  : source.format == format;
   };
   if (is("csv")) return row_format::csv;
@@ -32,32 +52,28 @@ static result<row_format> format_of(const row_source& source, const text::text_s
   return start.ends_with('[') ? row_format::json : row_format::csv;
 }
 
-static std::string file_name(const row_source& source) {
-  return source.file == "-" ? "standard input" : source.file;
-}
-
-/// Whether rows are read as they arrive, without a look at the whole input.
-static bool is_streamed(const row_source& source) {
-  return source.file == "-" && !source.encoding.empty() && source.format != "xlsx";
-}
-
 /// By the first bytes. Errors: unsupported for other files that are known not to be text.
 static result<bool> is_workbook(const row_source& source) {
   if (is_streamed(source)) return false;
-  TALLYMESH_TRY(const auto path, text::seekable_path(source.file));
-  TALLYMESH_TRY(const auto file, text::open_bytes(path));
-  std::array<char, 8> first{};
+  TALLYMESH_TRY(const auto plain, plain_file_of(source.file));
+  TALLYMESH_TRY(const auto file, text::open_bytes(plain.path));
+  constexpr std::size_t tar_signature_at = 257;
+  std::array<char, tar_signature_at + 8> first{};
   TALLYMESH_TRY(const auto size, file(0, first));
   const std::string_view start(first.data(), size);
   constexpr std::array<const char*, 3> others[] = {
       {"\xD0\xCF\x11\xE0\xA1\xB1", "old_workbook",
        "this is an old workbook (.xls), or one with a password; save it as .xlsx without a "
        "password, or as CSV"},
-      {"\x1F\x8B", "not_a_table", "this file is compressed with gzip; unpack it first"},
+      {"\x1F\x8B", "not_a_table", "this is an archive in an archive; unpack it first"},
       {"%PDF-", "not_a_table", "this is a PDF document; export the table as .xlsx or as CSV"}};
   for (const auto& [signature, reason, advice] : others)
     if (start.starts_with(signature))
       return error{errc::unsupported, file_name(source) + ": " + advice, reason};
+  const auto tar_signature = start.substr(std::min(tar_signature_at, size));
+  if (tar_signature.starts_with("ustar") && tar_signature.find('\0') != start.npos)
+    return error{errc::unsupported,
+                 file_name(source) + ": this is a tar archive; unpack it first", "not_a_table"};
   return source.format == "xlsx" || start.starts_with("PK\x03\x04");
 }
 
@@ -70,13 +86,13 @@ static result<text::text_stream> open_text(const row_source& source) {
   if (is_streamed(source)) {
     file = text::standard_input();
   } else {
-    TALLYMESH_TRY(const auto path, text::seekable_path(source.file));
-    TALLYMESH_TRY(file, text::open_bytes(path));
+    TALLYMESH_TRY(const auto plain, plain_file_of(source.file));
+    TALLYMESH_TRY(file, text::open_bytes(plain.path));
   }
   TALLYMESH_TRY(auto text,
                 text::text_stream::open(file_name(source), std::move(file), source.encoding));
   TALLYMESH_CHECK(text.more());
-  if (text.ahead().starts_with("PK\x03\x04"))
+  if (text.ahead().starts_with("PK\x03\x04") || text.ahead().starts_with("\x1F\x8B"))
     return text.failure(errc::unsupported, 1,
                         "this is a workbook or an archive, which cannot be read as text; "
                         "leave out --encoding",
@@ -92,7 +108,22 @@ result<table_reader> open_table(text::text_stream text, row_format format,
   return table_reader(std::move(csv));
 }
 
-static result<table_reader> open_table(const row_source& source) {
+/// The headings by which the sheet with the data is recognised.
+static std::vector<std::string> headings_for(const row_source& source, const mapping* map) {
+  std::vector<std::string> out;
+  for (const auto& each : source.rules)
+    out.push_back(each.column);
+  for (std::size_t i = 0; map != nullptr && i < map->rules().size(); ++i)
+    out.push_back(map->rules()[i].rule.column);
+  if (!out.empty()) return out;
+  for (const auto& each : source.fields)
+    out.push_back(each.name);
+  for (const auto& each : fields_by_label(source.labels, source.fields))
+    out.push_back(each.first);
+  return out;
+}
+
+static result<table_reader> open_table(const row_source& source, const mapping* map = nullptr) {
   const bool is_query = !source.query.connection.empty() || !source.query.sql.empty();
   if (is_query == !source.file.empty()
       || source.query.connection.empty() != source.query.sql.empty())
@@ -103,20 +134,22 @@ static result<table_reader> open_table(const row_source& source) {
   }
   TALLYMESH_TRY(const bool has_sheets, is_workbook(source));
   if (has_sheets) {
-    TALLYMESH_TRY(const auto path, text::seekable_path(source.file));
-    TALLYMESH_TRY(auto sheet, xlsx::table_reader::open(file_name(source), path,
-                                                       {source.sheet, source.header_row}));
+    TALLYMESH_TRY(const auto plain, plain_file_of(source.file));
+    const xlsx::sheet_choice wanted{source.sheet, source.header_row, headings_for(source, map)};
+    TALLYMESH_TRY(auto sheet, xlsx::table_reader::open(file_name(source), plain.path, wanted));
     return table_reader(std::move(sheet));
   }
   TALLYMESH_TRY(auto text, open_text(source));
-  TALLYMESH_TRY(const auto format, format_of(source, text));
+  TALLYMESH_TRY(const auto name, base_name(source));
+  TALLYMESH_TRY(const auto format, format_of(source, name, text));
   if (format != row_format::csv && source.header_row > 0)
     return error{errc::bad_config, "--header-row needs a workbook or a CSV file", "no_header"};
+  if (format == row_format::csv && source.format.empty() && !boost::iends_with(name, ".csv")
+      && line_reader::has_aligned_names(text.ahead(), source.header_row)) {
+    TALLYMESH_TRY(auto lines, line_reader::open_aligned(std::move(text), source.header_row));
+    return table_reader(std::move(lines));
+  }
   return open_table(std::move(text), format, source.header_row);
-}
-
-static std::string base_name(const row_source& source) {
-  return std::filesystem::path(source.file).filename().string();
 }
 
 static result<row_reader> open_with_mapping(const row_source& source) {
@@ -125,15 +158,25 @@ static result<row_reader> open_with_mapping(const row_source& source) {
     return row_reader::open(std::move(rows));
   }
   TALLYMESH_TRY(auto map, mapping::open(source.map));
-  if (const auto* form = map.use_for(base_name(source))) {
+  TALLYMESH_TRY(const auto name, base_name(source));
+  if (const auto* form = map.use_for(name)) {
     TALLYMESH_TRY(auto text, open_text(source));
     return row_reader::open(table_reader(line_reader(std::move(text), *form)), std::move(map));
   }
   if (map.rules().empty())
-    return make_error(errc::bad_config, source.map + ": has no [fields], and no [[file]] for "
-                                            + base_name(source));
-  TALLYMESH_TRY(auto rows, open_table(source));
+    return make_error(errc::bad_config,
+                      source.map + ": has no [fields], and no [[file]] for " + name);
+  TALLYMESH_TRY(auto rows, open_table(source, &map));
   return row_reader::open(std::move(rows), std::move(map));
+}
+
+void row_source::set_target(const contracts::table& table) {
+  fields = table.fields;
+  labels = table.labels;
+  for (const auto& alias : table.aliases)
+    if (const auto* field = table.find_renamed(alias.first))
+      fields.emplace_back(*field).name = alias.first;
+  std::ranges::sort(fields, {}, &contracts::field::name);
 }
 
 result<void> row_reader::bind(const std::vector<configs::field_rule>& rules) {
@@ -150,12 +193,47 @@ result<void> row_reader::bind(const std::vector<configs::field_rule>& rules) {
   return {};
 }
 
+/// Reads the headings as the console's exports write them.
+void row_reader::bind_labels(const row_source& source) {
+  const auto labelled = fields_by_label(source.labels, source.fields);
+  const auto field_titled = [&](const std::string& title) {
+    const auto found = labelled.find(title);
+    return find_field(source.fields, found == labelled.end() ? title : found->second);
+  };
+  for (auto& each : rules_) {
+    const auto heading = split_heading(each.rule.column);
+    const auto* field = field_titled(heading.title);
+    if (field == nullptr || field->kind != contracts::field_kind::datetime)
+      field = field_titled(each.rule.column);
+    const auto is_taken = [&](const bound_rule& x) { return x.rule.field == field->name; };
+    if (field == nullptr || std::ranges::any_of(rules_, is_taken)) continue;
+    each.rule.field = field->name;
+    each.rule.zone = heading.zone;
+  }
+}
+
+void row_reader::bind_fields(const row_source& source) {
+  for (std::size_t i = 0; i < rules_.size(); ++i)
+    for (const auto& field : source.fields) {
+      if (field.name != rules_[i].rule.field) continue;
+      targets_[i].kind = field.kind;
+      targets_[i].is_optional = field.optional;
+      if (has_blank_cells())
+        targets_[i].values_by_label = values_by_label(source.labels, field);
+      if (std::holds_alternative<xlsx::table_reader>(rows_))
+        drop_residues(rules_[i].rule, field);
+    }
+}
+
 result<row_reader> row_reader::open(const row_source& source) {
   TALLYMESH_TRY(auto out, open_with_mapping(source));
   if (!source.rules.empty()) TALLYMESH_CHECK(out.bind(source.rules));
-  for (std::size_t i = 0; i < out.rules_.size(); ++i)
-    for (const auto& field : source.fields)
-      if (field.name == out.rules_[i].rule.field) out.targets_[i] = field.kind;
+  if (out.has_blank_cells()) out.bind_labels(source);
+  out.bind_fields(source);
+  const auto* lines = std::get_if<line_reader>(&out.rows_);
+  if (!source.keeps_footers && out.has_columns() && !out.is_query()
+      && (lines == nullptr || lines->is_aligned()))
+    out.footers_.emplace(out.columns_, out.rules_);
   return out;
 }
 
@@ -163,9 +241,10 @@ result<std::vector<std::pair<std::string, std::string>>>
 conditions_of(const row_source& source) {
   if (source.map.empty()) return std::vector<std::pair<std::string, std::string>>();
   TALLYMESH_TRY(auto map, mapping::open(source.map));
-  const auto* form = map.use_for(base_name(source));
+  TALLYMESH_TRY(const auto name, base_name(source));
+  const auto* form = map.use_for(name);
   if (form == nullptr) return std::vector<std::pair<std::string, std::string>>();
-  return form->conditions(base_name(source));
+  return form->conditions(name);
 }
 
 result<row_reader> row_reader::open(table_reader rows, std::optional<mapping> map) {
@@ -194,11 +273,17 @@ std::string row_reader::encoding() const {
   return std::visit([](const auto& x) -> std::string { return x.encoding(); }, rows_);
 }
 
+std::string row_reader::sheet_name() const {
+  const auto* workbook = std::get_if<xlsx::table_reader>(&rows_);
+  return workbook == nullptr ? "" : workbook->sheet().name;
+}
+
 std::string row_reader::sheet() const {
   const auto* workbook = std::get_if<xlsx::table_reader>(&rows_);
   if (workbook == nullptr) return {};
-  const auto& [name, header_row] = workbook->sheet();
-  return "sheet " + name + (header_row > 1 ? " from row " + std::to_string(header_row) : "");
+  const auto header_row = workbook->sheet().header_row;
+  return "sheet " + sheet_name()
+         + (header_row > 1 ? " from row " + std::to_string(header_row) : "");
 }
 
 result<std::optional<input_row>> row_reader::next() {
@@ -215,13 +300,33 @@ result<std::optional<input_row>> row_reader::next() {
   return read(cells_);
 }
 
+/// Only the number is read, so amounts in another currency would pass for the first one.
+void row_reader::check_currencies() {
+  for (std::size_t i = 0; i < rules_.size() && cells_.problem.empty(); ++i) {
+    const auto& rule = rules_[i].rule;
+    if (rule.as != configs::reading_as::number || rule.column.empty() || rule.values) continue;
+    const auto symbol = configs::split_amount(cells_.cells[rules_[i].column]).currency;
+    auto& first = targets_[i].currency;
+    if (first.empty()) first = symbol;
+    if (symbol.empty() || symbol == first) continue;
+    cells_.problem_code = "other_currency";
+    cells_.problem = "column " + rule.column + ": the amount is in " + std::string(symbol)
+                     + ", and earlier ones are in " + std::string(first)
+                     + "; use one file for each currency";
+  }
+}
+
 result<bool> row_reader::next_cells() {
-  return std::visit(
-      [&](auto& x) -> result<bool> {
-        if constexpr (requires { x.next(cells_); }) return x.next(cells_);
-        return false;
-      },
-      rows_);
+  const auto read_next = [&](auto& x) -> result<bool> {
+    if constexpr (requires { x.next(cells_); }) return x.next(cells_);
+    return false;
+  };
+  do {
+    TALLYMESH_TRY(const bool any, std::visit(read_next, rows_));
+    if (!any) return false;
+  } while (footers_ && footers_->leaves_out(cells_));
+  check_currencies();
+  return true;
 }
 
 std::vector<std::string> row_reader::unused_columns() const {
@@ -247,10 +352,12 @@ input_row row_reader::read(const text::text_row& cells) const {
     if (!cells.problem.empty()
         && (column > 0 || cells.cells.empty() || !is_utf8(cells.cells[0])))
       continue;
+    const auto& target = targets_[i];
     // Without a mapping, the field decides whether an empty cell is missing or an empty text.
-    const auto value = has_blank_cells() && configs::is_blank(cells.cells[column])
-                           ? std::optional<std::string>(cells.cells[column])
-                           : read_cell(rules_[i], targets_[i], cells);
+    auto value = has_blank_cells() && configs::is_blank(cells.cells[column])
+                     ? std::optional<std::string>(cells.cells[column])
+                     : read_cell(rules_[i], target.kind, cells);
+    if (has_blank_cells() && target.is_optional && cells.cells[column].empty()) value->reset();
     if (!value) {
       if (row.problem.empty()) {
         row.problem = "column " + rule.column + ": " + value.error().context;
@@ -258,6 +365,10 @@ input_row row_reader::read(const text::text_row& cells) const {
       }
       continue;
     }
+    if (*value)
+      if (const auto found = target.values_by_label.find(**value);
+          found != target.values_by_label.end())
+        *value = found->second;
     row.object += row.object.empty() ? '{' : ',';
     configs::append_quoted(row.object, rule.field);
     row.object += ':';

@@ -9,6 +9,7 @@
 #include "tools/client/loader.hpp"
 #include "tools/common/cli.hpp"
 #include "tools/tables/source/cells.hpp"
+#include "tools/tables/source/footers.hpp"
 #include "tools/tables/source/json_rows.hpp"
 #include "tools/tables/source/lines.hpp"
 #include "tools/tables/source/query.hpp"
@@ -30,7 +31,7 @@ struct row_source {
   std::string file;     ///< "-" is standard input
   std::string format;   ///< csv, ndjson, json or xlsx; empty: by the file's content and name
   std::string encoding; ///< empty: recognised over the whole file
-  std::string sheet;    ///< of a workbook; empty: the first visible one
+  std::string sheet;    ///< of a workbook; empty: the visible one that has the table
   std::string map;      ///< mapping file; empty: columns are named as the fields
   database_query query; ///< instead of a file
   std::uint64_t header_row = 0; ///< with the names of the columns; 0: it is searched
@@ -39,6 +40,11 @@ struct row_source {
   std::vector<contracts::field> fields;
   /// In place of `map`, at most one for each field. Other columns are ignored.
   std::vector<configs::field_rule> rules;
+  contracts::label_map labels{}; ///< without a mapping, they can stand for fields and choices
+  bool keeps_footers = false;    ///< totals and notes are records too
+
+  /// Sets `fields` and `labels`.
+  void set_target(const contracts::table& table);
 
   /// Declares FILE and the options.
   void declare(command& to);
@@ -65,9 +71,13 @@ public:
   std::string encoding() const;
   /// What is read of a workbook, such as "sheet May from row 3"; empty for other sources.
   std::string sheet() const;
+  /// Only its name, such as "May".
+  std::string sheet_name() const;
   /// Whether all rows have the same fields.
   bool has_columns() const { return !std::holds_alternative<json_reader>(rows_); }
-  /// Whether an empty text can mean that there is no value, as in an empty cell.
+  /// The totals and notes that were left out so far.
+  footer_list footers() const { return footers_ ? footers_->found() : footer_list(); }
+  /// Whether the fields decide what an empty cell means, and no mapping or database.
   bool has_blank_cells() const { return has_columns() && !is_mapped_ && !is_query(); }
   bool is_query() const { return std::holds_alternative<query_reader>(rows_); }
 
@@ -89,11 +99,23 @@ public:
 private:
   explicit row_reader(table_reader rows) : rows_(std::move(rows)) {}
   result<void> bind(const std::vector<configs::field_rule>& rules);
+  void bind_labels(const row_source& source);
+  void bind_fields(const row_source& source);
+  void check_currencies();
+
+  /// What is known about the field of a rule.
+  struct rule_target {
+    std::optional<contracts::field_kind> kind;
+    bool is_optional = false;
+    configs::translation values_by_label;
+    std::string_view currency; ///< the first symbol in its column
+  };
   table_reader rows_;
   std::vector<std::string> columns_;
   bool is_mapped_ = false;
   std::vector<bound_rule> rules_;
-  std::vector<std::optional<contracts::field_kind>> targets_; ///< of `rules_`
+  std::vector<rule_target> targets_; ///< of `rules_`
+  std::optional<footer_finder> footers_;
   text::text_row cells_;
 };
 

@@ -33,22 +33,20 @@ static json::value text_or_null(const value* held) {
 
 /// The fields of `edited` that have other values in `stored`. A hidden field, which is null
 /// there, counts as edited; the node then refuses its condition.
-static value_map edits_of(value_map edited, const value_map& stored, bool blank_is_missing) {
+static value_map edits_of(value_map edited, const value_map& stored) {
   std::erase_if(edited, [&](const auto& field) {
     const auto* stored_value = find(stored, field.first);
     if (stored_value == nullptr) return field.second.is_null();
     if (stored_value->is_null() || !unreadable_cause(*stored_value).empty()) return false;
-    return *stored_value == field.second
-           || (blank_is_missing && field.second.is_null() && stored_value->to_text().empty());
+    return *stored_value == field.second;
   });
   return edited;
 }
 
-bool edited_rows::reduce(client::input_row& row, bool blank_is_missing) {
+bool edited_rows::reduce(client::input_row& row) {
   if (!row.problem.empty()) return true;
   value_map in_file;
-  if (const auto read = contracts::read_fields(*table_, row.object, blank_is_missing, in_file);
-      !read) {
+  if (const auto read = contracts::read_fields(*table_, row.object, false, in_file); !read) {
     row.problem = read.error().context;
     return true;
   }
@@ -56,18 +54,11 @@ bool edited_rows::reduce(client::input_row& row, bool blank_is_missing) {
   const auto key = contracts::key_of(*table_, in_file);
   if (!key) return true; // the node says what is wrong with it
   auto& known = rows_[std::string(as_text(*key))];
-  if (known.line > 0) {
-    row.problem = "line " + std::to_string(known.line) + " has the same key";
-    return true;
-  }
-  known.line = row.line;
   const auto exported =
       known.exported.empty() ? value_map() : contracts::stored_row(known.exported);
-  const auto edits =
-      known.exported.empty() ? in_file : edits_of(in_file, exported, blank_is_missing);
+  const auto edits = known.exported.empty() ? in_file : edits_of(in_file, exported);
   if (edits.empty()
-      || (known.newest
-          && edits_of(edits, contracts::stored_row(*known.newest), blank_is_missing).empty()))
+      || (known.newest && edits_of(edits, contracts::stored_row(*known.newest)).empty()))
     return false;
   if (known.exported.empty()) return true;
   json::object fields, expected;

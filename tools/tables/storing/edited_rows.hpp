@@ -17,13 +17,12 @@ public:
                                   block_height height);
 
   /// False if nothing is left to store: the row was not edited, or the mesh has its edits.
-  bool reduce(client::input_row& row, bool blank_is_missing);
+  bool reduce(client::input_row& row);
 
 private:
   struct versions {
     bytes exported;              ///< encoded; empty: there was no such row
     std::optional<bytes> newest; ///< only if it differs
-    std::size_t line = 0;        ///< that has had this key
   };
 
   const contracts::table* table_ = nullptr;

@@ -50,7 +50,7 @@ result<bool> row_groups::add(const std::string& value, client::input_row row) {
                                                 + std::to_string(row.line)
                                                 + " have the same key, but another " + field_
                                                 + "; nothing was stored");
-      if (earlier.object == row.object) return false;
+      if (row.problem.empty() && earlier.object == row.object) return false;
       known->second = place;
     }
   }

@@ -31,9 +31,10 @@ result<std::string> find_main_part(const package& parts) {
   if (part.ends_with(".bin")) return other_format("a binary workbook (.xlsb)");
   if (!part.empty()) return part;
   if (parts.has("content.xml")) return other_format("an OpenDocument file (.ods)");
-  return error{errc::malformed,
-               "this is a ZIP archive, but not an XLSX workbook; unpack it first",
-               "not_a_table"};
+  return error{
+      errc::malformed,
+      "this is a ZIP archive, but not an XLSX workbook; unpack it, or pack only one file",
+      "not_a_table"};
 }
 
 cell_value string_value(std::string text) {

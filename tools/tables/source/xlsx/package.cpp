@@ -11,8 +11,6 @@ namespace {
 constexpr std::size_t block_bytes = 64 * 1024;
 constexpr std::size_t max_token_bytes = 4 << 20; ///< the parser keeps a whole tag in memory
 constexpr std::size_t max_depth = 64;
-/// Sheets are packed to about a tenth; a ZIP bomb to a thousandth.
-constexpr std::uint64_t max_packing_ratio = 200;
 
 std::string_view local_name(std::string_view name) {
   return name.substr(name.rfind(text::xml_parser::separator) + 1);
@@ -118,7 +116,7 @@ result<package> package::open(const std::string& file) {
   const auto file_bytes = std::filesystem::file_size(file, failed);
   if (!out.archive_ || failed)
     return make_error(errc::malformed, "this is not an XLSX workbook, or not a complete one");
-  out.max_part_bytes_ = max_description_bytes + max_packing_ratio * file_bytes;
+  out.max_part_bytes_ = max_unpacked_bytes(file_bytes);
   return out;
 }
 

@@ -18,6 +18,11 @@ namespace tallymesh::tally::xlsx {
 /// Unpacked size of a part that is kept in memory, other than the shared strings.
 constexpr std::uint64_t max_description_bytes = 64 << 20;
 
+/// Tables are packed to about a tenth; a ZIP bomb to a thousandth.
+constexpr std::uint64_t max_unpacked_bytes(std::uint64_t packed_bytes) {
+  return max_description_bytes + 200 * packed_bytes;
+}
+
 /// A start tag. Names have no namespace.
 struct element {
   std::string_view name, parent;

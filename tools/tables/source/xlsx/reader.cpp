@@ -3,8 +3,38 @@
 #include "tools/tables/source/xlsx/sheet.hpp"
 
 #include <algorithm>
+#include <set>
 
 namespace tallymesh::tally::xlsx {
+
+namespace {
+
+constexpr std::size_t inspected_rows = 30;
+
+/// A single wide row may be a footer, so this is the width of two rows in succession.
+std::size_t table_width(const std::vector<sheet_row>& first) {
+  std::size_t width = 0, widest = 0, previous = 0;
+  for (const auto& row : first) {
+    width =
+        std::max(width, std::min(row.cells.size(), std::exchange(previous, row.cells.size())));
+    widest = std::max(widest, row.cells.size());
+  }
+  return width < 2 ? widest : width;
+}
+
+/// The most of these headings that one row has.
+std::size_t known_headings(const std::vector<sheet_row>& first,
+                           const std::vector<std::string>& headings) {
+  const std::set<std::string_view> known(headings.begin(), headings.end());
+  std::ptrdiff_t most = 0;
+  for (const auto& row : first)
+    most = std::max(most, std::ranges::count_if(row.cells, [&](const auto& each) {
+                      return known.contains(each.second.text);
+                    }));
+  return static_cast<std::size_t>(most);
+}
+
+} // namespace
 
 struct table_reader::state {
   std::string name;
@@ -17,7 +47,8 @@ struct table_reader::state {
   std::vector<cell_value> cells;     ///< of the last row
 
   result<void> open(const std::string& file);
-  result<std::vector<sheet_row>> first_rows(const std::string& part) const;
+  result<sheet_entry> choose_sheet() const;
+  result<std::vector<sheet_row>> first_rows(const std::string& part, std::size_t after) const;
   result<std::size_t> find_header(const std::vector<sheet_row>& first) const;
   result<sheet_row> read_header();
   result<void> name_columns(sheet_row header, const std::vector<sheet_row>& below);
@@ -41,43 +72,58 @@ struct table_reader::state {
 result<void> table_reader::state::open(const std::string& file) {
   TALLYMESH_TRY(parts, package::open(file));
   TALLYMESH_TRY(book, xlsx::book::read(parts));
-  TALLYMESH_TRY(const auto entry, book.find_sheet(sheet.name));
+  TALLYMESH_TRY(const auto entry, choose_sheet());
   sheet.name = entry.name;
   if (sheet.header_row == 0) {
-    TALLYMESH_TRY(const auto first, first_rows(entry.part));
+    TALLYMESH_TRY(const auto first, first_rows(entry.part, 0));
     TALLYMESH_TRY(sheet.header_row, find_header(first));
   }
-  TALLYMESH_TRY(const auto below, first_rows(entry.part));
+  TALLYMESH_TRY(const auto below, first_rows(entry.part, sheet.header_row));
   TALLYMESH_TRY(rows, sheet_reader::open(parts, book, entry.part));
   TALLYMESH_CHECK(rows->read_merges(parts, entry.part));
   TALLYMESH_TRY(auto header, read_header());
   return name_columns(std::move(header), below);
 }
 
-/// Those after the header, if that is known.
-result<std::vector<sheet_row>> table_reader::state::first_rows(const std::string& part) const {
-  constexpr std::size_t max_rows = 30;
+/// Skips sheets that lack the headings. If none has them, skips covers: short sheets of at most
+/// two columns before a wider one.
+result<sheet_entry> table_reader::state::choose_sheet() const {
+  constexpr std::size_t max_sheets = 16, max_cover_width = 2;
+  auto visible = book.sheets();
+  std::erase_if(visible, [](const auto& each) { return each.is_hidden || each.part.empty(); });
+  if (!sheet.name.empty() || visible.size() < 2) return book.find_sheet(sheet.name);
+  visible.resize(std::min(visible.size(), max_sheets));
+  std::vector<std::size_t> matches, widths;
+  for (const auto& each : visible) {
+    auto first = first_rows(each.part, 0);
+    if (!first && matches.empty()) return first.error();
+    if (!first) first = std::vector<sheet_row>();
+    matches.push_back(known_headings(*first, sheet.headings));
+    const bool is_long = first->size() == inspected_rows;
+    widths.push_back(std::min(is_long ? SIZE_MAX : table_width(*first), max_cover_width + 1));
+  }
+  const auto most = std::ranges::max(matches);
+  for (std::size_t i = 0; i < visible.size(); ++i)
+    if (2 * matches[i] > most) return visible[i];
+  return visible[static_cast<std::size_t>(std::ranges::max_element(widths) - widths.begin())];
+}
+
+result<std::vector<sheet_row>> table_reader::state::first_rows(const std::string& part,
+                                                               std::size_t after) const {
   TALLYMESH_TRY(const auto start, sheet_reader::open(parts, book, part));
   std::vector<sheet_row> out;
-  while (out.size() < max_rows) {
+  while (out.size() < inspected_rows) {
     TALLYMESH_TRY(auto row, start->next());
     if (!row) break;
-    if (row->number > sheet.header_row) out.push_back(std::move(*row));
+    if (row->number > after) out.push_back(std::move(*row));
   }
   return out;
 }
 
-/// Titles above a table are narrow: they have at most half as many cells as the table. A single
-/// wide row may be a footer, so the width is that of two rows in succession.
+/// Titles above a table are narrow: they have at most half as many cells as the table.
 result<std::size_t>
 table_reader::state::find_header(const std::vector<sheet_row>& first) const {
-  std::size_t width = 0, widest = 0, previous = 0;
-  for (const auto& row : first) {
-    width =
-        std::max(width, std::min(row.cells.size(), std::exchange(previous, row.cells.size())));
-    widest = std::max(widest, row.cells.size());
-  }
-  if (width < 2) width = widest;
+  const auto width = table_width(first);
   if (first.empty())
     return error{errc::malformed,
                  "the sheet " + sheet.name
@@ -190,7 +236,7 @@ result<bool> table_reader::next(text::text_row& out) {
   else if (!row.cells.empty())
     out.problem = state_->place(row.number, row.cells.begin()->first)
                   + "the column has no name in row " + std::to_string(state_->sheet.header_row)
-                  + "; give it one (with # in front to ignore it), or use --header-row";
+                  + "; give it one, or use --header-row";
   return true;
 }
 

@@ -186,6 +186,8 @@ exit_code show_and_ask(const reconcile_options& options, const result<reconcile_
     print_reconciliation(std::cout, *done, options.rows);
   if (args.output == output_format::csv && !not_compared(*done).empty())
     std::cerr << printable(verdict_of(*done)) << '\n';
+  if (args.output == output_format::csv && done->footers.count > 0)
+    std::cerr << done->footers.summary() << '\n';
   if (!options.report.empty())
     if (const auto written = write_report(options.report, *done); !written)
       return report(written.error());

@@ -3,6 +3,7 @@
 #include "tools/common/operations.hpp"
 #include "tools/tables/reconcile/table_snapshot.hpp"
 #include "tools/tables/source/cells.hpp"
+#include "tools/tables/source/exports.hpp"
 #include "tools/tables/source/rows.hpp"
 #include "tools/tally/groups.hpp"
 
@@ -41,15 +42,21 @@ std::string json_line(const value_map& row, const std::vector<std::string>& colu
   return json::serialize(out);
 }
 
-std::string csv_line(const value_map& row, const std::vector<std::string>& columns) {
+std::string csv_line(const value_map& row, const std::vector<std::string>& columns,
+                     export_marker& marker) {
+  std::vector<std::optional<std::string>> cells(columns.size());
+  for (std::size_t i = 0; i < columns.size(); ++i)
+    if (const auto* content = find(row, columns[i]);
+        content != nullptr && !content->is_null() && unreadable_cause(*content).empty())
+      cells[i] = content->to_text();
+  marker.mark(cells);
   std::string out;
-  for (const auto& name : columns) {
-    const auto* content = find(row, name);
-    if (&name != columns.data()) out += ',';
-    if (content == nullptr) continue;
+  for (std::size_t i = 0; i < columns.size(); ++i) {
+    const auto* content = find(row, columns[i]);
+    if (i > 0) out += ',';
+    if (cells[i]) out += csv_cell(*cells[i]);
     // `tally store` refuses this mark, while an empty cell would remove the value.
-    out += unreadable_cause(*content).empty() ? csv_cell(content->to_text())
-                                              : std::string(unreadable_mark);
+    if (content != nullptr && !unreadable_cause(*content).empty()) out += unreadable_mark;
   }
   return out;
 }
@@ -106,6 +113,7 @@ exit_code export_table(export_options& options, const std::string& full_name) {
       out << (&each == columns.data() ? "" : ",") << each;
     out << line_end;
   }
+  export_marker marker(*table, columns, false);
   std::uint64_t count = 0;
   std::map<std::string, std::uint64_t> unreadable; // by field and cause
   std::optional<progress> bar;                     // not between rows on a terminal
@@ -124,7 +132,7 @@ exit_code export_table(export_options& options, const std::string& full_name) {
             if (const auto* held = csv ? find(row, time) : nullptr;
                 held && unreadable_cause(*held).empty())
               put(row, time, local_datetime(held->to_text()));
-          out << (csv ? csv_line(row, columns) : json_line(row, columns)) << line_end;
+          out << (csv ? csv_line(row, columns, marker) : json_line(row, columns)) << line_end;
           ++count;
         }
         if (!out.flush()) return make_error(errc::storage, unwritable);
@@ -171,7 +179,7 @@ void add_export(command& program) {
                     "Directory for one file per table; default: standard output");
   subcommand.option(
       "--format", options->format,
-      "ndjson, or csv for spreadsheets (where an empty text cannot be told from none)");
+      "ndjson, or csv for spreadsheets (where #TEXT: marks a text that would be misread)");
   subcommand.option("--at", options->height, "Height of the block; default: the newest", 1,
                     INT64_MAX);
   subcommand.flag("--last-change", options->with_last_change,

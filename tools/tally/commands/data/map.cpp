@@ -21,14 +21,17 @@ struct guess_options {
 
 result<std::vector<sampled_column>> read_sample(const row_source& source) {
   std::vector<sampled_column> out;
-  TALLYMESH_CHECK(sample_rows(source, rows_read, [&](const std::vector<named_cell>& row) {
-    for (const auto& cell : row) {
-      auto at = std::ranges::find(out, cell.column, &sampled_column::name);
-      if (at == out.end()) at = out.insert(at, {cell.column, {}});
-      if (!cell.text.empty()) at->values.push_back(cell);
-    }
-  }));
+  TALLYMESH_TRY(const auto sample,
+                sample_rows(source, rows_read, [&](const std::vector<named_cell>& row) {
+                  for (const auto& cell : row) {
+                    auto at = std::ranges::find(out, cell.column, &sampled_column::name);
+                    if (at == out.end()) at = out.insert(at, {cell.column, {}});
+                    if (!cell.text.empty()) at->values.push_back(cell);
+                  }
+                }));
   if (out.empty()) return make_error(errc::bad_config, source.name() + " has no valid rows");
+  if (!sample.sheet.empty()) std::cerr << "read " << printable(sample.sheet) << '\n';
+  if (sample.footers.count > 0) std::cerr << sample.footers.summary() << '\n';
   return out;
 }
 

@@ -10,6 +10,7 @@
 #include "tools/tally/certificates/receipt_verifier.hpp"
 #include "tools/tally/groups.hpp"
 
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <charconv>
 #include <iostream>
 
@@ -62,6 +63,7 @@ struct store_result {
   load_summary done;
   std::string encoding; ///< of the file
   std::string sheet;    ///< as row_reader names it
+  footer_list footers;
 };
 
 constexpr std::size_t refused_shown = 10;
@@ -79,15 +81,11 @@ json::array refused_as_json(const load_summary& done) {
 
 json::value dry_run_as_json(const store_result& x) {
   const auto& done = x.done;
-  return {{"not_tried", done.stored},
-          {"new", done.created},
-          {"changed", done.changed},
-          {"returned", done.returned},
-          {"unchanged", done.unchanged},
-          {"refused", done.refused},
-          {"encoding", x.encoding},
-          {"sheet", x.sheet},
-          {"first_refused", refused_as_json(done)}};
+  return {{"not_tried", done.stored},       {"new", done.created},
+          {"changed", done.changed},        {"returned", done.returned},
+          {"unchanged", done.unchanged},    {"refused", done.refused},
+          {"encoding", x.encoding},         {"sheet", x.sheet},
+          {"footers", x.footers.to_json()}, {"first_refused", refused_as_json(done)}};
 }
 
 json::value as_json(const store_result& x) {
@@ -99,6 +97,7 @@ json::value as_json(const store_result& x) {
           {"first_refused", refused_as_json(done)},
           {"encoding", x.encoding},
           {"sheet", x.sheet},
+          {"footers", x.footers.to_json()},
           {"resent", done.resent},
           {"last_height", done.last_height},
           {"took_ms", ms},
@@ -195,11 +194,9 @@ result<void> link_correction(const std::string& id, const gateway& at,
 }
 
 /// 0 if the row has no valid key; the node will refuse it.
-std::uint64_t key_hash_of(const contracts::table& table, const input_row& row,
-                          bool blank_is_missing) {
+std::uint64_t key_hash_of(const contracts::table& table, const input_row& row) {
   value_map fields;
-  if (!row.problem.empty()
-      || !contracts::read_fields(table, row.object, blank_is_missing, fields))
+  if (!row.problem.empty() || !contracts::read_fields(table, row.object, false, fields))
     return 0;
   const auto key = contracts::key_of(table, fields);
   const std::hash<std::string_view> hash_of;
@@ -243,7 +240,7 @@ public:
     TALLYMESH_TRY(contract_, contract_in_force(client_, target.contract));
     declared = is_call ? nullptr : contract_.find_table(target.table);
     if (declared != nullptr)
-      source.fields = declared->fields;
+      source.set_target(*declared);
     else if (const auto* action = contract_.find_action(target.table))
       source.fields = action->params;
     if (declared != nullptr && !options_.allows_erased) {
@@ -257,13 +254,23 @@ public:
     return {};
   }
 
+  /// Refuses the row if an earlier one has its key.
+  void note_key(input_row& row) {
+    if (declared != nullptr) row.key_hash = key_hash_of(*declared, row);
+    if (row.key_hash == 0) return;
+    const first_use own{row.line, std::hash<std::string>()(row.object)};
+    const auto [first, is_new] = keys_.try_emplace(row.key_hash, own);
+    if (is_new || (repeats_rows && first->second.row_hash == own.row_hash)) return;
+    row.problem = "line " + std::to_string(first->second.line)
+                  + " has the same key; keep only the right one of them";
+  }
+
   /// False if the row need not be sent.
   result<bool> prepare(input_row& row) {
     if (declared == nullptr) return true;
+    note_key(row);
     TALLYMESH_CHECK(erased_.refuse_if_erased(client_, row));
-    if (!options_.is_dry_run)
-      row.key_hash = key_hash_of(*declared, row, reader->has_blank_cells());
-    if (!edited_ || edited_->reduce(row, reader->has_blank_cells())) return true;
+    if (!edited_ || edited_->reduce(row)) return true;
     ++left_out;
     return false;
   }
@@ -284,8 +291,13 @@ public:
   std::optional<row_reader> reader;
   std::uint64_t total = 0;    ///< 0: not known
   std::uint64_t left_out = 0; ///< unchanged rows that were not sent
+  bool repeats_rows = false;  ///< a head is in each of its lines
 
 private:
+  struct first_use {
+    std::size_t line = 0, row_hash = 0;
+  };
+
   result<void> count(const std::string& table) {
     lost_zeros codes(client_, table);
     TALLYMESH_TRY(auto counted, count_rows(source, [&](const auto& rows, const auto& row) {
@@ -303,6 +315,7 @@ private:
   contracts::contract contract_;
   erased_rows erased_;
   std::optional<edited_rows> edited_;
+  boost::unordered_flat_map<std::uint64_t, first_use> keys_; ///< by key_hash
 };
 
 result<void> collect(row_feed& feed, bool are_lines, const std::string& field,
@@ -340,7 +353,6 @@ load_settings settings_for(const store_options& options, const row_feed& feed,
       operations == 0
           ? options.request_rows
           : std::clamp<std::uint64_t>(operations / (2 * gateways), 1, options.request_rows);
-  settings.blank_is_missing = feed.reader->has_blank_cells();
   return settings;
 }
 
@@ -356,7 +368,10 @@ result<load_summary> send_rows(const store_options& options, const table_name& t
   for (std::uint64_t sent = 0;; ++number) {
     TALLYMESH_TRY(auto row, feed.reader->next());
     if (!row || number >= part.last) break;
-    if (number < part.first) continue;
+    if (number < part.first) {
+      feed.note_key(*row);
+      continue;
+    }
     TALLYMESH_TRY(const bool is_needed, feed.prepare(*row));
     if (!is_needed) continue;
     const auto to = sent++ / settings.request_rows % gateways.size();
@@ -370,6 +385,7 @@ result<load_summary> send_rows(const store_options& options, const table_name& t
 row_source source_of_lines(const store_options& options) {
   auto source = options.lines.file == options.source.file ? options.source : options.lines;
   source.encoding = options.source.encoding;
+  source.keeps_footers = options.source.keeps_footers;
   source.map = options.lines.map;
   if (!options.lines.sheet.empty()) source.sheet = options.lines.sheet;
   return source;
@@ -379,6 +395,7 @@ result<load_summary> send_transactions(const store_options& options, const table
                                        const std::vector<gateway>& gateways,
                                        client::connection& client, row_feed& feed) {
   row_groups collected(options.group_by);
+  feed.repeats_rows = options.lines.file == options.source.file;
   TALLYMESH_CHECK(collect(feed, false, options.group_by, collected));
   table_name lines_table;
   if (!options.lines_table.empty()) {
@@ -387,13 +404,10 @@ result<load_summary> send_transactions(const store_options& options, const table
     TALLYMESH_CHECK(lines.open(lines_table, false, true));
     TALLYMESH_TRY(const auto field,
                   group_field_of(*lines.declared, feed.declared, options.group_by));
-    if (lines.reader->has_blank_cells() != feed.reader->has_blank_cells())
-      return make_error(
-          errc::bad_config,
-          "an empty text has another meaning in --lines than in "
-          "the first file; use the same format, and a mapping for both or neither");
     TALLYMESH_CHECK(collect(lines, true, field, collected));
     feed.left_out += lines.left_out;
+    if (const auto footers = lines.reader->footers(); footers.count > 0)
+      std::cerr << printable(lines.source.name()) << ": " << footers.summary() << '\n';
   }
   const auto& groups = collected.groups();
   auto settings = settings_for(options, feed, groups.size(), gateways.size());
@@ -440,7 +454,8 @@ result<store_result> store(const store_options& options) {
   if (!options.refused.empty()) {
     TALLYMESH_CHECK(write_refused(feed.source, done.first_refused, options.refused));
   }
-  return store_result{std::move(done), feed.reader->encoding(), feed.reader->sheet()};
+  return store_result{std::move(done), feed.reader->encoding(), feed.reader->sheet(),
+                      feed.reader->footers()};
 }
 
 exit_code run_store(const store_options& options, const invocation& args) {
@@ -451,6 +466,7 @@ exit_code run_store(const store_options& options, const invocation& args) {
   } else {
     options.is_dry_run ? print_dry_run(*done) : print(*done);
     print_refused(done->done, options);
+    if (done->footers.count > 0) std::cout << done->footers.summary() << '\n';
     if (options.verify.is_on) std::cout << "verified: a quorum has signed each receipt\n";
   }
   return done->done.refused > 0 ? exit_code::differs : exit_code::ok;
@@ -513,7 +529,7 @@ void add_store(command& program) {
       "Store the rows of a CSV or JSON file in a table.\nWaits until all rows are final. "
       "Rows that the contract refuses are reported with their line, and\nthe exit code is 1; "
       "all other rows are stored. Rows that the mesh already has add\nnothing to the chain. If "
-      "a key comes twice, the later row is stored last.",
+      "a key comes twice, the later row is refused.",
       {"tally store cities.csv --table divisions.cities",
        "tally store cities.csv --table divisions.cities --dry-run",
        "tally store cities.csv --table divisions.cities --refused again.csv",
@@ -524,7 +540,8 @@ void add_store(command& program) {
        "tally store lines.csv --table trade.lines --group-by order_id",
        "tally store lines.csv --table trade.lines --atomic",
        "tally store usage.csv --call interconnect.collect",
-       "zcat rows.ndjson.gz | tally store - --encoding UTF-8 --table divisions.villages"});
+       "tally store rows.ndjson.gz --table divisions.villages",
+       "xzcat rows.ndjson.xz | tally store - --encoding UTF-8 --table divisions.villages"});
   options->source.declare(store);
   store.option("--table", options->table, "Table to store to: contract.table");
   store.option("--call", options->call,

@@ -1,0 +1,159 @@
+// Files as clerks and billing systems write them: footers, archives, widths and marks.
+#include "tools/tables/source/archive.hpp"
+#include "tools/tables/source/exports.hpp"
+#include "tools/tables/source/rows.hpp"
+
+#include <boost/test/unit_test.hpp>
+#include <filesystem>
+#include <fstream>
+#include <unistd.h>
+#include <zlib.h>
+
+namespace cli_files_tests {
+
+using namespace tallymesh;
+using namespace tallymesh::tally;
+
+namespace {
+
+struct scratch_files {
+  scratch_files() { std::filesystem::create_directory(folder); }
+  ~scratch_files() { std::filesystem::remove_all(folder); }
+
+  std::string write(const std::string& name, const std::string& content) const {
+    std::ofstream(folder / name, std::ios::binary) << content;
+    return folder / name;
+  }
+
+  std::string gzip(const std::string& name, const std::string& content, int times = 1) const {
+    auto* const file = ::gzopen((folder / name).c_str(), "ab");
+    for (int i = 0; i < times; ++i)
+      ::gzwrite(file, content.data(), static_cast<unsigned>(content.size()));
+    ::gzclose(file);
+    return folder / name;
+  }
+
+  /// Each record with | after its cells, ! for a refused row, and the lines that were left out.
+  static std::string records_of(const row_source& source) {
+    auto reader = row_reader::open(source);
+    if (!reader) return reader.error().context;
+    std::string out;
+    while (reader->next_cells().value()) {
+      const auto& row = reader->cells();
+      for (std::size_t i = 0; row.problem.empty() && i < row.cells.size(); ++i)
+        out += std::string(row.cells[i]) + "|";
+      out += row.problem.empty() ? " " : "! ";
+    }
+    for (const auto& each : reader->footers().first)
+      out += "-" + std::to_string(each.line);
+    return out;
+  }
+
+  std::string records(const std::string& content, const std::string& map = "") const {
+    return records_of(
+        {.file = write("a.txt", content), .map = map.empty() ? "" : write("m.toml", map)});
+  }
+
+  std::filesystem::path folder =
+      std::filesystem::temp_directory_path() / ("files" + std::to_string(::getpid()));
+};
+
+} // namespace
+
+BOOST_FIXTURE_TEST_SUITE(files, scratch_files)
+
+BOOST_AUTO_TEST_CASE(totals_that_agree_and_notes_below_them_are_left_out) {
+  const std::string rows = "id,amount\na,10.50\nb,20\n", kept = "a|10.50| b|20| ";
+  for (const std::string label : {"合计", "合\u3000计：", "Total", "GRAND TOTAL", "浙江小计"})
+    BOOST_TEST(records(rows + label + ",30.5\n") == kept + "-4");
+  BOOST_TEST(records(rows + "合计,30.50\n审核人,李娜\nPrepared by: Li\n") == kept + "-4-5-6");
+  BOOST_TEST(records(rows + "小计,30.50\nc,(1)\n小计,-1\n总计,¥29.50\n")
+             == kept + "c|(1)| -4-6-7");
+  BOOST_TEST(records("id,price,amount\na,2,4\nb,4,8\nTotal,3,12\n") == "a|2|4| b|4|8| -4");
+  BOOST_TEST(records("id,name,amount\na,x,4\nb,y,8\nTotal,2,12\n") == "a|x|4| b|y|8| -4");
+}
+
+BOOST_AUTO_TEST_CASE(a_total_that_does_not_agree_is_refused) {
+  const std::string rows = "id,amount\na,10.50\nb,20\n", kept = "a|10.50| b|20| ";
+  for (const std::string line : {"合计,30.51", "Total,30", "Total,2", "Total,0", "合计,"})
+    BOOST_TEST(records(rows + line) == kept + "! ");
+  BOOST_TEST(records("id,count,amount\na,1,4\nb,2,8\n合计,3,13\n") == "a|1|4| b|2|8| ! ");
+  BOOST_TEST(records(rows + "合计,30.50\n李娜,\n") == kept + "! -4");
+}
+
+BOOST_AUTO_TEST_CASE(records_that_resemble_footers_stay) {
+  BOOST_TEST(records("id,n\na,5\nTotal Energies,5\n审核,6\n")
+             == "a|5| Total Energies|5| 审核|6| ");
+  BOOST_TEST(records("id,land,n\nTotal,France,5\n") == "Total|France|5| ");
+  BOOST_TEST(records("id,n\na,5\n合计,5\n注射器,7\n") == "a|5| 注射器|7| -3");
+  BOOST_TEST(records("id,body\na,b\nNote: x,y\n") == "a|b| ! ");
+  BOOST_TEST(records_of({.file = write("a.csv", "id,n\na,5\nTotal,5\n"), .keeps_footers = true})
+             == "a|5| Total|5| ");
+}
+
+BOOST_AUTO_TEST_CASE(other_separators_count_only_without_a_usual_one) {
+  BOOST_TEST(records("a|b\n1,5|2\n") == "1,5|2| ");
+  BOOST_TEST(records("a\x01z\n1\x01x\n") == "1|x| ");
+  BOOST_TEST(records("a|b|c,d\n1,2\n") == "1|2| ");
+  BOOST_TEST(records("1|@|2|3\n", "[[file]]\nname = 'a.txt'\nseparator = '|@|'\n"
+                                  "columns = ['a', '_']\nfields = { a = 'a' }")
+             == "1|2|3| ");
+}
+
+BOOST_AUTO_TEST_CASE(aligned_values_belong_to_the_name_above_them) {
+  BOOST_TEST(records("id    name      amount\n"
+                     "--    ----      ------\n"
+                     "a     李 娜       1.50\n"
+                     "b                22.50\n"
+                     "c            3\n"
+                     "d     reaches the next\n")
+             == "a|李 娜|1.50| b||22.50| ! ! ");
+}
+
+BOOST_AUTO_TEST_CASE(the_widths_of_a_record_are_bytes_of_its_encoding) {
+  const std::string map = "[[file]]\nname = 'a.txt'\nrecord = 'D{name:6}{n:3}'\n"
+                          "fields = { name = 'name', n = 'n' }";
+  BOOST_TEST(records("D李娜  1\nDab    022\nDab    02\nDab    0223\nXab    022\n", map)
+             == "李娜|1| ab|022| ! ! ! ");
+  BOOST_TEST(records_of({.file = write("a.txt", "D\xC0\xEE\xC4\xC8    1\n"),
+                         .encoding = "GB18030",
+                         .map = write("m.toml", map)})
+             == "李娜|1| ");
+}
+
+BOOST_AUTO_TEST_CASE(amounts_have_one_sign_and_a_column_has_one_currency) {
+  const auto amount = [](std::string_view written) {
+    const auto read = configs::read_value({.as = configs::reading_as::number}, written);
+    return read ? *read : "refused";
+  };
+  for (const auto* each : {"(30.00)", "30.00-", "−30.00", "-¥30.00", "¥-30.00", "($30.00)"})
+    BOOST_TEST(amount(each) == "-30.00");
+  for (const auto* each : {"¥1,200.00", "1,200.00元", "€ 1200.00", "+1200.00"})
+    BOOST_TEST(amount(each) == "1200.00");
+  for (const auto* each : {"(-5)", "-5-", "(5", "¥", "$5€", "-¥-5", "()", "5万元", "- 5"})
+    BOOST_TEST(amount(each) == "refused");
+  BOOST_TEST(records("n\n¥1\n2\n3元\n$4\n", "fields.n = { from = 'n', as = 'number' }")
+             == "¥1| 2| 3元| ! ");
+}
+
+BOOST_AUTO_TEST_CASE(a_gzip_file_is_read_whole_or_not_at_all) {
+  gzip("two.csv.gz", "id\na\n");
+  BOOST_TEST(records_of({gzip("two.csv.gz", "b\n")}) == "a| b| ");
+  const auto cut = gzip("cut.gz", "id\na\n");
+  std::filesystem::resize_file(cut, std::filesystem::file_size(cut) - 4);
+  BOOST_TEST(row_reader::open({cut}).error().reason == "damaged_archive");
+  const auto bomb = unpack(gzip("bomb.gz", std::string(1 << 20, 'a'), 100),
+                           [](std::string_view) { return result<void>(); });
+  BOOST_TEST(bomb.error().reason == "unpacks_too_large");
+}
+
+BOOST_AUTO_TEST_CASE(only_marks_change_a_text) {
+  BOOST_TEST(unmarked_text("'=1+1").value() == "=1+1");
+  BOOST_TEST(unmarked_text("#TEXT:a%0d%25 5%").value() == "a\r% 5%");
+  for (const auto* each : {"'", "'tis", "''=1", "#TEXT", "#TEXT:%ff"})
+    BOOST_TEST(!unmarked_text(each).has_value());
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace cli_files_tests

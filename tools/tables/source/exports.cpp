@@ -1,0 +1,143 @@
+#include "tools/tables/source/exports.hpp"
+
+#include "messages/base/ascii.hpp"
+#include "messages/base/bytes.hpp"
+#include "messages/base/unicode.hpp"
+#include "tools/cli/output.hpp"
+#include "tools/tables/source/cells.hpp"
+
+#include <algorithm>
+#include <cstdio>
+#include <map>
+
+namespace tallymesh::tally {
+
+namespace {
+
+/// `prefix`: of the names in `labels`.
+configs::translation names_by_label(const contracts::label_map& labels,
+                                    const std::string& prefix,
+                                    const std::vector<std::string>& names) {
+  configs::translation out;
+  std::map<std::string, std::set<std::string>> meanings;
+  for (const auto& name : names) {
+    meanings[plain_name(name)].insert(name);
+    const auto found = labels.find(prefix + name);
+    if (found == labels.end()) continue;
+    for (const auto& [language, label] : found->second) {
+      meanings[plain_name(label)].insert(name);
+      out.emplace(label, name);
+    }
+  }
+  std::erase_if(out,
+                [&](const auto& each) { return meanings[plain_name(each.first)].size() > 1; });
+  return out;
+}
+
+} // namespace
+
+std::optional<std::string> unmarked_text(std::string_view content) {
+  if (content.starts_with('\'')) {
+    const auto rest = content.substr(1);
+    if (cli::spreadsheet_cell(rest) == cli::csv_cell(cli::printable_lines(rest)))
+      return std::nullopt;
+    return std::string(rest);
+  }
+  if (!content.starts_with(text_mark)) return std::nullopt;
+  std::string out;
+  for (auto at = text_mark.size(); at < content.size(); ++at) {
+    const auto byte = content[at] == '%' ? from_hex(content.substr(at + 1, 2)) : std::nullopt;
+    const bool is_escape = byte && byte->size() == 1;
+    out += is_escape ? static_cast<char>(byte->front()) : content[at];
+    at += is_escape ? 2 : 0;
+  }
+  return is_utf8(out) ? std::optional(std::move(out)) : std::nullopt;
+}
+
+/// No column counts as used, so it takes at least those rows for totals that any reader does.
+export_marker::export_marker(const contracts::table& table,
+                             const std::vector<std::string>& names, bool is_for_people)
+    : table_(table), is_for_people_(is_for_people), footers_(names, {}) {
+  using contracts::field_kind;
+  for (const auto& name : names) {
+    const auto* field = table.find_field(name);
+    const bool has_texts =
+        field != nullptr
+        && (field->kind == field_kind::text || field->kind == field_kind::one_of
+            || field->kind == field_kind::bytes || field->kind == field_kind::json);
+    fields_.push_back(has_texts ? field : nullptr);
+  }
+}
+
+bool export_marker::is_misread(const contracts::field& field,
+                               const std::string& content) const {
+  if (content.empty())
+    return field.optional || field.kind != contracts::field_kind::text
+           || std::ranges::count(table_.key, &field - table_.fields.data()) > 0;
+  return configs::is_blank(content) || configs::is_rounded_number(content)
+         || content == unreadable_mark || unmarked_text(content)
+         || (is_for_people_ ? find_unsafe(content) : content.find('\0')) != content.npos;
+}
+
+static std::string with_text_mark(std::string_view content) {
+  std::string out(text_mark);
+  while (!content.empty()) {
+    const auto [code, size] = first_code_point(content);
+    const auto character = content.substr(0, std::max<std::size_t>(size, 1));
+    content.remove_prefix(character.size());
+    if (code != '%' && !is_unsafe(code)) {
+      out += character;
+      continue;
+    }
+    for (const unsigned char byte : character) {
+      char escape[4];
+      std::snprintf(escape, sizeof escape, "%%%02x", byte);
+      out += escape;
+    }
+  }
+  return out;
+}
+
+void export_marker::mark(std::vector<std::optional<std::string>>& cells) {
+  text::text_row row;
+  for (std::size_t i = 0; i < cells.size(); ++i) {
+    if (cells[i] && fields_[i] && is_misread(*fields_[i], *cells[i]))
+      cells[i] = with_text_mark(*cells[i]);
+    row.cells.push_back(cells[i] ? std::string_view(*cells[i]) : "");
+  }
+  for (std::size_t i = 0; i < cells.size() && !footers_.is_record(row); ++i)
+    if (!row.cells[i].empty()) row.cells[i] = cells[i].emplace(with_text_mark(row.cells[i]));
+  footers_.leaves_out(row);
+}
+
+zoned_heading split_heading(const std::string& heading) {
+  const auto open = heading.rfind(" (");
+  if (open == heading.npos || !heading.ends_with(')')) return {heading, ""};
+  auto name = heading.substr(open + 2, heading.size() - open - 3);
+  if (!configs::is_time_zone(name)) return {heading, ""};
+  return {heading.substr(0, open), std::move(name)};
+}
+
+std::string plain_name(std::string_view name) {
+  std::string out;
+  for (const char c : name)
+    if (std::string_view(" _-.").find(c) == std::string_view::npos) out += to_lower(c);
+  return out;
+}
+
+configs::translation fields_by_label(const contracts::label_map& labels,
+                                     const std::vector<contracts::field>& fields) {
+  std::vector<std::string> names;
+  for (const auto& each : fields)
+    names.push_back(each.name);
+  return names_by_label(labels, "", names);
+}
+
+configs::translation values_by_label(const contracts::label_map& labels,
+                                     const contracts::field& field) {
+  if (field.kind == contracts::field_kind::boolean)
+    return {{"Yes", "true"}, {"No", "false"}, {"是", "true"}, {"否", "false"}};
+  return names_by_label(labels, field.name + ".", field.choices);
+}
+
+} // namespace tallymesh::tally

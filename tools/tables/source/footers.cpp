@@ -1,0 +1,271 @@
+#include "tools/tables/source/footers.hpp"
+
+#include "messages/base/ascii.hpp"
+#include "messages/base/bytes.hpp"
+#include "tools/cli/output.hpp"
+
+#include <algorithm>
+#include <boost/algorithm/string/erase.hpp>
+#include <boost/json.hpp>
+
+namespace tallymesh::tally {
+
+namespace {
+
+constexpr std::int64_t billion = 1'000'000'000;
+
+constexpr std::string_view chinese_totals[] = {"合计", "总计", "小计", "共计", "汇总",
+                                               "合計", "總計", "小計", "共計"};
+constexpr std::string_view english_totals[] = {"total", "totals", "subtotal", "sub-total",
+                                               "grandtotal"};
+constexpr std::string_view note_starts[] = {
+    "制表",       "审核",       "复核",      "审批", "经办",       "填表",       "填报",
+    "负责人",     "单位负责人", "签字",      "盖章", "备注",       "注",         "说明",
+    "打印",       "导出",       "製表",      "審核", "preparedby", "reviewedby", "reviewer",
+    "approvedby", "checkedby",  "signature", "note"};
+
+/// What the first cell of a row says.
+struct row_label {
+  bool is_total = false;
+  bool is_chinese = false;
+  bool is_exact = false; ///< "Total", but not "Total Energies" or "浙江小计"
+  bool is_subtotal = false;
+  bool is_note = false;
+  bool has_colon = false;
+  bool is_signature = false; ///< "审核人", "Reviewed by"
+};
+
+row_label label_in(std::string_view content) {
+  constexpr std::size_t max_label_bytes = 60, max_note_suffix_bytes = 6; // as in 打印时间
+  const auto colon = std::min(content.find(':'), content.find("："));
+  const auto head =
+      trim(content.substr(0, std::min({colon, content.find('('), content.find("（")})));
+  if (head.empty() || head.size() > max_label_bytes || configs::is_digit(head.back()))
+    return {};
+  const auto lower = to_lower(head);
+  auto word = boost::erase_all_copy(lower, "\u3000");
+  std::erase(word, ' ');
+  row_label out;
+  out.has_colon = colon != content.npos;
+  out.is_signature = word.ends_with("人") || word.ends_with("by");
+  out.is_chinese = std::ranges::any_of(chinese_totals, [&](std::string_view each) {
+    return word.starts_with(each) || word.ends_with(each);
+  });
+  out.is_exact =
+      std::ranges::count(chinese_totals, word) + std::ranges::count(english_totals, word) > 0;
+  out.is_total = out.is_chinese || out.is_exact
+                 || std::ranges::any_of(english_totals, [&](std::string_view each) {
+                      return lower.substr(0, lower.find(' ')) == each
+                             || lower.substr(lower.rfind(' ') + 1) == each;
+                    });
+  out.is_subtotal = !out.is_exact || word.starts_with("小") || word.starts_with("sub");
+  out.is_note = std::ranges::any_of(note_starts, [&](std::string_view each) {
+    return word.starts_with(each) && word.size() <= each.size() + max_note_suffix_bytes;
+  });
+  return out;
+}
+
+/// Also true for a dash, and for a cell that is merged with the label.
+bool says_nothing(const text::text_row& row, std::size_t at) {
+  constexpr std::string_view dashes[] = {"-", "--", "—", "——", "/"};
+  return configs::is_blank(row.cells[at]) || text::is_unreadable(row.type(at))
+         || std::ranges::count(dashes, trim(row.cells[at])) > 0;
+}
+
+/// Such a number needs no conversion, which saves time in each row.
+bool is_plain_number(std::string_view number, bool decimal_comma) {
+  const auto point = number.find('.');
+  return configs::is_digits(number.substr(0, point))
+         && (point == number.npos
+             || (!decimal_comma && configs::is_digits(number.substr(point + 1))));
+}
+
+std::size_t first_filled(const text::text_row& row) {
+  std::size_t at = 0;
+  while (at < row.cells.size() && says_nothing(row, at))
+    ++at;
+  return at;
+}
+
+} // namespace
+
+std::string footer_list::summary() const {
+  std::vector<std::string> parts;
+  for (const auto& each : first)
+    parts.push_back("line " + std::to_string(each.line) + " (" + cli::printable(each.text)
+                    + (each.is_total ? ", agrees with the rows)" : ")"));
+  if (count > first.size()) parts.push_back(cli::grouped(count - first.size()) + " more");
+  return count == 0 ? "" : "left out as totals or notes: " + cli::joined(parts);
+}
+
+boost::json::value footer_list::to_json() const {
+  boost::json::array lines;
+  for (const auto& each : first)
+    lines.push_back({{"line", each.line}, {"text", each.text}, {"is_total", each.is_total}});
+  return {{"count", count}, {"first", std::move(lines)}};
+}
+
+footer_finder::footer_finder(const std::vector<std::string>& names,
+                             const std::vector<configs::bound_rule>& rules) {
+  for (const auto& each : names)
+    sums_.emplace_back().name = each;
+  for (const auto& each : rules) {
+    if (each.rule.column.empty()) continue;
+    sums_[each.column].is_used = true;
+    sums_[each.column].decimal_comma |= each.rule.decimal_comma;
+  }
+}
+
+std::optional<footer_finder::billionths> footer_finder::number_at(const text::text_row& row,
+                                                                  std::size_t at) const {
+  constexpr std::size_t max_whole_digits = 19, decimals = 9;
+  const bool is_typed = row.type(at) == text::cell_type::number;
+  if (at >= sums_.size() || (!is_typed && row.type(at) != text::cell_type::untyped))
+    return std::nullopt;
+  std::string_view number = row.cells[at];
+  std::string converted;
+  if (!is_typed && !is_plain_number(number, sums_[at].decimal_comma)) {
+    auto read = configs::read_value(
+        {.as = configs::reading_as::number, .decimal_comma = sums_[at].decimal_comma}, number);
+    if (!read) return std::nullopt;
+    number = converted = std::move(*read);
+  }
+  const bool is_negative = number.starts_with('-');
+  number.remove_prefix(is_negative ? 1 : 0);
+  const auto point = std::min(number.find('.'), number.size());
+  if (point > max_whole_digits) return std::nullopt;
+  billionths out = 0;
+  for (std::size_t i = 0; i <= point + decimals; ++i)
+    if (i != point) out = out * 10 + (i < number.size() ? number[i] - '0' : 0);
+  return is_negative ? -out : out;
+}
+
+bool footer_finder::has_number(const text::text_row& row) const {
+  for (std::size_t i = 0; i < row.cells.size(); ++i)
+    if (number_at(row, i)) return true;
+  return false;
+}
+
+std::string footer_finder::sum_text(billionths sum) {
+  std::string digits;
+  for (auto rest = sum < 0 ? -sum : sum; rest > 0 || digits.size() < 10; rest /= 10)
+    digits.insert(0, 1, static_cast<char>('0' + rest % 10));
+  digits.insert(digits.size() - 9, 1, '.');
+  digits.erase(digits.find_last_not_of('0') + 1);
+  if (digits.ends_with('.')) digits.pop_back();
+  return (sum < 0 ? "-" : "") + digits;
+}
+
+/// A total covers the rows since the header or since any earlier total.
+footer_finder::total_check footer_finder::check_total(const text::text_row& row,
+                                                      std::size_t label_at) const {
+  total_check out;
+  std::string doubt; // counts only if no other cell agrees
+  for (auto i = label_at + 1; i < row.cells.size(); ++i) {
+    const auto stated = number_at(row, i);
+    out.texts += !stated && !says_nothing(row, i);
+    if (!stated) continue;
+    const auto& above = sums_[i];
+    // A total in cents can be rounded, and any other can have the residues of a spreadsheet.
+    const billionths margin = *stated % (billion / 100) == 0 ? billion / 200 : 1000;
+    const auto start = above.starts.lower_bound(above.sum - *stated - margin);
+    const bool is_count =
+        *stated % billion == 0 && record_starts_.contains(records_ - *stated / billion);
+    const bool is_sum = start != above.starts.end() && *start < above.sum - *stated + margin;
+    // Zero is also the sum of no rows, so it proves nothing.
+    if (is_sum && *stated == 0 && above.sum != 0) continue;
+    if (above.numbers > 0 ? is_sum : is_count && *stated > 0) {
+      ++out.agreeing;
+      continue;
+    }
+    const bool may_be_average = *stated >= above.least && *stated <= above.most;
+    auto& into = is_count || may_be_average || !above.is_used ? doubt : out.problem;
+    if (!into.empty()) continue;
+    into = "column " + above.name + " says " + sum_text(*stated)
+           + ", and the rows above add up to " + sum_text(above.sum);
+    if (above.starts.size() > 1) into += " since the header";
+  }
+  if (out.problem.empty() && out.agreeing == 0)
+    out.problem = doubt.empty() ? "it has no sum that could be checked" : doubt;
+  return out;
+}
+
+footer_finder::judgement footer_finder::judge(const text::text_row& row) const {
+  const auto at = first_filled(row);
+  if (at == row.cells.size()) return {};
+  const auto label = label_in(row.cells[at]);
+  const auto refusal = [](const std::string& why) {
+    return why + "; correct or remove it, or read it as a record with --keep-footers";
+  };
+  if (label.is_total) {
+    const auto checked = check_total(row, at);
+    const bool is_likely = (label.is_chinese && label.is_exact)
+                           || (checked.texts == 0 && (label.is_chinese || label.is_exact));
+    // A single row has the same amount too often.
+    if (checked.problem.empty() && (is_likely || records_ > 1))
+      return {role::total, "", !label.is_subtotal};
+    if (is_likely)
+      return {role::unclear, refusal("this looks like a total, but " + checked.problem),
+              !label.is_subtotal};
+  }
+  if (label.is_note && is_below_table_ && (label.has_colon || label.is_signature))
+    return {role::note};
+  if (label.is_note && (is_below_total_ || label.has_colon) && !has_number(row)) {
+    // Among records of texts only, nothing tells a note from them.
+    if (std::ranges::any_of(sums_, [](const auto& x) { return x.numbers > x.others; }))
+      return {role::note};
+    return {role::unclear, refusal("this looks like a note below the table")};
+  }
+  if (is_below_table_ && !has_number(row))
+    return {role::unclear, refusal("this line follows the total and has no number")};
+  return {};
+}
+
+void footer_finder::add(const text::text_row& row) {
+  constexpr std::size_t max_others = 100; // then a column of texts costs no more time
+  ++records_;
+  if (row.cells.size() != sums_.size()) return;
+  for (std::size_t i = 0; i < sums_.size(); ++i) {
+    auto& above = sums_[i];
+    if (above.others > max_others + above.numbers || says_nothing(row, i)) continue;
+    const auto number = number_at(row, i);
+    above.others += !number;
+    if (!number) continue;
+    if (above.numbers++ == 0) above.least = above.most = *number;
+    above.least = std::min(above.least, *number);
+    above.most = std::max(above.most, *number);
+    above.sum += *number;
+  }
+}
+
+bool footer_finder::leaves_out(text::text_row& row) {
+  constexpr std::size_t max_listed = 20, max_text_bytes = 60;
+  // Footers often have fewer cells than the table, or some beside it.
+  const bool is_legible =
+      row.problem.empty() || row.problem_code == "cell_count" || row.problem_code == "bad_cell";
+  auto judged = is_legible ? judge(row) : judgement();
+  if (judged.is == role::record) {
+    is_below_total_ = is_below_table_ = false;
+    add(row);
+    return false;
+  }
+  if (judged.is != role::note) {
+    is_below_total_ = true;
+    is_below_table_ |= judged.ends_table;
+    if (record_starts_.insert(records_).second)
+      for (auto& each : sums_)
+        if (each.numbers > 0) each.starts.insert(each.sum);
+  }
+  if (judged.is == role::unclear) {
+    row.problem = std::move(judged.problem);
+    row.problem_code = unclear_footer;
+    return false;
+  }
+  if (found_.count++ < max_listed)
+    found_.first.push_back({row.line,
+                            valid_utf8(row.cells[first_filled(row)].substr(0, max_text_bytes)),
+                            judged.is == role::total});
+  return true;
+}
+
+} // namespace tallymesh::tally
