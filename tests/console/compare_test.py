@@ -1,6 +1,7 @@
 #!/usr/bin/python3 -B
 """Tests of "Compare a file" with four nodes and a real browser, as ordinary accounts in Chinese."""
 import csv
+import gzip
 import io
 import json
 import re
@@ -298,6 +299,8 @@ class Comparing(Clerk):
             sheet_row(number, "book", amount, time) for number, amount in
             (("B1", f"<c><v>{0.1 + 0.2}</v></c>"), ("B2", '<c t="e"><v>#N/A</v></c>'), ("B3", "三角")))
         self.choose(write_workbook("book.xlsx", {"封面": "", "明细": rows}))
+        self.assertEqual(self.picked("sheet"), ["明细"])
+        self.pick("sheet", "封面")
         browser.find("[role=alert]", "请选择其他工作表")
         self.pick("sheet", "明细")
         self.pick("field", "amount", "金额\\a （元）")
@@ -306,6 +309,33 @@ class Comparing(Clerk):
         browser.find(".difference", "（元）：单元格有错误值")
         browser.find(".difference", "（元）：不是数字")
         self.check_screen()
+
+    def test_a_packed_file_has_its_footers_left_out_and_its_totals_compared(self):
+        store_returns("footer", "F1", "F2")
+        text = "退货单号|客户|金额\nF1|footer|¥10.00\nF2|footer|¥12.00\n合计||¥22.00\n审核人：李娜\n"
+        (scratch / "bill.txt.gz").write_bytes(gzip.compress(text.encode()))
+        self.choose(scratch / "bill.txt.gz")
+        self.assertRegex(self.compare("footer"), "(?s)有 1 条记录不一致.*已略去 2 个.*第 4 行（.合计.，与明细相符）")
+        self.assertEqual(browser.texts("td")[:4], ["金额", "22.00", "20.00", "2.00"])
+
+    def test_an_export_equals_its_table_in_both_formats_and_any_zone(self):
+        memos = ["", " ", "=1+1", "'=1", "-5", "a\u200bb\r", "x\r\ny", "1.1E+17", "#TEXT:%41", "_x0041_"]
+        times = ["2026-10-25T00:30:00Z", "2026-10-25T01:30:00Z", "2026-11-05T00:30:00.000001Z", "1850-01-01T00:00:00Z", "2026-06-30T22:00:00Z"]
+        for i, memo in enumerate(memos):
+            store_returns("trip", f"00{i}", memo=memo, placed=times[i % 5], paid=i % 2 == 0, due="2026-02-01")
+        store_returns("trip", "合计", amount="92233720368547758.07")
+        self.addCleanup(browser.command, "Emulation.setTimezoneOverride", {"timezoneId": "Asia/Shanghai"})
+        for kind in ("xlsx", "csv"):
+            browser.command("Emulation.setTimezoneOverride", {"timezoneId": "Europe/Berlin"})
+            browser.go("table/trade.returns")
+            self.download(f"导出 {kind.upper()}", f"trade.returns.{kind}")
+            file = scratch / f"trade.returns.{kind}"
+            browser.command("Emulation.setTimezoneOverride", {"timezoneId": "Asia/Shanghai"})
+            self.choose(file)
+            self.assertEqual(browser.texts("th")[1:], ["退货单号", *TITLES[1:4], "下单时间 (Europe/Berlin)", "交付日期", "已付款", "备注"])
+            self.assertIn("一致，共 11 条记录", self.compare("trip"))
+            mesh.tally("reconcile", "trade.returns", file)
+            self.assertEqual(json.loads(mesh.tally("store", file, "--table", "trade.returns", "-o", "json"))["stored"], 0)
 
     def test_script_stays_text_and_no_download_has_a_formula(self):
         store_returns("script", SCRIPT, memo="=1+1")
@@ -381,8 +411,10 @@ class Refusals(Clerk):
         other_zip = io.BytesIO()
         with zipfile.ZipFile(other_zip, "w") as archive:
             archive.writestr("a.txt", "a")
+            archive.writestr("b.txt", "b")
         for content, text in ((bomb, "解压后体积异常庞大"), (bomb[:500], "已损坏或不完整"), (other_zip.getvalue(), "不是 Excel 工作簿"),
                               (b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", "旧版"), (b"<html>", "不是 Excel 工作簿"), (b"", "文件是空的"),
+                              (gzip.compress(b"a\n1\n")[:-4], "压缩包已损坏"),
                               (b"a,b\n\xff\xff,\x81\n", "无法确定文件编码"), (b"a,a\n1,2\n", "不重复的标题")):
             with self.subTest(text):
                 (scratch / "bad").write_bytes(content)
@@ -447,7 +479,7 @@ class Refusals(Clerk):
         result = self.upload("compare", path, fields)
         self.assertNotIn("40.00", json.dumps(result["totals"]))
         plan = self.upload("store", path, fields, height=result["height"])
-        self.assertEqual([x["effect"] for x in plan["rows"]], ["refused"] * 3)
+        self.assertEqual([x["effect"] for x in plan["rows"]], ["refused"] * 2)
 
     def test_a_request_needs_clear_rules_and_stores_only_what_was_previewed(self):
         height = self.job("compare")["result"]["height"]

@@ -49,6 +49,7 @@ result<json::value> run(const job_options& options) try {
     return make_error(errc::not_found, "no job is called " + options.kind);
   TALLYMESH_TRY(const auto gateway, client::http_target::from_url(options.where.url));
   std::filesystem::current_path(options.directory);
+  ::setenv("TMPDIR", ".", 1); // archives are unpacked there
   TALLYMESH_CHECK(enter_sandbox({gateway.port, max_memory_bytes}));
 
   TALLYMESH_TRY(const auto text, configs::read_bounded("request", max_request_bytes));

@@ -1,4 +1,5 @@
-// The job `sql`: runs one SELECT, and returns its first rows, or all rows as a workbook.
+// The job `sql`: runs one SELECT, and returns its first rows, or all rows as a file.
+#include "tools/job/compare/request.hpp"
 #include "tools/job/job.hpp"
 #include "tools/job/sql_workbook.hpp"
 #include "tools/sql/language/tokens.hpp"
@@ -100,6 +101,23 @@ result<json::array> tables_of(std::string_view text) {
   return names;
 }
 
+result<json::value> file_of(const input& task, const query_result& answer,
+                            const json::value& layout) {
+  if (list_at(layout, "columns").size() != answer.columns.size())
+    return make_error(errc::malformed, "the query has other columns than export.columns");
+  std::optional<chosen_table> chosen;
+  if (member(task.request, "table") != nullptr) {
+    TALLYMESH_TRY(chosen, table_of(task));
+  }
+  const auto* table = chosen ? &chosen->declared : nullptr;
+  const bool is_csv = text_at(layout, "format") == "csv";
+  const bool is_chinese = text_at(task.request, "language").starts_with("zh");
+  const auto* file = is_csv ? "result.csv" : "result.xlsx";
+  TALLYMESH_CHECK(is_csv ? write_result_csv(answer, layout, table, file)
+                         : write_result_workbook(answer, layout, table, is_chinese, file));
+  return download_of(file, file);
+}
+
 } // namespace
 
 result<json::value> run_sql(const input& task) {
@@ -109,12 +127,7 @@ result<json::value> run_sql(const input& task) {
   if (const auto wanted = number_at(request, "height"); wanted > 0) height = wanted;
   TALLYMESH_TRY(const auto answer, run_select(task.where, query, height));
 
-  if (const auto* layout = member(request, "xlsx")) {
-    constexpr const char* file = "result.xlsx";
-    const bool is_chinese = text_at(request, "language").starts_with("zh");
-    TALLYMESH_CHECK(write_result_workbook(answer, *layout, is_chinese, file));
-    return download_of(file, file);
-  }
+  if (const auto* layout = member(request, "export")) return file_of(task, answer, *layout);
   auto shown = first_rows_of(answer);
   TALLYMESH_TRY(shown["tables"], tables_of(query));
   if (member(request, "total") != nullptr) {

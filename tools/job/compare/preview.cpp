@@ -2,6 +2,8 @@
 #include "messages/base/ascii.hpp"
 #include "tools/job/compare/faults.hpp"
 #include "tools/job/compare/handlers.hpp"
+#include "tools/tables/source/archive.hpp"
+#include "tools/tables/source/exports.hpp"
 #include "tools/tables/source/mapping_guess.hpp"
 #include "tools/tables/source/xlsx/book.hpp"
 
@@ -27,10 +29,12 @@ std::string shortened(std::string_view text) {
          + (text.size() > max_shown_bytes ? "…" : "");
 }
 
-/// Empty unless the file is a workbook. The visible ones first, so the first is the default.
+/// Empty unless the file is a workbook. The visible ones come first.
 json::array sheet_names() {
   json::array names;
-  if (const auto parts = xlsx::package::open(uploaded_file))
+  const auto plain = plain_file_of(uploaded_file);
+  if (!plain) return names;
+  if (const auto parts = xlsx::package::open(plain->path))
     if (const auto book = xlsx::book::read(*parts))
       for (const bool hidden : {false, true})
         for (const auto& each : book->sheets())
@@ -62,10 +66,11 @@ result<std::vector<column_sample>> read_sample(const json::value& request, json:
       if (count < sampled_rows)
         sample.values.push_back({sample.name, std::string(text), row.type(i)});
       if (!is_unreadable && texts.size() < max_texts && text.size() <= max_shown_bytes)
-        texts.emplace(text);
+        texts.insert(unmarked_text(text).value_or(std::string(text)));
     }
     if (count < shown_rows) first.push_back({{"line", row.line}, {"cells", std::move(cells)}});
   }
+  if (const auto name = reader.sheet_name(); !name.empty()) out["sheet"] = name;
   out["encoding"] = reader.encoding();
   out["columns"] = json::array(reader.columns().begin(), reader.columns().end());
   out["rows"] = std::move(first);
@@ -138,7 +143,9 @@ void complete(json::value& rule, const contracts::table& table, const contracts:
     members.emplace("order", guessed.is_order_open
                                  ? ""
                                  : orders[static_cast<std::size_t>(guessed.rule.order)]);
-    if (field.kind == field_kind::datetime) members.emplace("zone", zone());
+    const auto named_zone = split_heading(column.cells.name).zone;
+    if (field.kind == field_kind::datetime)
+      members.emplace("zone", named_zone.empty() ? zone() : named_zone);
   } else if (field.kind == field_kind::one_of || field.kind == field_kind::boolean) {
     auto values = values_for(rule, table, field, column.texts);
     members["values"] = std::move(values);

@@ -84,7 +84,6 @@ result<configs::field_rule> rule_of(const json::value& rule, const contracts::fi
     out.as = reading_as::number;
     out.decimal_comma = mark == ",";
     out.decimals = static_cast<std::size_t>(decimals);
-    out.residue_after = decimals > 0 ? 0 : field.scale;
   } else if (field.kind >= field_kind::date && field.kind <= field_kind::local_datetime) {
     const auto order = text_at(rule, "order", "ymd");
     if (order != "ymd" && order != "dmy" && order != "mdy") return invalid("order");

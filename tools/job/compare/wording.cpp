@@ -45,6 +45,8 @@ constexpr std::pair<std::string_view, std::string_view> chinese_phrases[] = {
     {"cell_count", "列数与标题行不符"},
     {"bad_cell", "单元格有错误值、未计算的公式或被合并"},
     {"does_not_fit", "不符合字段的类型或范围"},
+    {"unclear_footer", "疑似合计或表尾行，但与上方各行不符"},
+    {"other_currency", "货币符号与前面的行不同"},
     {"no_key", "缺少主键"},
     {"bad_characters", "含有不符合所选编码的字符"},
     {"unreadable", "无法读取"}};
@@ -143,6 +145,7 @@ public:
       lines.push_back(either("total of " + name + ": yours ", name + "合计：文件 ")
                       + sum(each.yours) + either(", chain ", "，链上 ") + sum(each.chain));
     }
+    if (x.footers.count > 0) lines.push_back(either(x.footers.summary(), chinese_footers()));
     add_not_compared(lines);
     return lines;
   }
@@ -158,6 +161,15 @@ private:
            + (side.left_out == 0 ? ""
                                  : either(" (unreadable or hidden rows left out: " + rows + ")",
                                           "（不含 " + rows + " 条无法读取或无权查看的记录）"));
+  }
+
+  std::string chinese_footers() const {
+    const auto& footers = compared_.outcome.footers;
+    auto text = "已略去 " + grouped(footers.count) + " 个合计或表尾行：";
+    for (const auto& each : footers.first)
+      text += (&each == footers.first.data() ? "第 " : "、第 ") + std::to_string(each.line)
+              + " 行（" + each.text + "）";
+    return text;
   }
 
   void add_not_compared(std::vector<std::string>& lines) const {

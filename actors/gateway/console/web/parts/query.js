@@ -6,7 +6,7 @@ import { useEvent } from '../live.js';
 import { termsOf } from '../sql.js';
 import { html, useLayoutEffect, useRef, useState } from '../ui.js';
 import { Problem } from './basics.js';
-import { download } from './csv.js';
+import { download } from './download.js';
 import { choiceOf, labelOf, titleOf, typeOf } from './values.js';
 
 // Trying again does not help with these.
@@ -98,16 +98,16 @@ export function noteText(table, note) {
   return t(`note.${note.code}`, { table: titleOf(owner), names: note.fields.map((name) => labelOf(owner, name)).join(', ') });
 }
 
-/** Saves all rows of `query` at the height of `result`, which has its columns. */
-export async function saveWorkbook(table, query, result, options, warnings = []) {
+/** Saves all rows of `query` at the height of `result`, which has its columns. With a `format`, they are an export of the table. */
+export async function saveWorkbook(table, query, result, options, warnings = [], format) {
   const columns = columnsOf(table, result).map(({ title, field, how }) => {
     const { kind, choices = [] } = typeOf(field && !how ? table.fields[field] : '');
     const labels = kind === 'bool' ? ['true', 'false'].map((x) => [x, t(`value.${x}`)]) : choices.map((x) => [x, choiceOf(table, field, x)]);
-    return { title, labels: Object.fromEntries(labels) };
+    return { title, field, labels: Object.fromEntries(labels) };
   });
   const facts = [[t('height'), result.height ? number(result.height) : ''], [t('sql.zone'), zone()], [t('sql.saved'), time(Date.now())],
     ['SQL', query.length > 30000 ? `${query.slice(0, 30000).toWellFormed()}…` : query]];
-  const xlsx = { columns, warnings: [...warnings, ...result.notes.map((note) => noteText(table, note))], facts: facts.map(([title, text]) => ({ title, text })) };
-  const file = await runSql({ query, height: result.height, xlsx }, options);
-  download([bytesOf(file)], `${table.table}.xlsx`, 'application/vnd.openxmlformats-officedocument.spreadsheetml.sheet');
+  const layout = { format, columns, warnings: [...warnings, ...result.notes.map((note) => noteText(table, note))], facts: facts.map(([title, text]) => ({ title, text })) };
+  const file = await runSql({ query, height: result.height, export: layout, table: format && table.table }, options);
+  download([bytesOf(file)], `${table.table}.${format ?? 'xlsx'}`, format === 'csv' ? 'text/csv' : 'application/vnd.openxmlformats-officedocument.spreadsheetml.sheet');
 }

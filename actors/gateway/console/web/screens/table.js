@@ -4,7 +4,6 @@ import { list, locale, t } from '../format.js';
 import { useEvent, useLoad } from '../live.js';
 import { Card, Empty, Loaded, Page, Pager, Problem, Table, Tabs, Value } from '../parts/basics.js';
 import { Change, changeId } from '../parts/changes.js';
-import { saveCsv } from '../parts/csv.js';
 import { faultOf, isNumeric } from '../parts/fields.js';
 import { conditionsOf, Filters, filtersOf } from '../parts/filters.js';
 import { Forms } from '../parts/forms.js';
@@ -118,35 +117,29 @@ function SortedRows({ table, view, after }) {
       ${sort && kindOf(table, sort.replace(/^-/, '')) === 'text' && html`<p class="muted">${t('sort.texts')}</p>`}`}`;
 }
 
-/** Leaves out the fields that SQL may be unable to read, and says so in the file. */
-async function saveSelection(table, { sort, conditions }, options) {
+/** Leaves out the fields that SQL may be unable to read, and says so in a workbook. */
+async function saveSelection(table, { sort, conditions }, format, options) {
   const leftOut = table.columns.filter((name) => fieldOf(table.hidden, name) || /^(optional\()?encrypted/.test(table.fields[name]));
   const query = sortedRows(table, table.columns.filter((name) => !leftOut.includes(name)), conditions, sort);
   const warnings = leftOut.length ? [t('note.left_out', { names: list(leftOut.map((name) => labelOf(table, name))) })] : [];
-  await saveWorkbook(table, query, await runSql({ query: `${query} LIMIT 0` }, options), options, warnings);
+  await saveWorkbook(table, query, await runSql({ query: `${query} LIMIT 0` }, options), options, warnings, format);
 }
 
 export function TableRows({ parts: [name], query: { after, sort, ...conditions } }) {
   const described = useLoad(() => describeTable(name));
-  const [saving, setSaving] = useState({});
   const workbook = useJob();
   const view = { sort, conditions };
   // The form would not show such a condition, so the rows would seem to be all.
   const isBroken = described.data && !filtersOf(described.data, conditions);
 
-  function save() {
-    setSaving({ busy: true });
-    saveCsv(described.data, conditions).then(() => setSaving({}), (error) => setSaving({ error }));
-  }
+  const save = (format) => workbook.start((options) => saveSelection(described.data, view, format, options));
 
   const actions = described.data && !isBroken && html`
     <span class="muted">${t('rows.total', { n: described.data.records })}</span>
-    <button disabled=${workbook.busy} onClick=${() => workbook.start((options) => saveSelection(described.data, view, options))}>${t('xlsx')}</button>
-    <button disabled=${saving.busy} onClick=${save}>${t(saving.busy ? 'csv.busy' : 'csv')}</button>
+    ${['xlsx', 'csv'].map((format) => html`<button disabled=${workbook.busy} onClick=${() => save(format)}>${t(format)}</button>`)}
     <${Forms} table=${described.data} />`;
   return html`
     <${TablePage} name=${name} table=${described.data} tab="rows" conditions=${conditions} actions=${actions}>
-      ${saving.error && html`<${Problem} error=${saving.error} retry=${save} />`}
       <${JobState} of=${workbook} />
       <${Loaded} from=${described}>${(table) => html`
         <${Filter} table=${table} ...${view} />

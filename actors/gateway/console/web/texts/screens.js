@@ -201,7 +201,6 @@ export default {
   'filter.lte': ['to', '结束值'],
   'filter.clear': ['Clear', '清除'],
   'csv': ['Export CSV', '导出 CSV'],
-  'csv.busy': ['Exporting…', '正在导出…'],
 
   // Record
   'record': ['Record', '记录'],

@@ -36,7 +36,7 @@ export function failedPreconditionOf({ table, rules, where }) {
   return where && (where.value ? faultOf(table.fields[where.field], where.value) : t('compare.need_value', names([where.field])));
 }
 
-function Source({ work: { tables, table, form, preview: { sheets, encoding, fault } } }) {
+function Source({ work: { tables, table, form, preview: { sheets, sheet: read, encoding, fault } } }) {
   const automatic = (found) => ['', found ? t('compare.found', { found }) : t('compare.automatic')];
   const titles = tables.map((x) => [x.table, titleOf(x) === x.table ? x.table : `${titleOf(x)} (${x.table})`]);
   return html`
@@ -44,7 +44,7 @@ function Source({ work: { tables, table, form, preview: { sheets, encoding, faul
       <${Menu} label=${t('table')} name="table" value=${table?.table} isOpen=${!table && !fault} options=${table ? titles : [['', t('compare.pick')], ...titles]}
         onPick=${(name) => chooseTable(tables.find((x) => x.table === name))} />
       ${sheets.length ? html`
-        <${Menu} label=${t('compare.sheet')} name="sheet" value=${form.sheet ?? sheets[0]} options=${sheets.map(same)} onPick=${(sheet) => chooseForm({ sheet })} />` : html`
+        <${Menu} label=${t('compare.sheet')} name="sheet" value=${form.sheet ?? read ?? sheets[0]} options=${sheets.map(same)} onPick=${(sheet) => chooseForm({ sheet })} />` : html`
         <${Menu} label=${t('compare.encoding')} name="encoding" value=${form.encoding} options=${[automatic(!form.encoding && encoding), ...encodings.map(same)]}
           onPick=${(name) => chooseForm({ encoding: name })} />`}
       <${Menu} label=${t('compare.header')} name="header" value=${form.header_row} options=${[automatic(), ...headerRows.map((line) => [line, t('compare.line', { line })])]}

@@ -33,6 +33,11 @@ function notCompared(table, result) {
   ].filter(Boolean);
 }
 
+function Footers({ of: { count, first } }) {
+  const name = (x) => t(x.is_total ? 'compare.footer.total' : 'compare.footer.note', { line: String(x.line), text: isolated(x.text) });
+  return count > 0 && html`<p class="shown">${t('compare.footers', { n: count, names: list(first.map(name)) })}</p>`;
+}
+
 export function Verdict({ table, result, where: [only] }) {
   const rest = notCompared(table, result);
   const verdict = result.different ? 'different' : result.equal ? 'equal' : 'nothing';
@@ -45,6 +50,7 @@ export function Verdict({ table, result, where: [only] }) {
           <h2>${t(`compare.${verdict}`, { n: result.different || result.equal, table: isolated(titleOf(table)) })}</h2>
           ${only && html`<p class="shown">${t('compare.only', { name: isolated(labelOf(table, only.field)), value: isolated(textOf(table, only.field, only.value)) })} ${t('compare.only.others')}</p>`}
           ${rest.length > 0 && html`<p class="shown">${t('compare.not', { names: rest.join(locale === 'zh-CN' ? '；' : '; ') })}</p>`}
+          <${Footers} of=${result.footers} />
           <p>${t('compare.counts', { ...result, time: time(result.time_ms) })}</p>
         </div>
       </div>

@@ -27,7 +27,7 @@ export function save({ table: { table }, preview: { columns }, rules, remember }
 /** The table of the last such file, or else the only one with its key and the most fields among the columns. */
 export function guessTable(tables, columns) {
   const plain = (text) => text.toLowerCase().replace(/[ _.-]/g, '');
-  const titles = new Set(columns.map(plain));
+  const titles = new Set(columns.flatMap((x) => [x, x.replace(/ \([^(]*\)$/, '')]).map(plain)); // exports name the time zone
   const score = (table) => {
     const has = (name) => [name, ...Object.values(Object.hasOwn(table.labels ?? {}, name) ? table.labels[name] : {})].some((x) => titles.has(plain(x)));
     return table.key.every(has) ? Object.keys(table.fields).filter(has).length : 0;

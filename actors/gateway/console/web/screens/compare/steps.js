@@ -3,7 +3,7 @@ import { list, t } from '../../format.js';
 import { bytesOf } from '../../jobs.js';
 import { live, useLive } from '../../live.js';
 import { Badge, Card, Line } from '../../parts/basics.js';
-import { download } from '../../parts/csv.js';
+import { download } from '../../parts/download.js';
 import { inOrder, Label, Name } from '../../parts/values.js';
 import { to } from '../../routes.js';
 import { html } from '../../ui.js';

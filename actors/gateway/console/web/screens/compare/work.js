@@ -79,7 +79,7 @@ export const chooseRules = (rules) => inspect({ rules });
 
 export function compare() {
   const { table, rules, preview, form, where } = work;
-  const request = { table: table.table, sheet: form.sheet ?? preview.sheets[0], rules, where: where ? [where] : [] };
+  const request = { table: table.table, sheet: form.sheet ?? preview.sheet, rules, where: where ? [where] : [] };
   start('compare', async (job) => {
     const result = await job('compare', request);
     const secret = crypto.getRandomValues(new Uint32Array(4)).join();
