@@ -731,8 +731,9 @@ class Tables(unittest.TestCase):
         browser.go("record/shop.items/A-1")
         browser.find("button", "Download proof").click()
         wait_for((scratch / "shop.items-A-1.proof").exists)
-        self.assertEqual(browser.find("code", "tally verify").text, "tally verify shop.items-A-1.proof --genesis genesis.toml")
-        self.assertIn("A-1", mesh.tally("verify", scratch / "shop.items-A-1.proof", "--genesis", mesh.directory / "genesis.toml"))
+        self.assertEqual(browser.find("code", "tally verify").text, "tally verify shop.items-A-1.proof --trust mesh.trust")
+        mesh.tally("proof", "trust", "--to", scratch / "mesh.trust")
+        self.assertIn("A-1", mesh.tally("verify", scratch / "shop.items-A-1.proof", "--trust", scratch / "mesh.trust"))
 
 
 class Administration(unittest.TestCase):

@@ -1,9 +1,10 @@
-// Certificates, proofs and invitations. None can be valid, because no input has the signature
-// of a node.
+// Certificates, proofs, trust files and invitations. None can be valid, because no input has
+// the signature of a node.
 #include "tools/common/membership/invitation.hpp"
 #include "tools/tally/certificates/consistency.hpp"
 #include "tools/tally/certificates/erasure.hpp"
 #include "tools/tally/certificates/receipts.hpp"
+#include "tools/tally/certificates/trust.hpp"
 
 #include <fstream>
 #include <sys/mman.h>
@@ -43,6 +44,12 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   if (const auto read =
           read_signers({{"handovers", ""}, {"signers", json::array(1, list)}}, anchor))
     TALLYMESH_INVARIANT(read->begin()->second.voters == anchor.mesh.nodes.size());
+  // The input as a trust file, and as its first voters. Anyone can write a valid one.
+  auto trust_file = parse_json(write_trust_file(anchor.mesh, "")).value();
+  trust_file.at("first_voters") = to_hex(bytes_view(data, size));
+  for (const auto& each : {std::string(text), json::serialize(trust_file)})
+    if (const auto read = read_trust_file(each, "input"))
+      TALLYMESH_INVARIANT(!check_proof(empty, *read));
   static const auto path = "/proc/self/fd/" + std::to_string(::memfd_create("invitation", 0));
   std::ofstream(path, std::ios::binary) << text;
   TALLYMESH_INVARIANT(!membership::read_invitation(path));

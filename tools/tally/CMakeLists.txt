@@ -6,6 +6,7 @@ add_library(tallymesh_tally STATIC
   certificates/receipt_verifier.cpp
   certificates/receipts.cpp
   certificates/signature_wait.cpp
+  certificates/trust.cpp
   comparison.cpp
   deliveries/inbox_file.cpp
   deliveries/subscriber.cpp

@@ -8,6 +8,7 @@
 #include "tests/unit/tally/signing_mesh.hpp"
 #include "tools/tally/certificates/receipt_verifier.hpp"
 #include "tools/tally/certificates/receipts.hpp"
+#include "tools/tally/certificates/trust.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -211,6 +212,32 @@ BOOST_AUTO_TEST_CASE(a_proof_is_void_if_its_block_is_newer_than_the_base_of_a_re
   BOOST_TEST(storage::testing::fails_with(later, "void proof"));
 }
 
+BOOST_AUTO_TEST_CASE(fewer_than_four_voters_prove_nothing_unless_the_verifier_allows_it) {
+  for (const std::uint8_t voters : {1, 3, 4}) {
+    const signing_mesh nodes(voters);
+    const auto proof = proof_signed_by(nodes.mesh, 5000);
+    auto anchor = read_trust_file(write_trust_file(nodes.mesh, ""), "mesh.trust").value();
+    BOOST_TEST(check_proof(proof, anchor).has_value() == (voters == 4));
+    anchor.allows_few_voters = true;
+    BOOST_TEST(check_proof(proof, anchor).has_value());
+  }
+}
+
+BOOST_AUTO_TEST_CASE(a_changed_trust_file_is_invalid_or_has_another_fingerprint) {
+  signing_mesh nodes(1);
+  const auto good = write_trust_file(nodes.mesh, "");
+  const auto fingerprint = read_trust_file(good, "good").value().fingerprint;
+  for (std::size_t i = 0; i + 1 < good.size(); ++i) {
+    auto changed = good;
+    changed[i] = static_cast<char>(changed[i] ^ 1);
+    const auto read = read_trust_file(changed, "changed");
+    BOOST_TEST((!read || read->fingerprint != fingerprint), "byte " << i);
+  }
+  nodes.hand_over(nodes.mesh.first_voter_set());
+  const auto later = read_trust_file(write_trust_file(nodes.mesh, nodes.handovers), "later");
+  BOOST_TEST(later.value().fingerprint != fingerprint);
+}
+
 BOOST_AUTO_TEST_CASE(a_new_receipt_is_refused_if_the_voters_of_an_ended_epoch_signed_it) {
   signing_mesh nodes(4);
   auto genesis_text = configs::fixture::genesis_text();
@@ -221,9 +248,10 @@ BOOST_AUTO_TEST_CASE(a_new_receipt_is_refused_if_the_voters_of_an_ended_epoch_si
   nodes.mesh = configs::parse_genesis(genesis_text, "genesis.toml").value();
   nodes.hand_over(nodes.mesh.first_voter_set());
   const storage::testing::temporary_directory home;
-  const verify_options options{true, home / "genesis.toml", home / "epochs"};
-  std::ofstream(options.genesis) << genesis_text;
-  std::ofstream(options.epochs) << nodes.handovers;
+  const verify_options options{true,
+                               {.genesis = home / "genesis.toml", .epochs = home / "epochs"}};
+  std::ofstream(options.trust.genesis) << genesis_text;
+  std::ofstream(options.trust.epochs) << nodes.handovers;
   const auto body = json::serialize(json::object{{"proof", proof_signed_by(nodes.mesh, 5000)}});
   const client::fixture::server gate([&](const auto&) {
     return client::fixture::server_answer{200, body, ""};

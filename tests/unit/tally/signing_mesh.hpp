@@ -30,7 +30,7 @@ struct signing_mesh {
     listed += std::to_string(node) + " " + name_of(node) + " "
               + key_of(node).public_part().hex() + "\n";
   }
-  trust_anchor anchor() const { return {mesh, own_epochs, "epochs"}; }
+  trust_anchor anchor() const { return {mesh, own_epochs, "epochs", {}, true}; }
   digest list_id() const { return contracts::signers_digest(epoch, listed); }
   credentials signer(std::uint8_t node, std::uint8_t key) const {
     return ed25519_credentials(node, contracts::certificate_domain(mesh.chain, list_id()),

@@ -1,7 +1,6 @@
 #include "tools/tally/certificates/parts.hpp"
 
 #include "contracts/execution/members.hpp"
-#include "tools/common/membership/directory.hpp"
 #include "tools/common/operations.hpp"
 
 #include <algorithm>
@@ -50,28 +49,51 @@ result<digest> digest_at(const json::value& x, std::string_view field) {
 
 // --- trust
 
-result<trust_anchor> load_anchor(const std::filesystem::path& genesis, std::string epochs) {
-  std::error_code unknown;
-  const auto file = is_directory(genesis, unknown) ? genesis / "genesis.toml" : genesis;
-  TALLYMESH_TRY(auto mesh, configs::load_genesis(file));
-  if (epochs.empty())
-    epochs = membership::newest_epochs_file(file.has_parent_path() ? file.parent_path() : ".");
-  else if (!std::filesystem::exists(epochs, unknown))
-    return make_error(errc::not_found, "--epochs: there is no file " + epochs);
-  TALLYMESH_TRY(auto handovers, configs::load_epochs(epochs, mesh));
-  return trust_anchor{std::move(mesh), std::move(handovers), std::move(epochs)};
+static constexpr std::size_t min_trusted_voters = 4;
+static constexpr const char* trust_file_advice =
+    "Get a current trust file from a member (`tally proof trust`), compare its fingerprint "
+    "with "
+    "other members, and pass it with --trust";
+
+result<void> check_voter_count(const voter_set& signers, const trust_anchor& anchor,
+                               const std::string& noun, std::vector<std::string>& trusted) {
+  if (signers.voters.size() >= min_trusted_voters) return {};
+  std::vector<std::string> names;
+  for (const auto& each : signers.voters)
+    names.push_back(each.name);
+  const auto epoch = "epoch " + std::to_string(signers.epoch);
+  if (!anchor.allows_few_voters)
+    return make_error(errc::forbidden,
+                      "cannot verify the " + noun + ": it rests on " + epoch
+                          + ", which has fewer than four voters, so " + joined(names)
+                          + " could have forged it. If the mesh has grown since, ask for a new "
+                          + noun
+                          + " and a trust file (`tally proof trust`). If you trust these "
+                            "nodes, add --allow-few-voters");
+  trusted.push_back("each of " + joined(names) + ", because " + epoch
+                    + " has too few voters to tolerate a faulty one");
+  return {};
+}
+
+/// The first phrases of proof_basis::trusted.
+static std::vector<std::string> sources_of(const trust_anchor& anchor) {
+  const auto epoch =
+      anchor.handovers.empty() ? anchor.mesh.epoch : anchor.handovers.back().next.epoch;
+  const auto source = anchor.epochs_file + " up to epoch " + std::to_string(epoch);
+  if (!anchor.fingerprint.empty())
+    return {source + ", with the fingerprint " + anchor.fingerprint};
+  std::vector<std::string> sources{anchor.handovers.empty() ? "genesis"
+                                                            : "genesis, and " + source};
+  for (const auto& each : anchor.mesh.recoveries)
+    sources.push_back("the recovery " + each.fingerprint() + " in genesis");
+  return sources;
 }
 
 result<std::vector<std::string>> confirm_handovers(const std::vector<handover>& claimed,
                                                    const trust_anchor& anchor,
                                                    const std::string& noun) {
   const auto& known_handovers = anchor.handovers;
-  std::vector<std::string> trusted{
-      known_handovers.empty() ? "genesis"
-                              : "genesis, and " + anchor.epochs_file + " up to epoch "
-                                    + std::to_string(known_handovers.back().next.epoch)};
-  for (const auto& each : anchor.mesh.recoveries)
-    trusted.push_back("the recovery " + each.fingerprint() + " in genesis");
+  auto trusted = sources_of(anchor);
   for (std::size_t i = 0; i < claimed.size(); ++i) {
     const auto epoch = std::to_string(claimed[i].next.epoch);
     if (i < known_handovers.size()) {
@@ -81,19 +103,23 @@ result<std::vector<std::string>> confirm_handovers(const std::vector<handover>& 
                                             + "; old keys have signed another history");
     }
     if (claimed[i].proof.blocks[0]->content.is_recovery()) continue; // it is in genesis
+    if (!anchor.fingerprint.empty())
+      return make_error(errc::forbidden, "cannot verify the " + noun + ": " + anchor.epochs_file
+                                             + " does not have the voters of epoch " + epoch
+                                             + ". " + trust_file_advice);
     const auto before = i == 0 ? anchor.mesh.first_voter_set() : claimed[i - 1].next;
     std::vector<std::string> signers;
     for (const auto number : claimed[i].proof.finalization.signers())
       signers.push_back(before.find(number)->name);
     if (signers.size() == 1 && claimed[i].next.voters.size() > 1)
-      return make_error(errc::forbidden,
-                        "cannot verify the " + noun + ": " + signers[0]
-                            + " alone has appointed the voters of epoch " + epoch
-                            + ", and could have invented them. Get the file `epochs` from "
-                              "another member, and pass it with --epochs");
+      return make_error(errc::forbidden, "cannot verify the " + noun + ": " + signers[0]
+                                             + " alone has appointed the voters of epoch "
+                                             + epoch + ", and could have invented them. "
+                                             + trust_file_advice);
+    TALLYMESH_CHECK(check_voter_count(before, anchor, noun, trusted));
     trusted.push_back("that the vote keys of " + joined(signers)
                       + " have signed the true voters of epoch " + epoch
-                      + " (--epochs checks this)");
+                      + " (--trust checks this)");
   }
   return trusted;
 }
@@ -229,6 +255,7 @@ result<signer_lists> read_signers(const json::value& members, const trust_anchor
     if (const auto* plan = find_plan(mesh.recoveries, list.epoch))
       list.last_block = plan->block;
     list.trusted = trusted;
+    TALLYMESH_CHECK(check_voter_count(voter_sets[index], anchor, "certificate", list.trusted));
     const auto id = contracts::signers_digest(epoch, text);
     list.domain = contracts::certificate_domain(mesh.chain, id);
     out.emplace(id.hex(), std::move(list));
@@ -236,9 +263,8 @@ result<signer_lists> read_signers(const json::value& members, const trust_anchor
   return out;
 }
 
-/// Appends the handovers after `epoch`, and advances it.
-static result<void> append_handovers(client::connection& client, std::int64_t& epoch,
-                                     std::string& lines) {
+result<void> append_handovers(client::connection& client, std::int64_t& epoch,
+                              std::string& lines) {
   for (;;) {
     TALLYMESH_TRY(const auto page, client.epochs(epoch));
     if (page.epochs.empty()) return {};

@@ -28,15 +28,20 @@ struct trust_anchor {
   configs::genesis mesh;
   std::vector<handover> handovers = {};
   std::string epochs_file = {}; ///< where they are from
+  /// Of the trust file that all of this is from; then no later voters count. Otherwise empty.
+  std::string fingerprint = {};
+  bool allows_few_voters = false;
 };
 
-/// `genesis`: the file or a mesh directory. `epochs`: a file; if empty, the newest one in the
-/// directory of genesis, if any. Errors: not_found, bad_config.
-result<trust_anchor> load_anchor(const std::filesystem::path& genesis, std::string epochs);
+/// With fewer than four voters, a mesh tolerates no faulty one. Adds what this means to
+/// `trusted`. `noun`: what errors call the file. Errors: forbidden (`anchor` does not allow
+/// it).
+result<void> check_voter_count(const voter_set& signers, const trust_anchor& anchor,
+                               const std::string& noun, std::vector<std::string>& trusted);
 
 /// Compares the handovers of a file with the verifier's own, because old vote keys can sign
 /// others. Returns what remains to be trusted. `noun`: what errors call the file. Errors:
-/// conflict, forbidden (a single node has appointed the voters).
+/// conflict, forbidden (the verifier has no reason to trust the new voters).
 result<std::vector<std::string>> confirm_handovers(const std::vector<handover>& claimed,
                                                    const trust_anchor& anchor,
                                                    const std::string& noun);
@@ -94,9 +99,13 @@ struct signer_list {
 using signer_lists = std::map<std::string, signer_list>;
 
 /// `members`: {"handovers": text, "signers": [{"epoch", "nodes"}]}, as in each certificate.
-/// Errors: malformed, too_large, bad_signature, forbidden (S30.4, or a single node has
-/// appointed the voters), conflict (with the handovers of `anchor`).
+/// Errors: malformed, too_large, bad_signature, forbidden (S30.4, or voters that
+/// are not trusted), conflict (with the handovers of `anchor`).
 result<signer_lists> read_signers(const json::value& members, const trust_anchor& anchor);
+/// Appends the lines of the handovers after `epoch`, and advances it. Errors: too_large, and
+/// those of client::connection.
+result<void> append_handovers(client::connection& client, std::int64_t& epoch,
+                              std::string& lines);
 /// Fetches `members` for these rows of orders. Errors: those of client::connection.
 result<json::value> fetch_signers(client::connection& client,
                                   const std::vector<json::value>& orders,

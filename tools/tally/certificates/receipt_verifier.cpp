@@ -212,18 +212,17 @@ void verify_options::declare(command& to) {
   to.flag("--verify", is_on,
           "Do not trust the node: check that a quorum has signed each receipt, and that it is "
           "for the operation that was sent");
-  to.option("--genesis", genesis, "With --verify: genesis file; default: that of --mesh");
-  to.option("--epochs", epochs,
-            "With --verify: a member's file `epochs`; default: the newest beside genesis");
+  trust.declare(to);
 }
 
 result<std::shared_ptr<client::receipt_verifier>>
 verify_options::make_verifier(const place& where) const {
   std::shared_ptr<client::receipt_verifier> verifier;
-  if (!is_on && !(genesis.empty() && epochs.empty()))
-    return make_error(errc::bad_config, "--genesis and --epochs need --verify");
+  if (!is_on && trust.is_given())
+    return make_error(errc::bad_config,
+                      "--trust, --genesis, --epochs and --allow-few-voters need --verify");
   if (!is_on) return verifier;
-  TALLYMESH_TRY(auto anchor, load_anchor(genesis.empty() ? where.mesh : genesis, epochs));
+  TALLYMESH_TRY(auto anchor, trust.load(where.mesh));
   verifier = std::make_shared<proof_verifier>(std::move(anchor));
   return verifier;
 }

@@ -4,15 +4,16 @@
 #pragma once
 
 #include "tools/common/mesh.hpp"
+#include "tools/tally/certificates/trust.hpp"
 
 namespace tallymesh::tally {
 
 struct verify_options {
   bool is_on = false;
-  std::string genesis, epochs;
+  trust_options trust = {};
 
   void declare(command& to);
-  /// For http_target::verifier; null without --verify. Errors: those of load_anchor.
+  /// For http_target::verifier; null without --verify. Errors: those of trust_options::load.
   result<std::shared_ptr<client::receipt_verifier>> make_verifier(const place& where) const;
 };
 

@@ -85,8 +85,9 @@ result<proven_block> check_proof(std::string_view text, const trust_anchor& anch
   const auto epoch = "epoch " + std::to_string(proof.head.epoch);
   trusted.push_back(has_ended
                         ? "that no quorum has kept its vote keys after " + epoch + " ended"
-                        : "that " + epoch + " had not ended (--epochs checks this)");
+                        : "that " + epoch + " had not ended (a newer trust file shows this)");
   const auto& signers = proof.handovers.empty() ? root.first : proof.handovers.back().next;
+  TALLYMESH_CHECK(check_voter_count(signers, anchor, "proof", trusted));
   proof_basis basis{
       signers.epoch,     signers.voters.size(), signers.validators(mesh.chain).quorum(), {}, {},
       std::move(trusted)};

@@ -12,8 +12,8 @@ struct proven_block {
   proof_basis basis;
 };
 
-/// Errors: those of proofs::verify_proof and confirm_handovers; conflict (the signers' epoch
-/// had ended, or a recovery has given up the block).
+/// Errors: those of proofs::verify_proof, confirm_handovers and check_voter_count; conflict
+/// (the signers' epoch had ended, or a recovery has given up the block).
 result<proven_block> check_proof(std::string_view text, const trust_anchor& anchor);
 
 /// Repeats `ask` for up to `limit`, until a quorum has signed the block. Returns the text of

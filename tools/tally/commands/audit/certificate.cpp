@@ -8,6 +8,7 @@
 #include "tools/tables/source/rows.hpp"
 #include "tools/tally/certificates/consistency.hpp"
 #include "tools/tally/certificates/signature_wait.hpp"
+#include "tools/tally/certificates/trust.hpp"
 #include "tools/tally/commands/audit/verify.hpp"
 #include "tools/tally/groups.hpp"
 
@@ -23,7 +24,8 @@ constexpr auto signatures = "reconciliation.signatures";
 
 struct certificate_options {
   place where;
-  std::string table, to, genesis, epochs, id, prefix;
+  std::string table, to, id, prefix;
+  trust_options trust{.allows_few_voters = true};
   std::uint64_t height = 0, timeout_s = 30;
 };
 
@@ -219,8 +221,7 @@ result<proven_consistency> make(certificate_options options, const trust_anchor&
 exit_code run(const certificate_options& options, const invocation& args) {
   if (options.table.empty() && options.id.empty())
     return report(make_error(errc::bad_config, "expected TABLE or --id"));
-  const auto anchor = load_anchor(
-      options.genesis.empty() ? options.where.mesh : options.genesis, options.epochs);
+  const auto anchor = options.trust.load(options.where.mesh);
   if (!anchor) return report(anchor.error());
   const auto proven = make(options, *anchor);
   return proven ? show(*proven, args) : report(proven.error());
@@ -240,13 +241,13 @@ void add_certificate(command& program) {
       "table",
       "Prove that the nodes had the same table.\nEach node computes a digest of the table as "
       "it "
-      "was after a block, and signs it. Anyone can\nverify the certificate with the genesis "
+      "was after a block, and signs it. Anyone can\nverify the certificate with a trust "
       "file, without a node, years later. It does not reveal\nthe rows. The exit code is 0 if "
       "a "
       "quorum agrees, 1 if not, and 2 if the certificate is invalid.",
       {"tally proof table orders.orders --to orders.json",
        "tally proof table orders.orders --at 4711 --to orders.json",
-       "tally verify orders.json --genesis genesis.toml --epochs epochs"});
+       "tally verify orders.json --trust mesh.trust"});
   subcommand.optional_argument("TABLE", options->table, "contract.table");
   subcommand.option("--at", options->height, "Height of the block; default: the newest", 1,
                     INT64_MAX);
@@ -259,9 +260,7 @@ void add_certificate(command& program) {
       "How long to wait for signatures, besides the time for reading the table", 1, 3600);
   subcommand.option("--id", options->id,
                     "Fetch an earlier order; it must match TABLE and --at, if given");
-  subcommand.option("--genesis", options->genesis, "Genesis file; default: that of --mesh");
-  subcommand.option("--epochs", options->epochs,
-                    "A member's file `epochs`; default: the newest beside genesis");
+  options->trust.declare(subcommand);
   options->where.declare(subcommand, true);
   subcommand.on_run([options](const invocation& args) { return run(*options, args); });
 }

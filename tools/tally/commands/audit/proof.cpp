@@ -3,6 +3,7 @@
 #include "tools/tables/source/rows.hpp"
 #include "tools/tally/certificates/consistency.hpp"
 #include "tools/tally/certificates/receipts.hpp"
+#include "tools/tally/certificates/trust.hpp"
 #include "tools/tally/commands/audit/verify.hpp"
 #include "tools/tally/commands/settle/settle.hpp"
 #include "tools/tally/groups.hpp"
@@ -90,7 +91,8 @@ exit_code show_proof(const proven_block& proven, const invocation& args) {
 
 struct proof_options {
   place where;
-  std::string operation, table, key, currency, author, to, genesis, epochs;
+  std::string operation, table, key, currency, author, to;
+  trust_options trust{.allows_few_voters = true};
   std::uint64_t timeout_s = 30;
 };
 
@@ -161,8 +163,7 @@ result<fetched_proof> prove_row(const proof_options& options, const trust_anchor
 using prover = result<fetched_proof> (*)(const proof_options&, const trust_anchor&);
 
 exit_code run_proof(prover prove, const proof_options& options, const invocation& args) {
-  const auto anchor = load_anchor(
-      options.genesis.empty() ? options.where.mesh : options.genesis, options.epochs);
+  const auto anchor = options.trust.load(options.where.mesh);
   if (!anchor) return report(anchor.error());
   const auto fetched = prove(options, *anchor);
   if (!fetched) return report_absence(fetched.error());
@@ -172,15 +173,77 @@ exit_code run_proof(prover prove, const proof_options& options, const invocation
   return show_proof(fetched->proven, args);
 }
 
+// --- tally proof trust
+
+struct trust_file_options {
+  place where;
+  std::string to, genesis;
+};
+
+result<trust_anchor> make_trust_file(const trust_file_options& options) {
+  TALLYMESH_TRY(const auto local,
+                trust_options{.genesis = options.genesis}.load(options.where.mesh));
+  TALLYMESH_TRY(const auto at, find_gateway(options.where));
+  client::connection client(at.target);
+  std::int64_t epoch = local.mesh.epoch;
+  std::string handovers;
+  TALLYMESH_CHECK(append_handovers(client, epoch, handovers));
+  TALLYMESH_CHECK(read_handovers(handovers, local.mesh.first_voter_set(), local.mesh.chain,
+                                 local.mesh.recoveries));
+  TALLYMESH_TRY(const auto status, client.status());
+  if (status.chain != local.mesh.chain.hex())
+    return make_error(
+        errc::conflict,
+        "the node belongs to another mesh than the genesis file; check --mesh and --genesis");
+  const auto text = write_trust_file(local.mesh, handovers);
+  if (!options.to.empty()) TALLYMESH_CHECK(write_certificate(options.to, text));
+  return read_trust_file(text, "the answer of the node");
+}
+
+exit_code run_trust_file(const trust_file_options& options, const invocation& args) {
+  const auto anchor = make_trust_file(options);
+  if (!anchor) return report(anchor.error());
+  const auto newest = anchor->handovers.empty() ? anchor->mesh.first_voter_set()
+                                                : anchor->handovers.back().next;
+  std::vector<std::string> names;
+  for (const auto& each : newest.voters)
+    names.push_back(each.name);
+  if (args.json()) {
+    print_json(json::object{{"epoch", newest.epoch},
+                            {"voters", json::array(names.begin(), names.end())},
+                            {"fingerprint", anchor->fingerprint}});
+    return exit_code::ok;
+  }
+  const proof_lines lines{{"epoch", std::to_string(newest.epoch)},
+                          {"voters", joined(names)},
+                          {"fingerprint", anchor->fingerprint}};
+  print_table(std::cout, {{"what"}, {"value"}}, lines);
+  return exit_code::ok;
+}
+
+void add_trust_file(command& group) {
+  const auto options = std::make_shared<trust_file_options>();
+  auto& trust = group.add(
+      "trust",
+      "Make the trust file, with which an outsider verifies proofs.\n"
+      "It has the voters of all epochs so far, and no data. All nodes show the same\n"
+      "fingerprint, so compare it with several members. `tally verify` prints it, too.",
+      {"tally proof trust --to mesh.trust", "tally verify order.proof --trust mesh.trust"});
+  trust.option("--to", options->to, "Save it to this file");
+  trust.option("--genesis", options->genesis, "Genesis file; default: that of --mesh");
+  options->where.declare(trust, true);
+  trust.on_run([options](const invocation& args) { return run_trust_file(*options, args); });
+}
+
 // --- tally verify
 
 struct verify_file_options {
-  std::string file, mesh = "./mesh", genesis, epochs;
+  std::string file, mesh = "./mesh";
+  trust_options trust;
 };
 
 exit_code run_verify_file(const verify_file_options& options, const invocation& args) {
-  const auto anchor =
-      load_anchor(options.genesis.empty() ? options.mesh : options.genesis, options.epochs);
+  const auto anchor = options.trust.load(options.mesh);
   if (!anchor) return report(anchor.error());
   const auto text = read_certificate(options.file);
   if (!text) return report(text.error());
@@ -201,17 +264,14 @@ void add_verify_file(command& program) {
   const auto options = std::make_shared<verify_file_options>();
   auto& verify = program.add(
       "verify",
-      "Verify a proof or a certificate, without a node.\nThe file is from `tally proof` "
-      "or `tally erase --certificate`. The output says\nwhat is proven, "
-      "and "
-      "what you must still trust. The exit code is 2 if the file is invalid, and 1\nif a "
-      "certificate lacks signatures.",
-      {"tally verify receipt.proof --genesis genesis.toml",
+      "Verify a proof or a certificate, without a node.\n"
+      "The file is from `tally proof` or `tally erase --certificate`. The output says\n"
+      "what is proven, and what you must still trust. The exit code is 2 if the file is\n"
+      "invalid or its signers are not trusted, and 1 if a certificate lacks signatures.",
+      {"tally verify receipt.proof --trust mesh.trust",
        "tally verify orders.json --genesis genesis.toml --epochs epochs"});
   verify.argument("FILE", options->file, "The proof or certificate");
-  verify.option("--genesis", options->genesis, "Genesis file; default: that of --mesh");
-  verify.option("--epochs", options->epochs,
-                "A member's file `epochs`; default: the newest beside genesis");
+  options->trust.declare(verify);
   verify.option("--mesh", options->mesh, "Mesh directory created by `tally init`",
                 "TALLYMESH_MESH");
   verify.zone_option();
@@ -223,18 +283,17 @@ void add_verify_file(command& program) {
 void add_proof(command& program) {
   auto& group = program.add("proof",
                             "Prove a row, a table or an operation to an outsider.\nAnyone can "
-                            "check the file with `tally verify` and the genesis file.",
+                            "check the file with `tally verify` and a trust file.",
                             {"tally proof row orders.orders A-17 --to order.proof",
-                             "tally proof table orders.orders --to orders.json"});
+                             "tally proof table orders.orders --to orders.json",
+                             "tally proof trust --to mesh.trust"});
   const auto options = std::make_shared<proof_options>();
   const auto add = [&](const char* name, const char* description, const char* example,
                        prover prove) -> command& {
     auto& proof = group.add(name, description, {example});
     proof.option("--to", options->to, "Save the proof to this file");
     proof.timeout_option(options->timeout_s, "How long to wait for signatures", 1, 3600);
-    proof.option("--genesis", options->genesis, "Genesis file; default: that of --mesh");
-    proof.option("--epochs", options->epochs,
-                 "A member's file `epochs`; default: the newest beside genesis");
+    options->trust.declare(proof);
     options->where.declare(proof, true);
     proof.on_run(
         [options, prove](const invocation& args) { return run_proof(prove, *options, args); });
@@ -258,6 +317,7 @@ void add_proof(command& program) {
                     "tally proof entry coop,17 --to entry.proof", prove_entry);
   entry.argument("ENTRY", options->key, "PAYER,NUMBER, as the statement shows them");
   entry.option("--currency", options->currency, "Required if the mesh has several");
+  add_trust_file(group);
   add_verify_file(program);
 }
 

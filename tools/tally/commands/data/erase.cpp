@@ -3,6 +3,7 @@
 #include "tools/common/operations.hpp"
 #include "tools/tables/source/rows.hpp"
 #include "tools/tally/certificates/erasure.hpp"
+#include "tools/tally/certificates/trust.hpp"
 #include "tools/tally/commands/audit/verify.hpp"
 #include "tools/tally/groups.hpp"
 
@@ -14,7 +15,8 @@ namespace {
 
 struct erase_options {
   place where;
-  std::string table, key, reason, certificate, to, epochs;
+  std::string table, key, reason, certificate, to;
+  trust_options trust{.allows_few_voters = true};
 };
 
 // --- order
@@ -190,7 +192,7 @@ exit_code run_erase(const erase_options& options, const invocation& args) {
     return report(
         make_error(errc::bad_config, "expected TABLE and KEY with --reason, or --certificate"));
   if (options.certificate.empty()) return run_order(options, args);
-  const auto anchor = load_anchor(options.where.mesh, options.epochs);
+  const auto anchor = options.trust.load(options.where.mesh);
   if (!anchor) return report(anchor.error());
   const auto proven = fetch(options, *anchor);
   const auto code = show(proven, args);
@@ -212,11 +214,11 @@ void add_erase(command& program) {
       "Erase a row and its complete history on all nodes.\nOnly digests, the key and the "
       "reason remain, so the chain can still be verified. The account\nneeds the right `erase` "
       "for the table. Each node signs when it has erased the data. The\ncertificate contains "
-      "these signatures and can be verified with the genesis file; the\nexit code is 1 "
+      "these signatures and can be verified with a trust file; the\nexit code is 1 "
       "while signatures are missing.",
       {"tally erase people.persons P-17 --reason \"customer request, ticket 4711\"",
        "tally erase --certificate 01932f6c1a2b3c4d5e6f708192a3b4c5 --to erased.json",
-       "tally verify erased.json --genesis genesis.toml"});
+       "tally verify erased.json --trust mesh.trust"});
   erase.optional_argument("TABLE", options->table, "contract.table");
   erase.optional_argument(
       "KEY", options->key,
@@ -226,8 +228,7 @@ void add_erase(command& program) {
       "--certificate", options->certificate,
       "Show the certificate for this operation; it must cover TABLE and KEY, if given");
   erase.option("--to", options->to, "With --certificate: save it to this file");
-  erase.option("--epochs", options->epochs,
-               "A member's file `epochs`; default: the newest beside genesis");
+  options->trust.declare(erase);
   options->where.declare(erase, true);
   erase.on_run([options](const invocation& args) { return run_erase(*options, args); });
 }

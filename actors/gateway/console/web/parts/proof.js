@@ -17,7 +17,7 @@ export async function fetchProof(path, attempts = 10) {
   }
 }
 
-export const verifyCommand = (file) => `tally verify ${file} --genesis genesis.toml`;
+export const verifyCommand = (file) => `tally verify ${file} --trust mesh.trust`;
 /** The name must be safe in a shell, because the reader copies the command. */
 export const proofFile = (table, key) => `${[table, ...key].join('-').replace(/[^\p{L}\p{N}._-]/gu, '_').slice(0, 80)}.proof`;
 export const saveProof = (proof, table, key) => download([proof], proofFile(table, key), 'application/octet-stream');

@@ -40,8 +40,8 @@ export default {
 
   'proof': ['Proof', '存证'],
   'proof.download': ['Download proof', '下载证明'],
-  'proof.about': ['Proves the last change of this record to an outsider, who checks it without a node: `{command}`',
-    '可向第三方证明此记录的最近一次变更。对方无需连接节点即可验证：`{command}`'],
+  'proof.about': ['Proves the last change of this record to an outsider, who checks it without a node: `{command}`. The operator of any node makes this trust file with `tally proof trust --to mesh.trust`.',
+    '可向第三方证明此记录的最近一次变更。对方无需连接节点即可验证：`{command}`。任一节点的运维人员均可用 `tally proof trust --to mesh.trust` 生成该信任文件。'],
   'proof.hidden': ['A proof contains all fields, and some are hidden from you.', '证明包含全部字段，而您无权查看其中部分字段，因此无法下载。'],
   'proof.print': ['Summary to print', '打印版'],
   'proof.title': ['Summary of a proof', '存证说明'],
