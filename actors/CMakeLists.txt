@@ -7,6 +7,7 @@ add_library(tallymesh_machines STATIC
   machines/consensus/reads.cpp
   machines/contract_executor/execution_fetch.cpp
   machines/contract_executor/machine.cpp
+  machines/contract_executor/named_row.cpp
   machines/mempool/courier.cpp
   machines/mempool/describe.cpp
   machines/mempool/fetcher.cpp

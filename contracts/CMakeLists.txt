@@ -47,6 +47,7 @@ add_library(tallymesh_contracts STATIC
   execution/change_steps.cpp
   execution/conversion.cpp
   execution/engine.cpp
+  execution/erased_rows.cpp
   execution/members.cpp
   execution/rules_in_force.cpp
   execution/test_runner.cpp

@@ -10,6 +10,7 @@
 
 #include "actors/runtime/log.hpp"
 #include <algorithm>
+#include <numeric>
 
 namespace tallymesh::contract_executor {
 
@@ -140,13 +141,38 @@ void begin_epoch(actor_state& state) {
   choose_witnesses(state, std::nullopt);
 }
 
+/// The first stored block from `lowest` on whose cut has this batch. Most are near `lowest`.
+block_height ordering_height(const actor_state& state, const lane_tip& tip,
+                             block_height lowest) {
+  const auto has_batch = [&](block_height height) {
+    const auto cut =
+        node::value_or_end(state.context->ledger->block(height), "ledger").full_cut;
+    return tip.lane < cut.size() && cut[tip.lane].seq >= tip.seq;
+  };
+  auto highest = lowest;
+  for (block_height step = 1; highest < state.stored && !has_batch(highest); step *= 2) {
+    lowest = highest + 1;
+    highest = std::min(highest + step, state.stored);
+  }
+  while (lowest < highest)
+    if (const auto middle = std::midpoint(lowest, highest); has_batch(middle))
+      highest = middle;
+    else
+      lowest = middle + 1;
+  return lowest;
+}
+
 /// Reads it when it is first needed, and after a fetched block. Then all blocks are stored.
 quotas::scheduler& scheduler_of(actor_state& state) {
   const auto& context = *state.context;
   if (!state.scheduler)
     state.scheduler.emplace(
-        node::value_or_end(context.ledger->usage(), "ledger"), [&](const lane_tip& tip) {
+        node::value_or_end(context.ledger->usage(), "ledger"),
+        [&](const lane_tip& tip) {
           return node::value_or_end(context.batches->get(tip), "batch store");
+        },
+        [&](const lane_tip& tip, block_height lowest) {
+          return ordering_height(state, tip, lowest);
         });
   return *state.scheduler;
 }

@@ -2,6 +2,7 @@
 
 #include "contracts/builtin/erasure.hpp"
 #include "contracts/rows/row.hpp"
+#include "storage/record.hpp"
 
 #include <algorithm>
 #include <set>
@@ -10,7 +11,14 @@ namespace tallymesh::contract_executor {
 
 namespace {
 
-enum class subject_kind : std::uint8_t { row, hashed_row, table, operation };
+enum class subject_kind : std::uint8_t {
+  row,
+  hashed_row,
+  table,
+  operation,
+  refusals,
+  batch_refusals
+};
 
 bytes make_subject(subject_kind kind, std::initializer_list<bytes_view> parts) {
   bytes subject{static_cast<std::uint8_t>(kind)};
@@ -30,10 +38,6 @@ bytes plain_row_subject(std::string_view table, bytes_view key) {
 bytes hashed_row_subject(std::string_view table, bytes_view key) {
   const auto name = hash(digest_kind::table, {as_bytes(table), key});
   return make_subject(subject_kind::hashed_row, {bytes_view(name.raw).first(16)});
-}
-
-bool is_attachment(std::string_view contract, std::string_view action) {
-  return contract == "reconciliation" && action == "attach";
 }
 
 class mention_finder {
@@ -86,48 +90,7 @@ private:
   std::size_t next_ = 0;       ///< the next receipt
 };
 
-/// `encoded_key`: an encoded row, or the list of a key's values. Decodes nothing else, because
-/// no gas pays for this.
-std::optional<bytes> key_in(const contracts::table& table, bytes_view encoded_key) {
-  using contracts::given_value;
-  std::vector<contracts::given_field> fields;
-  if (holds<value_map>(encoded_key)) {
-    for (map_view::cursor each{map_view(entries_of(encoded_key))}; each.at(); each.next())
-      for (const auto number : table.key)
-        if (each.at()->name == table.fields[number].name)
-          fields.push_back({each.at()->name, given_value::from_encoding(each.at()->encoded)});
-  } else if (length_of(encoded_key) == table.key.size()) {
-    auto rest = content_of(encoded_key);
-    for (const auto number : table.key)
-      fields.push_back(
-          {table.fields[number].name, given_value::from_encoding(take_value(rest))});
-  }
-  auto key = contracts::key_of(table, contracts::given_row(fields));
-  return key ? std::optional(std::move(*key)) : std::nullopt;
-}
-
 } // namespace
-
-std::optional<named_row> row_named_by(const operation_step& step,
-                                      const contracts::contract_set& rules) {
-  const map_view arguments(step.arguments);
-  const auto text_named = [&](std::string_view name) {
-    const auto found = arguments.find(name);
-    return std::string(holds<std::string>(found) ? as_text(content_of(found)) : "");
-  };
-  if (is_attachment(step.contract, step.action)) {
-    const auto key = arguments.find("row_key");
-    if (!holds<bytes>(key)) return std::nullopt;
-    return named_row{text_named("subject"), to_bytes(content_of(key))};
-  }
-  const bool expects = step.action == "delete" && arguments.has("expect");
-  if (!expects && step.action != "store") return std::nullopt;
-  const auto argument = arguments.find(expects ? "key" : "row");
-  if (!holds<value_map>(argument) && !holds<value_list>(argument)) return std::nullopt;
-  auto name = std::string(step.contract) + "." + text_named("table");
-  const auto* table = rules.find_table(name);
-  return named_row{std::move(name), table ? key_in(*table, argument) : std::nullopt};
-}
 
 void add_erasure_records(storage::ledger_commit& commit, const std::vector<batch_ptr>& batches,
                          const contracts::contract_set& rules) {
@@ -135,6 +98,11 @@ void add_erasure_records(storage::ledger_commit& commit, const std::vector<batch
     if (each.table != contracts::erasure::orders_table || each.before || !each.after) continue;
     const auto order = contracts::erasure::order_of(contracts::stored_row(*each.after));
     commit.erasures.push_back({order.table, order.key, {order.height, order.position}});
+  }
+  for (const auto& each : commit.result->receipts) {
+    if (!is_erased_refusal(each)) continue;
+    commit.mentions.push_back({subject_of_refusals(), 0, each.height});
+    commit.mentions.push_back({subject_of_refusals({each.lane, each.seq}), 0, each.height});
   }
   mention_finder finder(commit, rules);
   for (const auto& each : batches)
@@ -156,6 +124,15 @@ bytes subject_of_operation(const account_id& author, const operation_id& id) {
                               static_cast<std::uint8_t>(author.name.size())};
   return make_subject(subject_kind::operation,
                       {id.raw, home_and_length, as_bytes(author.name)});
+}
+
+bytes subject_of_refusals() { return make_subject(subject_kind::refusals, {}); }
+
+bytes subject_of_refusals(const storage::batch_place& place) {
+  auto subject = make_subject(subject_kind::batch_refusals, {});
+  storage::put_integer(subject, place.first);
+  storage::put_integer(subject, place.second);
+  return subject;
 }
 
 } // namespace tallymesh::contract_executor

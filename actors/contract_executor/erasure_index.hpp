@@ -3,18 +3,17 @@
 // writes it, and the maintenance actor reads it. Any thread.
 #pragma once
 
-#include "contracts/model/contract_set.hpp"
+#include "actors/machines/contract_executor/named_row.hpp"
+#include "storage/batch_store.hpp"
 #include "storage/ledger/ledger.hpp"
 
 namespace tallymesh::contract_executor {
 
-struct named_row {
-  std::string table;        ///< "contract.table"
-  std::optional<bytes> key; ///< none if there is no such table, or the key is invalid in it
-};
-/// The row whose values the step carries: to store them, to expect them, or to attach them.
-std::optional<named_row> row_named_by(const operation_step& step,
-                                      const contracts::contract_set& rules);
+/// S33.8: the operation was refused and concerns an erased row, so its arguments are erased,
+/// too. A refused operation has no events that an erasure could remove later.
+inline bool is_erased_refusal(const receipt& executed) {
+  return !executed.ok() && executed.events_erased;
+}
 
 /// Sets `erasures` and `mentions` from the result of the block. `batches`: those of the block,
 /// in order. `rules`: in force after it.
@@ -29,5 +28,9 @@ std::array<bytes, 2> subjects_of_row(std::string_view table, bytes_view key);
 bytes subject_of_table(std::string_view table);
 /// Copies of an operation that were skipped.
 bytes subject_of_operation(const account_id& author, const operation_id& id);
+/// Blocks with an erased refusal: any, or one from this batch. These mentions have lane 0, and
+/// the height as their `seq`.
+bytes subject_of_refusals();
+bytes subject_of_refusals(const storage::batch_place& place);
 
 } // namespace tallymesh::contract_executor

@@ -202,7 +202,9 @@ void learn(self_ptr self, const execution& x) {
                                [&](const change& each) { return each.table == table; });
   };
   for (std::size_t i = 0; i < state.duties.size(); ++i) {
-    if (!has_gap && std::ranges::none_of(state.duties[i].tables, has_changed)) continue;
+    if (!has_gap && std::ranges::none_of(state.duties[i].tables, has_changed)
+        && !state.duties[i].has_work_in(x))
+      continue;
     state.duties[i].on_change();
     any = state.due[i] = true;
   }

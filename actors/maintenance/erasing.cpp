@@ -28,7 +28,7 @@ constexpr std::size_t step_mentions = 1000;
 constexpr std::size_t rewrite_step_bytes = std::size_t{2} << 20;
 /// While orders keep coming, a rewrite waits for this many rounds, so that it covers a burst.
 constexpr int max_rounds_before_rewrite = 3;
-constexpr std::int64_t backup_retry_ms = 250, space_retry_ms = 5000;
+constexpr std::int64_t backup_retry_ms = 250, space_retry_ms = 5000, postponed_retry_ms = 1000;
 
 using own_id = std::pair<account_id, operation_id>;
 
@@ -58,6 +58,7 @@ struct moment {
 
 /// The operations whose arguments must be erased: those that changed one of the rows, and those
 /// with a step that tried to store one of them, to expect values of it or to attach values.
+/// Also those that were refused after an erasure (S33.8).
 class operations_to_erase {
 public:
   operations_to_erase(contracts::contract_set_ptr rules, const storage::ledger& ledger,
@@ -80,15 +81,16 @@ public:
     }
     return {};
   }
-  void add_origins(const std::vector<storage::erased_origin>& origins) {
-    for (const auto& each : origins)
-      origins_.emplace(each.author, each.id);
+  void add_operation(const account_id& author, const operation_id& id) {
+    origins_.emplace(author, id);
   }
 
   /// The last order for each row. It covers the earlier ones.
   const auto& orders() const { return orders_; }
+  bool is_empty() const { return orders_.empty() && origins_.empty(); }
   bool is_full() const {
-    return orders_.size() >= max_round_orders || known_operations_ >= max_round_operations;
+    return orders_.size() >= max_round_orders
+           || known_operations_ + origins_.size() >= max_round_operations;
   }
 
   bool contains(const batch& batch, const operation& operation) const {
@@ -119,7 +121,7 @@ private:
     });
   }
 
-  /// A deferred operation (S33) counts where it is executed. It still needs its arguments.
+  /// A deferred operation still needs its arguments. It loses them when it is refused (S33.8).
   bool runs_after(const erasure& order, const batch& ordered_in,
                   const operation& operation) const {
     const auto [first, end] = deferred_.equal_range({ordered_in.lane, ordered_in.seq});
@@ -169,6 +171,15 @@ result<std::vector<erasure>> next_orders(const node::context& context, block_hei
   return found;
 }
 
+constexpr block_height no_height = UINT64_MAX;
+
+/// The first block after `height` with an erased refusal. `subject`: from subject_of_refusals.
+result<block_height> next_refusals(const storage::ledger& ledger, bytes subject,
+                                   block_height height) {
+  TALLYMESH_TRY(const auto found, ledger.mentions_after({std::move(subject), 0, height}, 1));
+  return found.empty() ? no_height : found.front().seq;
+}
+
 /// Erases the rows of many orders together, in short steps. Their content stays in the free
 /// pages of the files. After a restart, the round begins again.
 class erasure_round {
@@ -179,15 +190,21 @@ public:
         affected_(context.in_force.look(), *context.ledger, usage) {}
 
   bool is_done() const { return step_ == nullptr; }
-  bool is_empty() const { return affected_.orders().empty(); }
+  bool is_empty() const { return affected_.is_empty(); }
   result<void> advance() { return (this->*step_)(); }
 
 private:
   result<void> collect_orders() {
     TALLYMESH_TRY(const auto found, next_orders(context_, through_));
-    if (!found.empty() && found.front().height <= head_.height && !affected_.is_full()) {
-      TALLYMESH_CHECK(affected_.add_orders(found));
-      through_ = found.front().height;
+    const auto ordered_height = found.empty() ? no_height : found.front().height;
+    TALLYMESH_TRY(
+        const auto refused_height,
+        next_refusals(*context_.ledger, contract_executor::subject_of_refusals(), through_));
+    if (const auto next = std::min(ordered_height, refused_height);
+        next <= head_.height && !affected_.is_full()) {
+      if (next == ordered_height) TALLYMESH_CHECK(affected_.add_orders(found));
+      if (next == refused_height) TALLYMESH_CHECK(collect_refusals(next));
+      through_ = next;
       return {};
     }
     std::set<std::string> tables;
@@ -203,13 +220,25 @@ private:
     return {};
   }
 
+  result<void> collect_refusals(block_height height) {
+    TALLYMESH_TRY(const auto executed, context_.ledger->execution_of(height));
+    for (const auto& each : executed.receipts)
+      if (contract_executor::is_erased_refusal(each))
+        add_operation(each.author, each.id, {each.lane, each.seq});
+    return {};
+  }
+
+  void add_operation(const account_id& author, const operation_id& id,
+                     const storage::batch_place& place) {
+    affected_.add_operation(author, id);
+    add_place(place);
+    searches_.push_back({contract_executor::subject_of_operation(author, id)});
+  }
+
   result<void> erase_histories() {
     TALLYMESH_TRY(auto page, context_.ledger->erase_histories(histories_, step_bytes));
-    affected_.add_origins(page.origins);
-    for (const auto& each : page.origins) {
-      add_place({each.lane, each.seq});
-      searches_.push_back({contract_executor::subject_of_operation(each.author, each.id)});
-    }
+    for (const auto& each : page.origins)
+      add_operation(each.author, each.id, {each.lane, each.seq});
     histories_ = std::move(page.rest);
     if (!histories_.empty()) return {};
     // The ledger must be on disk first: after a power loss it would need the arguments again.
@@ -359,13 +388,64 @@ std::ptrdiff_t removed_nodes(const contracts::mesh_facts& mesh, const std::strin
                             &contracts::mesh_facts::node::role);
 }
 
+/// Finds the orders that this node cannot confirm yet, because its files have an operation that
+/// names the row and was deferred beyond the order (S33.8).
+class deferred_writes {
+public:
+  /// `cleared_through`: the files have no erased refusal up to this height.
+  deferred_writes(const storage::ledger& ledger, block_height cleared_through)
+      : ledger_(ledger), cleared_through_(cleared_through) {}
+
+  result<bool> remain_of(const erasure& order) {
+    std::optional<std::vector<lane_tip>> cut;
+    for (auto& subject : contract_executor::subjects_of_row(order.table, order.key)) {
+      TALLYMESH_TRY(const auto found, ledger_.mentions_after({std::move(subject)}, SIZE_MAX));
+      if (!found.empty() && !cut) {
+        TALLYMESH_TRY(auto block, ledger_.block(order.height));
+        cut = std::move(block.full_cut);
+      }
+      for (const auto& each : found) {
+        if (each.seq > seq_of(*cut, each.lane)) continue;
+        TALLYMESH_TRY(const bool remains, remain_in({each.lane, each.seq}));
+        if (remains) return true;
+      }
+    }
+    return false;
+  }
+
+private:
+  /// Reads the backlog first, so that an operation which leaves it meanwhile is not missed.
+  result<bool> remain_in(const storage::batch_place& place) {
+    if (!backlog_) {
+      TALLYMESH_TRY(const auto usage, ledger_.usage());
+      backlog_.emplace();
+      for (const auto& node : usage)
+        for (const auto& each : node.backlog)
+          backlog_->emplace(each.tip.lane, each.tip.seq);
+    }
+    if (backlog_->contains(place)) return true;
+    TALLYMESH_TRY(const auto height,
+                  next_refusals(ledger_, contract_executor::subject_of_refusals(place),
+                                cleared_through_));
+    return height != no_height;
+  }
+
+  const storage::ledger& ledger_;
+  const block_height cleared_through_;
+  std::optional<std::set<storage::batch_place>> backlog_;
+};
+
 /// Finds the operations that are due for a page of the open orders.
 class confirmer {
 public:
-  explicit confirmer(const node::context& context)
+  /// It keeps the key of an order in `postponed` from when deferred writes delay it, until
+  /// this node has confirmed it.
+  confirmer(const node::context& context, block_height cleared_through,
+            std::set<bytes>& postponed)
       : context_(context), ledger_(*context.ledger), rules_(context.in_force.look()),
         self_(context.config.node), orders_(*rules_->find_table(chain::orders_table)),
-        attestations_(*rules_->find_table(chain::attestations_table)) {}
+        attestations_(*rules_->find_table(chain::attestations_table)),
+        deferred_(ledger_, cleared_through), postponed_(postponed) {}
 
   /// For the orders that this node has not confirmed yet, and those that wait only for removed
   /// nodes.
@@ -376,10 +456,14 @@ public:
       TALLYMESH_TRY(const auto held, ledger_.row(orders_.full_name, key));
       TALLYMESH_INVARIANT(held.row.has_value()); // orders are never taken away
       order order{contracts::stored_row(*held.row), {}};
+      const bool was_postponed = postponed_.erase(key) > 0;
       if (contracts::text_in(order.row, "state") != "ordered") continue;
       order.request = chain::order_of(order.row);
       TALLYMESH_TRY(const auto mine, has_attested(order, self_));
       if (!mine) {
+        TALLYMESH_TRY(const bool must_wait, deferred_.remain_of(order.request));
+        if (must_wait || was_postponed) postponed_.insert(key);
+        if (must_wait) continue;
         TALLYMESH_TRY(auto attestation, attestation_of(order));
         found.push_back(std::move(attestation));
       }
@@ -455,6 +539,8 @@ private:
   const std::string& self_;
   const contracts::table& orders_;
   const contracts::table& attestations_;
+  deferred_writes deferred_;
+  std::set<bytes>& postponed_;
   std::size_t awaited_ = 0; ///< checked first, because most orders wait for the same node
 };
 
@@ -590,6 +676,7 @@ public:
     };
     if (round_ || (limit > 0 && due.empty() && is_searching(context))) resume_by(0);
     if (rows > 0 || began_ms < next_round_ms_) resume_by(next_round_ms_);
+    if (limit > 0 && !postponed_.empty()) resume_by(began_ms + postponed_retry_ms);
     if (const auto at_ms = cleaner_.resume_at_ms();
         at_ms && (may_rewrite || cleaner_.has_begun()))
       resume_by(*at_ms);
@@ -632,13 +719,18 @@ private:
       open_ = {};
       searched_through_.reset();
     }
-    if (limit == 0 || !is_searching(context)) return std::vector<owed>{};
-    TALLYMESH_TRY(auto due, confirmer(context).unattested(page_));
+    if (limit == 0) return std::vector<owed>{};
+    confirmer orders(context, cleaner_.cleared_through(), postponed_);
+    TALLYMESH_TRY(auto due,
+                  orders.unattested(std::vector<bytes>(postponed_.begin(), postponed_.end())));
+    if (due.size() > limit / 2) due.erase(std::next(due.begin(), limit / 2), due.end());
+    if (!due.empty() || !is_searching(context)) return due;
+    TALLYMESH_TRY(due, orders.unattested(page_));
     if (!due.empty()) return due;
     // All duties share the limit of operations that are under way.
     TALLYMESH_TRY(page_, open_.next_page(context, cleaner_.cleared_through(), limit / 2));
     if (page_.empty()) searched_through_ = cleaner_.cleared_through();
-    return confirmer(context).unattested(page_);
+    return orders.unattested(page_);
   }
 
   node::guarded<introspection::erasure_report>& registry_;
@@ -649,6 +741,7 @@ private:
   std::optional<std::int64_t> resume_at_ms_;
   open_orders open_;
   std::vector<bytes> page_;                      ///< the orders that are being confirmed
+  std::set<bytes> postponed_;                    ///< of earlier pages; see confirmer
   std::optional<block_height> searched_through_; ///< `open_` has no more up to this height
   std::ptrdiff_t removed_nodes_ = 0;             ///< when `open_` began
 };
@@ -662,7 +755,10 @@ duty erasing(node::context& context) {
                      std::string(contracts::members_table)},
           .look = std::bind_front(&eraser::look, state),
           .resume_at_ms = std::bind_front(&eraser::resume_at_ms, state),
-          .has_local_work = true};
+          .has_local_work = true,
+          .has_work_in = [](const execution& block) {
+            return std::ranges::any_of(block.receipts, contract_executor::is_erased_refusal);
+          }};
 }
 
 } // namespace tallymesh::maintenance

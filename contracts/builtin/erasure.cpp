@@ -3,6 +3,7 @@
 #include "contracts/builtin/reconciliation.hpp"
 #include "contracts/builtin/sources.hpp"
 #include "contracts/execution/engine.hpp"
+#include "contracts/execution/erased_rows.hpp"
 #include "contracts/execution/members.hpp"
 
 #include <algorithm>
@@ -46,6 +47,9 @@ static result<void, refusal> order(transaction& tx, const table& table, const va
   TALLYMESH_TRY(auto row_key, delete_row(tx, table, key));
   TALLYMESH_TRY(const auto number, next_number(tx));
   const auto& facts = tx.facts();
+  TALLYMESH_CHECK(tx.put(erased_rows_table,
+                         make_row({{"row", erased_row_id(table.full_name, row_key)},
+                                   {"height", static_cast<std::int64_t>(facts.height)}})));
   tx.count(&effect_counts::erased);
   return tx.put(orders_table, make_row({{"id", raw(facts.operation)},
                                         {"node", std::string(facts.author.node)},

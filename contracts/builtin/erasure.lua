@@ -29,6 +29,12 @@ return {
       index = { {"id"} },
       read = everyone,
     },
+    -- The last erasure of each row, by a digest of its table and key.
+    erased_rows = {
+      key = { "row" },
+      fields = { row = bytes{max=32, min=32}, height = number },
+      read = {},
+    },
   },
   actions = {
     -- By a node itself, once it has erased. Done when every voter and observer has.

@@ -94,6 +94,7 @@ result<void, refusal> attach(transaction& tx, const value_map& discrepancy,
   if (!tx.facts().caller.empty() || !may_know) return refuse(outcome::forbidden, name);
   TALLYMESH_TRY(const auto held, tx.held(*subject, key));
   if (!held.row) return refuse(outcome::not_found, subject->name);
+  TALLYMESH_CHECK(tx.check_not_erased(*subject, key));
   return tx.put(attachments_table, make_row({{"subject", name},
                                              {"row", attached_row(key)},
                                              {"node", std::string(author.node)},

@@ -1,5 +1,6 @@
 #include "contracts/execution/transaction.hpp"
 
+#include "contracts/execution/erased_rows.hpp"
 #include "contracts/rows/index_change.hpp"
 #include "messages/encoding/encoding.hpp"
 
@@ -104,6 +105,25 @@ result<void, refusal> transaction::charge_size(const held_row& found) {
   return found.row ? charge(prices.byte * found.row->size()) : result<void, refusal>();
 }
 
+void transaction::note_if_deleted(const table& table, const bytes& key, const held_row& found) {
+  if (!found.row && found.last_change.height != 0)
+    sought_deleted_.emplace_back(table.full_name, key);
+}
+
+bool transaction::has_sought_erased_row() const {
+  return std::ranges::any_of(sought_deleted_, [&](const auto& row) {
+    return erased_height(rules(), over_, below_, row.first, row.second) != 0;
+  });
+}
+
+result<void, refusal> transaction::check_not_erased(const table& table, bytes_view key) {
+  if (facts_.deferred_since == 0
+      || erased_height(rules(), over_, below_, table.full_name, key) < facts_.deferred_since)
+    return {};
+  refusal_by_erasure_ = refuse(outcome::wrong_state, table.name);
+  return *refusal_by_erasure_;
+}
+
 result<value_map, refusal> transaction::decoded(bytes_view row) {
   TALLYMESH_CHECK(charge(prices.value * row_view(row).size()));
   return stored_row(row);
@@ -112,6 +132,7 @@ result<value_map, refusal> transaction::decoded(bytes_view row) {
 result<held_row, refusal> transaction::held(const table& table, const bytes& key) {
   TALLYMESH_CHECK(charge(prices.look_up));
   auto found = over_.row(table.full_name, key, below_);
+  note_if_deleted(table, key, found);
   TALLYMESH_CHECK(charge_size(found));
   if (table.change) TALLYMESH_CHECK(make_present(table, key, found));
   return found;
@@ -142,6 +163,7 @@ result<transaction::opened_row, refusal> transaction::opened(const table& table,
   TALLYMESH_CHECK(charge(prices.look_up));
   opened_row row{&table, std::move(key), {}, {}};
   row.before = over_.look(table.full_name, row.key, below_, row.at);
+  note_if_deleted(table, row.key, row.before);
   TALLYMESH_CHECK(charge_size(row.before));
   if (table.change) TALLYMESH_CHECK(make_present(table, row.key, row.before));
   return row;
@@ -444,6 +466,7 @@ result<bool, refusal> transaction::put(opened_row at, given_row row, same_values
   if (to.is_dropped) return refuse(outcome::unknown_table, to.name);
   if (!erased_.empty() && erased_.contains({&to, at.key}))
     return refuse(outcome::wrong_state, to.name);
+  if (at.before.last_change.height != 0) TALLYMESH_CHECK(check_not_erased(to, at.key));
   TALLYMESH_CHECK(charge_validation(to.fields));
   row_merge merged(to);
   TALLYMESH_CHECK(merged.apply(row, at.before.row));

@@ -23,6 +23,8 @@ struct call_facts {
   block_height height = 0;
   std::int64_t time_ms = 0;
   std::uint32_t epoch = 1; ///< of the block
+  /// The block that has ordered the operation, if it was deferred (S33); otherwise 0.
+  block_height deferred_since = 0;
 };
 
 class transaction;
@@ -161,6 +163,12 @@ public:
   /// Later stores of this row are refused (wrong_state), because the erasure covers all changes
   /// of this operation.
   void note_erased(const table& table, bytes key) { erased_.emplace(&table, std::move(key)); }
+  /// S33.8: refuses a deferred operation if the row was erased while it waited (wrong_state).
+  result<void, refusal> check_not_erased(const table& table, bytes_view key);
+  /// Why `check_not_erased` has failed. This holds even if the calling action continues.
+  const std::optional<refusal>& refusal_by_erasure() const { return refusal_by_erasure_; }
+  /// Whether the operation has looked for a row that is missing, and was erased.
+  bool has_sought_erased_row() const;
   /// Refusals: not_found, referenced, and those of the guards.
   result<void, refusal> remove(std::string_view table, std::span<const value> key);
   result<void, refusal> remove(const table& table, std::span<const value> key);
@@ -282,6 +290,7 @@ public:
 private:
   result<opened_row, refusal> opened(const table& table, bytes key);
   result<void, refusal> charge_size(const held_row& found);
+  void note_if_deleted(const table& table, const bytes& key, const held_row& found);
   result<const table*, refusal> table_named(std::string_view full_name) const;
   /// Index entries that this block removed cost as much as others.
   result<void, refusal> walk_index(const table& table, std::uint8_t index,
@@ -339,6 +348,8 @@ private:
   std::set<std::pair<const table*, bytes>> erased_;
   std::optional<std::uint16_t> deferring_step_;
   std::vector<deferred_check> deferred_; ///< not rewound, since checking again is harmless
+  std::vector<std::pair<std::string, bytes>> sought_deleted_; ///< tables and keys
+  std::optional<refusal> refusal_by_erasure_;
   mark_t start_;
 };
 

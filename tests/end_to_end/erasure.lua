@@ -16,6 +16,11 @@ return {
                 ctx.store("persons", { id = p.id, name = p.name })
                 ctx.emit("entered", { name = p.name })
               end },
+    rename = { may = { "anyone" }, params = { id = text{max=16}, name = text{max=64} },
+               run = function(ctx, p)
+                 ctx.require(ctx.get("persons", p.id), "unknown_person")
+                 ctx.store("persons", { id = p.id, name = p.name })
+               end },
     forget = { may = { "level1" }, params = { first = text{max=16}, second = text{max=16} },
                run = function(ctx, p)
                  ctx.erase("persons", p.first, "both of them asked")

@@ -1,7 +1,9 @@
 #include "actors/machines/contract_executor/machine.hpp"
 
+#include "actors/machines/contract_executor/named_row.hpp"
 #include "contracts/builtin/membership.hpp"
 #include "contracts/builtin/zero_sum.hpp"
+#include "contracts/execution/erased_rows.hpp"
 
 #include <algorithm>
 
@@ -93,7 +95,7 @@ public:
       }
       auto answer = empty_receipt(*op, next->author, position_++, next->batch, next->request);
       if (!run_metered(*op, answer, {contracts::default_operation_gas, next->is_reserved},
-                       next->size_bytes))
+                       next->size_bytes, next->height))
         return;
       tables_.scheduler->remove(*next, answer.gas);
       keep(std::move(answer));
@@ -184,13 +186,13 @@ private:
   }
 
   /// False if the operation has changed nothing, and can succeed with more gas or in an emptier
-  /// block. `size_bytes`: of the operation.
+  /// block. `size_bytes`: of the operation. `deferred_since`: see call_facts.
   bool run_metered(const operation& operation, receipt& answer, quotas::grant granted,
-                   std::uint64_t size_bytes) {
+                   std::uint64_t size_bytes, block_height deferred_since = 0) {
     const bool is_limited = granted.gas < contracts::default_operation_gas;
     const auto bytes_before = tables_.newer.change_bytes();
     const auto written = [&] { return tables_.newer.change_bytes() - bytes_before; };
-    perform(operation, answer, granted.gas, [&](std::uint64_t gas) {
+    perform(operation, answer, granted.gas, deferred_since, [&](std::uint64_t gas) {
       return !is_limited || gas + quotas::storing_gas(written(), size_bytes) <= granted.gas;
     });
     // A quorum has asked for a step or an activation, so the last voter does not pay for all of
@@ -214,21 +216,25 @@ private:
   }
 
   void perform(const operation& operation, receipt& answer) {
-    perform(operation, answer, gas_of_one(), [](std::uint64_t) { return true; });
+    perform(operation, answer, gas_of_one(), 0, [](std::uint64_t) { return true; });
   }
 
   /// A refused operation only leaves a receipt. `is_affordable` gets the gas of a successful
   /// one.
   template <class Predicate>
   void perform(const operation& operation, receipt& answer, std::uint64_t gas_limit,
-               Predicate is_affordable) {
-    const auto refused = [&](const contracts::refusal& why) {
+               block_height deferred_since, Predicate is_affordable) {
+    const auto refused = [&](const contracts::refusal& why, const contracts::transaction* tx) {
       answer.result = why.why;
       answer.detail = why.detail;
       answer.step = why.step;
+      if (!answer.ok() && concerns_erased_row(operation, tx)) // S33.8
+        answer.events_erased = events_digest({});
     };
     const auto admitted = admit(operation, answer);
-    if (!admitted) return refused(admitted.error());
+    if (!admitted) return refused(admitted.error(), nullptr);
+    // A migration writes no values of its operation.
+    if (operation.contract == "mesh") deferred_since = 0;
     contracts::transaction work(*in_force_, tables_.newer, tables_.below,
                                 {.author = *admitted,
                                  .caller = {},
@@ -237,7 +243,8 @@ private:
                                  .position = answer.position,
                                  .height = execution_.height,
                                  .time_ms = execution_.time_ms,
-                                 .epoch = epoch_},
+                                 .epoch = epoch_,
+                                 .deferred_since = deferred_since},
                                 gas_limit);
     if (tables_.purse != nullptr) work.limit_activation(*tables_.purse);
     work.set_code_runner(&tables_.runs);
@@ -247,12 +254,14 @@ private:
           tables_.runs.perform(work, operation.contract, operation.action, operation.arguments);
       if (!done)
         verdict = done.error();
+      else if (work.refusal_by_erasure())
+        verdict = *work.refusal_by_erasure();
       else if (!is_affordable(work.gas_used()))
         verdict = refuse(outcome::out_of_gas, "");
     }
     if (!verdict) {
       work.rewind();
-      refused(verdict.error());
+      refused(verdict.error(), &work);
     }
     answer.changes = work.changes();
     answer.gas = work.gas_used();
@@ -265,6 +274,25 @@ private:
     const bool prepare = changed != nullptr || tables_.runs.has_more();
     if (changed != nullptr) in_force_ = std::move(changed);
     if (prepare) drop_unused_programs();
+  }
+
+  /// Whether the arguments can have values of a row that was erased. The rows of an action are
+  /// known only from its run. `tx`: null if the operation has not run.
+  bool concerns_erased_row(const operation& operation, const contracts::transaction* tx) const {
+    if (tx != nullptr && tx->refusal_by_erasure()) return true;
+    bool has_call = false;
+    for (const auto& step : steps_of(operation)) {
+      const auto row = row_named_by(step, *in_force_);
+      if (row && row->key
+          && contracts::erased_height(*in_force_, tables_.newer, tables_.below, row->table,
+                                      *row->key)
+                 != 0)
+        return true;
+      const auto* contract = in_force_->find_contract(step.contract);
+      has_call =
+          has_call || (contract != nullptr && contract->find_action(step.action) != nullptr);
+    }
+    return has_call && tx != nullptr && tx->has_sought_erased_row();
   }
 
   std::uint64_t gas_of_one() const {

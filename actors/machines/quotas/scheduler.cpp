@@ -32,19 +32,22 @@ std::uint32_t ordered_operation::size_bytes() const {
 }
 
 scheduler::scheduler(std::vector<node_usage> stored,
-                     const std::function<batch_ptr(const lane_tip&)>& read) {
+                     const std::function<batch_ptr(const lane_tip&)>& read,
+                     const height_finder& height_of) {
   for (auto& usage : stored) {
     auto& node = nodes_[usage.node];
     batch_ptr batch;
+    block_height height = 1;
     for (const auto& deferred : usage.backlog) {
       if (!batch || batch->tip() != deferred.tip) batch = read(deferred.tip);
+      height = height_of(deferred.tip, height);
       const public_key* origin_key = nullptr;
       for (std::uint32_t i = 0; i < batch->content.operations.size(); ++i) {
         const auto& operation = batch->content.operations[i];
         if (operation.has_origin_signature()) origin_key = &operation.carried->origin->link_key;
         if (!deferred.contains(i)) continue;
         enqueue(node, author_of(operation, deferred.tip.lane), {*batch, i, origin_key},
-                deferred.is_reserved);
+                deferred.is_reserved, height);
         has_erased_ = has_erased_ || operation.erased;
       }
     }
@@ -59,6 +62,7 @@ scheduler::scheduler(std::vector<node_usage> stored,
 void scheduler::begin_block(block_height height, std::int64_t time_ms,
                             const contracts::mesh_facts& mesh) {
   mesh_ = &mesh;
+  height_ = height;
   time_ms_ = time_ms;
   clock_us_ = time_ms * 1000 + static_cast<std::int64_t>(height) * block_us;
   block_gas_used_ = 0;
@@ -115,7 +119,8 @@ grant scheduler::grant_for(const account_id& author, const operation& operation)
 }
 
 void scheduler::enqueue(node_state& node, const account_id& author,
-                        const ordered_operation& ordered, bool is_reserved) {
+                        const ordered_operation& ordered, bool is_reserved,
+                        block_height height) {
   const auto& operation = ordered.get_operation();
   (is_reserved ? node.reserved : node.queues[author.name])
       .push_back({encode(operation), operation.id, author, ordered.batch.tip(),
@@ -123,7 +128,7 @@ void scheduler::enqueue(node_state& node, const account_id& author,
                   static_cast<std::uint32_t>(operation.signatures()),
                   ordered.batch.request_of(ordered.index), operation.valid_until_ms,
                   ++arrivals_, is_reserved,
-                  operation.carried ? *ordered.origin_key : public_key()});
+                  operation.carried ? *ordered.origin_key : public_key(), height});
   ids_.emplace(operation.id, author);
   waiting_.insert(author.home);
 }
@@ -131,7 +136,7 @@ void scheduler::enqueue(node_state& node, const account_id& author,
 void scheduler::defer(const account_id& author, const ordered_operation& ordered,
                       bool is_reserved) {
   auto& node = active(author.home);
-  enqueue(node, author, ordered, is_reserved);
+  enqueue(node, author, ordered, is_reserved, height_);
   auto& account = account_of(node, author.name);
   ++account.deferred;
   account.deferred_bytes += ordered.size_bytes();

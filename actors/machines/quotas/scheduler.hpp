@@ -48,6 +48,7 @@ struct deferred_operation {
   std::uint64_t arrival = 0; ///< grows with each one
   bool is_reserved = false;
   public_key origin_key = {}; ///< if it is carried; the origin signature was verified before
+  block_height height = 0;    ///< of the block that has ordered it
 };
 
 /// What an operation may use now.
@@ -59,9 +60,12 @@ struct grant {
 class scheduler {
 public:
   scheduler() = default;
+  /// Returns the height of the block that has ordered a batch. It is at least `lowest`.
+  using height_finder = std::function<block_height(const lane_tip&, block_height lowest)>;
   /// `stored`: the newest record of each node. `read` returns a final batch.
   scheduler(std::vector<node_usage> stored,
-            const std::function<batch_ptr(const lane_tip&)>& read);
+            const std::function<batch_ptr(const lane_tip&)>& read,
+            const height_finder& height_of);
   /// True if a stored operation has lost its arguments, so that this node cannot execute it.
   bool has_erased() const { return has_erased_; }
 
@@ -102,7 +106,7 @@ private:
   node_state& active(node_index number);
   static account_usage& account_of(node_state& node, const std::string& name);
   void enqueue(node_state& node, const account_id& author, const ordered_operation& ordered,
-               bool is_reserved);
+               bool is_reserved, block_height height);
   std::int64_t bytes_wait_ms(const node_state& node, const balance& bytes,
                              const deferred_operation& first) const;
   const deferred_operation* next_of(const node_state& node) const;
@@ -118,6 +122,7 @@ private:
 
   // The current block.
   const contracts::mesh_facts* mesh_ = nullptr;
+  block_height height_ = 0;
   std::int64_t time_ms_ = 0, clock_us_ = 0;
   std::uint64_t block_gas_used_ = 0;
   std::set<node_index> active_; ///< whose records have changed

@@ -14,7 +14,7 @@ using namespace tallymesh::contract_executor;
 namespace {
 
 constexpr char source[] = R"(return { contract = "work", version = 1,
-  tables = { notes = { key = {"id"}, fields = { id = int64, text = text{max=200000}, count = optional(int64) }, store = {"anyone"} } },
+  tables = { notes = { key = {"id"}, fields = { id = int64, text = text{max=200000}, count = optional(int64) }, store = {"anyone"}, erase = {"anyone"} } },
   actions = {
     spin = { may = {"anyone"}, params = { rounds = int64 }, run = function(ctx, p)
       for i = 1, p.rounds do end end },
@@ -101,7 +101,8 @@ struct chain {
     std::vector<node_usage> records;
     for (const auto& [node, record] : usage)
       records.push_back(*decode<node_usage>(encode(record)));
-    scheduler = {records, [&](const lane_tip& tip) { return batches.at(tip); }};
+    scheduler = {records, [&](const lane_tip& tip) { return batches.at(tip); },
+                 [](const lane_tip& tip, block_height) { return tip.seq; }};
   }
 
   machine executor;
@@ -355,6 +356,48 @@ BOOST_AUTO_TEST_CASE(s33_an_operation_of_an_account_that_its_block_adds_can_be_d
   mesh.time_ms += 1000;
   const auto block = mesh.run({{0, {add, first}}});
   BOOST_TEST(has_done(block, first));
+}
+
+BOOST_AUTO_TEST_CASE(s33_an_erasure_refuses_the_writes_of_its_row_that_were_ordered_before_it) {
+  chain mesh;
+  const auto store = [&](std::int64_t id, const std::string& text) {
+    return mesh.call(0, "store",
+                     {{"row", value_map{{"id", id}, {"text", text}}}, {"table", "notes"}});
+  };
+  const auto erase = mesh.call(
+      0, "erase",
+      {{"key", value_list{std::int64_t{1}}}, {"reason", "asked"}, {"table", "notes"}});
+  mesh.run({{1, {store(1, "first")}}});
+  auto expiring = store(1, "expires");
+  expiring.valid_until_ms = mesh.time_ms;
+  const auto fill = mesh.call(0, "fill", {{"letter", "x"}, {"rows", std::int64_t{1}}});
+  const std::vector refused{store(1, "old"), store(1, "new"), fill, expiring};
+  const auto other_row = store(2, "other"), later = store(1, "later");
+  auto waiting = mesh.spins(3);
+  waiting.insert(waiting.end(), refused.begin(), refused.end());
+  waiting.push_back(other_row);
+  mesh.run({{0, waiting}});
+
+  BOOST_TEST_REQUIRE(has_done(mesh.run({{1, {erase}}}), erase));
+  mesh.run({{0, {later}}, {1, {store(1, "new")}}});
+  mesh.restart();
+  std::map<operation_id, receipt> receipts;
+  while (mesh.resume_after_ms) {
+    const auto block = mesh.resume();
+    for (const auto& each : block.receipts)
+      receipts[each.id] = each;
+  }
+
+  for (const auto& each : refused) {
+    const auto& answer = receipts.at(each.id);
+    BOOST_TEST(
+        (answer.result == (each.id == expiring.id ? outcome::expired : outcome::wrong_state)));
+    BOOST_TEST(answer.events_erased.has_value());
+  }
+  for (const auto& each : {other_row, later}) {
+    BOOST_TEST((receipts.at(each.id).result == outcome::done));
+    BOOST_TEST(!receipts.at(each.id).events_erased.has_value());
+  }
 }
 
 BOOST_AUTO_TEST_CASE(s34_the_lane_pays_for_what_no_account_answers_for) {

@@ -1,0 +1,21 @@
+// The table `erasure.erased_rows` says when a row was last erased. The built-in contract
+// `erasure` writes it, and execution reads it to keep erased values from coming back. Pure; one
+// thread.
+#pragma once
+
+#include "contracts/model/contract_set.hpp"
+#include "contracts/rows/overlay.hpp"
+
+namespace tallymesh::contracts {
+
+constexpr std::string_view erased_rows_table = "erasure.erased_rows";
+
+/// The key in `erased_rows_table`. `table`: "contract.table"; `key`: encoded.
+value erased_row_id(std::string_view table, bytes_view key);
+
+/// The height of the row's last erasure; 0 if there was none. It reads one short row and
+/// charges no gas, so call it at most once for each row that an operation names or pays for.
+block_height erased_height(const contract_set& rules, const overlay& over,
+                           const table_source& below, std::string_view table, bytes_view key);
+
+} // namespace tallymesh::contracts
