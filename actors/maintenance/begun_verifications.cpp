@@ -11,10 +11,12 @@ static error failed(const std::filesystem::path& file) {
   return make_error(errc::storage, file.string() + ": " + std::strerror(errno));
 }
 
-static result<void> sync(const std::filesystem::path& file, int flags) {
+static result<void> sync(const std::filesystem::path& file, int flags,
+                         std::string_view text = {}) {
   const int opened = ::open(file.c_str(), flags | O_CLOEXEC, 0600);
   if (opened < 0) return failed(file);
-  const bool synced = ::fsync(opened) == 0;
+  const bool synced =
+      (text.empty() || ::write(opened, text.data(), text.size()) > 0) && ::fsync(opened) == 0;
   const auto why = failed(file);
   ::close(opened);
   if (!synced) return why;
@@ -27,10 +29,17 @@ result<begun_verifications> begun_verifications::open(std::filesystem::path dire
   if (why) return make_error(errc::storage, directory.string() + ": " + why.message());
   begun_verifications begun(std::move(directory));
   for (std::filesystem::directory_iterator at(begun.directory_, why), end; !why && at != end;
-       at.increment(why))
-    begun.left_.insert(at->path().filename().string());
+       at.increment(why)) {
+    begun.left_[at->path().filename().string()] = at->file_size(why);
+    if (why) break;
+  }
   if (why) return make_error(errc::storage, begun.directory_.string() + ": " + why.message());
   return begun;
+}
+
+bool begun_verifications::ended_the_node(const std::string& proposal) const {
+  const auto found = left_.find(proposal);
+  return found != left_.end() && found->second >= max_verification_attempts;
 }
 
 result<void> begun_verifications::sync_directory() const {
@@ -38,8 +47,8 @@ result<void> begun_verifications::sync_directory() const {
 }
 
 result<void> begun_verifications::begin(const std::string& proposal) const {
-  // An empty file, synced so that it survives a power loss.
-  if (auto synced = sync(directory_ / proposal, O_WRONLY | O_CREAT); !synced) return synced;
+  // Synced, so that it survives a power loss.
+  TALLYMESH_CHECK(sync(directory_ / proposal, O_WRONLY | O_CREAT | O_APPEND, "."));
   return sync_directory();
 }
 

@@ -1,15 +1,18 @@
-// Remembers on disk which verifications have begun, one file for each. If a proposed contract
-// ends the process, it is then not verified again after the restart. Owned by the duty
-// `verify_proposals`; one thread.
+// Remembers on disk which verifications have begun and not ended, in one file for each, with a
+// byte for each attempt. So a proposed contract can end the process only a few times. Owned by
+// the duty `verify_proposals`; one thread.
 #pragma once
 
 #include "messages/base/result.hpp"
 
 #include <filesystem>
-#include <set>
+#include <map>
 #include <string>
 
 namespace tallymesh::maintenance {
+
+/// A process can also end for other reasons, such as a power loss.
+constexpr std::uintmax_t max_verification_attempts = 3;
 
 class begun_verifications {
 public:
@@ -17,10 +20,11 @@ public:
   /// storage.
   static result<begun_verifications> open(std::filesystem::path directory);
 
-  /// True if an earlier process ended while it verified this proposal.
-  bool ended_the_node(const std::string& proposal) const { return left_.contains(proposal); }
-  /// All such proposals. Call `forget` for those that are no longer open.
-  const std::set<std::string>& left() const { return left_; }
+  /// True if the process ended during all attempts to verify this proposal.
+  bool ended_the_node(const std::string& proposal) const;
+  /// The unfinished attempts of earlier processes, by proposal. Call `forget` for those that
+  /// are no longer open.
+  const std::map<std::string, std::uintmax_t>& left() const { return left_; }
 
   result<void> begin(const std::string& proposal) const;
   result<void> finish(const std::string& proposal) const;
@@ -32,7 +36,7 @@ private:
   result<void> sync_directory() const;
 
   std::filesystem::path directory_;
-  std::set<std::string> left_;
+  std::map<std::string, std::uintmax_t> left_;
 };
 
 } // namespace tallymesh::maintenance

@@ -34,7 +34,7 @@ result<void> candidates::forget_others(const std::vector<waiting>& open) {
   };
   std::erase_if(found_, [&](const auto& each) { return !waits(each.first); });
   const auto left = begun_.left();
-  for (const auto& id : left)
+  for (const auto& [id, attempts] : left)
     if (!waits(id)) TALLYMESH_CHECK(begun_.forget(id));
   return {};
 }
@@ -45,7 +45,8 @@ result<std::vector<owed>> candidates::verdicts_on(const std::vector<waiting>& op
   for (const auto& each : open) {
     if (found_.contains(each.id)) continue;
     if (begun_.ended_the_node(each.id))
-      found_[each.id].refuse("cannot be verified here: the verification ended the node");
+      found_[each.id].refuse("cannot be verified here: the node ended during each of "
+                             + std::to_string(max_verification_attempts) + " attempts");
     else
       unverified.push_back(&each);
   }

@@ -1,6 +1,6 @@
 // What this node found in each proposed contract, from when it looks at it until the chain has
-// its verdict. Each is looked at once; one whose verification ended the process is not looked
-// at again. Owned by the duty `verify_proposals`; one thread.
+// its verdict. Each is looked at once, or a few times if the process ends meanwhile.
+// Owned by the duty `verify_proposals`; one thread.
 #pragma once
 
 #include "actors/machines/maintenance/machine.hpp"

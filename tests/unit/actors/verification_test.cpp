@@ -259,16 +259,16 @@ BOOST_AUTO_TEST_CASE(an_account_that_was_disabled_later_makes_no_difference) {
   BOOST_TEST(at.verify(source(2)).differing == 0u);
 }
 
-BOOST_AUTO_TEST_CASE(a_candidate_that_crashes_the_node_is_not_verified_again) {
+BOOST_AUTO_TEST_CASE(a_candidate_that_keeps_crashing_the_node_is_given_up) {
   const temporary_directory home;
   const auto marks = home / "verifying";
-  {
-    process first(marks);
-    first.crashes = true;
-    BOOST_CHECK_THROW(first.verdicts_on({{"b", "source"}, {"a", "source"}}), node_ended);
+  for (auto left = max_verification_attempts; left > 0; --left) {
+    process crashing(marks);
+    crashing.crashes = true;
+    BOOST_CHECK_THROW(crashing.verdicts_on({{"b", "source"}, {"a", "source"}}), node_ended);
   }
   const std::string verdict =
-      "b not good: cannot be verified here: the verification ended the node; a good";
+      "b not good: cannot be verified here: the node ended during each of 3 attempts; a good";
   for (int start = 0; start < 2; ++start) { // repeated until the chain has the verdict
     process next(marks);
     BOOST_TEST(next.verdicts_on({{"b", "source"}, {"a", "source"}}) == verdict);
@@ -277,6 +277,18 @@ BOOST_AUTO_TEST_CASE(a_candidate_that_crashes_the_node_is_not_verified_again) {
   }
   process later(marks);
   BOOST_TEST(later.verdicts_on({{"a", "source"}}) == "a good");
+  BOOST_TEST(std::filesystem::is_empty(marks));
+}
+
+BOOST_AUTO_TEST_CASE(a_node_that_was_killed_verifies_the_candidate_again) {
+  const temporary_directory home;
+  const auto marks = home / "verifying";
+  for (auto left = max_verification_attempts; left > 1; --left) {
+    process killed(marks);
+    killed.crashes = true;
+    BOOST_CHECK_THROW(killed.verdicts_on({{"a", "source"}}), node_ended);
+  }
+  BOOST_TEST(process(marks).verdicts_on({{"a", "source"}}) == "a good");
   BOOST_TEST(std::filesystem::is_empty(marks));
 }
 
