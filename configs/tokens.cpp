@@ -1,6 +1,7 @@
 #include "configs/tokens.hpp"
 
 #include "messages/base/ascii.hpp"
+#include "messages/base/clock.hpp"
 #include "messages/base/file_descriptor.hpp"
 #include "messages/base/keys.hpp"
 
@@ -8,6 +9,7 @@
 #include <charconv>
 #include <fcntl.h>
 #include <sodium.h>
+#include <span>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -21,6 +23,7 @@ constexpr std::size_t min_token_bytes = 32;
 constexpr std::size_t max_token_bytes = 512;
 constexpr std::string_view hashed = "blake2b:";
 constexpr std::string_view pinned = "certificate:";
+constexpr std::string_view voided = "void:";
 
 bool is_token(std::string_view text) {
   return text.size() >= min_token_bytes && text.size() <= max_token_bytes
@@ -47,6 +50,11 @@ std::string_view next_word(std::string_view& rest) {
   const auto word = rest.substr(0, rest.find_first_of(whitespace));
   rest.remove_prefix(word.size());
   return word;
+}
+
+bool is_void_line(std::string_view line) {
+  next_word(line);
+  return next_word(line).starts_with(voided);
 }
 
 // Errors never contain the token, because they are logged.
@@ -91,21 +99,47 @@ constexpr token_day never = std::chrono::year(9999) / 12 / 31;
 struct other_lines {
   std::string text;
   std::optional<token_day> former; ///< when the last of the removed tokens would have ended
+  std::vector<token_hash> removed;
 };
+/// `file` is valid.
 other_lines without_account(std::string_view file, std::string_view account) {
   other_lines out;
   while (!file.empty()) {
     const auto line = file.substr(0, file.find('\n'));
     file.remove_prefix(std::min(line.size() + 1, file.size()));
     auto words = line;
-    if (next_word(words) != account || next_word(words).starts_with(pinned)) {
+    const auto name = next_word(words), token = next_word(words);
+    if (name != account || token.starts_with(pinned)) {
       (out.text += line) += '\n';
       continue;
     }
+    const auto hash = hash_of_word(token);
+    if (token.starts_with(voided) || !hash) continue;
+    out.removed.push_back(*hash);
     out.former =
         std::max(out.former, std::optional(day_from_text(next_word(words)).value_or(never)));
   }
   return out;
+}
+
+/// The lines for the void tokens of the account, after those in `removed` have become void.
+result<std::string> void_lines(std::vector<void_token> all, std::string_view account,
+                               const std::vector<token_hash>& removed, renewed_by renewer) {
+  const token_day today = std::chrono::floor<std::chrono::days>(wall_clock());
+  std::erase_if(all, [&](const void_token& each) { return each.account != account; });
+  // Each of them takes a row on the chain.
+  if (renewer == renewed_by::owner && all.size() >= max_void_tokens && all.front().day >= today)
+    return make_error(errc::forbidden, std::string(account) + " has got "
+                                           + std::to_string(max_void_tokens)
+                                           + " new tokens today; ask an administrator");
+  for (const auto& each : removed)
+    all.push_back({std::string(account), void_digest(each), today});
+  const auto kept = std::min(all.size(), std::max(max_void_tokens, removed.size()));
+  std::string text;
+  for (const auto& each : std::span(all).last(kept))
+    text += each.account + " " + std::string(voided) + to_hex(each.fingerprint) + " "
+            + text_of(each.day) + "\n";
+  return text;
 }
 
 } // namespace
@@ -116,6 +150,10 @@ token_hash hash_token(std::string_view token) {
   const auto raw = as_bytes(token);
   crypto_generichash(out.data(), out.size(), raw.data(), raw.size(), nullptr, 0);
   return out;
+}
+
+token_hash void_digest(const token_hash& hash) {
+  return hash_token(std::string(voided) + to_hex(hash));
 }
 
 std::string text_of(const token_day& x) {
@@ -153,6 +191,19 @@ result<token_list::entry> token_list::parse_line(std::string_view line) {
                token.starts_with(pinned) ? credential::certificate : credential::token};
 }
 
+result<void_token> token_list::parse_void_line(std::string_view line) {
+  const auto account = next_word(line);
+  const auto raw = from_hex(next_word(line).substr(voided.size()));
+  const auto day = day_from_text(next_word(line));
+  TALLYMESH_CHECK(check_account(account));
+  if (!raw || raw->size() != sizeof(token_hash) || !day || !next_word(line).empty())
+    return make_error(errc::bad_config,
+                      "expected an account, void: with 64 hexadecimal characters, and a day");
+  void_token out{std::string(account), {}, *day};
+  std::ranges::copy(*raw, out.fingerprint.begin());
+  return out;
+}
+
 result<token_list> token_list::parse(std::string_view text, const std::string& file) {
   token_list out;
   for (std::size_t number = 1; !text.empty(); ++number) {
@@ -163,6 +214,12 @@ result<token_list> token_list::parse(std::string_view text, const std::string& f
       return make_error(errc::bad_config,
                         file + ":" + std::to_string(number) + ": " + std::string(message));
     };
+    if (is_void_line(line)) {
+      auto replaced = parse_void_line(line);
+      if (!replaced) return failed(replaced.error().context);
+      out.void_.push_back(std::move(*replaced));
+      continue;
+    }
     auto read = parse_line(line);
     if (!read) return failed(read.error().context);
     if (std::any_of(out.entries_.begin(), out.entries_.end(),
@@ -224,18 +281,21 @@ result<std::string> renew_token(const std::filesystem::path& tokens_file,
   const auto valid = token_list::load(file); // the node would not accept a file with errors
   if (!valid && valid.error().code != errc::not_found) return valid.error();
   TALLYMESH_TRY(const auto before, valid ? read_bounded(file) : result<std::string>(""));
-  auto [text, former] = without_account(before, account);
+  auto [text, former, removed] = without_account(before, account);
   if (renewer == renewed_by::owner) {
     if (!former)
       return make_error(errc::forbidden, std::string(account) + " has no token any more");
     last_day = std::min(last_day.value_or(never), *former);
   }
+  TALLYMESH_TRY(const auto replaced,
+                void_lines(valid ? valid->void_tokens() : std::vector<void_token>(), account,
+                           removed, renewer));
   std::array<std::uint8_t, 32> raw{};
   random_bytes(raw);
   const auto token = to_hex(raw);
   (text += account) += " " + std::string(hashed) + to_hex(hash_token(token));
   if (last_day.value_or(never) != never) text += " " + text_of(*last_day);
-  text += '\n';
+  text += '\n' + replaced;
   if (text.size() > max_config_bytes)
     return make_error(errc::too_large, file.string() + ": has too many tokens");
   TALLYMESH_CHECK(token_list::parse(text, file.string()));

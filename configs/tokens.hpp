@@ -20,6 +20,18 @@ enum class credential : std::uint8_t { token, certificate };
 
 using token_hash = std::array<std::uint8_t, 32>;
 token_hash hash_token(std::string_view token);
+/// Stands for a replaced token in the file and on the chain. It reveals neither token nor hash.
+token_hash void_digest(const token_hash& hash);
+
+/// The file keeps so many replaced tokens of an account, and its owner can replace so many a
+/// day.
+constexpr std::size_t max_void_tokens = 5;
+
+struct void_token {
+  std::string account;
+  token_hash fingerprint; ///< its void_digest
+  token_day day;          ///< when it was replaced
+};
 
 class token_list {
 public:
@@ -38,6 +50,8 @@ public:
   std::size_t size() const { return entries_.size(); }
   /// Last day and account of the entries that have a last day, earliest first.
   std::vector<std::pair<token_day, std::string>> last_days() const;
+  /// Oldest first. The node records them on the chain.
+  const std::vector<void_token>& void_tokens() const { return void_; }
 
 private:
   struct entry {
@@ -47,17 +61,19 @@ private:
     credential kind;
   };
   static result<entry> parse_line(std::string_view line);
+  static result<void_token> parse_void_line(std::string_view line);
 
   std::vector<entry> entries_;
+  std::vector<void_token> void_;
 };
 
 enum class renewed_by {
   administrator,
   owner, ///< the new token ends no later than the former one
 };
-/// Gives the account a new token; its former ones end. Only the caller gets to see the token.
-/// Creates the file if there is none. Errors: those of token_list::load and replace_file; then
-/// the file is unchanged.
+/// Gives the account a new token; its former ones become void. Only the caller gets to see the
+/// token. Creates the file if there is none. Errors: forbidden, and those of token_list::load
+/// and replace_file; then the file is unchanged.
 result<std::string> renew_token(const std::filesystem::path& file, std::string_view account,
                                 std::optional<token_day> last_day,
                                 renewed_by renewer = renewed_by::administrator);

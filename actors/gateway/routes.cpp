@@ -195,7 +195,7 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
       {"DELETE", "/v1/syncs/{name}", {}, diagnostic(programs), quick, delete_sync,
        "removeSync", "Forget a synchronisation of this account"},
       {"POST", "/v1/syncs/{name}/decisions", {},
-       diagnostic({administrators, session_use::needs_proof}), by_body_length,
+       {administrators, session_use::needs_proof}, by_body_length,
        returning<api::nothing>(post_sync_decision, 202),
        "decideSyncEntry", "Ask a synchronisation to retry, overwrite or discard an entry"},
 

@@ -239,6 +239,10 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
         self->state.due.assign(self->state.due.size(), true);
         look_soon(self);
       },
+      [=](node::tokens_atom) {
+        self->state.due.assign(self->state.due.size(), true);
+        if (self->state.wired) look_soon(self);
+      },
       [=](node::flush_atom) { look(self); },
       [=](continue_atom) { continue_unfinished(self); },
       [=](rested_atom, std::uint32_t duty) { end_rest(self, duty); },

@@ -5,6 +5,7 @@
 #include "actors/maintenance/keeping_keys.hpp"
 #include "actors/maintenance/taking_part.hpp"
 #include "actors/maintenance/verify_proposals.hpp"
+#include "actors/maintenance/voiding_tokens.hpp"
 #include "contracts/execution/members.hpp"
 
 namespace tallymesh::maintenance {
@@ -12,7 +13,8 @@ namespace tallymesh::maintenance {
 std::vector<duty> duties_of(node::context& context) {
   return {
       taking_part(context), confirm_deliveries(), erasing(context),        certifying(),
-      verify_proposals(),   publishing_keys(),    surveying_keys(context), advance_changes()};
+      verify_proposals(),   publishing_keys(),    surveying_keys(context), advance_changes(),
+      voiding_tokens()};
 }
 
 credentials signer_for(const node::context& context, const value_map& order) {

@@ -19,6 +19,7 @@ add_library(tallymesh_node STATIC
   ../maintenance/actor.cpp
   ../maintenance/certifying.cpp
   ../maintenance/advance_changes.cpp
+  ../maintenance/voiding_tokens.cpp
   ../maintenance/confirm_deliveries.cpp
   ../maintenance/duties.cpp
   ../maintenance/erasing.cpp

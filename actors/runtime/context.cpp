@@ -2,6 +2,7 @@
 
 #include "actors/runtime/bootstrap.hpp"
 #include "actors/runtime/tables/ledger_tables.hpp"
+#include "contracts/builtin/accounts.hpp"
 #include "contracts/execution/rules_in_force.hpp"
 
 #include "actors/runtime/keyring.hpp"
@@ -136,6 +137,14 @@ std::optional<contracts::node_role> context::role_of(node_index node) const {
   const auto rules = in_force.look();
   const auto& all = rules->mesh().nodes;
   return node < all.size() ? std::optional(all[node].role) : std::nullopt;
+}
+
+result<bool> context::is_token_void(const configs::token_hash& fingerprint) const {
+  const auto& table = *executor.base()->find_table(contracts::accounts::void_tokens_table);
+  const value_list key{value(config.node), value(to_bytes(fingerprint))};
+  TALLYMESH_TRY(const auto stored,
+                ledger->row(table.full_name, *contracts::key_of(table, key)));
+  return stored.row.has_value();
 }
 
 std::optional<std::chrono::milliseconds> context::stale_for() const {

@@ -161,6 +161,9 @@ struct context {
   node_status status() const;
   /// S36.2: for how long the tables may have been out of date. None if they are not stale.
   std::optional<std::chrono::milliseconds> stale_for() const;
+  /// Whether the stored tables say that this node has replaced the access token with this
+  /// configs::void_digest. Errors: those of the ledger.
+  result<bool> is_token_void(const configs::token_hash& fingerprint) const;
 };
 using context_ptr = std::shared_ptr<context>;
 

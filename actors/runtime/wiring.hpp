@@ -60,6 +60,8 @@ using head_atom = caf::atom_constant<caf::atom("head")>;
 using epoch_atom = caf::atom_constant<caf::atom("epoch")>;
 /// To the supervisor: (members_atom): nodes, their keys or their addresses may have changed.
 using members_atom = caf::atom_constant<caf::atom("members")>;
+/// From the gateway to the maintenance actor: (tokens_atom): the tokens file has changed.
+using tokens_atom = caf::atom_constant<caf::atom("tokens")>;
 
 /// Operations for the mempool. `answer` is called once, on the mempool's thread; it must be
 /// fast.

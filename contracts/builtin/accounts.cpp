@@ -140,4 +140,12 @@ result<void, refusal> change(transaction& tx, const value_map& arguments) {
   return store(tx, home, name, std::move(next));
 }
 
+result<void, refusal> void_token(transaction& tx, const value_map& arguments) {
+  const auto& author = tx.facts().author;
+  if (author.account != node_account) return refuse(outcome::forbidden, "void_token");
+  auto row = arguments;
+  put(row, "node", std::string(author.node));
+  return tx.put(void_tokens_table, row);
+}
+
 } // namespace tallymesh::contracts::accounts

@@ -30,4 +30,9 @@ result<void, refusal> change(transaction& tx, const value_map& arguments);
 /// Gives a new node its administrator, `admin`.
 result<void, refusal> add_first(transaction& tx, node_index home);
 
+/// The access tokens that nodes have replaced. A restored node gets them back with the chain.
+constexpr std::string_view void_tokens_table = "mesh.void_tokens";
+/// Only for the account `node`, and for its own gateway.
+result<void, refusal> void_token(transaction& tx, const value_map& arguments);
+
 } // namespace tallymesh::contracts::accounts

@@ -142,6 +142,12 @@ return {
                  admitted = optional(parties) }, -- nodes that also accept its operations
       read   = anyone,
     },
+    -- Access tokens that a node has replaced, by a hash of their hash.
+    void_tokens = {
+      key    = { "node", "digest" },
+      fields = { node = name, digest = digest },
+      read   = {},
+    },
     -- The nodes; membership.md explains this table and the next four. A node of genesis has a row
     -- from its first change on.
     members = {
@@ -212,6 +218,8 @@ return {
                  key = optional(digest), admit = optional(name), dismiss = optional(name),
                  grant = optional(roles), revoke = optional(roles),
                  bytes_per_day = optional(limit), gas_per_second = optional(limit) } }, -- 0: none
+    void_token = { may = anyone, doc = "Record that an access token was replaced; by nodes only.",
+      params = { digest = digest } },
     propose = { may = anyone, doc = "Propose a contract, or its next version, with the name and version in the file.",
       params = { contract = name, version = int64{min=1}, source = source, reason = optional(why) } },
     roll_back = { may = anyone, doc = "Propose to go back to a source that was in force.",

@@ -54,8 +54,11 @@ using account_list = std::vector<account_summary>;
 struct new_token {
   std::string account;
   std::string token; ///< Shown only here
+  /// True if the chain has not recorded yet that the former token is void. Until it has, a
+  /// restored backup of this node would accept that token again
+  std::optional<bool> unrecorded;
 };
-BOOST_DESCRIBE_STRUCT(new_token, (), (account, token))
+BOOST_DESCRIBE_STRUCT(new_token, (), (account, token, unrecorded))
 
 struct key_survey {
   struct holder {

@@ -4,6 +4,7 @@
 
 #include "configs/tokens.hpp"
 
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <sys/stat.h>
@@ -12,7 +13,9 @@ namespace tallymesh::gateway {
 
 class live_tokens {
 public:
-  explicit live_tokens(std::filesystem::path file) : file_(std::move(file)) {}
+  /// `on_void_tokens` is called after a file with void tokens was read. It must not block.
+  live_tokens(std::filesystem::path file, std::function<void()> on_void_tokens)
+      : file_(std::move(file)), on_void_tokens_(std::move(on_void_tokens)) {}
 
   /// Like `refresh`, but reports an error again.
   result<void> load();
@@ -29,6 +32,7 @@ public:
 
 private:
   const std::filesystem::path file_;
+  const std::function<void()> on_void_tokens_;
   mutable std::mutex lock_; ///< guards all below
   std::shared_ptr<const configs::token_list> tokens_ =
       std::make_shared<const configs::token_list>();

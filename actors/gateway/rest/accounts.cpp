@@ -43,7 +43,28 @@ result<api::account_list> get_accounts(const call& handled) {
   return accounts;
 }
 
-result<api::new_token> renew_token(const call& handled) {
+/// The token is in force already, so the client gets it even if the mesh has no quorum.
+static void answer_when_recorded(const call_ptr& handled, const std::string& name,
+                                 const api::new_token& renewed,
+                                 std::chrono::steady_clock::time_point deadline,
+                                 const callback<api::new_token>& respond) {
+  const auto next_height = handled->api.node.height() + 1;
+  if (handled->api.node.has_recorded_void_tokens(name))
+    return respond(api::new_token{renewed.account, renewed.token});
+  const auto left =
+      std::chrono::ceil<std::chrono::milliseconds>(deadline - std::chrono::steady_clock::now());
+  if (left.count() <= 0) return respond(renewed);
+  handled->api.await_tables({consistency::local, next_height, left}, [=](result<void> woken) {
+    if (!woken) return respond(renewed);
+    handled->api.offload(renewed.account, [=] {
+      answer_when_recorded(handled, name, renewed, deadline, respond);
+    });
+  });
+}
+
+result<void> renew_token(const call_ptr& started, const callback<api::new_token>& respond) {
+  constexpr std::chrono::seconds recording_time{5};
+  const auto& handled = *started;
   const auto& node = handled.api.node;
   const auto& account_name = handled.path[0];
   const auto account = account_name.find('@') == account_name.npos
@@ -65,12 +86,13 @@ result<api::new_token> renew_token(const call& handled) {
   const auto last_day = day_text ? configs::day_from_text(*day_text) : std::nullopt;
   if (day_text && !last_day)
     return make_error(errc::malformed, "last_day must be a date such as 2027-01-31");
-  TALLYMESH_TRY(const auto token,
-                node.renew_token(is_local ? account.substr(0, account.find('@')) : account,
-                                 last_day,
-                                 is_admin ? configs::renewed_by::administrator
-                                          : configs::renewed_by::owner));
-  return api::new_token{account, token};
+  const auto name = is_local ? account.substr(0, account.find('@')) : account;
+  TALLYMESH_TRY(const auto token, node.renew_token(name, last_day,
+                                                   is_admin ? configs::renewed_by::administrator
+                                                            : configs::renewed_by::owner));
+  answer_when_recorded(started, name, {.account = account, .token = token, .unrecorded = true},
+                       std::chrono::steady_clock::now() + recording_time, respond);
+  return {};
 }
 
 } // namespace tallymesh::gateway::rest

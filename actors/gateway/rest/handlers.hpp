@@ -56,7 +56,7 @@ sync_handler<api::contract_with_source> get_contract;
 // accounts.cpp
 sync_handler<api::session> get_session;
 sync_handler<api::account_list> get_accounts;
-sync_handler<api::new_token> renew_token;
+async_handler<api::new_token> renew_token;
 
 // encryption.cpp
 sync_handler<api::key_survey> get_encryption;

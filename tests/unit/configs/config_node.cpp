@@ -273,9 +273,11 @@ BOOST_AUTO_TEST_CASE(an_account_cannot_extend_its_own_token) {
   /// The last day of the second token.
   const auto renewed = [&](std::optional<token_day> first, std::optional<token_day> second,
                            renewed_by renewer) {
+    std::filesystem::remove(file);
     BOOST_REQUIRE(renew_token(file, "clerk", first));
     BOOST_REQUIRE(renew_token(file, "clerk", second, renewer));
-    return read_bounded(file)->substr(std::string("clerk blake2b:").size() + 64);
+    const auto rest = read_bounded(file)->substr(std::string("clerk blake2b:").size() + 64);
+    return rest.substr(0, rest.find('\n') + 1);
   };
   BOOST_TEST(renewed(january, std::nullopt, renewed_by::owner) == " 2027-01-31\n");
   BOOST_TEST(renewed(january, february, renewed_by::owner) == " 2027-01-31\n");
@@ -283,6 +285,21 @@ BOOST_AUTO_TEST_CASE(an_account_cannot_extend_its_own_token) {
   BOOST_TEST(renewed(std::nullopt, january, renewed_by::owner) == " 2027-01-31\n");
   BOOST_TEST(renewed(std::nullopt, std::nullopt, renewed_by::owner) == "\n");
   BOOST_TEST(renewed(january, std::nullopt, renewed_by::administrator) == "\n");
+}
+
+BOOST_AUTO_TEST_CASE(the_file_lists_the_last_replaced_tokens_and_limits_their_owner) {
+  const temporary_folder at;
+  const auto file = at.path / "tokens";
+  auto former = renew_token(file, "clerk", std::nullopt).value();
+  for (std::size_t count = 1; count <= max_void_tokens + 1; ++count) {
+    const auto next = renew_token(file, "clerk", std::nullopt).value();
+    const auto listed = token_list::load(file).value().void_tokens();
+    BOOST_TEST_REQUIRE(listed.size() == std::min(count, max_void_tokens));
+    BOOST_TEST((listed.back().fingerprint == void_digest(hash_token(former))));
+    former = next;
+  }
+  const auto refused = renew_token(file, "clerk", std::nullopt, renewed_by::owner);
+  BOOST_TEST((!refused && refused.error().code == errc::forbidden));
 }
 
 BOOST_AUTO_TEST_CASE(a_new_token_never_makes_the_file_invalid) {

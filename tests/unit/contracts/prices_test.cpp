@@ -124,6 +124,7 @@ void add_lifecycle(priced_mesh& mesh, examples& all) {
   add(all, "mesh.propose_unfreeze", {{"contract", "attack"}});
   all.emplace("mesh.propose_rules", example{rules("shop")});
   all.emplace("mesh.verdict", example{verdict_on(install), "node"});
+  all.emplace("mesh.void_token", example{make_row({{"digest", bytes(32, 1)}}), "node"});
   for (const auto& proposal : {install, freeze, own})
     add(all, "mesh.approve", {{"proposal", proposal}});
   add(all, "mesh.reject", {{"proposal", install}});

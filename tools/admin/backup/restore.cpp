@@ -62,6 +62,11 @@ public:
       TALLYMESH_CHECK(membership::reject_old_votes(node_.vote_key_mark, "restored"));
     }
     TALLYMESH_CHECK(install(work.path));
+    if (std::ranges::count(missing_, node_.config.gateway.tokens_file) > 0)
+      notes_.push_back(
+          "Access tokens that were replaced since the backup become void when the node has "
+          "caught up, and newer ones are lost. `tally account token NAME --file "
+          + node_.config.gateway.tokens_file.string() + "` creates one.");
     notes_.push_back(manifest_.node + outlook());
     return restored{manifest_, node_.data, notes_};
   }

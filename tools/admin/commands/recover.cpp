@@ -261,7 +261,7 @@ private:
                       "voter has a greater height, keep its blocks before any voter starts.");
     if (!std::ranges::all_of(statements_, &statement::is_intact))
       out.push_back("A restored node has the access tokens of its backup: revoke again those "
-                    "that were revoked since.");
+                    "that were revoked after this height.");
     warn_of_trust(out);
     if (!absent_.empty())
       out.push_back(

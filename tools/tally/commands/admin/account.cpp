@@ -126,6 +126,10 @@ result<std::string> new_token(const account_options& options, const gateway& at,
     query.emplace_back("last_day", configs::text_of(*day));
   TALLYMESH_TRY(const auto answer, client.new_token(options.name, query));
   auto token = answer.token;
+  if (answer.unrecorded.value_or(false))
+    std::cerr
+        << "warning: the former token has ended, but the chain has not recorded this yet. "
+           "The node keeps trying;\nuntil then, a restored backup would accept that token\n";
   if (!options.save) return token;
   const auto saved =
       configs::replace_file(token_file(at.directory, options.name), token + "\n");

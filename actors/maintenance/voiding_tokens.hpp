@@ -1,0 +1,11 @@
+// Records on the chain which access tokens this node has replaced, so that they stay void if an
+// older tokens file is restored. Any thread.
+#pragma once
+
+#include "actors/maintenance/duty.hpp"
+
+namespace tallymesh::maintenance {
+
+duty voiding_tokens();
+
+} // namespace tallymesh::maintenance
