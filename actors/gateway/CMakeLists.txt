@@ -22,6 +22,7 @@ add_library(tallymesh_api STATIC
   queries/rows.cpp
   queries/search.cpp
   queries/selection.cpp
+  queries/table_versions.cpp
   queries/dry_run.cpp
   queries/unwrapped_keys.cpp
   queries/whole_tables.cpp

@@ -76,6 +76,7 @@ struct candidate {
   const std::string& source;
   contracts::actor proposer; ///< its migration runs with this account's rights
   bool reads_public_rows;    ///< and no others, so findings may contain texts from its code
+  std::string contract;
 };
 
 /// Everyone can read the result of the verification. Keys, and texts that the contract has
@@ -129,6 +130,8 @@ dry_run_activation activate(const candidate& x, const contracts::contract_set& n
                             facts_at(head, x.proposer, now.mesh().newest.epoch));
   tx.set_code_runner(&code);
   tx.limit_activation(gas_left);
+  const contracts::transaction::migrating scope(tx, x.contract, 0, {},
+                                                x.proposer); // for its gas
   auto why = contracts::activate(tx, x.source, x.proposer);
   gas_left -= std::min(gas_left, tx.gas_used());
   if (!why) return {std::string(to_string(why.error().why)) + " " + why.error().detail, {}};
@@ -457,7 +460,7 @@ findings verify(const std::string& source, const std::string& proposer, const su
         source,
         contracts::party_named(mesh, proposer)
             .value_or(contracts::actor{contracts::node_account, first.name, first.at}),
-        !contracts::beyond_rights(*now, *declared, contracts::the_public)};
+        !contracts::beyond_rights(*now, *declared, contracts::the_public), declared->name};
     // Nobody has approved this code yet. Whether rows fit would reveal something about them to
     // the proposer.
     if (const auto hidden = contracts::beyond_rights(*now, *declared, candidate.proposer))

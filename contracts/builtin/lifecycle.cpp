@@ -416,6 +416,21 @@ decision refusal_for(activation_refusal why) {
 
 result<void, refusal> decide(transaction& tx, value_map proposal);
 
+/// The migration runs on behalf of the proposer, not of the account that voted last.
+actor proposer_of(const transaction& tx, const value_map& proposal) {
+  const auto proposer = party_named(tx.rules().mesh(), text_in(proposal, "proposer"));
+  TALLYMESH_INVARIANT(proposer.has_value()); // a retired node keeps its name
+  return *proposer;
+}
+
+/// Marks the changes that `work` makes as the migration of this proposal.
+auto as_migration(transaction& tx, const value_map& proposal, const auto& work) {
+  const transaction::migrating scope(tx, text_in(proposal, "contract"),
+                                     static_cast<std::uint32_t>(number_in(proposal, "version")),
+                                     text_in(proposal, "id"), proposer_of(tx, proposal));
+  return work();
+}
+
 /// The change in steps of one proposal. The row of mesh.progress is its state between them.
 class stepwise_change {
 public:
@@ -439,8 +454,10 @@ public:
   result<void, refusal> step(const value_map& progress) {
     if (text_in(progress, "phase") == waiting_phase) return check_misfits(progress);
     const auto& table = text_in(progress, "table");
-    TALLYMESH_TRY(const auto done,
-                  run_step(tx_, *tx_.rules().find_table(table), cursor_in(progress)));
+    const auto visit_rows = [&] {
+      return run_step(tx_, *tx_.rules().find_table(table), cursor_in(progress));
+    };
+    TALLYMESH_TRY(const auto done, as_migration(tx_, proposal_, visit_rows));
     TALLYMESH_TRY(const auto added, record_misfits(tx_, id_, done.misfits));
     const auto misfits = number_in(progress, "misfits") + added;
     const auto rows = number_in(progress, "rows") + static_cast<std::int64_t>(done.rows);
@@ -571,12 +588,12 @@ result<void, refusal> install(transaction& tx, const value_map& proposal) {
   const auto before = tx.mark();
   TALLYMESH_CHECK(store_current_version(tx, name));
   TALLYMESH_CHECK(tx.allow_long_work());
-  // The migration runs on behalf of the proposer, not of the account that voted last.
-  const auto proposer = party_named(tx.rules().mesh(), text_in(proposal, "proposer"));
-  TALLYMESH_INVARIANT(proposer.has_value()); // a retired node keeps its name
-  TALLYMESH_TRY(auto why, activate(tx, text_in(*kept, "source"), *proposer,
-                                   proposed_version{name, number_in(proposal, "version")},
-                                   on_misfit::begin_steps));
+  const auto activate_source = [&] {
+    return activate(tx, text_in(*kept, "source"), proposer_of(tx, proposal),
+                    proposed_version{name, number_in(proposal, "version")},
+                    on_misfit::begin_steps);
+  };
+  TALLYMESH_TRY(auto why, as_migration(tx, proposal, activate_source));
   if (why) {
     tx.rewind(before);
     return close(tx, proposal, refusal_for(std::move(*why)));
@@ -740,6 +757,7 @@ result<void, refusal> perform(transaction& tx, std::string_view action,
   if (!tx.facts().caller.empty()) return refuse(outcome::forbidden, action);
   if (action == "add_account") return accounts::add(tx, arguments);
   if (action == "change_account") return accounts::change(tx, arguments);
+  if (action == "void_token") return accounts::void_token(tx, arguments);
   if (action == "propose") return propose(tx, arguments);
   if (action == "roll_back") return roll_back(tx, arguments);
   if (action == "propose_freeze") return propose_state(tx, "freeze", arguments);

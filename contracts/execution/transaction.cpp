@@ -421,6 +421,35 @@ result<void, refusal> transaction::check_constraints(const table& table, const b
 
 // --- writes
 
+transaction::migrating::migrating(transaction& tx, std::string contract_name,
+                                  std::uint32_t version, std::string proposal,
+                                  const actor& proposer)
+    : tx_(tx) {
+  tx.migration_ = std::make_unique<migration_facts>(
+      migration_facts{std::move(contract_name), version, std::move(proposal)});
+  tx.migration_->values.author = {std::string(proposer.account), tx.home_of(proposer)};
+}
+
+node_index transaction::home_of(const actor& account) const {
+  const auto& mesh = rules().mesh();
+  // Most operations are in the lane of their author's node.
+  if (facts_.lane < mesh.nodes.size() && mesh.nodes[facts_.lane].name == account.node)
+    return facts_.lane;
+  return mesh.index_of(account.node).value_or(0);
+}
+
+result<migration_facts, refusal>
+transaction::migration_of(const table& table, change_place previous, bool keeps_row) {
+  auto made = *migration_;
+  made.values.place = next_place();
+  if (keeps_row && table.full_name.starts_with(made.contract + '.')) {
+    TALLYMESH_CHECK(charge(authorship_gas));
+    made.values = over_.authorship_of(previous, below_);
+  }
+  made.author_node = rules().mesh().nodes.at(made.values.author.home).name;
+  return made;
+}
+
 result<void, refusal> transaction::write(const table& table, bytes key, held_row before,
                                          std::optional<shared_bytes> after,
                                          std::span<index_change> indexes,
@@ -437,7 +466,15 @@ result<void, refusal> transaction::write(const table& table, bytes key, held_row
       charge(prices.write + prices.index * table.indexes.size() + prices.byte * size));
   if (over_.change_bytes() + size > limits::max_block_change_bytes)
     return refuse(outcome::block_full, table.name);
+  std::optional<migration_facts> migration;
+  if (migration_) {
+    TALLYMESH_TRY(migration, migration_of(table, before.last_change, before.row && after));
+  }
   over_.write(table, std::move(key), std::move(before), std::move(after), facts_.position, at);
+  if (migration)
+    over_.attribute_write(std::move(*migration));
+  else
+    over_.attribute_write(facts_.author.account, home_of(facts_.author));
   over_.change_entries(indexes);
   over_.change_entries(of_other_version);
   return {};

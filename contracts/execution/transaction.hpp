@@ -74,6 +74,19 @@ public:
     call_facts before_;
   };
 
+  /// Until it is destroyed, all writes are those of a migration (migration_facts).
+  class migrating {
+  public:
+    migrating(transaction& tx, std::string contract_name, std::uint32_t version,
+              std::string proposal, const actor& proposer);
+    ~migrating() { tx_.migration_.reset(); }
+    migrating(const migrating&) = delete;
+    migrating& operator=(const migrating&) = delete;
+
+  private:
+    transaction& tx_;
+  };
+
   // --- the contracts in force. They are rolled back together with the tables.
   const contract_set& rules() const { return new_rules_.empty() ? rules_ : *new_rules_.back(); }
   /// Null unless this operation has changed what is in force.
@@ -317,6 +330,11 @@ private:
   result<void, refusal> refuse_or_defer(refusal broken, deferred_check later);
   result<void, refusal> check_again(const deferred_check& written);
 
+  node_index home_of(const actor& account) const;
+  /// For the next write. `keeps_row`: the row exists before and after it.
+  result<migration_facts, refusal> migration_of(const table& table, change_place previous,
+                                                bool keeps_row);
+
   /// Converts a row that still has the form of the previous version.
   result<void, refusal> make_present(const table& table, bytes_view key, held_row& stored);
   /// Checks the row against the next version, and appends its entries in the new indexes.
@@ -350,6 +368,7 @@ private:
   std::vector<deferred_check> deferred_; ///< not rewound, since checking again is harmless
   std::vector<std::pair<std::string, bytes>> sought_deleted_; ///< tables and keys
   std::optional<refusal> refusal_by_erasure_;
+  std::unique_ptr<migration_facts> migration_; ///< with the proposer as author
   mark_t start_;
 };
 

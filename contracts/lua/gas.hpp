@@ -33,6 +33,8 @@ constexpr std::uint64_t at_once_gas = 50'000'000;
 constexpr std::uint64_t step_gas = 20'000'000;
 /// An index entry that a step adds or removes. Most of them change a page of their own.
 constexpr std::uint64_t step_entry_gas = 4'000;
+/// Finding the author of a row that a migration rewrites, in the block that stored it.
+constexpr std::uint64_t authorship_gas = 10'000;
 /// The limit for one run of a table's `migrate`. A row that has kept to it gets more when it is
 /// converted again, since another VM can have come into force.
 constexpr std::uint64_t max_migrated_row_gas = 5'000'000,

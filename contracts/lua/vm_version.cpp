@@ -66,11 +66,13 @@ static digest digest_with(std::uint64_t table_number, const vm_limits& limits) {
                   vm_prices.load_allocation,
                   vm_prices.declaration,
                   static_cast<std::uint64_t>(instructions_between_counts)});
-  const auto host =
-      numbers_of({prices.operation, prices.look_up, prices.walk, prices.visited, prices.write,
-                  prices.index, prices.byte, prices.event, prices.call, prices.value,
-                  prices.comparison, prices.signature, default_operation_gas, activation_gas,
-                  migration_gas, at_once_gas, step_gas, step_entry_gas, max_migrated_row_gas});
+  const auto host = numbers_of({prices.operation,      prices.look_up,    prices.walk,
+                                prices.visited,        prices.write,      prices.index,
+                                prices.byte,           prices.event,      prices.call,
+                                prices.value,          prices.comparison, prices.signature,
+                                default_operation_gas, activation_gas,    migration_gas,
+                                at_once_gas,           step_gas,          step_entry_gas,
+                                max_migrated_row_gas,  authorship_gas});
   const auto bounds = numbers_of(
       {limits.file.source_bytes, limits.file.memory_bytes, limits.file.churn_bytes,
        limits.file.piece_bytes, limits.file.jump_words, limits.file.steps, limits.run_bytes,

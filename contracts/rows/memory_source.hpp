@@ -20,6 +20,8 @@ public:
             const row_visitor& visit) const override;
   void entries(std::string_view table, std::uint8_t index, const key_range& range,
                const entry_visitor& visit) const override;
+  /// It keeps no receipts, so the author has no name.
+  authorship authorship_of(change_place place) const override { return {{}, place}; }
 
   /// Approximate memory use.
   std::size_t size_bytes() const { return size_bytes_; }

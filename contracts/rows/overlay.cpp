@@ -28,6 +28,7 @@ block_changes overlay::end_block() {
     if (journal_[i].first) ended.rows.push_back(journal_[i].at);
   }
   size_bytes_ += ended.size_bytes;
+  ended.authors = std::exchange(authors_, {});
   blocks_.push_back(std::move(ended));
   journal_.clear();
   usual_ = {changes_.changes.size(), changes_.indexes.size()};
@@ -246,6 +247,27 @@ void overlay::write(const table& table, bytes key, held_row before,
                               std::move(after), position, before.last_change, created});
 }
 
+void overlay::attribute_write(std::string_view account, node_index home) {
+  const auto* run = authors_.empty() ? nullptr : &authors_.back();
+  if (run == nullptr || run->values || run->author.home != home || run->author.name != account)
+    authors_.push_back({changes() - 1, {std::string(account), home}, std::nullopt});
+}
+
+void overlay::attribute_write(migration_facts facts) {
+  authors_.push_back({changes() - 1, facts.values.author, facts.values.place});
+  changes_.changes.back().migration = std::make_shared<const migration_facts>(std::move(facts));
+}
+
+authorship overlay::authorship_of(change_place changed, const table_source& below) const {
+  const auto block = std::ranges::find(blocks_, changed.height, &ended_block::height);
+  if (changed.height != height_ && block == blocks_.end()) return below.authorship_of(changed);
+  const auto& runs = block == blocks_.end() ? authors_ : block->authors;
+  const auto next = std::ranges::upper_bound(runs, changed.index, {}, &author_run::first);
+  if (next == runs.begin()) return {{}, changed};
+  const auto& run = *std::prev(next);
+  return {run.author, run.values.value_or(changed)};
+}
+
 void overlay::rewind(mark_t to) {
   while (journal_.size() > to.writes) {
     auto& last = journal_.back();
@@ -257,6 +279,8 @@ void overlay::rewind(mark_t to) {
     changes_.changes.pop_back();
     journal_.pop_back();
   }
+  while (!authors_.empty() && authors_.back().first >= to.writes)
+    authors_.pop_back();
   for (; changes_.indexes.size() > to.entries; changes_.indexes.pop_back())
     forget_state(changes_.indexes.back(), false);
   change_bytes_ = to.bytes;

@@ -66,6 +66,11 @@ public:
   /// `before` comes from `row` or `look`.
   void write(const table& table, bytes key, held_row before, std::optional<shared_bytes> after,
              std::uint32_t position, const spot& near = {});
+  /// These say who has made the last write: the author of its operation, or a migration.
+  void attribute_write(std::string_view account, node_index home);
+  void attribute_write(migration_facts facts);
+  /// As in table_source. The author of a write that was not attributed is undefined.
+  authorship authorship_of(change_place changed, const table_source& below) const;
   /// `changes` is moved from. It is harmless to add an entry twice, or to remove a missing one.
   void change_entries(std::span<index_change> changes);
 
@@ -109,12 +114,19 @@ public:
   };
 
 private:
+  /// The changes of a block from `first` up to the next run have the same author.
+  struct author_run {
+    std::uint32_t first = 0;
+    account_id author;
+    std::optional<change_place> values; ///< for the one change of a migration
+  };
   struct ended_block {
     block_height height = 0;
     std::size_t gone_entries = 0;
     std::vector<place> rows; ///< changed in this block
     std::vector<index_change> entries;
     std::size_t size_bytes = 0;
+    std::vector<author_run> authors = {};
   };
   struct journal_entry {
     place at;
@@ -141,6 +153,7 @@ private:
 
   block_height height_ = 0;
   block_changes changes_;
+  std::vector<author_run> authors_;
   struct {
     std::size_t changes = 0, indexes = 0;
   } usual_;                            ///< in the previous block

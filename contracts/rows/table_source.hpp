@@ -62,6 +62,8 @@ public:
   /// In the order of (index key, row key). The range applies to index keys.
   virtual void entries(std::string_view table, std::uint8_t index, const key_range& range,
                        const entry_visitor& visit) const = 0;
+  /// Who has given a row the values that it has after this change.
+  virtual authorship authorship_of(change_place place) const = 0;
 };
 
 } // namespace tallymesh::contracts

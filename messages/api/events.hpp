@@ -14,9 +14,12 @@ struct change_event {
   std::optional<bool> erased; ///< True if the rows before and after were erased
   std::string author, operation;
   std::int64_t time_ms = 0;
+  std::optional<api::migration> migration;
+  std::optional<earlier_form> before_form, after_form;
 };
 BOOST_DESCRIBE_STRUCT(change_event, (),
-                      (table, key, action, before, after, erased, author, operation, time_ms))
+                      (table, key, action, before, after, erased, author, operation, time_ms,
+                       migration, before_form, after_form))
 
 /// Remove your copies of this row.
 struct erase_event {

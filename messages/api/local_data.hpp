@@ -55,11 +55,12 @@ struct discrepancy_details {
 
   row_fields discrepancy; ///< A row of reconciliation.discrepancies
   std::vector<disputed_row> rows;
-  nullable<std::uint64_t> next; ///< For `after`; null on the last page
+  nullable<std::uint64_t> next;     ///< For `after`; null on the last page
+  std::optional<earlier_form> form; ///< Of `compared` and `attached`
 };
 BOOST_DESCRIBE_STRUCT(discrepancy_details::disputed_row, (),
                       (key, compared, current, hidden, attached))
-BOOST_DESCRIBE_STRUCT(discrepancy_details, (), (discrepancy, rows, next))
+BOOST_DESCRIBE_STRUCT(discrepancy_details, (), (discrepancy, rows, next, form))
 
 /// An entry of the outbox that waits for a person.
 struct sync_entry {

@@ -65,6 +65,28 @@ using key_values = dynamic<value_list>;
 using key_or_null = dynamic<std::optional<value_list>>;
 using any_value = dynamic<value>;
 
+/// The activation of this version has made the change. `operation` is the vote or step that ran
+/// it. `author` has stored the values before; for a new or deleted row it is the proposer.
+struct migration {
+  std::string contract;
+  std::int64_t version = 0;
+  std::string proposal;
+};
+BOOST_DESCRIBE_STRUCT(migration, (), (contract, version, proposal))
+
+/// The values are those of an earlier version of the contract, which had other fields.
+struct earlier_form {
+  std::int64_t version = 0;
+  std::string digest; ///< Of its source, which is in mesh.sources
+  /// Fields of the present version that then had another type or meaning, or did not exist
+  std::vector<std::string> changed;
+  /// Fields that were removed since. No account has a right to them, so rows leave them out
+  std::vector<std::string> withheld;
+  /// True if steps were still converting the rows, so some have an even earlier form
+  std::optional<bool> mixed;
+};
+BOOST_DESCRIBE_STRUCT(earlier_form, (), (version, digest, changed, withheld, mixed))
+
 /// The body `{}`.
 struct nothing {};
 BOOST_DESCRIBE_STRUCT(nothing, (), ())

@@ -165,6 +165,8 @@ struct trace {
     key_or_null key;
     row_or_null before, after;
     std::optional<bool> erased; ///< True if the rows before and after were erased
+    std::optional<api::migration> migration;
+    std::optional<earlier_form> before_form, after_form;
   };
 
   api::receipt receipt;
@@ -183,7 +185,8 @@ struct trace {
 };
 BOOST_DESCRIBE_STRUCT(trace::block_summary, (), (height, view, digest, time_ms, leader))
 BOOST_DESCRIBE_STRUCT(trace::batch_summary, (), (lane, seq))
-BOOST_DESCRIBE_STRUCT(trace::change, (), (table, key, before, after, erased))
+BOOST_DESCRIBE_STRUCT(trace::change, (),
+                      (table, key, before, after, erased, migration, before_form, after_form))
 BOOST_DESCRIBE_STRUCT(trace, (),
                       (receipt, block, batch, author, call, vote_arguments, changes,
                        changes_left_out))

@@ -35,25 +35,28 @@ using table_list = std::vector<table_summary>;
 struct row_entry {
   struct change_summary {
     std::uint64_t height = 0;
-    std::uint64_t index = 0;             ///< Among the changes of the block
-    std::optional<std::int64_t> time_ms; ///< With last_change=true
-    std::optional<std::string> author;   ///< With last_change=true
+    std::uint64_t index = 0; ///< Among the changes of the block
+    /// With last_change=true: when the values were stored, before any migration
+    std::optional<std::int64_t> time_ms;
+    std::optional<std::string> author; ///< With last_change=true: who has stored them
   };
 
   key_values key;
   row_fields row;
   std::optional<change_summary> last_change; ///< Lists have it only with last_change=true
+  std::optional<earlier_form> form;          ///< With `at`. A page has it once for all its rows
 };
 BOOST_DESCRIBE_STRUCT(row_entry::change_summary, (), (height, index, time_ms, author))
-BOOST_DESCRIBE_STRUCT(row_entry, (), (key, row, last_change))
+BOOST_DESCRIBE_STRUCT(row_entry, (), (key, row, last_change, form))
 
 struct row_page {
   std::vector<row_entry> rows;
   nullable<std::string> next; ///< For `after`; null on the last page
   /// The block that the rows are from. Absent if an index selects them
   std::optional<std::uint64_t> height;
+  std::optional<earlier_form> form; ///< With `at`
 };
-BOOST_DESCRIBE_STRUCT(row_page, (), (rows, next, height))
+BOOST_DESCRIBE_STRUCT(row_page, (), (rows, form, next, height))
 
 struct row_change {
   /// Absent in the history of a row, and if it does not fit the present declaration
@@ -67,10 +70,12 @@ struct row_change {
   std::optional<std::string> call;
   row_or_null before, after;
   std::optional<bool> erased; ///< True if the rows before and after were erased
+  std::optional<api::migration> migration;
+  std::optional<earlier_form> before_form, after_form;
 };
 BOOST_DESCRIBE_STRUCT(row_change, (),
                       (key, height, time_ms, operation, author, action, call, before, after,
-                       erased))
+                       erased, migration, before_form, after_form))
 
 struct change_page {
   std::vector<row_change> changes; ///< The newest first

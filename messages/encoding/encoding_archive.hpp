@@ -259,6 +259,19 @@ void load(encoding_reader& in, std::optional<T>& x) {
     x.reset();
 }
 
+/// Encoded like an optional. For a large member that is rarely present.
+template <class T>
+void save(encoding_writer& out, const std::shared_ptr<const T>& x) {
+  out(x != nullptr);
+  if (x) out(*x);
+}
+template <class T>
+void load(encoding_reader& in, std::shared_ptr<const T>& x) {
+  std::optional<T> content;
+  in(content);
+  x = content ? std::make_shared<const T>(std::move(*content)) : nullptr;
+}
+
 template <class A, class B>
 void save(encoding_writer& out, const std::pair<A, B>& x) {
   out(x.first, x.second);

@@ -24,7 +24,8 @@ public:
   /// `Change`: change or shown_change.
   template <class Change>
   digest change(const part_salt& salt, const Change& x, const std::optional<digest>& row) {
-    return leaf(salt, x.table, x.key, row);
+    return x.migration ? leaf(salt, x.table, x.key, row, *x.migration)
+                       : leaf(salt, x.table, x.key, row);
   }
 
   /// `Facts`: receipt or operation_facts.
@@ -204,9 +205,9 @@ operation_proof block_tree::prove_operation(disclosure disclosed) const {
   for (const auto place : disclosed.changes) {
     const auto& each = executed_.changes.at(place);
     TALLYMESH_INVARIANT(place >= first && place < end && !each.after_erased);
-    proof.changes.push_back({place - first, salt_of(salt_use::change, place), each.table,
-                             each.key,
-                             each.after ? std::optional(to_bytes(*each.after)) : std::nullopt});
+    proof.changes.push_back(
+        {place - first, salt_of(salt_use::change, place), each.table, each.key,
+         each.after ? std::optional(to_bytes(*each.after)) : std::nullopt, each.migration});
     shown.push_back({place - first});
   }
   proof.changes_path = path_among(std::span(change_hashes_).subspan(first, end - first), shown);

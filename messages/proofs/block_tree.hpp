@@ -77,10 +77,11 @@ struct shown_change {
   std::string table;
   bytes key;
   std::optional<bytes> row; ///< encoded, after the change; none: deleted
+  migration_ptr migration = {};
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(index, salt, table, key, row);
+    a(index, salt, table, key, row, migration);
   }
 };
 

@@ -5,6 +5,8 @@
 #include "messages/base/short_bytes.hpp"
 #include "messages/results/usage.hpp"
 
+#include <memory>
+
 namespace tallymesh {
 
 /// The result of an executed operation. With any other than `done` it changed nothing. Stored
@@ -119,6 +121,33 @@ struct change_place {
   auto operator<=>(const change_place&) const = default;
 };
 
+/// Who has given a row its values, and with which change.
+struct authorship {
+  account_id author;
+  change_place place;
+  template <class Archive>
+  void serialize(Archive& a) {
+    a(author, place);
+  }
+};
+
+/// For a change that the activation of a version has made. Its operation is a vote or a step,
+/// whose author has not chosen the values.
+struct migration_facts {
+  std::string contract;
+  std::uint32_t version = 0;
+  std::string proposal; ///< its id
+  /// That of the row before the change. The proposer's, with this change, if the migration
+  /// creates or deletes the row, or writes to another contract.
+  authorship values = {};
+  std::string author_node = {}; ///< the name of values.author.home
+  template <class Archive>
+  void serialize(Archive& a) {
+    a(contract, version, proposal, values, author_node);
+  }
+};
+using migration_ptr = std::shared_ptr<const migration_facts>;
+
 /// A row before and after. Each change links to the previous change of its row.
 struct change {
   std::string table;                         ///< "contract.table"
@@ -130,12 +159,13 @@ struct change {
   /// row, and may have another author.
   change_place created;
   std::optional<digest> before_erased, after_erased; ///< row_digest of an erased row
+  migration_ptr migration = {};                      ///< null for other changes
 
   template <class Archive>
   void serialize(Archive& a) {
     a(table, key, position, previous, created,
       erasable<std::optional<shared_bytes>, digest>{before, before_erased},
-      erasable<std::optional<shared_bytes>, digest>{after, after_erased});
+      erasable<std::optional<shared_bytes>, digest>{after, after_erased}, migration);
   }
 };
 

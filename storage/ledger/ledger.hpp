@@ -151,6 +151,7 @@ public:
   result<tallymesh::execution> execution_of(block_height height) const;
   result<stored_row> row(std::string_view table, bytes_view key) const;
   result<bool> executed(const account_id& author, const operation_id& id) const;
+  result<authorship> authorship_of(change_place place) const;
   result<std::uint64_t> records(std::string_view table) const; ///< rows that exist
   result<void>
   walk_rows(std::string_view table, const walk_range& range,
@@ -211,8 +212,8 @@ public:
   /// For each id, whether an operation of this author with it was executed.
   result<std::vector<bool>> executed(const account_id& author,
                                      std::span<const operation_id> ids) const;
-  /// The author of the operation that made this change.
-  result<account_id> author_of(change_place place) const;
+  /// That of the change's operation, or the one that a migration has kept.
+  result<authorship> authorship_of(change_place place) const;
 
   result<stored_row> row(std::string_view table, bytes_view key) const;
   /// The row as it was after the block at `height`. Reads at most 17 of its changes.

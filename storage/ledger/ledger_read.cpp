@@ -210,6 +210,13 @@ history_entry read_history(const transaction& t, change_place place) {
   return {place, std::move(change), std::move(receipt), all.time_ms()};
 }
 
+authorship read_authorship(const transaction& t, change_place place) {
+  const auto all = view_execution(t, place.height);
+  const auto found = all.execution_view::change_at(place.index); // erasures keep the author
+  if (found.migration) return found.migration->values;
+  return {all.execution_view::receipt_of(found.position).author, place};
+}
+
 /// Reads the rows of one table as they were after one block.
 class past_reader {
 public:
@@ -454,11 +461,8 @@ result<std::vector<receipt>> ledger::receipts(const operation_id& id, std::size_
   });
 }
 
-result<account_id> ledger::author_of(change_place place) const {
-  return env_->read([&](const read_transaction& t) {
-    const auto all = view_execution(t, place.height);
-    return all.receipt_of(all.position_of(part_kind::change, place.index)).author;
-  });
+result<authorship> ledger::authorship_of(change_place place) const {
+  return env_->read([&](const read_transaction& t) { return read_authorship(t, place); });
 }
 
 result<std::vector<bool>> ledger::executed(const account_id& author,
@@ -739,6 +743,10 @@ result<bool> ledger_view::executed(const account_id& author, const operation_id&
     put_operation_key(memory_->key, id, author);
     return memory_->operations.find(memory_->key);
   });
+}
+
+result<authorship> ledger_view::authorship_of(change_place place) const {
+  return environment::guarded([&] { return read_authorship(at_, place); });
 }
 
 result<std::uint64_t> ledger_view::records(std::string_view table) const {

@@ -57,6 +57,9 @@ result<bool> has_changed_since(read_context& context, const std::string& table) 
 
 void add_notes(const table_schema& schema, bool has_star, std::vector<result_note>& notes) {
   const auto name = schema.source.name();
+  if (!schema.earlier_version.empty())
+    notes.push_back({"changed", name,
+                     "the contract has changed since this height; " + schema.earlier_version});
   if (!schema.has_all_rows)
     notes.push_back({"own_rows", name, name + " has only the rows that you may read"});
   std::vector<std::string> hidden;
@@ -78,13 +81,12 @@ result<void> add_tables(query_state& state, read_context& context, const transla
       TALLYMESH_TRY(context.height, fix_height(context.client, source.table, height));
       answer.height = context.height;
     }
-    add_notes(schema, query.has_star, answer.notes);
     // An earlier version of the contract may have had other keys and indexes.
     TALLYMESH_TRY(const bool is_outdated, has_changed_since(context, source.table));
-    if (is_outdated)
-      answer.notes.push_back({"changed", source.table,
-                              "the contract has changed since this height; " + source.table
-                                  + " has the columns of its present version"});
+    if (is_outdated && !source.is_history) {
+      TALLYMESH_TRY(schema, read_schema(context.client, tables, source, context.height));
+    }
+    add_notes(schema, query.has_star, answer.notes);
     TALLYMESH_CHECK(add_virtual_table(state, {context, std::move(schema), !is_outdated}));
   }
   return {};

@@ -19,16 +19,33 @@ void refresh_or_log(live_tokens& tokens) {
     spdlog::error("gateway: {}; the tokens read before stay valid", read.error().context);
 }
 
+/// A restored tokens file can have tokens that were replaced after the backup.
+bool is_void(const node::context& context, const configs::token_hash& hash) {
+  return node::value_or_end(context.is_token_void(configs::void_digest(hash)), "ledger");
+}
+
+bool has_recorded_void_tokens(const node::context_ptr& context, const tokens_ptr& tokens,
+                              std::string_view name) {
+  refresh_or_log(*tokens);
+  const auto current = tokens->current();
+  return std::ranges::all_of(current->void_tokens(), [&](const configs::void_token& each) {
+    return each.account != name
+           || node::value_or_end(context->is_token_void(each.fingerprint), "ledger");
+  });
+}
+
 std::optional<principal> authenticate(const node::context_ptr& context,
                                       const tokens_ptr& tokens, configs::credential kind,
                                       std::string_view token) {
   refresh_or_log(*tokens);
   const auto name = tokens->account_of(token, kind);
   if (!name) return std::nullopt;
+  const auto shown = configs::hash_token(token);
+  if (is_void(*context, shown)) return std::nullopt;
   const auto& here = context->config.node;
   auto owner = principal_named(*context->mesh(), here,
                                name->find('@') == name->npos ? *name + "@" + here : *name);
-  owner.token_hash = configs::hash_token(token);
+  owner.token_hash = shown;
   // With two spellings, a new token for one would not end that of the other.
   if (name->ends_with("@" + here))
     owner.barred = "the tokens file must name " + *name + " without its node";
@@ -56,6 +73,7 @@ backend backend_of(const node::context_ptr& context, const tokens_ptr& tokens) {
     node.first_addresses.push_back(each.address.to_text());
   node.recoveries = genesis.recoveries;
   node.first_voter_set = genesis.first_voter_set();
+  node.first_rules = context->executor.base();
   node.cursors = hash(digest_kind::record, {as_bytes("cursors"), context->link_key.seed()}).raw;
   node.keys = std::make_shared<unwrapped_keys>(context->keyring);
   node.rules = [context] { return context->in_force.look(); };
@@ -63,13 +81,13 @@ backend backend_of(const node::context_ptr& context, const tokens_ptr& tokens) {
       std::bind_front(authenticate, context, tokens, configs::credential::token);
   node.owner_of_certificate =
       std::bind_front(authenticate, context, tokens, configs::credential::certificate);
-  node.is_token_valid = [tokens](const configs::token_hash& hash) {
+  node.is_token_valid = [context, tokens](const configs::token_hash& hash) {
     refresh_or_log(*tokens);
-    return tokens->current()
-        ->account_of(hash, wall_clock(), configs::credential::token)
-        .has_value();
+    return tokens->current()->account_of(hash, wall_clock(), configs::credential::token)
+           && !is_void(*context, hash);
   };
   node.renew_token = std::bind_front(&live_tokens::renew, tokens);
+  node.has_recorded_void_tokens = std::bind_front(has_recorded_void_tokens, context, tokens);
   node.status = [context] { return context->status(); };
   node.inspect = std::bind_front(ask_introspector, context);
   node.comparisons = std::make_shared<comparison_registry>(context->config.data_directory
@@ -158,7 +176,14 @@ gateway_settings settings_of(const node::context_ptr& context, const tokens_ptr&
 
 std::vector<node::child_spec> child_specs(node::context_ptr context,
                                           const std::filesystem::path& job_program) {
-  const auto tokens = std::make_shared<live_tokens>(context->config.gateway.tokens_file);
+  // The context comes to own the tokens, through `expiries`.
+  const auto tell_maintenance = [weak = std::weak_ptr<node::context>(context)] {
+    if (const auto owner = weak.lock())
+      if (const auto maintenance = owner->children.find("maintenance"))
+        caf::anon_send(maintenance, node::tokens_atom::value);
+  };
+  const auto tokens =
+      std::make_shared<live_tokens>(context->config.gateway.tokens_file, tell_maintenance);
   auto settings = settings_of(context, tokens);
   settings.jobs = {job_program, context->config.data_directory / "jobs"};
   auto node = backend_of(context, tokens);

@@ -48,7 +48,10 @@ api::event_data published(chain_event event) {
                                           .erased = if_set(changed.is_erased),
                                           .author = std::move(changed.author),
                                           .operation = changed.operation.hex(),
-                                          .time_ms = event.time_ms};
+                                          .time_ms = event.time_ms,
+                                          .migration = std::move(changed.migration),
+                                          .before_form = std::move(changed.before_form),
+                                          .after_form = std::move(changed.after_form)};
                },
                [&](const erase_event& erased) -> data {
                  return api::erase_event{.table = erased.table,

@@ -149,15 +149,6 @@ bool event_reader::is_about(std::string_view table, const bytes& key) const {
   return filter_.wants_table(table) && (!filter_.record || key == *filter_.record);
 }
 
-/// Freezing changes the same row, but not the digest.
-static bool installs_version(const change& changed) {
-  if (changed.table != contracts_table || !changed.after) return false;
-  const auto after = contracts::stored_row(*changed.after);
-  if (changed.before)
-    return *find(contracts::stored_row(*changed.before), "digest") != *find(after, "digest");
-  return find(after, "state_proposal") == nullptr; // a version from genesis has no row
-}
-
 bool event_reader::read(const execution& block, event_place& at) {
   if (at.height != block.height) at = {block.height, 0};
   const bool is_continued = at.number > 0;
@@ -169,6 +160,7 @@ bool event_reader::read(const execution& block, event_place& at) {
     if (++place_.number <= at.number) return true;
     if (out_.bytes >= context_.page_bytes) return false;
     read_event();
+    if (failure_) return false;
     at = place_;
     return true;
   };
@@ -207,8 +199,15 @@ void event_reader::read_change(const change& changed, const receipt& cause) {
   if (!filter_.wants("change") || !is_about(changed.table, changed.key)) return;
   auto* visible = visible_in(changed.table);
   if (visible == nullptr || !visible->has(changed)) return;
-  attributed_change event{visible_part(*visible, changed), place_.height, time_ms_, cause.id,
-                          account_name(context_.mesh(), cause.author)};
+  const auto& table = visible->table();
+  auto& versions = versions_.try_emplace(&table, context_, table).first->second;
+  auto part = visible_part(*visible, versions, changed, place_.height);
+  if (!part) {
+    failure_ = part.error();
+    return;
+  }
+  attributed_change event{std::move(*part), place_.height, time_ms_, cause.id,
+                          account_name(context_.mesh(), author_of_values(changed, cause))};
   const auto row_bytes = (event.before ? text::json_size(*event.before) : 0)
                          + (event.after ? text::json_size(*event.after) : 0);
   add(std::move(event), row_bytes);

@@ -108,8 +108,10 @@ public:
       : context_(context), filter_(filter), out_(out) {}
 
   /// Appends the events of the block behind `at`, and moves `at`. False if the list has reached
-  /// the length of a page before the end of the block.
+  /// the length of a page before the end of the block, or after a failure.
   bool read(const execution& block, event_place& at);
+  /// Why the event behind `at` cannot be read.
+  const std::optional<error>& failure() const { return failure_; }
 
 private:
   /// `value_bytes`: of its rows or other values.
@@ -130,6 +132,8 @@ private:
   event_place place_; ///< of the event that is being read
   std::int64_t time_ms_ = 0;
   std::map<std::string, contracts::visible_rows, std::less<>> tables_;
+  std::map<const contracts::table*, table_versions> versions_;
+  std::optional<error> failure_;
 };
 
 } // namespace tallymesh::gateway

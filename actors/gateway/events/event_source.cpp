@@ -91,6 +91,7 @@ result<std::vector<chain_event>> event_source::read(const std::string& account,
     if (!reader.read(*next, at)) break;
     at = {next->height + 1, 0};
   }
+  if (reader.failure() && out.events.empty()) return *reader.failure();
   return std::move(out.events);
 }
 

@@ -3,6 +3,7 @@
 
 #include "actors/gateway/queries/comparison_registry.hpp"
 #include "actors/gateway/queries/cursor.hpp"
+#include "actors/gateway/queries/parsed_versions.hpp"
 #include "actors/gateway/queries/unwrapped_keys.hpp"
 #include "actors/gateway/scheduling/callback.hpp"
 #include "actors/runtime/status/expiries.hpp"
@@ -45,6 +46,8 @@ struct backend {
   /// Those of the genesis file. Heights after the base of each were used again (S30).
   std::vector<recovery_plan> recoveries = {};
   voter_set first_voter_set = {};
+  contracts::contract_set_ptr first_rules = {}; ///< of genesis; optional
+  std::shared_ptr<parsed_versions> versions = std::make_shared<parsed_versions>();
   /// If it is the same after a restart, clients can continue to use their cursors.
   cursor_key cursors = random_cursor_key();
   std::shared_ptr<unwrapped_keys> keys =
@@ -70,6 +73,10 @@ struct backend {
   std::function<result<std::string>(
       std::string_view name, std::optional<configs::token_day> last_day, configs::renewed_by)>
       renew_token;
+  /// Whether the chain has all tokens that the tokens file lists as void for this account.
+  std::function<bool(std::string_view name)> has_recorded_void_tokens = [](auto) {
+    return true;
+  };
 
   /// Must be fast: called for each /v1/status, /readyz and /metrics.
   std::function<node::node_status()> status;

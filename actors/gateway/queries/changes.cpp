@@ -34,18 +34,26 @@ private:
   executed_operations operations_;
 };
 
+std::size_t json_size(const row_form& form) {
+  constexpr std::size_t other_members_bytes = 150, name_bytes = 24;
+  return form
+             ? other_members_bytes + name_bytes * (form->changed.size() + form->withheld.size())
+             : 0;
+}
+
 std::size_t json_size(const visible_change& changed) {
   constexpr std::size_t other_members_bytes = 150;
-  return other_members_bytes + (changed.before ? text::json_size(*changed.before) : 0)
+  return other_members_bytes + json_size(changed.before_form) + json_size(changed.after_form)
+         + (changed.before ? text::json_size(*changed.before) : 0)
          + (changed.after ? text::json_size(*changed.after) : 0);
 }
 
 class change_collector {
 public:
-  change_collector(const query_context& context, const page_request& request, bool with_calls,
-                   bytes binding)
+  change_collector(const query_context& context, const contracts::table& table,
+                   const page_request& request, bool with_calls, bytes binding)
       : context_(context), request_(request), calls_(context, with_calls),
-        binding_(std::move(binding)) {}
+        versions_(context, table), binding_(std::move(binding)) {}
 
   /// Height 0 stands for the newest change.
   result<change_place> start() const {
@@ -57,13 +65,16 @@ public:
     return page_.changes.size() == request_.limit || bytes_ > context_.page_bytes;
   }
   /// `min_bytes`: what it counts towards the length of the page at least.
-  void add(contracts::visible_rows& visible, const storage::history_entry& entry,
-           std::size_t min_bytes = 0) {
-    page_.changes.push_back({visible_part(visible, entry.change), entry.place.height,
-                             entry.time_ms, entry.receipt.id,
-                             account_name(context_.mesh(), entry.receipt.author),
-                             calls_.call_of(entry.receipt)});
+  result<void> add(contracts::visible_rows& visible, const storage::history_entry& entry,
+                   std::size_t min_bytes = 0) {
+    TALLYMESH_TRY(auto part,
+                  visible_part(visible, versions_, entry.change, entry.place.height));
+    page_.changes.push_back(
+        {std::move(part), entry.place.height, entry.time_ms, entry.receipt.id,
+         account_name(context_.mesh(), author_of_values(entry.change, entry.receipt)),
+         calls_.call_of(entry.receipt)});
     bytes_ += std::max(json_size(page_.changes.back()), min_bytes);
+    return {};
   }
   change_page finish(change_place next) {
     if (next.height != 0) page_.next = make_place_cursor(context_.node.cursors, next, binding_);
@@ -74,6 +85,7 @@ private:
   const query_context& context_;
   const page_request& request_;
   call_finder calls_;
+  table_versions versions_;
   const bytes binding_;
   change_page page_;
   std::size_t bytes_ = 0;
@@ -95,7 +107,8 @@ result<void> check_followed_field(const query_context& context, const contracts:
 bool matches(const change_query& query, contracts::visible_rows& visible,
              const storage::history_entry& entry) {
   if (!visible.has(entry.change)) return false;
-  if (query.author && entry.receipt.author != *query.author) return false;
+  if (query.author && (entry.change.migration || entry.receipt.author != *query.author))
+    return false;
   if (!query.field) return true;
   const auto value_in = [&](const std::optional<shared_bytes>& row) {
     const auto fields = visible.fields_if_any({entry.change.key, entry.change.created}, row);
@@ -123,21 +136,29 @@ result<receipt> receipt_named(const query_context& context, const operation_id& 
                                         + "; choose one with `author`");
 }
 
-visible_change visible_part(contracts::visible_rows& visible, const change& changed) {
+result<visible_change> visible_part(contracts::visible_rows& visible, table_versions& versions,
+                                    const change& changed, block_height height) {
   auto key = decoded_key(visible.table(), changed.key);
-  return {visible.table().full_name,
-          key ? value(std::move(*key)) : value(),
-          changed.after || changed.after_erased,
-          changed.before_erased || changed.after_erased,
-          visible.fields_if_any({changed.key, changed.created}, changed.before),
-          visible.fields_if_any({changed.key, changed.created}, changed.after)};
+  TALLYMESH_TRY(auto forms, versions.forms_of(changed, height));
+  std::optional<api::migration> migration;
+  if (const auto& facts = changed.migration)
+    migration = api::migration{facts->contract, facts->version, facts->proposal};
+  return visible_change{visible.table().full_name,
+                        key ? value(std::move(*key)) : value(),
+                        changed.after || changed.after_erased,
+                        changed.before_erased || changed.after_erased,
+                        visible.fields_if_any({changed.key, changed.created}, changed.before),
+                        visible.fields_if_any({changed.key, changed.created}, changed.after),
+                        std::move(migration),
+                        std::move(forms.first),
+                        std::move(forms.second)};
 }
 
 result<change_page> row_history(const query_context& context, const row_name& name,
                                 const page_request& page, bool with_calls) {
   TALLYMESH_TRY(const auto* table, context.readable_table(name.table));
   TALLYMESH_TRY(const auto key, encoded_key(*table, name.key));
-  change_collector collector(context, page, with_calls,
+  change_collector collector(context, *table, page, with_calls,
                              context.cursor_binding(*table, "history", key));
   TALLYMESH_TRY(auto next, collector.start());
   contracts::visible_rows visible(context.rights, *table);
@@ -157,7 +178,8 @@ result<change_page> row_history(const query_context& context, const row_name& na
     // Checked only here, so that `next` does not reveal earlier rows of other authors.
     if (collector.is_full()) break;
     const auto &before = entry.change.before, &after = entry.change.after;
-    collector.add(visible, entry, (before ? before->size() : 0) + (after ? after->size() : 0));
+    TALLYMESH_CHECK(collector.add(visible, entry,
+                                  (before ? before->size() : 0) + (after ? after->size() : 0)));
     next = read->next;
   } while (next.height != 0 && skipped < max_skipped_changes);
   if (collector.is_empty() && !page.cursor && next.height == 0) return no_such_row(*table);
@@ -170,7 +192,7 @@ result<change_page> list_changes(const query_context& context, const change_quer
   if (query.field) {
     TALLYMESH_CHECK(check_followed_field(context, *table, *query.field));
   }
-  change_collector collector(context, query.page, query.with_calls,
+  change_collector collector(context, *table, query.page, query.with_calls,
                              context.cursor_binding(*table, "changes", {}));
   TALLYMESH_TRY(auto next, collector.start());
   contracts::visible_rows visible(context.rights, *table);
@@ -184,7 +206,7 @@ result<change_page> list_changes(const query_context& context, const change_quer
       if (!matches(query, visible, entry)) continue;
       if (collector.is_full())
         return collector.finish({entry.place.height, entry.place.index + 1});
-      collector.add(visible, entry);
+      TALLYMESH_CHECK(collector.add(visible, entry));
     }
     next = read.next;
     if (next.height == 0 || shows_all) break;
@@ -202,6 +224,7 @@ result<operation_trace> trace_operation(const query_context& context, const oper
                         call_finder(context, with_call).call_of(executed)};
   std::size_t page_bytes = 0;
   std::uint32_t next = 0;
+  std::map<const contracts::table*, table_versions> versions;
   do {
     TALLYMESH_TRY(const auto read, ledger.changes_of(executed.height, executed.position, next,
                                                      context.page_bytes));
@@ -210,10 +233,13 @@ result<operation_trace> trace_operation(const query_context& context, const oper
       if (!table) continue;
       contracts::visible_rows visible(context.rights, *table);
       if (!visible.has({changed.key, changed.created})) continue;
-      if (page_bytes > context.page_bytes)
+      if (page_bytes > context.page_bytes) {
         ++trace.changes_left_out;
-      else
-        page_bytes += json_size(trace.changes.emplace_back(visible_part(visible, changed)));
+        continue;
+      }
+      auto& past = versions.try_emplace(table, context, *table).first->second;
+      TALLYMESH_TRY(auto part, visible_part(visible, past, changed, executed.height));
+      page_bytes += json_size(trace.changes.emplace_back(std::move(part)));
     }
     next = read.next;
   } while (next != 0);

@@ -99,8 +99,8 @@ value query_context::decrypt(const contracts::table& declared, const contracts::
 }
 
 std::optional<account_id> query_context::author_of(change_place change) const {
-  auto author = node.ledger.author_of(change);
-  return author ? std::optional(std::move(*author)) : std::nullopt;
+  auto found = node.ledger.authorship_of(change);
+  return found ? std::optional(std::move(found->author)) : std::nullopt;
 }
 
 std::optional<change_place> query_context::creation_of(const contracts::table& declared,

@@ -185,6 +185,11 @@ result<discrepancy_details> get_discrepancy(const query_context& context, const 
   discrepancy_details details{*visible};
   if (skipped == keys.size()) return details;
   dispute_reader reader(context, *visible, *subject);
+  if (context.rights.may_see_declaration(*subject)) {
+    TALLYMESH_TRY(
+        details.form,
+        table_versions(context, *subject).form_at(contracts::number_in(whole, "height")));
+  }
   const auto end = std::min(keys.size(), skipped + default_page_rows);
   auto next = skipped;
   for (std::size_t page_bytes = 0; next < end && page_bytes <= context.page_bytes; ++next) {

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "actors/gateway/queries/context.hpp"
+#include "actors/gateway/queries/table_versions.hpp"
 #include "contracts/json/json_in.hpp"
 #include "contracts/lua/loading/explain_access.hpp"
 #include "messages/results/table_page.hpp"
@@ -43,7 +44,7 @@ struct row_change {
   std::string author{};
 };
 
-/// Adds time and author.
+/// Adds when and by whom the values were stored. A migration changes neither.
 result<row_change> attribute(const query_context& context, change_place place);
 
 struct visible_row {
@@ -100,8 +101,16 @@ struct visible_change {
   value key; ///< a list; null if it does not fit the present declaration
   bool is_store = false, is_erased = false;
   std::optional<value_map> before, after;
+  std::optional<api::migration> migration{};
+  row_form before_form{}, after_form{};
 };
-visible_change visible_part(contracts::visible_rows& visible, const change& changed);
+/// `height`: of the change.
+result<visible_change> visible_part(contracts::visible_rows& visible, table_versions& versions,
+                                    const change& changed, block_height height);
+/// That of the operation, or the one that a migration has kept.
+inline const account_id& author_of_values(const change& changed, const receipt& cause) {
+  return changed.migration ? changed.migration->values.author : cause.author;
+}
 
 struct attributed_change : visible_change {
   block_height height = 0;
@@ -121,7 +130,7 @@ result<change_page> row_history(const query_context& context, const row_name& na
 struct change_query {
   std::string table;
   std::int64_t since_ms = 0;
-  std::optional<account_id> author{};
+  std::optional<account_id> author{}; ///< only its own changes, so no migrations
   std::optional<std::string> field{}; ///< only changes of its value
   page_request page{};
   bool with_calls = false;
@@ -211,6 +220,7 @@ struct discrepancy_details {
   value_map discrepancy;
   std::vector<disputed_row> rows{};
   std::optional<std::size_t> next{};
+  row_form form{}; ///< at the height of the discrepancy
 };
 /// `skipped`: number of rows on earlier pages. Errors: not_found, malformed.
 result<discrepancy_details> get_discrepancy(const query_context& context, const std::string& id,

@@ -68,9 +68,10 @@ result<std::vector<table_summary>> list_tables(const query_context& context) {
 }
 
 result<row_change> attribute(const query_context& context, change_place place) {
-  TALLYMESH_TRY(const auto stored, context.node.ledger.block(place.height));
-  TALLYMESH_TRY(const auto author, context.node.ledger.author_of(place));
-  return row_change{place, stored.block->content.time_ms, account_name(context.mesh(), author)};
+  TALLYMESH_TRY(const auto values, context.node.ledger.authorship_of(place));
+  TALLYMESH_TRY(const auto stored, context.node.ledger.block(values.place.height));
+  return row_change{place, stored.block->content.time_ms,
+                    account_name(context.mesh(), values.author)};
 }
 
 result<visible_row> get_row(const query_context& context, const row_name& name,

@@ -130,7 +130,10 @@ result<api::trace> get_trace(const call& handled) {
                            .key = published_key(std::move(change.key)),
                            .before = {std::move(change.before)},
                            .after = {std::move(change.after)},
-                           .erased = if_set(change.is_erased)});
+                           .erased = if_set(change.is_erased),
+                           .migration = std::move(change.migration),
+                           .before_form = std::move(change.before_form),
+                           .after_form = std::move(change.after_form)});
   return out;
 }
 

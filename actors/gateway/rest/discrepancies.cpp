@@ -19,7 +19,8 @@ result<api::discrepancy_details> get_one_discrepancy(const call& handled) {
   TALLYMESH_TRY(const auto skipped, handled.number("after", 0, 0, INT64_MAX));
   TALLYMESH_TRY(auto details, get_discrepancy(handled.context(), handled.path[0], skipped));
   api::discrepancy_details out{.discrepancy = {std::move(details.discrepancy)},
-                               .next = details.next};
+                               .next = details.next,
+                               .form = std::move(details.form)};
   for (const auto& row : details.rows)
     out.rows.push_back({.key = row.key,
                         .compared = {row.compared},

@@ -35,6 +35,13 @@ api::row_entry published_row(visible_row row) {
   return entry;
 }
 
+result<row_form> form_at(const query_context& context, const std::string& table,
+                         std::optional<block_height> height) {
+  if (!height) return row_form();
+  TALLYMESH_TRY(const auto* declared, context.table(table));
+  return table_versions(context, *declared).form_at(*height);
+}
+
 /// All rows of a list as NDJSON. Only one part is in memory.
 struct row_stream {
   node_api& api;
@@ -45,15 +52,18 @@ struct row_stream {
   result<std::string> next_part() {
     has_ended = true;
     TALLYMESH_TRY(auto reader, api.reauthenticate(token));
-    TALLYMESH_TRY(auto page,
-                  list_rows({api.node, std::move(reader), stream_part_bytes}, query));
+    const query_context context(api.node, std::move(reader), stream_part_bytes);
+    TALLYMESH_TRY(auto page, list_rows(context, query));
+    TALLYMESH_TRY(const auto form, form_at(context, query.table, query.height));
     has_ended = page.next.empty();
     query.page.cursor = page.next;
     query.height = page.height;
     std::string lines;
     text::json_out out(lines);
     for (auto& row : page.rows) {
-      api::write(out, published_row(std::move(row)));
+      auto entry = published_row(std::move(row));
+      entry.form = form;
+      api::write(out, entry);
       out.end_line();
     }
     return lines;
@@ -97,7 +107,10 @@ api::change_page change_list(change_page page, bool with_keys) {
                            .call = if_set(change.call),
                            .before = {std::move(change.before)},
                            .after = {std::move(change.after)},
-                           .erased = if_set(change.is_erased)});
+                           .erased = if_set(change.is_erased),
+                           .migration = std::move(change.migration),
+                           .before_form = std::move(change.before_form),
+                           .after_form = std::move(change.after_form)});
     if (auto* key = change.key.as<value_list>(); key != nullptr && with_keys)
       out.changes.back().key = api::key_values{std::move(*key)};
   }
@@ -180,8 +193,10 @@ result<response> get_rows(const call& handled) {
   if (accepts(accepted, ndjson_type) && !accepts(accepted, "application/json"))
     return stream_rows(handled);
   TALLYMESH_TRY(const auto query, row_query_in(handled));
-  TALLYMESH_TRY(auto page, list_rows(handled.context(), query));
+  const auto context = handled.context();
+  TALLYMESH_TRY(auto page, list_rows(context, query));
   api::row_page out{.next = if_set(page.next), .height = page.height};
+  TALLYMESH_TRY(out.form, form_at(context, query.table, query.height));
   out.rows.reserve(page.rows.size());
   for (auto& row : page.rows)
     out.rows.push_back(published_row(std::move(row)));
@@ -202,7 +217,9 @@ result<api::row_entry> get_one_row(const call& handled) {
   if (with_last_change) {
     TALLYMESH_TRY(row.last_change, attribute(context, row.last_change.place));
   }
-  return published_row(std::move(row));
+  auto entry = published_row(std::move(row));
+  TALLYMESH_TRY(entry.form, form_at(context, handled.path[0], height));
+  return entry;
 }
 
 result<api::access_report> get_access(const call& handled) {

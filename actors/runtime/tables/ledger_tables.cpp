@@ -37,6 +37,11 @@ void tables_of<Ledger>::entries(std::string_view table, std::uint8_t index,
       ledger_.walk_entries(table, index, {wanted.from, wanted.to, wanted.descending}, visit));
 }
 
+template <class Ledger>
+authorship tables_of<Ledger>::authorship_of(change_place place) const {
+  return checked(ledger_.authorship_of(place));
+}
+
 template class tables_of<storage::ledger>;
 template class tables_of<storage::ledger_view>;
 

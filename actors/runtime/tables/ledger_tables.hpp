@@ -20,6 +20,7 @@ public:
             const row_visitor& visit) const override;
   void entries(std::string_view table, std::uint8_t index, const contracts::key_range& wanted,
                const entry_visitor& visit) const override;
+  authorship authorship_of(change_place place) const override;
 
 private:
   template <class T>

@@ -342,6 +342,29 @@ BOOST_AUTO_TEST_CASE(one_block_switches_all_rows_to_their_migrated_form) {
   check_indexes();
 }
 
+BOOST_AUTO_TEST_CASE(migrations_keep_the_author_of_a_row_that_is_not_stored_yet) {
+  const std::int64_t id = 10'001;
+  const auto migrate = [&](std::int64_t group) {
+    return run("clerk", "west", [&](transaction& tx) {
+      const transaction::migrating scope(tx, "shop", 2, "id", {"admin", "east", tier::level1});
+      return tx.put("shop.items", make_row({{"group", group}, {"id", id}}));
+    });
+  };
+  put({{"group", 3L}, {"id", id}, {"serial", -5L}});
+  run("clerk", "coop", [&](transaction& tx) -> result<void, refusal> {
+    TALLYMESH_CHECK(tx.put("shop.items", make_row({{"group", 4L}, {"id", id}})));
+    return refuse(outcome::conflict, "");
+  });
+
+  BOOST_TEST(migrate(5) == "done");
+  BOOST_TEST(migrate(6) == "done");
+
+  const auto last = late.newer.end_block().changes.back().migration;
+  BOOST_TEST_REQUIRE(!!last);
+  BOOST_TEST(last->values.author.name + "@" + last->author_node == "clerk@hq");
+  BOOST_TEST((last->values.place == change_place{height, 0}));
+}
+
 BOOST_AUTO_TEST_CASE(a_renamed_field_and_a_default_reach_all_rows_and_indexes) {
   const std::int64_t last = 10'000;
   put({{"group", 3L}, {"id", last}, {"serial", -5L}});

@@ -205,6 +205,9 @@ public:
     if (flip()) x.before = some_bytes(20);
     if (flip()) x.after = some_bytes(20);
     if (flip()) erase_rows(x);
+    if (flip())
+      x.migration = std::make_shared<const migration_facts>(migration_facts{
+          some_text(8), 2, some_text(32), {{some_text(8), 1}, x.previous}, some_text(8)});
     return x;
   }
   execution some_execution() {

@@ -669,6 +669,8 @@ BOOST_AUTO_TEST_CASE(an_execution_keeps_its_digest_when_rows_are_erased) {
     change(other);
     return execution_digest(other) != before;
   };
+  BOOST_TEST(differs(
+      [](auto& x) { x.changes[0].migration = std::make_shared<const migration_facts>(); }));
   auto with_events = execution;
   with_events.receipts = {
       {.id = {}, .detail = "d", .events = {{"paid", {{"to", "a secret"}}}}}};

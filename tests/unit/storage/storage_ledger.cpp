@@ -133,8 +133,8 @@ BOOST_AUTO_TEST_CASE(an_operation_is_executed_once_and_its_id_is_known_from_then
   BOOST_TEST(store->receipts(ids[0], 9)->size() == 2u);
   BOOST_TEST(store->receipts(ids[0], 1)->size() == 1u);
   BOOST_TEST(store->receipts(ids[1], 9)->empty());
-  BOOST_TEST((*store->author_of({1, 1}) == alice));
-  BOOST_TEST((*store->author_of({2, 0}) == bob));
+  BOOST_TEST((store->authorship_of({1, 1})->author == alice));
+  BOOST_TEST((store->authorship_of({2, 0})->author == bob));
 }
 
 BOOST_AUTO_TEST_CASE(an_execution_that_does_not_match_its_digest_is_never_returned) {

@@ -67,7 +67,8 @@ void add_fields(table_schema& schema, const contracts::table& table,
 } // namespace
 
 result<table_schema> read_schema(client::connection& client, const api::table_list& tables,
-                                 const table_reference& source) {
+                                 const table_reference& source,
+                                 std::optional<block_height> height) {
   const auto missing =
       make_error(errc::not_found, "there is no table " + source.table
                                       + " that you may read; .tables lists them");
@@ -77,11 +78,18 @@ result<table_schema> read_schema(client::connection& client, const api::table_li
   TALLYMESH_TRY(const auto contract, contract_in_force(client, name.contract));
   const auto* table = contract.find_table(name.table);
   if (table == nullptr) return missing;
-  TALLYMESH_TRY(const auto hidden, hidden_parts_of(client, *table));
+  TALLYMESH_TRY(auto hidden, hidden_parts_of(client, *table));
+  TALLYMESH_TRY(const auto past,
+                height ? table_at(client, *table, *height) : std::optional<earlier_table>());
   table_schema schema{
       .source = source, .rows = summary->records, .has_all_rows = summary->all_rows};
   add_change_columns(schema);
-  add_fields(schema, *table, hidden);
+  if (past) {
+    schema.earlier_version = past->description();
+    for (const auto& each : past->form.withheld)
+      hidden.in_all_rows.push_back(each);
+  }
+  add_fields(schema, past ? past->declared : *table, hidden);
   return schema;
 }
 

@@ -14,6 +14,9 @@ inline constexpr char changed_at_column[] = "_changed_at", changed_by_column[] =
                       change_column[] = "_change", version_column[] = "_version",
                       height_column[] = "_height", operation_column[] = "_operation";
 
+/// Why a value in a history is hidden: it has another type or meaning than its column.
+inline constexpr std::string_view earlier_version_cause = "earlier_version";
+
 enum class visibility { all_rows, some_rows, no_rows };
 
 struct table_column {
@@ -35,11 +38,13 @@ struct table_schema {
   std::vector<column_numbers> indexes;
   std::uint64_t rows = 0; ///< that the table has now, visible or not
   bool has_all_rows = true;
+  std::string earlier_version = {}; ///< describes it, if the columns are those of one
 };
 
-/// By the contract that is in force now.  Errors:
-/// those of client::connection; not_found, forbidden.
+/// By the contract that is in force now, or with the fields that the table had at `height`.
+/// Errors: those of table_at; not_found, forbidden.
 result<table_schema> read_schema(client::connection& client, const api::table_list& tables,
-                                 const table_reference& source);
+                                 const table_reference& source,
+                                 std::optional<block_height> height = {});
 
 } // namespace tallymesh::tally::sql

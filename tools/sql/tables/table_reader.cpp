@@ -83,6 +83,7 @@ const json::value& row_of_change(const api::row_change& change) {
 
 const char* name_of_change(const api::row_change& change) {
   if (row_of_change(change).is_null()) return "erased";
+  if (change.migration) return "migration";
   if (change.action != "store") return "delete";
   return change.before.json.is_null() ? "insert" : "update";
 }
@@ -166,7 +167,9 @@ result<void> table_reader::append_encoded(const keyed_row& encoded, row_block& r
     const auto* held = find(fields, name == changed_at_column   ? changed_at_field
                                     : name == changed_by_column ? changed_by_field
                                                                 : name);
-    rows.push_back(held != nullptr ? from_value(field, *held) : make_datum(kind::null));
+    const bool is_withheld = schema_.columns[column].readable_in == visibility::no_rows;
+    rows.push_back(held != nullptr ? from_value(field, *held)
+                                   : make_datum(is_withheld ? kind::hidden : kind::null));
   }
   return {};
 }
@@ -317,7 +320,12 @@ void table_reader::append_change(const api::row_change& change, const client::ro
                              ? json::value(parts[i] == "true")
                              : json::value(parts[i]);
   }
+  const auto first = rows.size();
   append_json(row_of_change(change), std::move(extra), rows);
+  const auto& form = change.action == "store" ? change.after_form : change.before_form;
+  for (std::size_t i = 0; form && i < used_.size(); ++i)
+    if (std::ranges::count(form->changed, schema_.columns[used_[i]].field.name) > 0)
+      rows[first + i] = make_datum(kind::hidden, earlier_version_cause);
 }
 
 } // namespace tallymesh::tally::sql

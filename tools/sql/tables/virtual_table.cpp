@@ -243,6 +243,13 @@ error hidden_error(const table_schema& schema, const table_column& column) {
 error undecryptable_error(const table_cursor& cursor, const table_column& column,
                           std::string_view why) {
   const auto& schema = cursor.table.reader.schema();
+  if (why == earlier_version_cause)
+    return make_error(
+        errc::malformed,
+        "some changes of " + schema.source.table + " are of an earlier version, in which "
+            + column.name
+            + " had another type or meaning; exclude them by _height at the start "
+              "of WHERE, or read the table with --at");
   std::vector<std::string> key;
   for (const auto each : schema.key)
     key.push_back(schema.columns[each].name + " = " + to_text(cursor.value_of(each)));

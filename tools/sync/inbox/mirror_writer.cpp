@@ -111,7 +111,9 @@ result<void> write_history(local_database& local, const plan& planned,
                     text_or_null(row_id),
                     number_cell(static_cast<std::uint64_t>(event.time_ms)),
                     text_or_null(event.author), text_or_null(event.operation),
-                    text_or_null(event.kind == "erase" ? event.kind : event.action),
+                    text_or_null(event.kind == "erase" ? event.kind
+                                 : event.migration     ? std::string("migration")
+                                                       : event.action),
                     text_or_null(json_or_empty(event.before.json)),
                     text_or_null(json_or_empty(event.after.json))});
   }

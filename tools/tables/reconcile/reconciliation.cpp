@@ -79,6 +79,9 @@ private:
     if (table_ == nullptr)
       return make_error(errc::not_found, "contract " + contract_.name + " has no table "
                                              + request_.table.substr(dot + 1));
+    if (request_.height) {
+      TALLYMESH_CHECK(check_same_meaning(client_, request_.table, *request_.height));
+    }
     out_.table = request_.table;
     out_.file = request_.source.name();
     request_.source.set_target(*table_);
@@ -550,13 +553,18 @@ private:
       return {}; // it was never on the chain
     if (!answer) return answer.error();
     const auto local_row = local_rows_.find(difference.line);
+    bool is_converted = false; // then older values cannot be compared with the local ones
     for (const auto& each : answer->changes) {
       chain_change change{static_cast<std::int64_t>(each.height), each.time_ms, each.author,
                           each.action, each.operation};
       if (change.action == "delete" && each.erased.value_or(false)) change.action = "erase";
       if (static_cast<block_height>(change.height) > out_.height) continue;
+      if (each.migration && each.before.json.is_object() && each.after.json.is_object()) {
+        is_converted = is_converted || each.before.json != each.after.json;
+        continue;
+      }
       if (!difference.last) difference.last = change;
-      if (local_row == local_rows_.end()) return {};
+      if (local_row == local_rows_.end() || is_converted) return {};
       const auto before = state_in(each.before.json, difference.fields);
       if (before && differing(local_row->second, *before).empty()) {
         difference.outdated_since = std::move(change);

@@ -23,6 +23,72 @@ result<block_height> read_snapshot(client::connection& client, const std::string
   }
 }
 
+static result<std::optional<api::earlier_form>>
+form_at(client::connection& client, const std::string& table, block_height height) {
+  TALLYMESH_TRY(auto page, client.row_page(table, {{"limit", 1}, {"at", height}}));
+  if (!page.form || !page.form->mixed.value_or(false)) return std::move(page.form);
+  return make_error(errc::conflict,
+                    "at height " + std::to_string(height) + ", the rows of " + table
+                        + " were being converted to version "
+                        + std::to_string(page.form->version)
+                        + ", so they had the fields of two versions; choose another height");
+}
+
+std::string form_text(const api::earlier_form& form) {
+  return "(version " + std::to_string(form.version)
+         + (form.withheld.empty() ? "" : "; withheld: " + joined(form.withheld)) + ")";
+}
+
+std::vector<const contracts::field*> earlier_table::readable_fields() const {
+  auto fields = in_declared_order(declared.fields);
+  std::erase_if(fields, [&](const auto* each) {
+    return std::ranges::count(form.withheld, each->name) > 0;
+  });
+  return fields;
+}
+
+std::string earlier_table::description() const {
+  auto text = declared.full_name + " has the fields of version " + std::to_string(form.version);
+  if (!form.changed.empty()) text += "; changed or added since: " + joined(form.changed);
+  if (!form.withheld.empty())
+    text += "; withheld, because they were removed since: " + joined(form.withheld);
+  return text;
+}
+
+result<std::optional<earlier_table>>
+table_at(client::connection& client, const contracts::table& present, block_height height) {
+  TALLYMESH_TRY(auto form, form_at(client, present.full_name, height));
+  if (!form) return std::optional<earlier_table>();
+  const auto missing = make_error(
+      errc::malformed, "the node does not have the earlier version of " + present.full_name);
+  TALLYMESH_TRY(const auto source, client.find_row("mesh.sources", {form->digest}));
+  if (!source) return missing;
+  TALLYMESH_TRY(const auto version,
+                contracts::parse(source->text("source"), present.full_name));
+  const auto* then = version.find_table(present.name);
+  if (then == nullptr) return missing;
+  earlier_table past{std::move(*form), {}};
+  past.declared.full_name = present.full_name;
+  past.declared.fields = then->fields;
+  past.declared.key = then->key;
+  for (auto& each : past.declared.fields)
+    if (const auto* now = present.find_renamed(each.name);
+        now != nullptr && std::ranges::count(past.form.withheld, each.name) == 0)
+      each.name = now->name;
+  return std::optional(std::move(past));
+}
+
+result<void> check_same_meaning(client::connection& client, const std::string& table,
+                                block_height height) {
+  TALLYMESH_TRY(const auto form, form_at(client, table, height));
+  if (!form || form->changed.empty()) return {};
+  return make_error(errc::conflict,
+                    "at height " + std::to_string(height) + ", " + table
+                        + " had the fields of version " + std::to_string(form->version)
+                        + ", and these have changed since: " + joined(form->changed)
+                        + "; use a height or an export of the present version");
+}
+
 bool hidden_parts::is_partly_hidden(std::string_view field) const {
   return std::ranges::count(in_rows_of_others, field) > 0;
 }

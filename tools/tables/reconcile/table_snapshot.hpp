@@ -16,6 +16,30 @@ result<block_height> read_snapshot(client::connection& client, const std::string
                                    const std::function<result<void>(const table_page&)>& visit,
                                    bool with_last_change = false);
 
+/// For people, behind a row: "(version 1; withheld: discount)".
+std::string form_text(const api::earlier_form& form);
+
+/// A table as an earlier version of its contract has declared it.
+struct earlier_table {
+  api::earlier_form form;
+  /// Has only its full name, fields and key. Renamed fields have their present names, as in the
+  /// rows, so the fields are not sorted.
+  contracts::table declared;
+
+  /// In declared order, without the withheld ones.
+  std::vector<const contracts::field*> readable_fields() const;
+  /// One sentence for a person.
+  std::string description() const;
+};
+/// None if the present declaration describes the rows at this height. Errors: those of
+/// client::connection; conflict, if the rows had the fields of two versions.
+result<std::optional<earlier_table>>
+table_at(client::connection& client, const contracts::table& present, block_height height);
+/// For comparing the rows at this height with values in their present form. Errors: those of
+/// client::connection; conflict.
+result<void> check_same_meaning(client::connection& client, const std::string& table,
+                                block_height height);
+
 /// What the client's account does not see of a table. In a snapshot, a hidden field is null.
 /// An encrypted field counts as hidden where the node is no reader, but has a marker there.
 struct hidden_parts {

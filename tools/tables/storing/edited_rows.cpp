@@ -9,6 +9,7 @@ namespace tallymesh::tally {
 
 result<edited_rows> edited_rows::read(client::connection& client, const contracts::table& table,
                                       block_height height) {
+  TALLYMESH_CHECK(check_same_meaning(client, table.full_name, height));
   edited_rows out;
   out.table_ = &table;
   for (const bool is_export : {true, false}) {

@@ -1,6 +1,7 @@
 // `tally discrepancy list` and `tally discrepancy ...`: differences that two nodes work off.
 #include "messages/base/clock.hpp"
 #include "tools/common/operations.hpp"
+#include "tools/tables/reconcile/table_snapshot.hpp"
 #include "tools/tally/groups.hpp"
 
 #include <algorithm>
@@ -170,6 +171,9 @@ void print_differences(const api::discrepancy_details& details) {
                {"chain at height " + std::to_string(number_at(discrepancy, "height"))},
                {"chain now"}},
               lines);
+  if (details.form)
+    std::cout << "the values of that height are of an earlier version "
+              << printable(form_text(*details.form)) << '\n';
   if (const auto more = number_at(discrepancy, "rows") - std::ssize(rows); more > 0)
     std::cout << "and " << grouped(more) << " more rows, which it does not name\n";
 }

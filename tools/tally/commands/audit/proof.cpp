@@ -45,10 +45,21 @@ void add_result_lines(const json::value& operation, proof_lines& lines) {
 void add_change_lines(const json::value& operation, proof_lines& lines) {
   for (const auto& each : list_at(operation, "changes")) {
     const auto& row = each.at("row");
-    lines.push_back({row.is_null() ? "deleted" : "stored",
+    const auto* migration = member(each, "migration");
+    lines.push_back({row.is_null()          ? "deleted"
+                     : migration != nullptr ? "migrated"
+                                            : "stored",
                      text_at(each, "table") + " "
                          + (row.is_null() ? "with the encoded key " + text_at(each, "row_key")
                                           : json::serialize(row))});
+    if (migration == nullptr) continue;
+    lines.push_back({"migration", "to version "
+                                      + std::to_string(number_at(*migration, "version"))
+                                      + " of " + text_at(*migration, "contract")
+                                      + ", by proposal " + text_at(*migration, "proposal")});
+    lines.push_back(
+        {"values by", text_at(*migration, "values_author") + ", at height "
+                          + std::to_string(number_at(*migration, "values_height"))});
   }
   if (const auto withheld = number_at(operation, "changes_withheld"); withheld > 0)
     lines.push_back({"changes", cell(grouped(withheld) + " withheld", colour::yellow)});
@@ -60,10 +71,16 @@ void print_proof(const json::value& proven, const proof_basis& basis) {
   for (const auto& operation : list_at(proven, "operations")) {
     const auto key = text_at(operation, "author_key");
     lines.push_back({"operation", text_at(operation, "id")});
-    lines.push_back({"author", text_at(operation, "author")
-                                   + (key.empty() ? ", by the word of its node: no signature "
-                                                    "of the account"
-                                                  : ", signed with the account's key " + key)});
+    // The last vote, or a request for a step, has only started a migration.
+    const bool has_migrated =
+        std::ranges::any_of(list_at(operation, "changes"), [](const auto& each) {
+          return member(each, "migration") != nullptr;
+        });
+    lines.push_back({has_migrated ? "triggered by" : "author",
+                     text_at(operation, "author")
+                         + (key.empty() ? ", by the word of its node: no signature "
+                                          "of the account"
+                                        : ", signed with the account's key " + key)});
     add_request_lines(operation, lines);
     add_result_lines(operation, lines);
     add_change_lines(operation, lines);

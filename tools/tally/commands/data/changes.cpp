@@ -2,11 +2,13 @@
 #include "messages/base/clock.hpp"
 #include "tools/common/operations.hpp"
 #include "tools/common/table_view.hpp"
+#include "tools/tables/reconcile/table_snapshot.hpp"
 #include "tools/tables/source/rows.hpp"
 #include "tools/tally/groups.hpp"
 
 #include <charconv>
 #include <iostream>
+#include <map>
 
 namespace tallymesh::tally {
 
@@ -112,6 +114,22 @@ std::string key_text(const client::row_key& parts) {
   return text;
 }
 
+std::string changer_text(const api::row_change& change) {
+  if (!change.migration) return change.author;
+  return "migration to version " + std::to_string(change.migration->version) + " (values by "
+         + change.author + ")";
+}
+
+void name_earlier_forms(const std::vector<api::row_change>& changes) {
+  std::map<std::string, std::int64_t> newest_ms;
+  for (const auto& each : changes)
+    if (const auto& form = each.before_form ? each.before_form : each.after_form)
+      newest_ms.try_emplace(form_text(*form), each.time_ms);
+  for (const auto& [form, time_ms] : newest_ms)
+    std::cerr << "up to " << time_text(time_ms) << ", values are of an earlier version "
+              << printable(form) << '\n';
+}
+
 exit_code run_changes(const changes_options& options, const invocation& args) {
   const auto answer = read_changes(options);
   if (!answer) return report_absence(answer.error());
@@ -128,7 +146,7 @@ exit_code run_changes(const changes_options& options, const invocation& args) {
   for (const auto& change : changes)
     for (auto& fields : fields_of(change, options.field)) {
       auto& line = lines.emplace_back(
-          std::vector<cell>{time_text(change.time_ms), change.author,
+          std::vector<cell>{time_text(change.time_ms), changer_text(change),
                             change.key ? key_text(client::texts_of(change.key->json)) : ""});
       std::move(fields.begin(), fields.end(), std::back_inserter(line));
     }
@@ -137,6 +155,7 @@ exit_code run_changes(const changes_options& options, const invocation& args) {
   else
     print_table(std::cout, {{"time"}, {"by"}, {"key"}, {"field"}, {"before"}, {"after"}}, lines,
                 args.output);
+  name_earlier_forms(changes);
   if (answer->next) std::cerr << "there are older changes; show more with --limit\n";
   return exit_code::ok;
 }

@@ -74,8 +74,14 @@ exit_code export_table(export_options& options, const std::string& full_name) {
   const auto* table = contract->find_table(name->table);
   if (table == nullptr)
     return report_absence(make_error(errc::not_found, "there is no table " + full_name));
+  const auto past = options.height > 0 ? table_at(client, *table, options.height)
+                                       : std::optional<earlier_table>();
+  if (!past) return report(past.error());
+  if (*past)
+    std::cerr << "warning: at this height, " << printable((*past)->description()) << '\n';
   std::vector<std::string> columns, times;
-  for (const auto* field : in_declared_order(table->fields)) {
+  for (const auto* field :
+       *past ? (*past)->readable_fields() : in_declared_order(table->fields)) {
     columns.push_back(field->name);
     if (field->kind == contracts::field_kind::datetime) times.push_back(field->name);
   }
@@ -145,9 +151,12 @@ exit_code export_table(export_options& options, const std::string& full_name) {
   for (const auto& [what, rows] : unreadable)
     std::cerr << "warning: " << what << " cannot be decrypted in " << grouped(rows)
               << " of the rows, and is marked there\n";
-  std::cerr << grouped(count) << " rows of " << full_name << " at height " << *height
-            << ". To store only your edits of it: tally store FILE --table " << full_name
-            << " --unchanged-since " << *height << '\n';
+  std::cerr << grouped(count) << " rows of " << full_name << " at height " << *height;
+  if (*past && !(*past)->form.changed.empty())
+    std::cerr << ". Do not store this file: its fields are not the present ones\n";
+  else
+    std::cerr << ". To store only your edits of it: tally store FILE --table " << full_name
+              << " --unchanged-since " << *height << '\n';
   options.height = *height;
   return exit_code::ok;
 }

@@ -3,6 +3,7 @@
 #include "messages/results/table_page.hpp"
 #include "tools/common/mesh.hpp"
 #include "tools/common/table_view.hpp"
+#include "tools/tables/reconcile/table_snapshot.hpp"
 #include "tools/tables/source/cells.hpp"
 #include "tools/tables/source/rows.hpp"
 #include "tools/tally/groups.hpp"
@@ -58,6 +59,7 @@ void print_row(const json::value& row, std::vector<std::string> names) {
 std::string row_text(const auto& change, const api::row_or_null& side) {
   if (side.json.is_null()) return change.erased.value_or(false) ? "erased" : "-";
   const auto& other = &side == &change.before ? change.after : change.before;
+  const auto& form = &side == &change.before ? change.before_form : change.after_form;
   std::string text;
   for (const auto& [name, field] : side.json.get_object()) {
     const auto* there = member(other.json, name);
@@ -66,7 +68,7 @@ std::string row_text(const auto& change, const api::row_or_null& side) {
     if (!text.empty()) text += ", ";
     text += std::string(name) + "=" + shown(field);
   }
-  return text;
+  return form ? text + (text.empty() ? "" : " ") + form_text(*form) : text;
 }
 
 exit_code run_get(const query_options& options, const invocation& args) {
@@ -221,8 +223,8 @@ exit_code run_history(const query_options& options, const invocation& args) {
   for (auto each : answer->changes) {
     view->localize_change(each);
     lines.push_back({std::to_string(each.height), time_text(each.time_ms), each.author,
-                     each.action, each.operation, row_text(each, each.before),
-                     row_text(each, each.after)});
+                     each.migration ? std::string("migration") : each.action, each.operation,
+                     row_text(each, each.before), row_text(each, each.after)});
   }
   if (lines.empty())
     std::cout << "no changes\n";
@@ -236,6 +238,12 @@ exit_code run_history(const query_options& options, const invocation& args) {
                  {"before"},
                  {"after"}},
                 lines);
+  for (const auto& each : answer->changes)
+    if (each.migration)
+      std::cout << "height " << each.height << ": migration to version "
+                << each.migration->version << " of " << printable(each.migration->contract)
+                << ", by proposal " << printable(each.migration->proposal)
+                << "; its author is that of the values\n";
   if (answer->next)
     std::cerr << "there are older changes; continue with --before " << printable(*answer->next)
               << '\n';
@@ -262,8 +270,8 @@ void print_trace(const api::trace& trace, const api::table_list& tables) {
   lines.clear();
   for (auto each : trace.changes) {
     table_view(tables, each.table).localize_change(each);
-    lines.push_back({each.table, shown(each.key.json), row_text(each, each.before),
-                     row_text(each, each.after)});
+    lines.push_back({each.table + (each.migration ? " (migration)" : ""), shown(each.key.json),
+                     row_text(each, each.before), row_text(each, each.after)});
   }
   if (lines.empty()) return;
   std::cout << '\n';

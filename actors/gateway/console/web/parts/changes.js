@@ -1,6 +1,6 @@
 // Changes of rows: one line for each field that differs.
 import { isUnreadable, t, time } from '../format.js';
-import { toOperation } from '../routes.js';
+import { to, toOperation } from '../routes.js';
 import { html, useState } from '../ui.js';
 import { Badge, Value } from './basics.js';
 import { fieldOf, FieldValue, inOrder, Label } from './values.js';
@@ -8,6 +8,19 @@ import { fieldOf, FieldValue, inOrder, Label } from './values.js';
 const firstLines = 8;
 
 export const changeId = (x) => JSON.stringify([x.operation, x.author, x.key]);
+
+/** Says that values are of an earlier version of the contract. */
+export const EarlierForm = ({ of }) => of && html`
+  <p class="muted">
+    ${t('form.earlier', of)} ${of.withheld.length > 0 && t('form.withheld', { names: of.withheld.join(', ') })}
+  </p>`;
+
+/** Today's labels and types do not describe the fields that have changed since these forms. */
+export function inForms(table, ...forms) {
+  const changed = forms.flatMap((x) => x?.changed ?? []);
+  const without = (all = {}) => Object.fromEntries(Object.entries(all).filter(([path]) => !changed.includes(path.split('.')[0])));
+  return { ...table, labels: without(table?.labels), fields: { ...table?.fields, ...Object.fromEntries(changed.map((name) => [name, ''])) } };
+}
 
 /** `before` and `after` are rows, or null. */
 export function Diff({ table, before, after }) {
@@ -34,20 +47,22 @@ export function Diff({ table, before, after }) {
 
 /** A change from a history or a trace. `children` say which row it is, and `end` closes the first line. */
 export function Change({ table, of, end, children }) {
-  const kind = of.erased ? 'erased' : !of.after ? 'deleted' : of.before ? 'changed' : 'created';
+  const kind = of.erased ? 'erased' : of.migration ? 'migrated' : !of.after ? 'deleted' : of.before ? 'changed' : 'created';
   // Both sides are the same row, so a field that one of them shows is not hidden in the other.
-  const unhidden = { ...table, hidden: {} };
+  const unhidden = { ...inForms(table, of.before_form, of.after_form), hidden: {} };
   return html`
     <article class="change">
       <div class="about">
         <${Badge} tone=${{ created: 'good', deleted: 'bad' }[kind]}>${t(`change.${kind}`)}<//>
         ${children}
-        ${of.author && html`<b>${of.author}</b>`}
+        ${of.migration && html`<a href=${to(['proposal', of.migration.proposal])}>${t('change.version', of.migration)}</a>`}
+        ${of.author && (of.migration ? html`<span class="muted">${t('change.values_by', of)}</span>` : html`<b>${of.author}</b>`)}
         ${of.call && html`<code>${of.call}</code>`}
         <span class="grow" />
-        ${of.operation && html`<a href=${toOperation(of.operation, of.author)}>${time(of.time_ms)}</a>`}
+        ${of.operation && html`<a href=${toOperation(of.operation, of.migration ? undefined : of.author)}>${time(of.time_ms)}</a>`}
         ${end}
       </div>
       <${Diff} table=${unhidden} before=${of.before} after=${of.after} />
+      <${EarlierForm} of=${of.before_form ?? of.after_form} />
     </article>`;
 }

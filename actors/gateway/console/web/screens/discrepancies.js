@@ -4,6 +4,7 @@ import { hasText, number, t, time } from '../format.js';
 import { live, now, useLoad } from '../live.js';
 import { Action, TextInput } from '../parts/action.js';
 import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Loaded, Page, Pager, Table, Tabs, Withheld } from '../parts/basics.js';
+import { EarlierForm, inForms } from '../parts/changes.js';
 import { FieldValue, inOrder, isolated, keyText, Label, labelOf, loadTables, Name, titleOf } from '../parts/values.js';
 import { to, toOperation } from '../routes.js';
 import { html } from '../ui.js';
@@ -177,11 +178,12 @@ export function Discrepancy({ parts: [id], query: { after } }) {
   return html`
     <${Page} title=${t('discrepancy')} about=${shown && causeOf(shown, loaded.data[1](shown.subject))} back=${['#/discrepancies', t('discrepancies')]}
       actions=${shown && html`<${Steps} of=${shown} siblings=${loaded.data[2]} subject=${loaded.data[1](shown.subject)} />`}>
-      <${Loaded} from=${loaded}>${([{ discrepancy, rows, next }, tableOf]) => html`
+      <${Loaded} from=${loaded}>${([{ discrepancy, rows, next, form }, tableOf]) => html`
         <${Card} title=${t('details')}><${Facts} of=${factsOf(discrepancy, tableOf(discrepancy.subject))} /><//>
         <${Card} title=${t('discrepancy.rows', { n: number(discrepancy.rows) })}>
-          ${rows.length ? html`<${Differences} discrepancy=${discrepancy} subject=${tableOf(discrepancy.subject)} rows=${rows} />`
+          ${rows.length ? html`<${Differences} discrepancy=${discrepancy} subject=${inForms(tableOf(discrepancy.subject), form)} rows=${rows} />`
             : html`<${Empty}>${t('discrepancy.no_keys')}<//>`}
+          ${form && html`<footer><${EarlierForm} of=${form} /></footer>`}
           <${Pager} name="after" next=${next} />
         <//>`}
       <//>

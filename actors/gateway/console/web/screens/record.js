@@ -4,7 +4,7 @@ import { isUnreadable, t, time, unreadableText } from '../format.js';
 import { live, useLoad } from '../live.js';
 import { Action } from '../parts/action.js';
 import { Badge, Card, Empty, Facts, Loaded, Page, Pager, withCode } from '../parts/basics.js';
-import { Change, changeId, Diff } from '../parts/changes.js';
+import { Change, changeId, Diff, EarlierForm, inForms } from '../parts/changes.js';
 import { Field, needsInput, refusedField, valueFrom } from '../parts/fields.js';
 import { Forms } from '../parts/forms.js';
 import { Proof } from '../parts/proof.js';
@@ -98,7 +98,8 @@ function History({ table, path, changes, next }) {
             <b>${t('compare')}</b><span class="grow muted">${time(older.time_ms)} → ${time(newer.time_ms)}</span>
             <button class="quiet" onClick=${() => choose([])}>${t('close')}</button>
           </div>
-          <${Diff} table=${table} before=${older.after} after=${newer.after} />
+          <${Diff} table=${inForms(table, older.after_form, newer.after_form)} before=${older.after} after=${newer.after} />
+          <${EarlierForm} of=${older.after_form} />
         </div>`}
     <//>`;
 }

@@ -93,7 +93,9 @@ function RowsInKeyOrder({ table, view, after }) {
 async function loadSorted(table, { sort, conditions }, after, options) {
   const [, at, skipped = 0] = after?.match(/^(\d{1,15})-(\d{1,9})$/)?.map(Number) ?? [];
   const query = `${sortedRows(table, table.key, conditions, sort)}\nLIMIT ${sortedPageRows + 1} OFFSET ${skipped}`;
-  const { rows: keys, height } = await runSql({ query, height: at }, options);
+  const { rows: keys, height, notes } = await runSql({ query, height: at }, options);
+  // The headings are those of the present version, so an older order starts again.
+  if (at && notes.some((x) => x.code === 'changed')) return loadSorted(table, { sort, conditions }, null, options);
   // Browsers remove "." and ".." from a path.
   const read = async (key) => (/^\.{0,2}$/.test(key)
     ? (await get(`${tablePath(table.table)}/rows`, { [`${table.key[0]}.eq`]: key[0], at: height })).rows[0]

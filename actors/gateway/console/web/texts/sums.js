@@ -45,7 +45,7 @@ export default {
 
   'note.own_rows': ['Incomplete: this covers only the records of {table} that you may read.', '结果不完整：仅包含“{table}”中您有权查看的记录。'],
   'note.left_out': ['These fields are left out, because they are hidden or encrypted: {names}', '以下字段已隐藏或加密，未包含在结果中：{names}'],
-  'note.changed': ['The contract has changed since this height. {table} has the fields of its present version.', '合约在该区块之后已变更，“{table}”按当前版本的字段显示。'],
+  'note.changed': ['The contract has changed since this height. {table} has the fields of that time.', '合约在该区块之后已变更，“{table}”按当时的字段显示。'],
 
   'code.sql': ['The query cannot be run:', '无法运行此查询：'],
   'code.sql_unreadable': ['There is no result, because it needs values that are hidden from you or encrypted. Leave that field out, or select only records in which you can read it.',

@@ -1,0 +1,189 @@
+#include "actors/gateway/queries/table_versions.hpp"
+
+#include "contracts/execution/builtin_rows.hpp"
+#include "contracts/execution/members.hpp"
+#include "storage/ledger/ledger.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::gateway {
+
+namespace {
+
+bytes builtin_key(const query_context& context, std::string_view table, const value_list& key) {
+  return *contracts::key_of(*context.rules->find_table(table), key);
+}
+
+/// Fills `changed` and `withheld`.
+void compare_fields(const contracts::table& past, const contracts::table& present,
+                    bool is_migrated, api::earlier_form& form) {
+  std::map<const contracts::field*, const contracts::field*> past_fields; // by the present one
+  for (const auto* field : in_declared_order(past.fields)) {
+    const auto* now = present.find_renamed(field->name);
+    if (now == nullptr || (now->name != field->name && past.find_field(now->name) != nullptr))
+      form.withheld.push_back(field->name);
+    else
+      past_fields.emplace(now, field);
+  }
+  for (const auto* field : in_declared_order(present.fields)) {
+    const auto then = past_fields.find(field);
+    const bool is_key = std::ranges::count(present.key, field - present.fields.data()) > 0;
+    const bool has_other_type =
+        then == past_fields.end()
+            ? !field->optional
+            : then->second->kind != field->kind || then->second->scale != field->scale;
+    if (has_other_type || (is_migrated && !is_key)) form.changed.push_back(field->name);
+  }
+}
+
+} // namespace
+
+bool installs_version(const change& changed) {
+  if (changed.table != "mesh.contracts" || !changed.after) return false;
+  const auto after = contracts::stored_row(*changed.after);
+  if (changed.before)
+    return *find(contracts::stored_row(*changed.before), "digest") != *find(after, "digest");
+  return find(after, "state_proposal") == nullptr; // a version from genesis has no row
+}
+
+table_versions::table_versions(const query_context& context, const contracts::table& present)
+    : context_(context), present_(present),
+      contract_(context.rules->owner_of(present).declared) {}
+
+result<bool> table_versions::read_older() {
+  if (!next_) return false;
+  const auto key = builtin_key(context_, "mesh.contracts", {contract_.name});
+  // The place with height 0 stands for the newest change at first, and then for none.
+  for (bool has_more = versions_.empty() || next_->height != 0; has_more;
+       has_more = next_->height != 0) {
+    const auto read = context_.node.ledger.history("mesh.contracts", key, *next_, 1);
+    if (!read && read.error().code != errc::not_found) return read.error();
+    if (!read || read->entries.empty()) break;
+    next_ = read->next;
+    const auto& entry = read->entries.front();
+    if (!installs_version(entry.change)) continue;
+    const auto row = contracts::stored_row(*entry.change.after);
+    versions_.push_back({{entry.place.height, entry.change.position},
+                         contracts::raw_in<digest>(row, "digest"),
+                         contracts::text_in(row, "proposal")});
+    return true;
+  }
+  next_.reset();
+  const auto& genesis = context_.node.first_rules;
+  const auto* first = genesis ? genesis->find_contract(contract_.name) : nullptr;
+  if (first != nullptr) versions_.push_back({{}, first->source, {}});
+  return first != nullptr;
+}
+
+result<std::size_t> table_versions::index_before(moment operation_at) {
+  for (std::size_t index = 0;; ++index) {
+    if (index == versions_.size()) {
+      TALLYMESH_TRY(const bool has_older, read_older());
+      if (!has_older) return index;
+    }
+    if (versions_[index].since < operation_at) return index;
+  }
+}
+
+result<parsed_versions::version_ptr> table_versions::parsed(const digest& source) const {
+  if (source == contract_.source)
+    return parsed_versions::version_ptr(context_.rules, &contract_);
+  if (auto kept = context_.node.versions->find(source)) return kept;
+  const auto key = builtin_key(context_, "mesh.sources", {value(to_bytes(source.raw))});
+  TALLYMESH_TRY(const auto stored, context_.node.ledger.row("mesh.sources", key));
+  if (!stored.row)
+    return make_error(errc::damaged, "a version of " + contract_.name + " has no source");
+  const auto row = contracts::stored_row(*stored.row);
+  TALLYMESH_TRY(auto declared,
+                contracts::parse(contracts::text_in(row, "source"), contract_.name));
+  auto made = std::make_shared<const contracts::contract>(std::move(declared));
+  context_.node.versions->keep(made);
+  return made;
+}
+
+result<bool> table_versions::was_migrated(std::size_t index) const {
+  TALLYMESH_TRY(auto older, parsed(versions_[index].source));
+  while (index-- > 0) {
+    TALLYMESH_TRY(auto newer, parsed(versions_[index].source));
+    const auto* table = newer->find_table(present_.name);
+    if (newer->has_migrate || (table != nullptr && table->migrates_from == older->version))
+      return true;
+    older = std::move(newer);
+  }
+  return false;
+}
+
+result<row_form> table_versions::form_of(std::size_t index) {
+  if (index >= versions_.size() || (index == 0 && versions_[0].source == contract_.source))
+    return row_form();
+  if (const auto known = forms_.find(index); known != forms_.end()) return known->second;
+  TALLYMESH_TRY(const auto declared, parsed(versions_[index].source));
+  TALLYMESH_TRY(const bool is_migrated, was_migrated(index));
+  api::earlier_form form{.version = declared->version, .digest = declared->source.hex()};
+  if (const auto* past = declared->find_table(present_.name))
+    compare_fields(*past, present_, is_migrated, form);
+  auto& kept = forms_[index];
+  if (!form.changed.empty() || !form.withheld.empty()) kept = std::move(form);
+  return kept;
+}
+
+result<std::optional<contracts::row_conversion>>
+table_versions::conversion_of(std::size_t index, block_height height) const {
+  if (index == 0) return present_.conversion;
+  const auto& source = versions_[index].source;
+  const auto key = builtin_key(context_, "mesh.layouts",
+                               {value(present_.full_name), value(to_bytes(source.raw))});
+  const auto stored = context_.node.ledger.row_at("mesh.layouts", key, height);
+  if (!stored && stored.error().code != errc::not_found) return stored.error();
+  std::optional<contracts::row_conversion> conversion;
+  const auto layout = stored && stored->row ? contracts::stored_row(*stored->row) : value_map();
+  if (find(layout, "since_height") == nullptr) return conversion;
+  conversion.emplace().since = {
+      static_cast<block_height>(contracts::number_in(layout, "since_height")),
+      static_cast<std::uint32_t>(contracts::number_in(layout, "since_index"))};
+  if (find(layout, "until_height") != nullptr)
+    conversion->until = contracts::number_in(layout, "until_height");
+  return conversion;
+}
+
+result<row_form> table_versions::form_at(block_height height) {
+  TALLYMESH_TRY(const auto index, index_before({height, UINT32_MAX}));
+  TALLYMESH_TRY(auto form, form_of(index));
+  // Queries convert rows only to the present version.
+  if (index == 0 || index == versions_.size()) return form;
+  const auto source = versions_[index].source;
+  TALLYMESH_TRY(const auto conversion, conversion_of(index, height));
+  if (!conversion || conversion->until <= height) return form;
+  TALLYMESH_TRY(const auto declared, parsed(source));
+  if (!form) form = api::earlier_form{.version = declared->version, .digest = source.hex()};
+  form->mixed = true;
+  return form;
+}
+
+result<std::pair<row_form, row_form>> table_versions::forms_of(const change& changed,
+                                                               block_height height) {
+  TALLYMESH_TRY(auto after, index_before({height, changed.position}));
+  bool is_converted = false;
+  if (changed.migration && changed.migration->contract == contract_.name) {
+    const auto own =
+        std::ranges::find(versions_, changed.migration->proposal, &version::proposal);
+    after = static_cast<std::size_t>(own - versions_.begin());
+    is_converted = true;
+  } else if (changed.before && after < versions_.size()) {
+    // This write can have reached the row before the steps.
+    TALLYMESH_TRY(const auto conversion, conversion_of(after, height));
+    is_converted =
+        conversion && changed.previous < conversion->since && height <= conversion->until;
+  }
+  if (is_converted && after + 1 == versions_.size()) TALLYMESH_CHECK(read_older());
+  std::pair<row_form, row_form> forms;
+  if (changed.before) {
+    TALLYMESH_TRY(forms.first, form_of(is_converted ? after + 1 : after));
+  }
+  if (changed.after) {
+    TALLYMESH_TRY(forms.second, form_of(after));
+  }
+  return forms;
+}
+
+} // namespace tallymesh::gateway

@@ -1,0 +1,57 @@
+// Tells which version of its contract the past rows of a table belong to, and how its fields
+// differ from the present ones. It uses only declarations, so it reveals nothing about a row.
+// One query; one thread.
+#pragma once
+
+#include "actors/gateway/queries/context.hpp"
+#include "messages/api/members.hpp"
+
+namespace tallymesh::gateway {
+
+/// None if the present declaration describes the values.
+using row_form = std::optional<api::earlier_form>;
+
+/// Whether it is a change of mesh.contracts that puts a version in force. Freezing changes the
+/// same row, but not the digest.
+bool installs_version(const change& changed);
+
+/// Errors of all functions: those of the ledger.
+class table_versions {
+public:
+  /// Both must outlive this object.
+  table_versions(const query_context& context, const contracts::table& present);
+
+  /// Of the rows as they were after the block at `height`.
+  result<row_form> form_at(block_height height);
+  /// Of the row before and after a change in the block at `height`.
+  result<std::pair<row_form, row_form>> forms_of(const change& changed, block_height height);
+
+private:
+  using moment = std::pair<block_height, std::uint32_t>; ///< a height and a position
+  struct version {
+    moment since;
+    digest source;
+    std::string proposal;
+  };
+
+  /// Reads up to the next older version. False if there is none.
+  result<bool> read_older();
+  /// The version that was in force before this operation; beyond the last, if there was none.
+  result<std::size_t> index_before(moment operation_at);
+  result<parsed_versions::version_ptr> parsed(const digest& source) const;
+  /// Whether a function of a later version has had the rows of this one.
+  result<bool> was_migrated(std::size_t index) const;
+  result<row_form> form_of(std::size_t index);
+  /// That of the table in this version, as it was after the block at `height`.
+  result<std::optional<contracts::row_conversion>> conversion_of(std::size_t index,
+                                                                 block_height height) const;
+
+  const query_context& context_;
+  const contracts::table& present_;
+  const contracts::contract& contract_;
+  std::vector<version> versions_; ///< newest first, as far as they were read
+  std::optional<change_place> next_ = change_place(); ///< in mesh.contracts; none: all are read
+  std::map<std::size_t, row_form> forms_;             ///< cache of form_of
+};
+
+} // namespace tallymesh::gateway
