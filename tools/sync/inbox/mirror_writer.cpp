@@ -113,7 +113,7 @@ result<void> write_history(local_database& local, const plan& planned,
                     text_or_null(event.author), text_or_null(event.operation),
                     text_or_null(event.kind == "erase" ? event.kind
                                  : event.migration     ? std::string("migration")
-                                                       : event.action),
+                                                       : std::string(event.action)),
                     text_or_null(json_or_empty(event.before.json)),
                     text_or_null(json_or_empty(event.after.json))});
   }
