@@ -114,6 +114,7 @@ private:
   node_map read_node_map(const std::string& path, const field& owner);
   label read_label(const std::string& path);
   label_map read_labels(const std::string& path, const std::vector<field>& fields);
+  void inherit_labels(contract& parsed);
   void count_mapped_text(const std::string& path);
   bool read_function(const std::string& path, const char* example) const;
   action read_action(const contract& owner, const std::string& name);
@@ -633,6 +634,65 @@ label_map declaration_parser::read_labels(const std::string& path,
   return labels;
 }
 
+namespace {
+
+/// Finds the labels that parameters inherit from the fields of the same name.
+class label_finder {
+public:
+  explicit label_finder(const contract& declared) : contract_(declared) {
+    for (const auto& each : declared.tables)
+      for (const auto& [path, texts] : each.labels) {
+        if (path.empty() || each.is_dropped) continue;
+        auto& agreed = agreed_.try_emplace(path, &texts).first->second;
+        if (agreed != nullptr && *agreed != texts) agreed = nullptr;
+      }
+  }
+
+  using visitor = std::function<void(const std::string& path, const label& texts)>;
+  /// `parent`: the path of the enclosing record with a dot. `namesake`: the table with its
+  /// name.
+  void visit(const std::vector<field>& params, const std::string& parent, const table* namesake,
+             const visitor& found) const {
+    for (const auto& param : params) {
+      const auto& type = param.kind == field_kind::list ? param.members.front() : param;
+      const auto* rows =
+          type.kind == field_kind::record ? contract_.find_table(param.name) : nullptr;
+      if (rows != nullptr && rows->labels.contains(""))
+        found(parent + param.name, rows->labels.at(""));
+      else if (const auto* texts = label_at(param.name, namesake))
+        found(parent + param.name, *texts);
+      for (const auto& choice : type.choices)
+        if (const auto* texts = label_at(param.name + "." + choice, namesake))
+          found(parent + param.name + "." + choice, *texts);
+      if (type.kind == field_kind::record)
+        visit(type.members, parent + param.name + ".", rows, found);
+    }
+  }
+
+private:
+  const label* label_at(const std::string& path, const table* namesake) const {
+    if (namesake != nullptr && namesake->labels.contains(path))
+      return &namesake->labels.at(path);
+    const auto found = agreed_.find(path);
+    return found == agreed_.end() ? nullptr : found->second;
+  }
+
+  const contract& contract_;
+  std::map<std::string_view, const label*> agreed_; ///< null if tables have different ones
+};
+
+} // namespace
+
+void declaration_parser::inherit_labels(contract& parsed) {
+  const label_finder finder(parsed);
+  for (auto& each : parsed.actions)
+    finder.visit(each.params, "", nullptr, [&](const std::string& path, const label& texts) {
+      if (!each.labels.try_emplace(path, texts).second) return;
+      for (std::size_t i = 0; i < texts.size(); ++i)
+        count_mapped_text("actions." + each.name);
+    });
+}
+
 bool declaration_parser::read_flag(const std::string& path) const {
   if (!lua_isnil(lua_, -1) && !lua_isboolean(lua_, -1)) fail(path, "must be true or false");
   return lua_toboolean(lua_, -1);
@@ -1010,6 +1070,7 @@ contract declaration_parser::read_contract() {
       fail("tables." + each.name + ".migrate.from", "must be an earlier version than this one");
   check_references(parsed);
   read_code(parsed);
+  inherit_labels(parsed);
   return parsed;
 }
 
