@@ -88,7 +88,8 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
 
       {"GET", "/v1/tables", {}, readers, quick, get_tables,
        "listTables", "Tables that the account may read or change"},
-      {"GET", "/v1/tables/{table}/rows", {"limit", "after", "at", "last_change", "*"}, readers,
+      {"GET", "/v1/tables/{table}/rows",
+       {"limit", "after", "at", "descending", "last_change", "*"}, readers,
        page, returning<api::row_page>(get_rows),
        "listRows", "Rows in the order of their keys"},
       {"GET", "/v1/tables/{table}/rows/{key}", {"at", "last_change"}, readers, by_height,

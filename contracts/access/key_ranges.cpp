@@ -51,4 +51,21 @@ std::optional<key_range> key_ranges::range_from(bytes_view key) const {
   return end.empty() ? std::nullopt : std::optional(key_range{end, end});
 }
 
+std::optional<key_range> key_ranges::range_until(bytes_view key) const {
+  const auto values = decode_key(table_, table_.key, key);
+  if (!values) return key_range{to_bytes(key), to_bytes(key)};
+  auto prefix = encode_key(table_, table_.key, {values->data(), 1});
+  if (first_.contains(prefix)) return keys_with(prefix);
+  if (second_.empty()) {
+    const auto next = first_.upper_bound(prefix);
+    return next == first_.begin() ? std::nullopt : std::optional(keys_with(*std::prev(next)));
+  }
+  const auto next =
+      second_.upper_bound(encode_key(table_, {&table_.key[1], 1}, {&(*values)[1], 1}));
+  if (next == second_.begin()) return key_range{prefix, prefix};
+  const auto& second = *std::prev(next);
+  prefix.insert(prefix.end(), second.begin(), second.end());
+  return keys_with(std::move(prefix));
+}
+
 } // namespace tallymesh::contracts

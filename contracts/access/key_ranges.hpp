@@ -20,6 +20,9 @@ public:
   /// The first range that does not end before `key`, a stored key. The range can be empty; then
   /// the search goes on at its end. Nothing if no later key can be in a range.
   std::optional<key_range> range_from(bytes_view key) const;
+  /// The same backwards: the last range that does not begin after `key`. If it is empty, the
+  /// search goes on before it.
+  std::optional<key_range> range_until(bytes_view key) const;
 
 private:
   const table& table_;

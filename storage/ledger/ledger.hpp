@@ -224,7 +224,7 @@ public:
   /// Rows as they were after the block at `height`, in key order. A row whose content of that
   /// time was erased is left out. Ends after the row that exceeds `max_bytes`, or after many
   /// rows that did not exist or have changed since. Only up to `limit` rows, and only those
-  /// `within` an ascending range.
+  /// `within` a range, which also gives the direction.
   result<row_page> rows_at(std::string_view table, block_height height, bytes_view after_key,
                            std::size_t max_bytes, const walk_range& within = {},
                            std::size_t limit = SIZE_MAX) const;
@@ -241,7 +241,8 @@ public:
   /// Ends after `limit` entries, or after the entry that exceeds `max_bytes` of keys and rows.
   result<index_page> index_scan(std::string_view table, std::uint8_t index, bytes_view prefix,
                                 bytes_view after, std::size_t limit,
-                                std::size_t max_bytes = SIZE_MAX) const;
+                                std::size_t max_bytes = SIZE_MAX,
+                                bool descending = false) const;
   /// The changes of one row, newest first, starting at `start` (height 0: the last one). Ends
   /// as index_scan does. not_found if the row never existed, or if `start` is not a change of
   /// it.
@@ -273,6 +274,7 @@ public:
   /// Erases the content of rows in their changes, newest first, so that each block is rewritten
   /// once for all rows. Ends after the block that exceeds `max_bytes`. Digests stay. Can be
   /// interrupted and repeated. One thread at a time. Errors: not_found, damaged, storage.
+  /// Begins with the results of the operations that have read the rows.
   result<erased_page> erase_histories(std::span<const history_cursor> histories,
                                       std::size_t max_bytes);
   /// Everything that blocks up to this height ordered to erase is erased on this node. A local

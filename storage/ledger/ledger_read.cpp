@@ -519,25 +519,25 @@ result<row_page> ledger::rows_at(std::string_view table, block_height height,
     past_reader past(t, table, height);
     std::size_t page_bytes = 0;
     bytes last;
-    walk_rows_of(t, table,
-                 {.from = after_key.empty() ? within.from : after_key, .to = within.to},
-                 [&](bytes_view key, const stored_row& now) {
-                   if (!after_key.empty() && std::ranges::equal(key, after_key)) return true;
-                   const bool is_full = page_bytes + past.steps * bytes_of_step > max_bytes;
-                   auto then = is_full ? stored_row{} : past.row(key, now);
-                   if (is_full || (then.row && page.rows.size() == limit)) {
-                     page.next = last;
-                     return false;
-                   }
-                   last.assign(key.begin(), key.end());
-                   if (!then.row) {
-                     page_bytes += bytes_of_step;
-                     return true;
-                   }
-                   page_bytes += key.size() + then.row->size();
-                   page.rows.push_back({last, std::move(*then.row), then.last, then.created});
-                   return true;
-                 });
+    auto rest = within;
+    if (!after_key.empty()) (within.descending ? rest.to : rest.from) = after_key;
+    walk_rows_of(t, table, rest, [&](bytes_view key, const stored_row& now) {
+      if (!after_key.empty() && std::ranges::equal(key, after_key)) return true;
+      const bool is_full = page_bytes + past.steps * bytes_of_step > max_bytes;
+      auto then = is_full ? stored_row{} : past.row(key, now);
+      if (is_full || (then.row && page.rows.size() == limit)) {
+        page.next = last;
+        return false;
+      }
+      last.assign(key.begin(), key.end());
+      if (!then.row) {
+        page_bytes += bytes_of_step;
+        return true;
+      }
+      page_bytes += key.size() + then.row->size();
+      page.rows.push_back({last, std::move(*then.row), then.last, then.created});
+      return true;
+    });
     return page;
   });
 }
@@ -561,7 +561,7 @@ result<void> ledger::look(const std::function<void(const ledger_view&)>& use) co
 
 result<index_page> ledger::index_scan(std::string_view table, std::uint8_t index,
                                       bytes_view prefix, bytes_view after, std::size_t limit,
-                                      std::size_t max_bytes) const {
+                                      std::size_t max_bytes, bool descending) const {
   return env_->read([&](const read_transaction& t) {
     index_page page;
     const auto record = find_table(t, table);
@@ -571,18 +571,17 @@ result<index_page> ledger::index_scan(std::string_view table, std::uint8_t index
     const auto start = index_start(record->number, index, prefix);
     auto resume_key = index_start(record->number, index, {});
     put_bytes(resume_key, after);
-    cursor at(t, indexes);
-    bool more = at.seek(std::max(start, resume_key));
-    if (more && !after.empty() && at.key().size() == resume_key.size()
-        && starts_with(at.key(), resume_key))
-      more = at.next();
+    auto from = start, to = above(start);
+    if (!after.empty() && descending) to = std::min(to, resume_key);
+    if (!after.empty() && !descending) from = std::max(from, resume_key);
     std::size_t page_bytes = 0;
-    for (; more && starts_with(at.key(), start); more = at.next()) {
+    walk(t, indexes, from, to, descending, [&](const cursor& at) {
+      if (!after.empty() && std::ranges::equal(at.key(), resume_key)) return true;
       auto entry = to_index_entry(at.key(), at.value());
-      if (!starts_with(entry.index_key, prefix)) continue;
+      if (!starts_with(entry.index_key, prefix)) return true;
       if (page.entries.size() == limit || page_bytes > max_bytes) {
         page.next = page.entries.back().place;
-        break;
+        return false;
       }
       auto row = indexed_row(t, *record, entry.row_key);
       entry.row = std::move(*row.row);
@@ -591,7 +590,8 @@ result<index_page> ledger::index_scan(std::string_view table, std::uint8_t index
       put_bytes(entry.place, at.key().subspan(index_prefix_bytes));
       page_bytes += entry.place.size() + entry.row.size();
       page.entries.push_back(std::move(entry));
-    }
+      return true;
+    });
     return page;
   });
 }

@@ -73,6 +73,7 @@ struct row_query {
   std::optional<block_height> height{};
   page_request page{};
   bool with_last_change = false;
+  bool is_descending = false;
 };
 struct row_page {
   std::vector<visible_row> rows;
@@ -161,8 +162,8 @@ inline constexpr std::size_t max_proven_operations = 1000;
 /// Finds the operation as receipt_named does.
 result<std::string> prove_operation(const query_context& context, const operation_id& id,
                                     const std::optional<account_id>& author);
-/// Operations of the reader, without their changes. Errors: not_found; malformed, if they are
-/// not in one block.
+/// Operations of the reader, without their changes, but with what they have returned. Errors:
+/// not_found; malformed, if they are not in one block.
 result<std::string> prove_own_operations(const query_context& context,
                                          std::span<const operation_id> ids);
 /// Shows only the last change of the row. Errors: not_found; forbidden, if a field is hidden.

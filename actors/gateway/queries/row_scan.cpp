@@ -11,16 +11,19 @@ row_scan::row_scan(const query_context& context, const contracts::table& table,
     ranges_.emplace(table, table.readers, context.reader.actor());
 }
 
-result<std::optional<contracts::key_range>> row_scan::next_range(bytes_view start,
-                                                                 bytes_view end) const {
+result<std::optional<contracts::key_range>>
+row_scan::next_range(const storage::walk_range& rest) const {
+  const auto start = rest.from, end = rest.to;
   std::optional<contracts::key_range> range;
-  TALLYMESH_CHECK(ledger_.walk_rows(table_, {start, end}, [&](bytes_view key, const auto&) {
-    range = ranges_->range_from(key);
+  TALLYMESH_CHECK(ledger_.walk_rows(table_, rest, [&](bytes_view key, const auto&) {
+    range = rest.descending ? ranges_->range_until(key) : ranges_->range_from(key);
     return false;
   }));
   if (!range) return range;
   const contracts::bytes_less is_below;
-  if (!end.empty() && !is_below(range->from, end)) return std::optional<contracts::key_range>();
+  if (rest.descending ? !range->to.empty() && !is_below(start, range->to)
+                      : !end.empty() && !is_below(range->from, end))
+    return std::optional<contracts::key_range>();
   if (is_below(range->from, start)) range->from = to_bytes(start);
   if (!end.empty() && (range->to.empty() || is_below(end, range->to)))
     range->to = to_bytes(end);
@@ -56,15 +59,17 @@ result<storage::row_page> row_scan::read_stored(bytes_view after, std::size_t ma
                                                 std::size_t limit) const {
   constexpr std::size_t range_bytes = 256; // what the search for a range counts
   if (!ranges_) return ledger_.rows_at(table_, height_, after, max_bytes, within, limit);
-  auto start = to_bytes(after.empty() ? within.from : after);
-  if (!after.empty()) start.push_back(0);
+  const bool descending = within.descending;
+  auto start = to_bytes(within.from), end = to_bytes(within.to);
+  if (!after.empty()) (descending ? end : start) = to_bytes(after);
+  if (!after.empty() && !descending) start.push_back(0);
   storage::row_page page;
   for (std::size_t read_bytes = 0;; read_bytes += range_bytes) {
-    TALLYMESH_TRY(const auto range, next_range(start, within.to));
+    TALLYMESH_TRY(const auto range, next_range({start, end, descending}));
     if (!range) return page;
     // One more row shows whether a full page has a successor.
     TALLYMESH_TRY(auto part, ledger_.rows_at(table_, height_, {}, max_bytes - read_bytes,
-                                             {range->from, range->to},
+                                             {range->from, range->to, descending},
                                              std::max(limit, limit + 1) - page.rows.size()));
     for (auto& each : part.rows) {
       if (page.rows.size() == limit) {
@@ -75,10 +80,11 @@ result<storage::row_page> row_scan::read_stored(bytes_view after, std::size_t ma
       page.rows.push_back(std::move(each));
     }
     page.next = std::move(part.next);
-    if (!page.next.empty() || range->to.empty()) return page;
-    start = range->to;
+    const auto& reached = descending ? range->from : range->to;
+    if (!page.next.empty() || reached.empty()) return page;
+    (descending ? end : start) = reached;
     if (read_bytes + range_bytes < max_bytes) continue;
-    page.next = position_before(start);
+    page.next = descending ? end : position_before(start);
     return page;
   }
 }

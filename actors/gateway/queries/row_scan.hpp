@@ -25,9 +25,8 @@ private:
   result<storage::row_page> read_stored(bytes_view after, std::size_t max_bytes,
                                         const storage::walk_range& within,
                                         std::size_t limit) const;
-  /// The first of the reader's ranges with a key from `start` on, cut to end at `end`.
-  result<std::optional<contracts::key_range>> next_range(bytes_view start,
-                                                         bytes_view end) const;
+  /// The first of the reader's ranges with a key in `rest`, in its direction, cut to fit it.
+  result<std::optional<contracts::key_range>> next_range(const storage::walk_range& rest) const;
 
   const query_context& context_;
   const contracts::table& declared_;

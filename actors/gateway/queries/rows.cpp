@@ -20,18 +20,24 @@ result<storage::index_page> read_selected(const query_context& context,
   const auto& ledger = context.node.ledger;
   if (!selected.index) {
     TALLYMESH_TRY(auto found,
-                  scan.read(after, context.page_bytes, {selected.from, selected.to}, limit));
+                  scan.read(after, context.page_bytes,
+                            {selected.from, selected.to, selected.is_descending}, limit));
     storage::index_page page{{}, std::move(found.next)};
     for (auto& each : found.rows)
       page.entries.push_back(
           {{}, each.key, std::move(each.row), each.last, each.created, each.key});
     return page;
   }
-  if (after.empty() && selected.from != selected.prefix) after = selected.from;
+  // Only the end of a prefix can be longer, and the scan of a prefix begins there anyway.
+  const bool has_end = selected.to.size() <= limits::max_ordered_index_key_bytes;
+  if (after.empty() && (selected.is_descending ? has_end : selected.from != selected.prefix))
+    after = selected.is_descending ? selected.to : selected.from;
   TALLYMESH_TRY(auto page,
                 ledger.index_scan(table.full_name, table.slot(*selected.index), selected.prefix,
-                                  after, limit, context.page_bytes));
-  const auto beyond = [&](const auto& each) { return each.index_key >= selected.to; };
+                                  after, limit, context.page_bytes, selected.is_descending));
+  const auto beyond = [&](const auto& each) {
+    return each.index_key >= selected.to || each.index_key < selected.from;
+  };
   if (std::erase_if(page.entries, beyond) > 0) page.next.clear();
   TALLYMESH_TRY(const auto count,
                 context.convert_some(table, page.entries, &storage::index_entry::row_key));
@@ -97,11 +103,14 @@ result<visible_row> get_row(const query_context& context, const row_name& name,
 result<row_page> list_rows(const query_context& context, const row_query& query) {
   TALLYMESH_TRY(const auto* table, context.readable_table(query.table));
   TALLYMESH_TRY(const auto height, checked_height(context, query.height));
-  TALLYMESH_TRY(const auto selected, select_rows(context.rights, *table, query));
+  TALLYMESH_TRY(auto selected, select_rows(context.rights, *table, query));
+  selected.is_descending = query.is_descending;
+  const auto list =
+      selected.index ? "index " + std::to_string(table->slot(*selected.index)) : "rows";
   // With another range, a cursor could be compared with guesses of the key in it.
-  const auto binding = context.cursor_binding(
-      *table, selected.index ? "index " + std::to_string(table->slot(*selected.index)) : "rows",
-      hash(digest_kind::request, {selected.from, selected.to}).raw);
+  const auto binding =
+      context.cursor_binding(*table, query.is_descending ? list + " descending" : list,
+                             hash(digest_kind::request, {selected.from, selected.to}).raw);
   TALLYMESH_TRY(auto after, context.position_of(query.page.cursor, binding));
   row_page page;
   if (!selected.index) page.height = height;

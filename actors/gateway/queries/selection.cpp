@@ -47,10 +47,11 @@ result<void> add_condition(typed_conditions& out, const contracts::table& table,
                            const condition& added) {
   const auto* field = table.find_field(added.field);
   if (!field)
-    return make_error(errc::malformed,
-                      "unknown query key '" + added.field.substr(0, 64)
-                          + "'; known are limit, after, at, last_change and the fields of "
-                          + table.full_name + ", also with .eq, .gt, .gte, .lt or .lte");
+    return make_error(
+        errc::malformed,
+        "unknown query key '" + added.field.substr(0, 64)
+            + "'; known are limit, after, at, descending, last_change and the fields of "
+            + table.full_name + ", also with .eq, .gt, .gte, .lt or .lte");
   const auto number = static_cast<contracts::field_number>(field - table.fields.data());
   const bool is_bound = added.is != relation::eq;
   // A bound can be shorter than a valid text: code.gte=43.

@@ -10,6 +10,7 @@ struct selection {
   std::optional<std::uint8_t> index; ///< none: select by key
   bytes prefix;                      ///< of the key or the index
   bytes from, to;                    ///< encoded like `prefix`; `to` is excluded
+  bool is_descending = false;
 };
 
 /// Refuses hidden fields, and conditions that neither the key nor an index answers.

@@ -16,9 +16,10 @@ result<row_query> row_query_in(const call& handled) {
   TALLYMESH_TRY(query.page, page_in(handled, "after"));
   TALLYMESH_TRY(query.height, height_in(handled));
   TALLYMESH_TRY(query.with_last_change, handled.flag("last_change"));
+  TALLYMESH_TRY(query.is_descending, handled.flag("descending"));
   for (const auto& [name, text] : handled.query)
     if (name != "limit" && name != "after" && name != "at" && name != "last_change"
-        && std::ranges::count(freshness_keys, name) == 0)
+        && name != "descending" && std::ranges::count(freshness_keys, name) == 0)
       query.conditions.push_back(condition::from_text(name, text));
   return query;
 }

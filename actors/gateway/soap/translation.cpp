@@ -225,6 +225,13 @@ private:
         query.with_last_change = plain_text({.kind = field_kind::boolean}, content) == "true";
         continue;
       }
+      if (child.name == descending_element && table.find_field(child.name) == nullptr) {
+        const auto flag = plain_text({.kind = field_kind::boolean}, content);
+        if (flag != "true" && flag != "false")
+          return make_error(errc::malformed, "descending must be true or false");
+        query.is_descending = flag == "true";
+        continue;
+      }
       if (parameters.query.size() >= max_selecting_fields || parameters.find(child.name))
         return make_error(errc::malformed, "too many elements, or '" + child.name.substr(0, 64)
                                                + "' is given twice");

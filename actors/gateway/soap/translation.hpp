@@ -18,7 +18,8 @@ inline constexpr std::array<std::string_view, 2> freshness_elements{"consistency
 /// Old values of fields; "absent" or "present"; and whether a list has the last changes. The
 /// same holds for these.
 inline constexpr std::string_view expect_element = "expect", expect_row_element = "expect_row",
-                                  last_change_element = "last_change";
+                                  last_change_element = "last_change",
+                                  descending_element = "descending";
 
 inline bool is_freshness_element(const contracts::table& table, std::string_view name) {
   return std::ranges::count(freshness_elements, name) > 0 && table.find_field(name) == nullptr;
