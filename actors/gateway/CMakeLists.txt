@@ -16,6 +16,7 @@ add_library(tallymesh_api STATIC
   queries/cursor.cpp
   queries/deliveries.cpp
   queries/discrepancies.cpp
+  queries/display_names.cpp
   queries/executed_operations.cpp
   queries/proofs.cpp
   queries/row_scan.cpp

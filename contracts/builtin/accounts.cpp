@@ -1,6 +1,7 @@
 #include "contracts/builtin/accounts.hpp"
 
 #include "contracts/execution/members.hpp"
+#include "messages/base/unicode.hpp"
 
 #include <algorithm>
 
@@ -62,6 +63,18 @@ bool has_administrator(const account_map& accounts) {
   return std::any_of(accounts.begin(), accounts.end(), [](const auto& each) {
     return each.second.is_admin && each.second.is_active;
   });
+}
+
+/// With an at sign, it could be mistaken for the name of an account.
+bool is_display_name(std::string_view text) {
+  if (text.starts_with(' ') || text.ends_with(' ')) return false;
+  while (!text.empty()) {
+    const auto [code, size] = first_code_point(text);
+    if (size == 0 || is_unsafe(code) || code == '@' || code == 0xFE6B || code == 0xFF20)
+      return false;
+    text.remove_prefix(size);
+  }
+  return true;
 }
 
 /// In force from the next operation on.
@@ -146,6 +159,25 @@ result<void, refusal> void_token(transaction& tx, const value_map& arguments) {
   auto row = arguments;
   put(row, "node", std::string(author.node));
   return tx.put(void_tokens_table, row);
+}
+
+result<void, refusal> set_display_name(transaction& tx, const value_map& arguments) {
+  constexpr std::string_view names_table = "mesh.display_names";
+  TALLYMESH_TRY(const auto home, own_node(tx));
+  const auto& mesh = tx.rules().mesh();
+  const auto& node = mesh.nodes[home].name;
+  auto name = text_in(arguments, "name");
+  if (name.empty()) name = node_account;
+  if (mesh.find_account(home, name) == nullptr) return refuse(outcome::not_found, name);
+  const auto& text = text_in(arguments, "display_name");
+  if (!is_display_name(text)) return refused("bad_display_name");
+  if (!text.empty())
+    return tx.put(names_table,
+                  make_row({{"account", name}, {"display_name", text}, {"node", node}}));
+  const value_list key{node, name};
+  TALLYMESH_TRY(const auto present, tx.get(names_table, key));
+  if (!present) return refuse(outcome::no_change, "");
+  return tx.remove(names_table, key);
 }
 
 } // namespace tallymesh::contracts::accounts

@@ -24,8 +24,10 @@ constexpr std::size_t max_roles = 32; ///< of one account
 /// | last_administrator | the node would have no active administrator                      |
 /// | unknown_node       | there is no such node, or it is the account's own                |
 /// | no_key             | another node accepts only operations that the account has signed |
+/// | bad_display_name   | it has an at sign, an invisible character, or a space at an end  |
 result<void, refusal> add(transaction& tx, const value_map& arguments);
 result<void, refusal> change(transaction& tx, const value_map& arguments);
+result<void, refusal> set_display_name(transaction& tx, const value_map& arguments);
 
 /// Gives a new node its administrator, `admin`.
 result<void, refusal> add_first(transaction& tx, node_index home);

@@ -758,6 +758,7 @@ result<void, refusal> perform(transaction& tx, std::string_view action,
   if (action == "add_account") return accounts::add(tx, arguments);
   if (action == "change_account") return accounts::change(tx, arguments);
   if (action == "void_token") return accounts::void_token(tx, arguments);
+  if (action == "set_display_name") return accounts::set_display_name(tx, arguments);
   if (action == "propose") return propose(tx, arguments);
   if (action == "roll_back") return roll_back(tx, arguments);
   if (action == "propose_freeze") return propose_state(tx, "freeze", arguments);

@@ -17,6 +17,7 @@ local limit   = int64{min=0, max=1125899906842624}
 local roles   = list{ name, max=32 }
 local natural = int64{min=0}
 local row_key = bytes{max=255}
+local shown   = text{max=64, min=1}
 local source  = text{max=196608, min=1}
 
 return {
@@ -148,6 +149,13 @@ return {
       fields = { node = name, digest = digest },
       read   = {},
     },
+    -- Names for people. That of a node is stored for its account `node`.
+    display_names = {
+      key    = { "node", "account" },
+      fields = { node = name, account = name, display_name = shown },
+      read   = anyone,
+      erase  = { role("admin", node_in("node")) },
+    },
     -- The nodes; membership.md explains this table and the next four. A node of genesis has a row
     -- from its first change on.
     members = {
@@ -220,6 +228,9 @@ return {
                  bytes_per_day = optional(limit), gas_per_second = optional(limit) } }, -- 0: none
     void_token = { may = anyone, doc = "Record that an access token was replaced; by nodes only.",
       params = { digest = digest } },
+    set_display_name = { may = anyone,
+      doc = "Set or remove the display name of one's node, or of one of its accounts; for its administrators.",
+      params = { name = optional(name), display_name = optional(shown) } },
     propose = { may = anyone, doc = "Propose a contract, or its next version, with the name and version in the file.",
       params = { contract = name, version = int64{min=1}, source = source, reason = optional(why) } },
     roll_back = { may = anyone, doc = "Propose to go back to a source that was in force.",

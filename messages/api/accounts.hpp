@@ -44,10 +44,12 @@ struct account_summary {
   std::vector<std::string> admitted;          ///< Other nodes that accept its signed operations
   std::optional<std::int64_t> bytes_per_day;  ///< If its administrators have set a limit
   std::optional<std::int64_t> gas_per_second; ///< If its administrators have set a limit
+  /// Chosen by its administrators, and not unique. Show it only beside `account`
+  std::optional<std::string> display_name;
 };
 BOOST_DESCRIBE_STRUCT(account_summary, (),
                       (account, admin, active, key, roles, admitted, bytes_per_day,
-                       gas_per_second))
+                       gas_per_second, display_name))
 
 using account_list = std::vector<account_summary>;
 

@@ -93,6 +93,8 @@ struct mesh_health : health {
     std::optional<std::int64_t> lag;
     /// The first compared height at which its result differed
     std::optional<std::int64_t> differs_at;
+    /// Chosen by its administrators, and not unique. Show it only beside `node`
+    std::optional<std::string> display_name;
   };
 
   std::int64_t height = 0;
@@ -100,7 +102,7 @@ struct mesh_health : health {
   std::vector<peer> nodes;
 };
 BOOST_DESCRIBE_STRUCT(mesh_health::peer, (),
-                      (node, state, up, voter, since_ms, height, lag, differs_at))
+                      (node, state, up, voter, since_ms, height, lag, differs_at, display_name))
 BOOST_DESCRIBE_STRUCT(mesh_health, (health), (height, last_block_ms, nodes))
 
 /// Unknown values are left out.
@@ -118,10 +120,12 @@ struct mesh_member {
   std::optional<std::int64_t> epoch;  ///< As the node last reported it
   std::optional<std::int64_t> height; ///< As the node last reported it
   std::optional<std::int64_t> lag;    ///< As in /v1/mesh
+  /// As in /v1/mesh
+  std::optional<std::string> display_name;
 };
 BOOST_DESCRIBE_STRUCT(mesh_member, (),
                       (node, number, tier, role, address, link_key, last_epoch, state, up,
-                       voter, votes, epoch, height, lag))
+                       voter, votes, epoch, height, lag, display_name))
 
 struct member_list : health {
   std::string chain;

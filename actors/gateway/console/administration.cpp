@@ -55,7 +55,7 @@ result<void> check_node_vote(const query_context& context, const std::string& ac
 
 result<void> check_administration(const query_context& context, const operation& sent) {
   const auto& action = sent.action;
-  if (action == "approve" || action == "reject") return {};
+  if (action == "approve" || action == "reject" || action == "set_display_name") return {};
   if (action == "add_account" || action == "change_account")
     return check_account(context, sent.arguments.decoded());
   if (action == "add_node" || action == "remove_node" || action == "keep_node"

@@ -1,6 +1,7 @@
 #include "actors/gateway/console/health.hpp"
 
 #include "actors/gateway/api/json_forms.hpp"
+#include "actors/gateway/queries/display_names.hpp"
 #include "actors/machines/health/diagnosis.hpp"
 #include "contracts/builtin/membership.hpp"
 #include "messages/api/node.hpp"
@@ -48,7 +49,8 @@ public:
                              .since_ms = if_set(seen.link.since_ms),
                              .height = seen.height,
                              .lag = seen.lag,
-                             .differs_at = seen.differs_at});
+                             .differs_at = seen.differs_at,
+                             .display_name = display_name_of(node_, seen.link.node)});
     return out;
   }
 
@@ -104,7 +106,8 @@ private:
                      && state != "differs" && seen.lag.value_or(0) <= health::behind_blocks,
             .epoch = if_set(seen.epoch),
             .height = seen.height,
-            .lag = seen.lag};
+            .lag = seen.lag,
+            .display_name = display_name_of(node_, node.name)};
   }
 
   void read_links() {

@@ -1,5 +1,6 @@
 // The accounts of a node, and new tokens for this gateway. Accounts are changed by operations
 // of the contract `mesh`.
+#include "actors/gateway/queries/display_names.hpp"
 #include "actors/gateway/rest/forms.hpp"
 
 namespace tallymesh::gateway::rest {
@@ -39,7 +40,8 @@ result<api::account_list> get_accounts(const call& handled) {
                         .roles = texts_of(account.roles),
                         .admitted = texts_of(account.admitted),
                         .bytes_per_day = account.limits.bytes_per_day,
-                        .gas_per_second = account.limits.gas_per_second});
+                        .gas_per_second = account.limits.gas_per_second,
+                        .display_name = display_name_of(handled.api.node, node, name)});
   return accounts;
 }
 

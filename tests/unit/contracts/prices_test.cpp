@@ -150,6 +150,7 @@ void add_membership(priced_mesh& mesh, examples& all) {
   add(all, "mesh.remove_node", {{"name", facts.nodes.back().name}});
   add(all, "mesh.keep_node", {{"name", leaving}});
   add(all, "mesh.rekey_node", {{"name", node_name(1)}, {"link_key", key}});
+  add(all, "mesh.set_display_name", {{"name", "admin"}, {"display_name", "Head office"}});
   add(all, "mesh.move_node", {{"name", node_name(0)}, {"address", "host:1"}});
   add(all, "mesh.set_budget", {{"name", "*"}, {"bytes_per_day", n(1 << 20)}});
   add(all, "mesh.upgrade_vm", {{"version", "next"}, {"prices", bytes(32)}});

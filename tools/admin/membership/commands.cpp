@@ -584,6 +584,21 @@ void add_node(command& program) {
       options, &node_command::move);
   moving.argument("ADDRESS", options->address, "HOST:PORT where the other nodes will reach it");
 
+  const auto display_name = std::make_shared<std::string>();
+  auto& naming = node.add("display-name",
+                          "Give your node a name for people, which lists show beside its "
+                          "own.\nIts own administrator decides alone.",
+                          {"tally node display-name 'Head office' --node hq"});
+  naming.optional_argument("TEXT", *display_name,
+                           "Up to 64 characters, and no @; without it, the name is removed");
+  const auto own_node = std::make_shared<place>();
+  own_node->declare(naming, true);
+  naming.on_run([own_node, display_name](const invocation& args) {
+    json::object arguments;
+    if (!display_name->empty()) arguments["display_name"] = *display_name;
+    return act(*own_node, "mesh", "set_display_name", std::move(arguments), args);
+  });
+
   auto& preparing =
       node.add("prepare",
                "On the host of a node: create its keys and an invitation file.\nThe mesh "

@@ -176,6 +176,8 @@ static result<json::array> open_votes(client::connection& client, const overview
 }
 
 static void print_members(const overview& now) {
+  const bool has_display_names = std::ranges::any_of(
+      now.nodes(), [](const auto& x) { return x.display_name.has_value(); });
   std::vector<std::vector<cell>> lines;
   for (const auto& node : now.nodes()) {
     const auto if_known = [&](std::optional<std::int64_t> number) {
@@ -183,17 +185,12 @@ static void print_members(const overview& now) {
     };
     lines.push_back({node.node, node.tier, node.role, state_of(node), if_known(node.height),
                      if_known(node.lag), node.address, node.link_key.substr(0, 12)});
+    if (has_display_names) lines.back().emplace_back(printable(node.display_name.value_or("")));
   }
-  print_table(std::cout,
-              {{"node"},
-               {"tier"},
-               {"role"},
-               {"state"},
-               {"height", true},
-               {"lag", true},
-               {"address"},
-               {"link key"}},
-              lines);
+  std::vector<column> columns{{"node"},         {"tier"},      {"role"},    {"state"},
+                              {"height", true}, {"lag", true}, {"address"}, {"link key"}};
+  if (has_display_names) columns.push_back({"display name"});
+  print_table(std::cout, columns, lines);
 }
 
 result<exit_code> list_nodes(const place& where, const invocation& args) {

@@ -5,6 +5,7 @@
 #include "tools/common/public_key_file.hpp"
 #include "tools/tally/groups.hpp"
 
+#include <algorithm>
 #include <iostream>
 #include <unistd.h>
 
@@ -14,7 +15,7 @@ namespace {
 
 struct account_options {
   place where;
-  std::string name, key_file, other_node, tokens_file;
+  std::string name, key_file, other_node, tokens_file, display_name;
   std::uint64_t days = 0; ///< 0: the token does not end
   std::string bytes_per_day, gas_per_second;
   std::vector<std::string> roles;
@@ -32,6 +33,8 @@ std::string_view advice_on(std::string_view code) {
       {"too_many_accounts", "the node has as many accounts as it can have"},
       {"bad_role", "a role is a lower-case letter, then letters, digits and -; only "
                    "administrators have the role admin"},
+      {"bad_display_name",
+       "a display name has no @, no invisible characters, and no space at either end"},
       {"too_many_roles", "an account can have 32 roles"},
       {"no_such_role",
        "the account does not have this role; `tally account list` shows its roles"},
@@ -213,13 +216,14 @@ exit_code run_add(const account_options& given, const invocation& args) {
 
 /// Changes one thing and prints `done`, such as "disabled li-na@hq at height 17".
 exit_code run_change(const account_options& options, const invocation& args,
-                     json::object fields, const std::string& done) {
+                     json::object fields, const std::string& done,
+                     std::string_view action = "change_account") {
   std::string name;
   const auto at = own_gateway(options, name);
   if (!at) return report(at.error());
   client::connection client(at->target);
   fields["name"] = name;
-  const auto receipt = change(client, "change_account", std::move(fields));
+  const auto receipt = change(client, action, std::move(fields));
   if (!receipt) return exit_code::differs;
   if (args.json())
     print_json(*receipt);
@@ -227,6 +231,13 @@ exit_code run_change(const account_options& options, const invocation& args,
     std::cout << done << ' ' << name << '@' << at->node << " at height " << receipt->height
               << '\n';
   return exit_code::ok;
+}
+
+exit_code run_display_name(const account_options& options, const invocation& args) {
+  json::object fields;
+  if (!options.display_name.empty()) fields["display_name"] = options.display_name;
+  return run_change(options, args, std::move(fields), "changed the display name of",
+                    "set_display_name");
 }
 
 exit_code run_rekey(const account_options& options, const invocation& args) {
@@ -269,6 +280,8 @@ std::string limits_text(const api::account_summary& account) {
 }
 
 void print_accounts(const api::account_list& accounts) {
+  const bool has_display_names =
+      std::ranges::any_of(accounts, [](const auto& x) { return x.display_name.has_value(); });
   std::vector<std::vector<cell>> lines;
   for (const auto& account : accounts) {
     auto roles = account.roles;
@@ -278,10 +291,13 @@ void print_accounts(const api::account_list& accounts) {
                      account.active ? cell("active") : cell("disabled", colour::yellow),
                      account.key ? "yes" : "no", printable(joined(account.admitted)),
                      limits_text(account)});
+    if (has_display_names)
+      lines.back().emplace_back(printable(account.display_name.value_or("")));
   }
-  print_table(std::cout,
-              {{"account"}, {"roles"}, {"state"}, {"key"}, {"also admitted at"}, {"limits"}},
-              lines);
+  std::vector<column> columns{{"account"},          {"roles"}, {"state"}, {"key"},
+                              {"also admitted at"}, {"limits"}};
+  if (has_display_names) columns.push_back({"display name"});
+  print_table(std::cout, columns, lines);
 }
 
 exit_code run_list(const account_options& options, const invocation& args) {
@@ -348,6 +364,15 @@ void add_account(command& program) {
       each->first.arguments("ROLE", each->second->roles, "Names of the roles");
       each->second->where.declare(each->first, true);
     }
+  }
+  {
+    auto naming = sub("display-name",
+                      "Give an account a name for people, which lists show beside its own.",
+                      {"tally account display-name li-na 'Li Na'"}, run_display_name);
+    of_account(naming);
+    naming.first.optional_argument("TEXT", naming.second->display_name,
+                                   "Up to 64 characters; without it, the name is removed");
+    naming.second->where.declare(naming.first, true);
   }
   {
     auto disable =
