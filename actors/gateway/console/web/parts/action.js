@@ -4,8 +4,9 @@ import { t } from '../format.js';
 import { announce, live, useEvent, useLoad } from '../live.js';
 import { toOperation } from '../routes.js';
 import { html, useLayoutEffect, useRef, useState } from '../ui.js';
-import { Problem, withCode } from './basics.js';
+import { Card, Problem, withCode } from './basics.js';
 import { Icon } from './icons.js';
+import { hasReturned, Returned } from './returned.js';
 import { typeOf } from './values.js';
 
 const contractPauseMs = 30000;
@@ -105,6 +106,9 @@ export function Actions() {
     setAction(event.detail);
   });
   useEvent('performed', (event) => setReceipt(event.detail));
+  // What was returned can have been erased.
+  useEvent('erase', () => receipt && hasReturned(receipt) && get(`/v1/operations/${receipt.id}`)
+    .catch(() => undefined).then((stored) => setReceipt((shown) => (shown === receipt ? stored : shown))));
   useEvent('hashchange', () => {
     setAction();
     setReceipt();
@@ -113,6 +117,7 @@ export function Actions() {
     ${action && html`<${Dialog} ...${action} close=${() => setAction()} />`}
     <div class="toast" role="status">
       ${failure && html`<${Problem} error=${failure} /><button onClick=${() => setFailure()}>${t('close')}</button>`}
+      ${receipt && hasReturned(receipt) && html`<${Card} title=${t('operation.returned')}><${Returned} receipt=${receipt} /><//>`}
       ${receipt && html`
         <div class="notice good">
           <${Icon} name="good" />${t('action.done', receipt)}

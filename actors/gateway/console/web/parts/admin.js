@@ -3,6 +3,7 @@ import { t } from '../format.js';
 import { live } from '../live.js';
 import { to } from '../routes.js';
 import { html } from '../ui.js';
+import { Action } from './action.js';
 import { Page, Tabs } from './basics.js';
 import { Icon } from './icons.js';
 
@@ -16,6 +17,18 @@ export const Warning = ({ children }) => html`<div class="notice warn"><${Icon} 
 export const Shell = ({ line }) => html`<pre tabindex="0" translate=${false}>${line}</pre>`;
 /** A `tally` command that goes to this node. */
 export const atThisNode = (words) => `tally ${words} --url '${location.origin}'`;
+
+/** For an account of the own node, or without `account` for the node. */
+export function SetDisplayName({ account, present = '' }) {
+  const Form = ({ values, set }) => html`
+    <label>
+      ${t('display_name')}
+      <input name="display_name" maxlength="64" autocomplete="off" value=${values.text ?? present} onInput=${(event) => set('text', event.target.value)} />
+    </label>`;
+  return html`
+    <${Action} label=${t('display_name.set')} about=${t('display_name.about')} call="mesh.set_display_name" signed=${isGuest()} Form=${Form}
+      args=${({ text = present }) => (text.trim() === present ? null : { name: account, display_name: text.trim() || undefined })} />`;
+}
 
 export const AdminPage = ({ tab, actions, children }) => html`
   <${Page} title=${t(tab)} about=${t(`${tab}.about`, live.session)} actions=${actions}>

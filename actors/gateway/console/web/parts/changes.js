@@ -3,6 +3,7 @@ import { isUnreadable, t, time } from '../format.js';
 import { to, toOperation } from '../routes.js';
 import { html, useState } from '../ui.js';
 import { Badge, Value } from './basics.js';
+import { AccountName } from './party.js';
 import { fieldOf, FieldValue, inOrder, Label } from './values.js';
 
 const firstLines = 8;
@@ -56,7 +57,7 @@ export function Change({ table, of, end, children }) {
         <${Badge} tone=${{ created: 'good', deleted: 'bad' }[kind]}>${t(`change.${kind}`)}<//>
         ${children}
         ${of.migration && html`<a href=${to(['proposal', of.migration.proposal])}>${t('change.version', of.migration)}</a>`}
-        ${of.author && (of.migration ? html`<span class="muted">${t('change.values_by', of)}</span>` : html`<b>${of.author}</b>`)}
+        ${of.author && (of.migration ? html`<span class="muted">${t('change.values_by', of)}</span>` : html`<b><${AccountName} name=${of.author} /></b>`)}
         ${of.call && html`<code>${of.call}</code>`}
         <span class="grow" />
         ${of.operation && html`<a href=${toOperation(of.operation, of.migration ? undefined : of.author)}>${time(of.time_ms)}</a>`}

@@ -7,6 +7,7 @@ import { html, useLayoutEffect, useRef } from '../ui.js';
 import { Actions } from './action.js';
 import { Badge } from './basics.js';
 import { Icon } from './icons.js';
+import { AccountName } from './party.js';
 import { Preferences } from './preferences.js';
 
 const sections = ['overview', 'mesh', 'find', 'compare', 'deliveries', 'statements', 'discrepancies'];
@@ -55,7 +56,7 @@ export function Frame({ section, search, logOut, children }) {
             <a href=${to([each])} aria-current=${each === section ? 'page' : null}><${Icon} name=${each} />${t(each === 'compare' ? 'compare.title' : each)}</a>`)}
         </div>
         <div class="account">
-          <b>${live.session.account}</b>
+          <b><${AccountName} name=${live.session.account} /></b>
           <${Preferences} />
           <button class="quiet" onClick=${logOut}>${t('logout')}</button>
         </div>

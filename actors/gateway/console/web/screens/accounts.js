@@ -3,8 +3,9 @@ import { Failure, get } from '../api.js';
 import { list, number, size, t } from '../format.js';
 import { live, useEvent, useLoad } from '../live.js';
 import { Action } from '../parts/action.js';
-import { AdminPage, atThisNode, isGuest, Name, Shell } from '../parts/admin.js';
+import { AdminPage, atThisNode, isGuest, Name, SetDisplayName, Shell } from '../parts/admin.js';
 import { Badge, Card, Facts, Loaded, Page, Table, withCode } from '../parts/basics.js';
+import { DisplayName } from '../parts/party.js';
 import { to } from '../routes.js';
 import { html, useRef } from '../ui.js';
 
@@ -55,7 +56,7 @@ export function Accounts() {
       <${Loaded} from=${loaded}>${(all) => html`
         <${Card}>
           <${Table} rows=${all} columns=${[
-            [t('account'), (x) => html`<a href=${to(['account', x.name])} translate=${false}>${x.name}</a>`],
+            [t('account'), (x) => html`<a href=${to(['account', x.name])} translate=${false}>${x.name}</a><${DisplayName} text=${x.display_name} />`],
             [t('account.roles'), (x) => html`<${Roles} of=${x} />`, 'wrapped'],
             [t('state'), (x) => html`<${State} of=${x} />`],
             [t('account.limits'), limitsOf, 'wide'],
@@ -100,7 +101,10 @@ export function Account({ parts: [name] }) {
   const loaded = useLoad(async () => (await loadAccounts()).find((x) => x.name === name) ?? Promise.reject(new Failure({ code: 'not_found' })));
   return html`
     <${Page} title=${`${name}@${home}`} back=${['#/accounts', t('accounts')]}
-      actions=${admin && loaded.data?.admin === false && html`<${Changes} of=${loaded.data} />`}>
+      about=${loaded.data?.display_name && html`<${DisplayName} text=${loaded.data.display_name} />`}
+      actions=${admin && loaded.data && html`
+        <${SetDisplayName} account=${name} present=${loaded.data.display_name} />
+        ${!loaded.data.admin && html`<${Changes} of=${loaded.data} />`}`}>
       <${Loaded} from=${loaded}>${(x) => html`
         <${Card}>
           <${Facts} of=${[

@@ -4,23 +4,26 @@ import { number, t, time } from '../format.js';
 import { useLive, useLoad } from '../live.js';
 import { Badge, BlockLink, Card, Empty, Facts, Loaded, Page, Problem } from '../parts/basics.js';
 import { Change } from '../parts/changes.js';
+import { AccountName, NodeName } from '../parts/party.js';
+import { hasReturned, Returned } from '../parts/returned.js';
 import { keyText, loadTables, Name, Structure, titleOf } from '../parts/values.js';
 import { to, toRecord } from '../routes.js';
 import { html, useState } from '../ui.js';
 
 const changesAtOnce = 100;
-const nodeLink = (name) => html`<a href=${to(['partner', name])}>${name}</a>`;
+const nodeLink = (name) => html`<a href=${to(['partner', name])}><${NodeName} name=${name} /></a>`;
 
 const Receipt = ({ receipt, block, author, call }) => html`
   <${Card} title=${t('receipt')}>
     <${Facts} of=${[
       [t('result'), html`<${Badge} tone=${receipt.ok ? 'good' : 'bad'}>${t(receipt.ok ? `code.${receipt.result}` : 'refused')}<//>`],
       call && [t('action'), html`<code>${call}</code>`],
-      [t('author'), author],
+      [t('author'), html`<${AccountName} name=${author} />`],
       [t('time'), time(block.time_ms)],
       [t('block'), html`<${BlockLink} height=${block.height} />`],
       [t('operation.lane'), nodeLink(receipt.lane)],
       [t('operation.changes'), number(receipt.changes)],
+      hasReturned(receipt) && [t('operation.returned'), html`<${Returned} receipt=${receipt} />`],
     ]} />
     ${receipt.events.map((x) => html`
       <div class="padded structure"><span class="muted">${t('operation.event')}</span> <code>${x.name}</code><${Structure} of=${x.what} /></div>`)}

@@ -4,6 +4,7 @@ import { duration, number, t, time } from '../format.js';
 import { live, now, useLoad } from '../live.js';
 import { Action } from '../parts/action.js';
 import { Badge, Card, Empty, Loaded, Page, Pager, Table, Value, Withheld } from '../parts/basics.js';
+import { AccountName, NodeName } from '../parts/party.js';
 import { isolated, keyText, loadTables, Name, titleOf } from '../parts/values.js';
 import { to, toRecord } from '../routes.js';
 import { html } from '../ui.js';
@@ -58,7 +59,7 @@ const recordOf = (x) => html`
 
 const sharedColumns = () => [
   [t('record'), recordOf],
-  [t('delivery.sender'), (x) => x.author, 'wide'],
+  [t('delivery.sender'), (x) => html`<${AccountName} name=${x.author} />`, 'wide'],
   [t('deadline'), (x) => (x.deadline_ms ? time(x.deadline_ms) : t('deadline.none')), 'wide'],
   [t('state'), (x) => html`<${DeliveryState} of=${x} />`],
 ];
@@ -78,7 +79,7 @@ const Inbox = ({ rows, next }) => html`
 const Partners = ({ rows }) => html`
   <${Card} title=${t('late.partners')}>
     <${Table} rows=${rows} columns=${[
-      [t('delivery.recipient'), (x) => html`<a href=${to(['deliveries'], { node: x.node })}>${x.node}</a>`],
+      [t('delivery.recipient'), (x) => html`<a href=${to(['deliveries'], { node: x.node })}><${NodeName} name=${x.node} /></a>`],
       [t('late.open'), (x) => atLeast(x.open, x.complete), 'number'],
       [t('late.now'), (x) => (x.late ? html`<${Badge} tone="warn">${atLeast(x.late, x.complete)}<//>` : atLeast(0, x.complete)), 'number'],
       [t('late.taken'), (x) => atLeast(x.taken_late, x.taken_late_complete), 'number'],

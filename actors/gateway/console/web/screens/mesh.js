@@ -1,9 +1,11 @@
 // All nodes as this node sees them, and one of them with advice.
 import { duration, number, t, time } from '../format.js';
 import { live, now, useLive } from '../live.js';
+import { SetDisplayName } from '../parts/admin.js';
 import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Page, Unknown } from '../parts/basics.js';
 import { findingsOf, keyFindings, sickFirst, toneOf, Verdict } from '../parts/health.js';
 import { Links, Load } from '../parts/network.js';
+import { DisplayName } from '../parts/party.js';
 import { Usage } from '../parts/usage.js';
 import { to } from '../routes.js';
 import { html } from '../ui.js';
@@ -45,6 +47,7 @@ export function Mesh() {
           ${sickFirst(mesh.nodes).map((node) => html`
             <a key=${node.node} class="card tile ${toneOf(node)}" href=${to(['partner', node.node])}>
               <div class="name"><b title=${node.node}>${node.node}</b><${State} of=${node} /></div>
+              <${DisplayName} text=${node.display_name} />
               ${dense ? html`<small>${briefly(node, mesh)}</small>` : html`<${Facts} of=${factsOf(node, mesh)} />`}
             </a>`)}
         </div>`}
@@ -59,12 +62,13 @@ export function Mesh() {
 }
 
 export function Partner({ parts: [name] }) {
-  const { mesh, why, stale } = useLive();
+  const { mesh, session, why, stale } = useLive();
   if (!mesh) return html`<${Verdict} />`;
   const node = mesh.nodes.find((each) => each.node === name);
   const findings = node && findingsOf(node, why);
   return html`
-    <${Page} title=${name} back=${['#/mesh', t('mesh')]}>
+    <${Page} title=${name} back=${['#/mesh', t('mesh')]} about=${node?.display_name && html`<${DisplayName} text=${node.display_name} />`}
+      actions=${session.admin && session.home === name && html`<${SetDisplayName} present=${node?.display_name} />`}>
       ${!node ? html`<${Empty}>${t('partner.unknown')}<//>` : html`
         <${Card} title=${t('partner.findings')}>
           ${findings.length === 0 && html`<${Empty} icon=${stale ? 'plain' : 'good'}>${t(stale ? 'verdict.stale.hint' : 'partner.well')}<//>`}

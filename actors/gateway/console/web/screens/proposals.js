@@ -6,6 +6,7 @@ import { Action, TextInput } from '../parts/action.js';
 import { AdminPage, isGuest, isVoter, Name, Warning } from '../parts/admin.js';
 import { Badge, Card, Detail, Empty, Facts, Line, Loaded, Page, Table, withCode } from '../parts/basics.js';
 import { Bar } from '../parts/icons.js';
+import { AccountName, NodeName } from '../parts/party.js';
 import { compareSources, Differences, Source } from '../parts/source.js';
 import { to } from '../routes.js';
 import { html, useRef } from '../ui.js';
@@ -145,7 +146,7 @@ function factsOf(x) {
     x.outcome_cause && [t('proposal.cause'), html`<${Cause} code=${x.outcome_cause} detail=${x.outcome_detail} />`],
     seconds > 0 && !hasEnded(x) && [t('proposal.estimate'), t('progress.about', { time: duration(1000 * seconds) })],
     isOpen(x) && [t('votes'), t('votes.of', { n: x.votes.filter((each) => each.approve).length, needed: approvalsNeeded(x) })],
-    [t('author'), x.proposer],
+    [t('author'), html`<${AccountName} name=${x.proposer} />`],
     [t('time'), time(x.time_ms)],
     isOpen(x) && [t('deadline'), time(x.until_ms)],
     x.digest && [t('proposal.digest'), html`<code>${x.digest}</code>`],
@@ -166,7 +167,7 @@ function Nodes({ verdicts, votes }) {
   return nodes.length > 0 && html`
     <${Card} title=${t('proposal.verdicts')}>
       <${Table} rows=${nodes} columns=${[
-        [t('proposal.node'), (node) => node],
+        [t('proposal.node'), (node) => html`<${NodeName} name=${node} />`],
         [t('proposal.verdict'), (node) => verdictOf(at(verdicts, node)), 'wrapped'],
         [t('proposal.vote'), (node) => voteOf(at(votes, node)), 'wrapped'],
       ]} />

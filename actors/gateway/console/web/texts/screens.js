@@ -256,6 +256,7 @@ export default {
   'operation.id': ['ID of the operation (32 characters)', '操作编号（32 位）'],
   'operation.lane': ['Submitted at', '受理节点'],
   'operation.changes': ['Records changed', '变更记录数'],
+  'operation.returned': ['Returned to you', '返回结果'],
   'operation.event': ['Event', '事件'],
   'receipt': ['Receipt', '回执'],
   'refused': ['Refused', '被拒绝'],
