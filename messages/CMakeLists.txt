@@ -20,6 +20,7 @@ add_library(tallymesh_messages STATIC
   protocol/signed_item.cpp
   protocol/statement.cpp
   protocol/wire.cpp
+  results/action_result.cpp
   results/consistency.cpp
   results/erasure.cpp
   results/receipt.cpp

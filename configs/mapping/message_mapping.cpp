@@ -28,7 +28,8 @@ std::optional<std::string> fault_of(const placeholder& x) {
     return "{$time} needs its form, such as {$time:%Y%m%d%H%M%S}";
   }
   if (std::find(std::begin(plain), std::end(plain), x.name) != std::end(plain)
-      || x.name.starts_with("$event."))
+      || x.name.starts_with("$event.") || x.name == "$returned"
+      || x.name.starts_with("$returned."))
     return std::nullopt;
   return "there is no {" + x.name + "}";
 }

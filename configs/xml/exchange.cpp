@@ -196,6 +196,7 @@ answer_document exchange::answer(const verdict& verdict) const {
     printable.reason =
         "the operation was executed, but " + *event + " has a character that XML cannot carry";
     printable.events.clear();
+    printable.returned.clear();
   }
   out.text = mapping_->answer.fill([&](const auto& x) { return value_of(x, printable); });
   return out;
@@ -206,7 +207,7 @@ std::optional<std::string> exchange::unwritable_event(const verdict& result) con
   if (transaction_ != nullptr && transaction_->answer)
     std::ranges::copy(transaction_->answer->placeholders(), std::back_inserter(placeholders));
   for (const auto& each : placeholders)
-    if (each.name.starts_with("$event.")
+    if ((each.name.starts_with("$event.") || each.name.starts_with("$returned"))
         && !text::is_xml_text(value_of(each, result).value_or("")))
       return each.name;
   return std::nullopt;
@@ -238,6 +239,9 @@ std::optional<std::string> exchange::node_value_of(const configs::placeholder& p
     return with_zeros(*verdict.height, placeholder.form);
   if (placeholder.name == "$position" && verdict.height)
     return with_zeros(verdict.position, placeholder.form);
+  if (const auto found = verdict.returned.find(placeholder.name);
+      found != verdict.returned.end())
+    return found->second;
   constexpr std::string_view event = "$event.";
   if (placeholder.name.starts_with(event)) {
     const auto at =

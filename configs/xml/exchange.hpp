@@ -16,6 +16,8 @@ struct verdict {
   std::optional<block_height> height; ///< if the operation was executed
   std::uint32_t position = 0;
   std::map<std::string, std::string, std::less<>> events; ///< "event.field" = text
+  /// By placeholder: "$returned", "$returned.field".
+  std::map<std::string, std::string, std::less<>> returned = {};
 };
 
 /// Of a message that did not become an operation of the mesh.

@@ -1,6 +1,7 @@
 // From the result of an operation to what an answer in XML says.
 #include "configs/xml/exchange.hpp"
 
+#include "messages/results/action_result.hpp"
 #include "messages/text/json_out.hpp"
 
 namespace tallymesh::configs::xml {
@@ -42,10 +43,16 @@ verdict verdict_of(const receipt& executed) {
   if (!executed.ok() && !has_own_code && !detail.empty()) out.reason += " (" + detail + ")";
   out.height = executed.height;
   out.position = executed.position;
-  for (const auto& event : executed.events)
+  const auto text_for = [](const value& x) { return x.is_null() ? "null" : text::text_of(x); };
+  for (const auto& event : emitted_events(executed.events))
     for (const auto& [name, each] : event.fields)
-      out.events.emplace(event.name + "." + name,
-                         each.is_null() ? "null" : text::text_of(each));
+      out.events.emplace(event.name + "." + name, text_for(each));
+  const auto* returned = result_among(executed.events);
+  if (returned == nullptr) return out;
+  out.returned.emplace("$returned", text_for(*returned));
+  if (const auto* members = returned->as<value_map>())
+    for (const auto& [name, each] : *members)
+      out.returned.emplace("$returned." + name, text_for(each));
   return out;
 }
 

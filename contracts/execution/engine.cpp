@@ -312,7 +312,9 @@ result<value, refusal> engine::perform(transaction& tx, std::string_view contrac
   auto returned = contract_name.empty() && action_name == transaction_action
                       ? perform_steps(tx, arguments)
                       : perform_step(tx, contract_name, action_name, arguments);
-  if (returned) TALLYMESH_CHECK(tx.check_deferred());
+  if (!returned) return returned;
+  TALLYMESH_CHECK(tx.check_deferred());
+  TALLYMESH_CHECK(tx.charge_result(*returned));
   return returned;
 }
 
@@ -329,9 +331,14 @@ result<value, refusal> engine::perform_steps(transaction& tx, const encoded_map&
     return perform_step(tx, step.contract, step.action, step.arguments);
   };
   std::size_t unchanged = 0;
+  value_list returned; // empty until a step returns something
   for (std::size_t i = 0; i < steps.size(); ++i) {
     tx.defer_constraints(static_cast<std::uint16_t>(i + 1));
     auto done = perform_next(steps[i]);
+    if (done && !done->is_null()) {
+      returned.resize(steps.size());
+      returned[i] = std::move(*done);
+    }
     if (done) continue;
     if (done.error().why == outcome::no_change) {
       ++unchanged;
@@ -342,7 +349,7 @@ result<value, refusal> engine::perform_steps(transaction& tx, const encoded_map&
     return refused;
   }
   if (unchanged == steps.size()) return refuse(outcome::no_change, "");
-  return value();
+  return returned.empty() ? value() : value(std::move(returned));
 }
 
 result<value, refusal> engine::perform_step(transaction& tx, std::string_view contract_name,

@@ -3,6 +3,7 @@
 #include "contracts/execution/erased_rows.hpp"
 #include "contracts/rows/index_change.hpp"
 #include "messages/encoding/encoding.hpp"
+#include "messages/results/action_result.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -72,6 +73,29 @@ result<void, refusal> transaction::emit(std::string_view name, value_map fields)
   over_.add_bytes(size);
   event_bytes_ += size;
   events_.push_back({std::string(name), std::move(fields)});
+  return {};
+}
+
+void transaction::note_read(const table& table, bytes_view key) {
+  sources_.insert(
+      result_source(table.full_name, sources_.size() < max_source_rows ? key : bytes_view()));
+}
+
+result<void, refusal> transaction::charge_result(const value& returned) {
+  constexpr std::size_t framing_bytes = 64; // of the event, and of each entry in the index
+  if (returned.is_null()) return {};
+  const auto encoded = encode(value_map{{"value", returned}});
+  auto size = framing_bytes + encoded.size();
+  for (const auto& each : sources_)
+    size += framing_bytes + each.size();
+  TALLYMESH_CHECK(
+      charge(prices.event + prices.index * sources_.size() + 8 * prices.byte * size));
+  // It can be nested too deeply for the decoder.
+  if (encoded.size() > max_result_bytes || !decode<value_map>(encoded))
+    return refuse(outcome::too_large, "returned");
+  if (over_.change_bytes() + size > limits::max_block_change_bytes)
+    return refuse(outcome::block_full, "returned");
+  over_.add_bytes(size);
   return {};
 }
 

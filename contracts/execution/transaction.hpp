@@ -233,6 +233,10 @@ public:
   /// An event for the receipt and for subscribers. Refusals: too_large, out_of_range (too
   /// many), malformed_arguments (no name, or the map cannot be decoded).
   result<void, refusal> emit(std::string_view name, value_map fields);
+  /// An action has got this row; with an empty key, any row of the table.
+  void note_read(const table& table, bytes_view key);
+  /// For keeping what the operation returns in its receipt. Refusals: too_large, block_full.
+  result<void, refusal> charge_result(const value& returned);
   /// Counts an effect of a built-in contract: `count(&effect_counts::settled)`.
   void count(std::uint32_t effect_counts::*effect) { ++(effects_.*effect); }
 
@@ -299,6 +303,8 @@ public:
   std::uint32_t changes() const;
   const effect_counts& effects() const { return effects_; }
   std::vector<event> take_events() { return std::move(events_); }
+  /// Of the result. Rewinding keeps them, because the action still has the values.
+  const std::set<bytes>& sources() const { return sources_; }
 
 private:
   result<opened_row, refusal> opened(const table& table, bytes key);
@@ -369,6 +375,7 @@ private:
   std::vector<std::pair<std::string, bytes>> sought_deleted_; ///< tables and keys
   std::optional<refusal> refusal_by_erasure_;
   std::unique_ptr<migration_facts> migration_; ///< with the proposer as author
+  std::set<bytes> sources_;
   mark_t start_;
 };
 

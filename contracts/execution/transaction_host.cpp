@@ -1,6 +1,7 @@
 #include "contracts/execution/transaction_host.hpp"
 
 #include "messages/encoding/encoding.hpp"
+#include "messages/results/action_result.hpp"
 #include <algorithm>
 
 namespace tallymesh::contracts {
@@ -54,10 +55,23 @@ transaction_host::visible(const table& table, std::vector<value_map> rows) const
 
 // --- reads
 
+static void note_key_read(transaction& tx, const table& table,
+                          const result<bytes, refusal>& key) {
+  tx.note_read(table, key ? bytes_view(*key) : bytes_view());
+}
+
+static void note_rows_read(transaction& tx, const table& table,
+                           const std::vector<value_map>& rows) {
+  if (rows.size() > max_source_rows) return tx.note_read(table, {});
+  for (const auto& row : rows)
+    note_key_read(tx, table, key_of(table, row));
+}
+
 result<std::optional<shared_bytes>, refusal> transaction_host::get(std::string_view table,
                                                                    const value_list& key) {
   TALLYMESH_TRY(const auto definition, readable(table));
   auto found = tx_.get_encoded(*definition, key);
+  if (found && *found) note_key_read(tx_, *definition, key_of(*definition, key));
   if (!found || !*found || definition->hidden.empty() || is_own(*definition)) return found;
   TALLYMESH_TRY(auto row, tx_.decoded(**found));
   TALLYMESH_CHECK(tx_.charge_hiding(*definition, 1));
@@ -76,6 +90,7 @@ transaction_host::find(std::string_view table, const value_map& where, page requ
                                           requested.limit, requested.descending)
                                : tx_.range(definition->full_name, choice.prefix,
                                            requested.limit, requested.descending));
+  note_rows_read(tx_, *definition, rows);
   return visible(*definition, std::move(rows));
 }
 
@@ -88,6 +103,7 @@ result<std::vector<value_map>, refusal> transaction_host::range(std::string_view
   TALLYMESH_TRY(auto last, transaction::encode_prefix(*definition, definition->key, to));
   const key_range run{std::move(first), keys_with(std::move(last)).to, requested.descending};
   TALLYMESH_TRY(auto rows, tx_.range(*definition, run, requested.limit));
+  note_rows_read(tx_, *definition, rows);
   return visible(*definition, std::move(rows));
 }
 

@@ -64,8 +64,14 @@ struct receipt {
   effect_counts effects;
   std::vector<event> events;         ///< That the contract has emitted
   std::optional<bool> events_erased; ///< True if they were erased together with a row
-  /// Events that would make the response exceed 4 MiB. /v1/operations/{id} returns them
+  /// Events that would make the response exceed 4 MiB; `returned` counts as one.
+  /// /v1/operations/{id} returns them
   std::optional<std::uint64_t> events_left_out;
+  /// What the action has returned; for a transaction, a list with an entry for each step. Only
+  /// the author gets it. It is erased with the events
+  std::optional<any_value> returned;
+  /// True if `returned` was erased together with a row that the action has read
+  std::optional<bool> returned_erased;
 
   // "refused_by_contract (not_open): the contract refused it"
   std::string explanation() const;
@@ -78,7 +84,7 @@ BOOST_DESCRIBE_STRUCT(receipt::event, (), (name, what))
 BOOST_DESCRIBE_STRUCT(receipt, (),
                       (id, status, height, position, lane, seq, result, ok, detail, step,
                        description, changes, gas, effects, events, events_erased,
-                       events_left_out))
+                       events_left_out, returned, returned_erased))
 
 /// An operation that is not final yet.
 struct operation_state {

@@ -87,8 +87,11 @@ std::optional<digest> receipt_hash_of(const operation_proof& proof) {
       request ? hasher.request(request->salt, request->id()) : std::get<digest>(proof.request);
   const auto* details = std::get_if<shown_details>(&proof.details);
   std::optional<digest> events;
-  if (details && details->events)
-    events = hash(digest_kind::event, bytes_view(*details->events));
+  if (details && details->events) {
+    const auto decoded = details->decoded_events();
+    if (!decoded) return std::nullopt;
+    events = events_digest(*decoded);
+  }
   const auto details_hash = details ? hasher.details(details->salt, *details, events)
                                     : std::get<digest>(proof.details);
   return hasher.receipt(proof.facts, proof.facts.changes, request_hash, details_hash,

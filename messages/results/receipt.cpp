@@ -1,6 +1,7 @@
 #include "messages/results/receipt.hpp"
 
 #include "messages/encoding/encoding_archive.hpp"
+#include "messages/results/action_result.hpp"
 #include "messages/results/prefetch.hpp"
 
 namespace tallymesh {
@@ -86,7 +87,10 @@ bool erase_rows(change& x) {
 }
 
 digest events_digest(const std::vector<event>& events) {
-  return hash(digest_kind::event, encode_all(events));
+  if (result_among(events) == nullptr) return hash(digest_kind::event, encode_all(events));
+  auto concealed = events;
+  conceal_result(concealed);
+  return events_digest(concealed);
 }
 
 bool erase_events(receipt& x) {
@@ -99,7 +103,7 @@ bool erase_events(receipt& x) {
 std::uint32_t erased_parts(const execution& x) {
   std::uint32_t found = 0;
   for (const auto& each : x.receipts)
-    found += each.events_erased.has_value();
+    found += each.events_erased || has_partial_result(each.events);
   for (const auto& each : x.changes)
     found += each.before_erased.has_value() + each.after_erased.has_value();
   return found;

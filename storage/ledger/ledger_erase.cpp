@@ -1,4 +1,5 @@
 // Erasing rows from the history: see README.md, "Erasing".
+#include "messages/results/action_result.hpp"
 #include "storage/ledger/ledger_records.hpp"
 
 #include <algorithm>
@@ -26,10 +27,7 @@ block_height read_erasing_height(const transaction& t, std::string_view key) {
 constexpr record_kind unreadable_kind{"ledger", "unreadable row", hex_name};
 
 bytes unreadable_key(std::string_view table, bytes_view key) {
-  auto whole = to_bytes(as_bytes(table));
-  whole.push_back(0);
-  put_bytes(whole, key);
-  return whole;
+  return result_source(table, key);
 }
 
 std::optional<erase_bound> find_unreadable(const transaction& t, bytes_view key) {
@@ -44,9 +42,32 @@ bool is_within(block_height height, const change& change, const erase_bound& thr
          || (height == through.height && change.position <= through.position);
 }
 
+bool is_within(const receipt& executed, const erase_bound& through) {
+  return std::pair(executed.height, executed.position)
+         <= std::pair(through.height, through.position);
+}
+
 bool is_unreadable(const transaction& t, block_height height, const change& change) {
   const auto through = find_unreadable(t, unreadable_key(change.table, change.key));
   return through && is_within(height, change, *through);
+}
+
+/// Whether the erasure of a row that the operation has read was ordered since.
+bool has_unreadable_source(const transaction& t, const receipt& executed) {
+  for (const auto source : sources_of_result(executed.events)) {
+    cursor at(t, unreadable); // its keys have the form of sources
+    for (bool more = at.seek(source); more && starts_with(at.key(), source); more = at.next())
+      if (is_within(executed, *find_unreadable(t, at.key()))) return true;
+  }
+  return false;
+}
+
+/// In `mentions`, height and position of each result with this source follow. No subject of a
+/// mention begins with this byte.
+bytes source_prefix(bytes_view source) {
+  bytes prefix{0xFF};
+  put_bytes(prefix, bytes_view(hash(digest_kind::table, source).raw).first(16));
+  return prefix;
 }
 
 bytes mention_key(const mention& x) {
@@ -161,6 +182,42 @@ erased_page erase_changes(const transaction& t, std::span<const history_cursor> 
   return page;
 }
 
+/// Conceals the results of operations that have read the rows. Returns the keys in `mentions`
+/// that it has dealt with; none if there are no more.
+std::vector<bytes> conceal_results(const transaction& t,
+                                   std::span<const history_cursor> rows_read,
+                                   std::size_t max_bytes, packed_executions& edited) {
+  constexpr std::size_t max_results = 10'000;
+  std::map<bytes, erase_bound> last_orders; // by prefix
+  for (const auto& row : rows_read)
+    for (const auto key : {bytes_view(row.key), bytes_view()}) {
+      auto& last = last_orders[source_prefix(result_source(row.table, key))];
+      if (std::pair(last.height, last.position)
+          < std::pair(row.through.height, row.through.position))
+        last = row.through;
+    }
+  std::multimap<std::pair<block_height, std::uint32_t>, bytes> pending;
+  cursor at(t, mentions);
+  for (const auto& [prefix, through] : last_orders)
+    for (bool more = at.seek(prefix);
+         more && starts_with(at.key(), prefix) && pending.size() < max_results;
+         more = at.next()) {
+      field_reader in{at.key().subspan(prefix.size())};
+      const std::pair place{in.integer<block_height>(), in.integer<std::uint32_t>()};
+      if (place > std::pair(through.height, through.position)) break;
+      pending.emplace(place, to_bytes(at.key()));
+    }
+  std::vector<bytes> done;
+  execution_editor now(t, edited);
+  for (auto& [place, key] : pending) {
+    if (place.first != now.height() && now.loaded_bytes() > max_bytes) break;
+    if (conceal_result(receipt_of(now.at(place.first), place.second).events)) now.touched();
+    done.push_back(std::move(key));
+  }
+  now.finish();
+  return done;
+}
+
 } // namespace
 
 namespace ledger_records {
@@ -168,6 +225,13 @@ namespace ledger_records {
 void put_erasure_records(write_transaction& t, const ledger_commit& commit) {
   for (const auto& each : commit.mentions)
     t.put(mentions, mention_key(each), {});
+  for (const auto& each : commit.result->receipts)
+    for (const auto source : sources_of_result(each.events)) {
+      auto key = source_prefix(source);
+      put_integer(key, commit.result->height);
+      put_integer(key, each.position);
+      t.put(mentions, key, {});
+    }
   for (const auto& each : commit.erasures) {
     const auto key = unreadable_key(each.table, each.key);
     auto bound = height_key(each.through.height);
@@ -194,6 +258,7 @@ receipt readable_execution::receipt_of(std::uint32_t position) const {
 
 receipt readable_execution::readable(receipt stored) const {
   if (stored.events.empty() || t_.entries(unreadable) == 0) return stored;
+  if (has_unreadable_source(t_, stored)) conceal_result(stored.events);
   const auto end = count(part_kind::change);
   std::uint32_t first = 0;
   for (auto last = end; first < last;) { // changes are in the order of positions
@@ -213,6 +278,8 @@ receipt readable_execution::readable(receipt stored) const {
 
 void remove_unreadable(const transaction& t, execution& stored) {
   if (t.entries(unreadable) == 0) return;
+  for (auto& each : stored.receipts)
+    if (has_unreadable_source(t, each)) conceal_result(each.events);
   for (auto& each : stored.changes) {
     if (!is_unreadable(t, stored.height, each)) continue;
     erase_rows(each);
@@ -226,11 +293,16 @@ result<erased_page> ledger::erase_histories(std::span<const history_cursor> hist
                                             std::size_t max_bytes) {
   // Nothing else changes stored executions, so appends need not wait for most of the work.
   packed_executions edited;
+  std::vector<bytes> concealed;
   TALLYMESH_TRY(auto page, env_->read([&](const read_transaction& t) {
-    return erase_changes(t, histories, max_bytes, edited);
+    concealed = conceal_results(t, histories, max_bytes, edited);
+    if (concealed.empty()) return erase_changes(t, histories, max_bytes, edited);
+    return erased_page{{}, !edited.empty(), {histories.begin(), histories.end()}};
   }));
-  if (edited.empty()) return page;
+  if (edited.empty() && concealed.empty()) return page;
   TALLYMESH_CHECK(env_->write([&](write_transaction& t) {
+    for (const auto& key : concealed)
+      t.erase(mentions, key);
     for (const auto& [height, packed] : edited)
       t.put(blocks, part_key(height, block_part::execution), packed);
     t.note_erased();

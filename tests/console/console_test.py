@@ -726,6 +726,19 @@ class Tables(unittest.TestCase):
         for text in ("未验证任何签名", "2" * 32, f"tally verify {file.name}"):
             self.assertIn(text, printed)
 
+    def test_what_an_action_returns_is_shown_until_it_is_erased(self):
+        mesh.store("items", {"id": "R-1", "count": 4711})
+        browser.go("record/shop.items/R-1")
+        browser.find("summary", "Actions").click()
+        browser.find("button", "Inspect").click()
+        self.submit()
+        self.assertIn("<img src=x", browser.find(".toast .returned", "4711").text)
+        self.assertEqual(browser.violations(), [])
+        browser.find(".toast a").click()
+        browser.find("main .returned", "4711")
+        mesh.call("shop.erase", {"table": "items", "key": ["R-1"], "reason": "test"})
+        browser.find("main .returned", "Erased")
+
     def test_a_downloaded_proof_verifies(self):
         wait_for(lambda: "proof" in mesh.get("/v1/tables/shop.items/rows/A-1/proof"))
         browser.go("record/shop.items/A-1")
@@ -844,7 +857,22 @@ class Administration(unittest.TestCase):
         self.submit()
         self.assertEqual((account()["roles"], account()["active"]), (["audit", "billing"], False))
         browser.go("account/admin")
-        self.assertEqual(browser.texts("main button"), [])
+        self.assertEqual(browser.texts("main button"), ["设置显示名称"])
+
+    def test_a_display_name_follows_the_real_name(self):
+        self.addCleanup(mesh.call, "mesh.set_display_name", {}, {"name": "admin"})
+        self.log_in()
+        for screen, text in (("account/admin", "王经理"), ("partner/hq", "<i>coop")):
+            browser.go(screen)
+            browser.find("button", "设置显示名称").click()
+            browser.fill("[name=display_name]", text)
+            self.submit()
+            browser.find("main .display-name", text)
+        browser.go("mesh")
+        self.assertRegex(browser.find(".tile", "<i>coop").text, "^hq")
+        self.check_screen()
+        browser.go(f"operation/{RECOUNTED}")
+        browser.find("dd", "admin@hq 王经理")
 
     def test_other_accounts_get_no_buttons_and_no_votes_as_tasks(self):
         mesh.call("mesh.set_budget", {"name": "coop", "bytes_per_day": 20 << 30}, node="coop")

@@ -52,5 +52,7 @@ return {
                run = function(ctx, p) ctx.emit("supplied", { lines = p.lines, address = p.address }) end },
     recount = { may = all, params = { id = id, count = int64 },
                 run = function(ctx, p) ctx.store("items", { id = p.id, count = p.count }) end },
+    inspect = { may = all, params = { id = id }, label = { en = "Inspect" },
+                run = function(ctx, p) return { item = ctx.get("items", p.id), notes = { script, false } } end },
   },
 }

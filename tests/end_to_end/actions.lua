@@ -25,6 +25,24 @@ return {
       fields = { id = text{max=8} },
       read   = { "hq" },
     },
+    people = {
+      key    = { "id" }, index = { {"town"} },
+      fields = { id = text{max=8}, name = text{max=20}, town = optional(text{max=8}), state = optional(one_of{"new", "old"}),
+                 phone = optional(encrypted(text{max=20}, { "hq" })) },
+      labels = { id = { en = "Person" }, name = { en = "Name" }, town = { en = "Town" }, state = { en = "State" },
+                 ["state.new"] = { en = "New" } },
+      read   = { "hq" }, store = { "hq" }, erase = { "hq" },
+    },
+    legs = {
+      key    = { "sender", "receiver", "id" }, index = { {"sender", "day"} }, label = { en = "Legs" },
+      fields = { sender = text{max=8}, receiver = text{max=8}, id = int64, day = int64 },
+      labels = { id = { en = "Leg" }, day = { en = "Day" } },
+      read   = { "hq", node_in("sender"), node_in("receiver") }, store = { "hq" }, delete = { "hq" },
+    },
+    stops = {
+      key    = { "place", "id" }, fields = { place = text{max=8}, id = int64 },
+      read   = { "hq", node_in("place", { b = "coop", d = "coop" }) }, store = { "hq" },
+    },
   },
   actions = {
     take = {
@@ -46,5 +64,26 @@ return {
         ctx.store("logs", { id = nothing.id })
       end,
     },
+    greet = {
+      may = { "anyone" }, params = { id = text{max=8} },
+      run = function(ctx, p)
+        ctx.emit("greeted", { id = p.id })
+        return ctx.get("people", p.id)
+      end,
+    },
+    census = {
+      may = { "anyone" }, params = { town = text{max=8} },
+      run = function(ctx, p) return ctx.find("people", { town = p.town })[1].name end,
+    },
+    rename = {
+      may = { "anyone" }, labels = { name = { en = "New name" } },
+      params = { id = text{max=8}, name = text{max=20}, state = optional(one_of{"new", "old"}),
+                 legs = optional(list{ record{ id = int64, day = int64, town = text{max=8} }, max=2 }) },
+      run = function(ctx, p)
+        ctx.store("people", { id = p.id, name = p.name })
+        return p.name
+      end,
+    },
+    flood = { may = { "anyone" }, run = function() return string.rep("x", 17000) end },
   },
 }

@@ -18,6 +18,7 @@ return {
                 run = function(ctx, p)
                   ctx.store("items", p)
                   ctx.emit("recounted", p)
+                  return { counts = { p.count } }
                 end },
   },
 }

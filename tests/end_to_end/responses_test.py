@@ -112,13 +112,15 @@ class Responses(unittest.TestCase):
         self.assertTrue(self.get(f"/v1/search?q={accepted}")["operations"])
 
     def use_queries(self):
+        for name in ({}, {"name": "admin"}):
+            self.submit(operation("set_display_name", "mesh", display_name="Head office", **name))
         for path in ("/livez", "/readyz", "/metrics", "/soap/shop?wsdl", f"{ITEM}?last_change=true", f"{ITEM}/history?calls=true",
                      f"{ITEM}/access"):
             self.get(path)
         for path in ("status usage openapi.json tables digest search?q=A search?q=1 blocks?from=1&limit=1 blocks/1 epochs contracts "
                      "contracts/shop session accounts mesh mesh/links mesh/load nodes why jobs events").split():
             self.get(f"/v1/{path}")
-        for path in ("rows?last_change=true", "rows?count=2", "changes?calls=true", "access", "snapshot"):
+        for path in ("rows?last_change=true", "rows?count=2&descending=true", "changes?calls=true", "access", "snapshot"):
             self.get(f"/v1/tables/shop.items/{path}")
         self.get("/v1/tables/shop.none/rows", status=404)
         self.get("/v1/status", status=401, headers={"Authorization": "Bearer wrong"})

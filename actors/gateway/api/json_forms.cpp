@@ -1,6 +1,7 @@
 #include "actors/gateway/api/json_forms.hpp"
 
 #include "messages/base/overload.hpp"
+#include "messages/results/action_result.hpp"
 
 namespace tallymesh::gateway {
 
@@ -28,8 +29,11 @@ api::receipt published(const receipt& executed, std::string_view lane,
                                counts.distributed},
                    .events_erased = if_set(executed.events_erased.has_value()),
                    .events_left_out = if_set(events_left_out)};
-  for (const auto& emitted : executed.events)
+  for (const auto& emitted : emitted_events(executed.events))
     out.events.push_back({emitted.name, {emitted.fields}});
+  if (const auto* returned = result_among(executed.events))
+    out.returned = api::any_value{*returned};
+  out.returned_erased = if_set(has_concealed_result(executed.events));
   return out;
 }
 

@@ -2,6 +2,7 @@
 
 #include "contracts/builtin/distribution.hpp"
 #include "messages/base/clock.hpp"
+#include "messages/results/action_result.hpp"
 #include "storage/ledger/ledger.hpp"
 
 #include <algorithm>
@@ -163,6 +164,8 @@ void node_api::hand_over(const principal& caller, const waiting_client_ptr& clie
       done.guard([&] {
         if (!moved->repeated.empty()) check_repeated(caller, *moved);
         complete_receipts(author, *moved);
+        for (auto& status : moved->operations)
+          if (status.receipt && author != caller.id()) remove_result(*status.receipt);
         done(std::move(*moved));
       });
     };
@@ -192,6 +195,7 @@ void node_api::complete_receipts(const account_id& author, submission_result& re
     if (*erased_through && **erased_through < executed.height) continue;
     const auto stored = node.ledger.receipt(executed.id, author);
     if (!stored || stored->events_erased) erase_events(executed);
+    if (stored && has_concealed_result(stored->events)) conceal_result(executed.events);
   }
 }
 

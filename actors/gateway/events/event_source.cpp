@@ -1,6 +1,7 @@
 #include "actors/gateway/events/event_source.hpp"
 
 #include "contracts/builtin/erasure.hpp"
+#include "messages/results/action_result.hpp"
 #include "storage/ledger/ledger.hpp"
 
 #include <algorithm>
@@ -29,6 +30,18 @@ static std::shared_ptr<const execution> without_erased(std::shared_ptr<const exe
     erase_events(
         *std::ranges::lower_bound(copy->receipts, each.position, {}, &receipt::position));
   }
+  std::map<bytes, std::uint32_t> erased_sources; // with the position of the last order
+  for (const auto& [row, position] : last_orders)
+    for (const auto key : {bytes_view(row.second), bytes_view()}) {
+      auto& last = erased_sources[result_source(row.first, key)];
+      last = std::max(last, position);
+    }
+  for (auto& each : copy->receipts)
+    if (std::ranges::any_of(sources_of_result(each.events), [&](bytes_view source) {
+          const auto order = erased_sources.find(to_bytes(source));
+          return order != erased_sources.end() && each.position <= order->second;
+        }))
+      conceal_result(each.events);
   return copy;
 }
 

@@ -1,6 +1,7 @@
 // The changes of a row, of a table and of an operation.
 #include "actors/gateway/queries/executed_operations.hpp"
 #include "actors/gateway/queries/queries.hpp"
+#include "messages/results/action_result.hpp"
 #include "messages/text/json_out.hpp"
 #include "storage/ledger/ledger.hpp"
 
@@ -125,9 +126,11 @@ result<receipt> receipt_named(const query_context& context, const operation_id& 
                               const std::optional<account_id>& author) {
   constexpr std::size_t max_named = 8;
   auto own = context.node.ledger.receipt(id, author.value_or(context.reader.id()));
+  if (own && own->author != context.reader.id()) remove_result(*own);
   if (own || author || own.error().code != errc::not_found) return own;
   TALLYMESH_TRY(auto others, context.node.ledger.receipts(id, max_named));
   if (others.empty()) return own;
+  remove_result(others.front());
   if (others.size() == 1) return std::move(others.front());
   std::string names;
   for (const auto& each : others)

@@ -2,6 +2,7 @@
 #include "actors/gateway/queries/executed_operations.hpp"
 #include "actors/gateway/queries/queries.hpp"
 #include "messages/proofs/proof_file.hpp"
+#include "messages/results/action_result.hpp"
 #include "storage/ledger/ledger.hpp"
 
 #include <algorithm>
@@ -76,7 +77,8 @@ public:
     }
     disclosed.has_details =
         rights.may_know_action(*request, result)
-        && take(result.events.empty() ? 0 : limits::max_operation_event_bytes);
+        && take((emitted_events(result.events).empty() ? 0 : limits::max_operation_event_bytes)
+                + (result_among(result.events) ? max_result_bytes : 0));
     return disclosed;
   }
 
@@ -102,13 +104,20 @@ std::uint32_t receipt_index(const execution& executed, std::uint32_t position) {
       std::ranges::lower_bound(all, position, {}, &receipt::position) - all.begin());
 }
 
+/// A proof for others has the changes. That for the author's client has what was returned.
+enum class proof_use : std::uint8_t { for_others, for_client };
+
 result<std::string> prove_positions(const query_context& context, block_height height,
-                                    const std::set<std::uint32_t>& positions,
-                                    bool with_changes) {
+                                    const std::set<std::uint32_t>& positions, proof_use use) {
   TALLYMESH_TRY(const auto head, head_covering(context.node, height));
-  TALLYMESH_TRY(const auto executed, context.node.ledger.execution_of(height));
+  TALLYMESH_TRY(auto executed, context.node.ledger.execution_of(height));
+  for (auto& each : executed.receipts) {
+    conceal_sources(each.events);
+    if (use == proof_use::for_others || each.author != context.reader.id())
+      conceal_result(each.events);
+  }
   const proofs::block_tree tree(executed);
-  disclosure_chooser chooser(context, executed, tree, with_changes);
+  disclosure_chooser chooser(context, executed, tree, use == proof_use::for_others);
   std::vector<proofs::disclosure> disclosures;
   for (auto each = positions.rbegin(); each != positions.rend(); ++each)
     disclosures.push_back(chooser.choose(receipt_index(executed, *each)));
@@ -134,7 +143,7 @@ result<void> check_provable(const query_context& context, const contracts::table
 result<std::string> prove_operation(const query_context& context, const operation_id& id,
                                     const std::optional<account_id>& author) {
   TALLYMESH_TRY(const auto executed, receipt_named(context, id, author));
-  return prove_positions(context, executed.height, {executed.position}, true);
+  return prove_positions(context, executed.height, {executed.position}, proof_use::for_others);
 }
 
 result<std::string> prove_own_operations(const query_context& context,
@@ -152,7 +161,7 @@ result<std::string> prove_own_operations(const query_context& context,
     height = executed.height;
     positions.insert(executed.position);
   }
-  return prove_positions(context, height, positions, false);
+  return prove_positions(context, height, positions, proof_use::for_client);
 }
 
 result<std::string> prove_row(const query_context& context, const row_name& name) {

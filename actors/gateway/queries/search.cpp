@@ -2,6 +2,7 @@
 #include "actors/gateway/queries/row_scan.hpp"
 #include "actors/gateway/queries/selection.hpp"
 #include "contracts/rows/row.hpp"
+#include "messages/results/action_result.hpp"
 #include "messages/text/json_out.hpp"
 #include "storage/ledger/ledger.hpp"
 
@@ -214,6 +215,7 @@ result<search_hits> search(const query_context& context, const std::string& text
   TALLYMESH_CHECK(row_search(context, text, hits.rows).run());
   if (const auto id = operation_id::from_hex(text)) {
     TALLYMESH_TRY(hits.operations, context.node.ledger.receipts(*id, max_authors));
+    std::ranges::for_each(hits.operations, remove_result);
   }
   TALLYMESH_TRY(const auto head, context.node.ledger.head());
   block_height height = 0;

@@ -5,6 +5,7 @@
 #include "actors/gateway/soap/translation.hpp"
 #include "contracts/encryption/unreadable.hpp"
 #include "contracts/rows/dates.hpp"
+#include "messages/results/action_result.hpp"
 #include "messages/text/json_out.hpp"
 
 #include <algorithm>
@@ -57,12 +58,16 @@ void write_receipt(xml_out& out, const operation_status& status) {
     out.element("height", std::to_string(executed->height));
     out.element("position", std::to_string(executed->position));
     out.element("changes", std::to_string(executed->changes));
-    for (const auto& event : executed->events) {
+    for (const auto& event : emitted_events(executed->events)) {
       out.open("event").element("name", event.name);
       for (const auto& [name, each] : event.fields)
         out.open("value").attribute("name", name).text(text::text_of(each)).close();
       out.close();
     }
+    if (const auto* returned = result_among(executed->events))
+      out.element("returned", text::text_of(*returned));
+    if (executed->events_erased || has_concealed_result(executed->events))
+      out.element("erased", "true");
   }
   out.close();
 }

@@ -235,6 +235,8 @@ private:
       write_element("position", "xsd:long", true);
       write_element("changes", "xsd:long", true);
       write_element("event", "tns:Event", true, true);
+      write_element("returned", "xsd:string", true);
+      write_element("erased", "xsd:boolean", true);
     });
     write_type("Event", [&] {
       write_element("name", "xsd:string");
@@ -300,6 +302,8 @@ private:
       write_freshness(table);
       if (table.find_field(last_change_element) == nullptr)
         write_element(last_change_element, "xsd:boolean", true);
+      if (table.find_field(descending_element) == nullptr)
+        write_element(descending_element, "xsd:boolean", true);
     });
     write_answer(std::string(list_prefix) + table.name, "page", page);
   }

@@ -1,6 +1,7 @@
 #include "actors/machines/contract_executor/execution_fetch.hpp"
 
 #include "contracts/builtin/zero_sum.hpp"
+#include "messages/results/action_result.hpp"
 
 #include <algorithm>
 
@@ -16,7 +17,7 @@ static void fill(execution& target, execution other) {
                       && target.changes.size() == other.changes.size());
   for (std::size_t i = 0; i < target.receipts.size(); ++i) {
     auto &mine = target.receipts[i], &theirs = other.receipts[i];
-    if (mine.events_erased && !theirs.events_erased) {
+    if ((mine.events_erased || has_partial_result(mine.events)) && !theirs.events_erased) {
       mine.events = std::move(theirs.events);
       mine.events_erased.reset();
     }
@@ -130,6 +131,8 @@ std::vector<question> execution_fetch::take(node_index sender, const fetched_exe
   else
     fill(gathered_, std::move(*whole));
   gave_.insert(sender);
+  for (auto& each : gathered_.receipts) // without its sources, no erasure would find it
+    if (has_partial_result(each.events)) conceal_result(each.events);
   if (erased_parts(gathered_) > 0 && gave_.size() < believed_) return next_source(true);
   found_ = std::move(gathered_);
   return {};

@@ -4,6 +4,7 @@
 #include "contracts/builtin/membership.hpp"
 #include "contracts/builtin/zero_sum.hpp"
 #include "contracts/execution/erased_rows.hpp"
+#include "messages/results/action_result.hpp"
 
 #include <algorithm>
 
@@ -249,8 +250,9 @@ private:
     if (tables_.purse != nullptr) work.limit_activation(*tables_.purse);
     work.set_code_runner(&tables_.runs);
     auto verdict = work.charge(contracts::prices.operation);
+    value returned;
     if (verdict) {
-      const auto done =
+      auto done =
           tables_.runs.perform(work, operation.contract, operation.action, operation.arguments);
       if (!done)
         verdict = done.error();
@@ -258,6 +260,8 @@ private:
         verdict = *work.refusal_by_erasure();
       else if (!is_affordable(work.gas_used()))
         verdict = refuse(outcome::out_of_gas, "");
+      else
+        returned = std::move(*done);
     }
     if (!verdict) {
       work.rewind();
@@ -268,6 +272,8 @@ private:
     if (tables_.purse != nullptr) *tables_.purse -= std::min(*tables_.purse, answer.gas);
     answer.effects = work.effects();
     answer.events = work.take_events();
+    if (!returned.is_null())
+      add_result(answer, std::move(returned), work.sources(), execution_.salt);
     // A new version of a contract is in force from the next operation on.
     auto changed = work.new_rules();
     // Keeps only programs of contracts in force. A block can propose many others.

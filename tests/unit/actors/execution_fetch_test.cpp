@@ -1,6 +1,7 @@
 // Fetching executions from peers: which digest is accepted, and which peer sends the bytes.
 #include "actors/machines/contract_executor/execution_fetch.hpp"
 #include "contracts/execution/builtin_rows.hpp"
+#include "messages/results/action_result.hpp"
 
 #include <algorithm>
 #include <boost/test/unit_test.hpp>
@@ -217,6 +218,22 @@ BOOST_AUTO_TEST_CASE(rows_and_events_are_merged_from_several_peers) {
   const auto found = fetch.found();
   BOOST_TEST_REQUIRE(found.has_value());
   BOOST_TEST((encode(*found) == encode(whole)));
+}
+
+// Without its sources, no erasure would find the result on this node.
+BOOST_AUTO_TEST_CASE(a_result_is_taken_only_with_its_sources) {
+  auto whole = make_execution("a");
+  add_result(whole.receipts.emplace_back(), "secret", {result_source("a.t", {})}, whole.salt);
+  auto stripped = whole, concealed = whole;
+  conceal_sources(stripped.receipts.back().events);
+  conceal_result(concealed.receipts.back().events);
+  for (const auto& honest : {whole, concealed}) {
+    peers = {{1, {stripped, {}}}, {2, {honest, {}}}};
+    answer_all(fetch.begin(height));
+    const auto found = fetch.found();
+    BOOST_TEST_REQUIRE(found.has_value());
+    BOOST_TEST((encode(*found) == encode(honest)));
+  }
 }
 
 // Two of seven nodes send random answers. Honest nodes erase at different times and answer half

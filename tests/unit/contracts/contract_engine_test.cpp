@@ -3,6 +3,7 @@
 #include "actors/machines/contract_executor/machine.hpp"
 #include "contracts/rows/memory_source.hpp"
 #include "messages/encoding/encoding.hpp"
+#include "messages/results/action_result.hpp"
 
 #include <boost/test/unit_test.hpp>
 #include <random>
@@ -209,7 +210,8 @@ BOOST_AUTO_TEST_CASE(the_receipt_of_an_action_shows_its_changes_and_events) {
   BOOST_TEST(outcome_text(done) == "done");
   BOOST_TEST(done.changes == 1u);
   BOOST_TEST(done.effects.stored == 1u);
-  BOOST_TEST_REQUIRE(done.events.size() == 1u);
+  BOOST_TEST_REQUIRE(emitted_events(done.events).size() == 1u);
+  BOOST_TEST(result_among(done.events) != nullptr);
   BOOST_TEST(done.events[0].name == "accepted");
   BOOST_TEST((done.events[0].fields == map_of({{"by", "clerk@hq"}, {"order_id", "a1"}})));
   BOOST_TEST(done.gas > contracts::prices.operation + contracts::prices.write);

@@ -1,6 +1,7 @@
 // XML messages with the mapping that configs/examples ships.
 #include "configs/mapping/mapping.hpp"
 #include "configs/xml/exchange.hpp"
+#include "messages/results/action_result.hpp"
 #include "messages/text/xml.hpp"
 
 #include <boost/json.hpp>
@@ -154,6 +155,22 @@ BOOST_AUTO_TEST_CASE(a_value_in_an_answer_is_exact_or_a_fault) {
     BOOST_TEST(!fault.is_complete);
     BOOST_TEST(text::parse_xml(fault.text).has_value());
   }
+}
+
+BOOST_AUTO_TEST_CASE(an_answer_has_what_the_action_has_returned) {
+  const auto parsed =
+      configs::mapping::parse(replaced(*configs::read_file(folder + "interboss.toml"),
+                                       "<Response>", "<Name>{$returned.name}</Name><Response>"),
+                              folder + "m.toml");
+  BOOST_TEST_REQUIRE(parsed.has_value(), parsed.error().context);
+  const xml::exchange given(parsed->messages(), "boss250", "", flat);
+  const auto answer_with = [&](const char* name) {
+    receipt executed;
+    add_result(executed, value_map{{"name", name}}, {}, {});
+    return given.answer(xml::verdict_of(executed));
+  };
+  BOOST_TEST(answer_with("Ann").text.find("<Name>Ann</Name>") != std::string::npos);
+  BOOST_TEST(!answer_with("a\x01").is_complete);
 }
 
 BOOST_AUTO_TEST_CASE(a_mistake_in_the_mapping_is_named_with_its_line) {

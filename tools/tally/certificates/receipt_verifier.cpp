@@ -2,6 +2,8 @@
 
 #include "contracts/json/json_in.hpp"
 #include "messages/base/clock.hpp"
+#include "messages/results/action_result.hpp"
+#include "messages/text/json_out.hpp"
 #include "tools/client/declaration.hpp"
 #include "tools/client/request_signer.hpp"
 #include "tools/tally/certificates/receipts.hpp"
@@ -32,11 +34,19 @@ error unproven_receipt(const std::string& id, const std::string& problem) {
 
 /// `claimed`: a receipt of the REST interface, which can leave out events.
 bool has_same_events(const api::receipt& claimed, const proofs::shown_details& details) {
+  const auto all = details.decoded_events();
   const auto proven = events_as_json(details);
-  const auto listed = json_tree(claimed.events).as_array();
-  return proven && listed.size() <= proven->size()
-         && std::cmp_equal(proven->size() - listed.size(), claimed.events_left_out.value_or(0))
-         && std::equal(listed.begin(), listed.end(), proven->begin());
+  if (!all || !proven) return false;
+  if (claimed.events_left_out)
+    return *claimed.events_left_out == all->size() && claimed.events.empty()
+           && !claimed.returned;
+  if (json_tree(claimed.events) != *proven) return false;
+  const auto* returned = result_among(*all);
+  if (returned == nullptr) return !claimed.returned;
+  std::string written;
+  text::json_out(written).typed(*returned);
+  const auto expected = parse_json(written);
+  return expected && claimed.returned && claimed.returned->json == *expected;
 }
 
 bool is_refused_for_time(outcome result) {

@@ -1,5 +1,6 @@
 #include "tools/tally/certificates/receipts.hpp"
 
+#include "messages/results/action_result.hpp"
 #include "messages/text/json_out.hpp"
 
 namespace tallymesh::tally {
@@ -121,7 +122,7 @@ std::string author_name(const proofs::operation_facts& facts) {
 result<json::array> events_as_json(const proofs::shown_details& details) {
   TALLYMESH_TRY(const auto events, details.decoded_events());
   json::array out;
-  for (const auto& each : events) {
+  for (const auto& each : emitted_events(events)) {
     TALLYMESH_TRY(auto fields, fields_as_json(each.fields));
     out.push_back({{"name", each.name}, {"what", std::move(fields)}});
   }

@@ -59,6 +59,9 @@ void print(const client::receipt& receipt, const std::string& label) {
   for (const auto& each : receipt.events)
     std::cout << "  " << printable(each.name) << ' '
               << printable(json::serialize(each.what.json)) << '\n';
+  if (receipt.returned)
+    std::cout << "returned: " << printable(json::serialize(receipt.returned->json)) << '\n';
+  if (receipt.returned_erased) std::cout << "what it returned was erased\n";
 }
 
 exit_code submit_and_print(const place& at, const verify_options& verify,

@@ -20,7 +20,7 @@ struct query_options {
   std::string table, key, after, before, operation, author;
   std::vector<std::string> conditions;
   std::uint64_t limit = 100;
-  bool with_last_change = false;
+  bool with_last_change = false, is_descending = false;
 };
 
 template <class Call>
@@ -96,6 +96,7 @@ result<api::row_page> list_rows(const query_options& options, const table_view& 
   do { // an empty page can have a successor: it skipped deleted or hidden rows
     auto query = conditions;
     query.push_back(last_change_of(options));
+    if (options.is_descending) query.emplace_back("descending", "true");
     query.emplace_back("limit", std::min(options.limit - all.rows.size(), page));
     query.emplace_back("after", all.next);
     query.emplace_back("at", all.height);
@@ -266,6 +267,8 @@ void print_trace(const api::trace& trace, const api::table_list& tables) {
                     + std::to_string(block.view) + ", proposed by " + block.leader},
       {"block digest", block.digest},
       {"batch", "number " + std::to_string(batch.seq) + " of " + batch.lane}};
+  if (receipt.returned) lines.push_back({"returned", json::serialize(receipt.returned->json)});
+  if (receipt.returned_erased) lines.push_back({"returned", "erased"});
   print_table(std::cout, {{"what"}, {"value"}}, lines);
   lines.clear();
   for (auto each : trace.changes) {
@@ -339,6 +342,8 @@ void add_query(command& program) {
               "The next field can have a range, with <, <=, > or >=. Times are in --zone, and "
               "a day includes all its times");
   list.flag("--last-change", list_options->with_last_change, last_change_help);
+  list.flag("--descending", list_options->is_descending,
+            "Reverse the order of the key, or of the index that --where uses");
   list.option("--limit", list_options->limit, "Maximum number of rows", 1, 1'000'000);
   list.option("--after", list_options->after, "Continue after a previous answer");
 
