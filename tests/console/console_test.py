@@ -870,7 +870,7 @@ class Administration(unittest.TestCase):
             browser.find("main .display-name", text)
         browser.go("mesh")
         self.assertRegex(browser.find(".tile", "<i>coop").text, "^hq")
-        self.check_screen()
+        self.check_screen("admin")
         browser.go(f"operation/{RECOUNTED}")
         browser.find("dd", "admin@hq 王经理")
 
