@@ -5,6 +5,6 @@
 
 namespace tallymesh::storage {
 
-constexpr std::uint32_t store_format = 17;
+constexpr std::uint32_t store_format = 18;
 
 } // namespace tallymesh::storage
