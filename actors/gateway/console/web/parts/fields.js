@@ -11,7 +11,6 @@ const patterns = {
   local_datetime: /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d{1,6})?$/,
 };
 
-export { typeOf };
 export const isNumeric = (type) => ['int64', 'decimal', 'float32', 'float64'].includes(typeOf(type).kind);
 
 /** A range that ends at 23:59 includes that minute. */

@@ -6,6 +6,6 @@ import { Structure } from './values.js';
 export const hasReturned = (receipt) => 'returned' in receipt || Boolean(receipt.returned_erased);
 
 export const Returned = ({ receipt }) => html`
-  <div class="returned" tabindex="0">
+  <div class="returned structure" tabindex="0">
     ${receipt.returned_erased ? html`<i class="muted">${t('change.erased')}</i>` : html`<${Structure} of=${receipt.returned} />`}
   </div>`;

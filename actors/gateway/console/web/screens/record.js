@@ -22,7 +22,8 @@ async function load(name, key, before) {
   const [table, history, contracts] = await Promise.all([
     describeTable(name), get(`${path}/history`, { before, calls: true }), get('/v1/contracts'),
   ]);
-  const row = before
+  // The newest change can have the values of an earlier version, while a migration has not reached the row.
+  const row = before || history.changes[0]?.after_form
     ? (await rowsOf(name, Object.fromEntries(table.key.map((field, i) => [`${field}.eq`, key[i]])), 1))[0]
     : history.changes[0]?.after;
   const [access, sent] = row ? await Promise.all([get(`${path}/access`), get(`${path}/deliveries`)]) : [];

@@ -8,7 +8,7 @@ import { faultOf, isNumeric } from '../parts/fields.js';
 import { conditionsOf, Filters, filtersOf } from '../parts/filters.js';
 import { Forms } from '../parts/forms.js';
 import { JobState, runSql, saveWorkbook, useJob, useQuery } from '../parts/query.js';
-import { fieldOf, FieldValue, keyText, Label, labelOf, titleOf } from '../parts/values.js';
+import { fieldOf, FieldValue, isEncrypted, keyText, Label, labelOf, titleOf } from '../parts/values.js';
 import { to, toRecord } from '../routes.js';
 import { kindOf, sortedRows } from '../sql.js';
 import { html, useLayoutEffect, useState } from '../ui.js';
@@ -121,7 +121,7 @@ function SortedRows({ table, view, after }) {
 
 /** Leaves out the fields that SQL may be unable to read, and says so in a workbook. */
 async function saveSelection(table, { sort, conditions }, format, options) {
-  const leftOut = table.columns.filter((name) => fieldOf(table.hidden, name) || /^(optional\()?encrypted/.test(table.fields[name]));
+  const leftOut = table.columns.filter((name) => fieldOf(table.hidden, name) || isEncrypted(table.fields[name]));
   const query = sortedRows(table, table.columns.filter((name) => !leftOut.includes(name)), conditions, sort);
   const warnings = leftOut.length ? [t('note.left_out', { names: list(leftOut.map((name) => labelOf(table, name))) })] : [];
   await saveWorkbook(table, query, await runSql({ query: `${query} LIMIT 0` }, options), options, warnings, format);
