@@ -120,6 +120,7 @@ foreach(scenario old_keys lying_node shared_operation_ids guessing public_salts)
 endforeach()
 mesh_test(new_vm 240)
 mesh_test(put_back 240)
+mesh_test(migrations 120)
 mesh_test(backup 240)
 foreach(scenario under_load refusals organisations observer no_founders lost_data single large)
   add_test(NAME end_to_end_nodes_${scenario} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/nodes
