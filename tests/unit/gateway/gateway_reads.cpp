@@ -892,6 +892,17 @@ BOOST_AUTO_TEST_CASE(removing_a_hidden_field_does_not_reveal_its_old_values) {
   test_gateway at;
   at.fill(
       R"({"contract":"divisions","action":"store","arguments":{"table":"safes","row":{"id":"k1","pin":"unseen"}}})");
+  const auto read_without_field = [&](const std::string& path) {
+    at.node.redeclare([](contracts::contract& changed) {
+      auto& safes = *std::ranges::find(changed.tables, "safes", &contracts::table::name);
+      safes.hidden.clear();
+      std::erase_if(safes.fields, [](const auto& each) { return each.name == "pin"; });
+    });
+    const auto body = at.get("/v1/tables/divisions.safes/" + path, reader_token).get().body;
+    BOOST_TEST(body.find("k1") != std::string::npos, path);
+    BOOST_TEST(body.find("unseen") == std::string::npos, path);
+  };
+  read_without_field("changes");
   at.node.direct_changes = [](contracts::transaction& tx) {
     auto row = contracts::make_row({{"contract", "divisions"},
                                     {"digest", bytes(32)},
@@ -902,16 +913,7 @@ BOOST_AUTO_TEST_CASE(removing_a_hidden_field_does_not_reveal_its_old_values) {
     BOOST_TEST_REQUIRE(tx.put("mesh.contracts", row).has_value());
   };
   at.node.make_block();
-  at.node.redeclare([](contracts::contract& changed) {
-    auto& safes = *std::ranges::find(changed.tables, "safes", &contracts::table::name);
-    safes.hidden.clear();
-    safes.fields.pop_back();
-  });
-  for (const std::string path : {"changes", "snapshot?at=1"}) {
-    const auto body = at.get("/v1/tables/divisions.safes/" + path, reader_token).get().body;
-    BOOST_TEST(body.find("k1") != std::string::npos, path);
-    BOOST_TEST(body.find("unseen") == std::string::npos, path);
-  }
+  read_without_field("snapshot?at=1");
 }
 
 BOOST_AUTO_TEST_CASE(costly_conversions_end_a_page_early_and_lose_no_row) {
