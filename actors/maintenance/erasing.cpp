@@ -28,6 +28,8 @@ constexpr std::size_t step_mentions = 1000;
 constexpr std::size_t rewrite_step_bytes = std::size_t{2} << 20;
 /// While orders keep coming, a rewrite waits for this many rounds, so that it covers a burst.
 constexpr int max_rounds_before_rewrite = 3;
+/// A rewrite that no confirmation needs waits this many times as long as the last one took.
+constexpr std::int64_t idle_factor = 20;
 constexpr std::int64_t backup_retry_ms = 250, space_retry_ms = 5000, postponed_retry_ms = 1000;
 
 using own_id = std::pair<account_id, operation_id>;
@@ -553,8 +555,12 @@ public:
   block_height cleared_through() const { return cleared_through_; }
   /// When `work` must be called again; none if the files are clean.
   std::optional<std::int64_t> resume_at_ms() const {
-    return files_left_ > 0 ? std::optional(resume_at_ms_) : std::nullopt;
+    if (files_left_ == 0) return std::nullopt;
+    return is_awaited_ || covered_ ? resume_at_ms_ : std::max(resume_at_ms_, idle_until_ms_);
   }
+  /// Whether a confirmation waits for the next rewrite. Any writer can cause the others, by a
+  /// refused operation (S33.8), so these get only a small share of the time.
+  void set_awaited(bool is_awaited) { is_awaited_ = is_awaited; }
 
   /// Works for one turn. Without `may_begin`, it only continues.
   result<void> work(const node::context& context, bool may_begin) {
@@ -562,7 +568,7 @@ public:
       files_left_ = context.ledger->holds_erased() + context.batches->holds_erased();
       TALLYMESH_TRY(const auto erased_through, context.ledger->erased_through());
       if (files_left_ == 0) cleared_through_ = erased_through;
-      if (files_left_ == 0 || !may_begin || monotonic_ms() < resume_at_ms_) return {};
+      if (files_left_ == 0 || !may_begin || monotonic_ms() < resume_at_ms()) return {};
       covered_ = erased_through;
       began_ms_ = monotonic_ms();
       stores_ = {store::batches, store::ledger};
@@ -618,6 +624,7 @@ private:
     cleared_through_ = *std::exchange(covered_, std::nullopt);
     spdlog::info("removed erased data from the files in {} ms", monotonic_ms() - began_ms_);
     resume_at_ms_ = monotonic_ms() + context.config.erasure.rewrite_interval.count();
+    idle_until_ms_ = monotonic_ms() + idle_factor * (monotonic_ms() - began_ms_);
     files_left_ = context.ledger->holds_erased() + context.batches->holds_erased();
     return {};
   }
@@ -641,7 +648,8 @@ private:
   storage::rewrite_progress progress_;
   int files_left_ = 0;
   std::string lack_of_space_;
-  std::int64_t began_ms_ = 0, resume_at_ms_ = 0; ///< monotonic
+  bool is_awaited_ = true;
+  std::int64_t began_ms_ = 0, resume_at_ms_ = 0, idle_until_ms_ = 0; ///< monotonic
 };
 
 /// Erases in rounds, rewrites the files, and then confirms. Each `look` is one short turn of
@@ -664,6 +672,8 @@ public:
     report.rows = static_cast<std::int64_t>(rows);
     const bool may_rewrite = !round_ && (rows == 0 || rounds_ >= max_rounds_before_rewrite);
     const auto cleared_before = cleaner_.cleared_through();
+    TALLYMESH_TRY(const auto uncleared, next_orders(context, cleared_before));
+    cleaner_.set_awaited(!uncleared.empty() || !postponed_.empty());
     TALLYMESH_CHECK(cleaner_.work(context, may_rewrite));
     if (cleaner_.cleared_through() != cleared_before) rounds_ = 0;
     cleaner_.describe(report);

@@ -174,7 +174,7 @@ static std::optional<std::string> beyond_rights(const contract_set& rules,
 }
 
 /// All contracts that this one can call, directly or through others. Their actions return
-/// values to a calling contract, but not to an account. Built-in ones return nothing.
+/// values to it. Built-in ones return nothing.
 static std::vector<std::string_view> callable_from(const contract_set& rules,
                                                    std::string_view name) {
   std::vector<std::string_view> found{name};

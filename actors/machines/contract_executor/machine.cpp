@@ -235,7 +235,8 @@ private:
     const auto admitted = admit(operation, answer);
     if (!admitted) return refused(admitted.error(), nullptr);
     // A migration writes no values of its operation.
-    if (operation.contract == "mesh") deferred_since = 0;
+    if (operation.contract == "mesh" && operation.action != "set_display_name")
+      deferred_since = 0;
     contracts::transaction work(*in_force_, tables_.newer, tables_.below,
                                 {.author = *admitted,
                                  .caller = {},
