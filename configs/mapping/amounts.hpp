@@ -14,6 +14,12 @@ struct written_amount {
   bool is_negative = false;
 };
 
+/// As `split_amount` returns it. Empty for other currencies.
+inline std::string_view symbol_of(std::string_view code) {
+  if (code == "CNY" || code == "JPY") return "¥";
+  return code == "USD" ? "$" : code == "EUR" ? "€" : code == "GBP" ? "£" : "";
+}
+
 /// Takes at most one sign and one symbol, so "(-5)" keeps a minus and is no number.
 inline written_amount split_amount(std::string_view text) {
   written_amount out{trim(text), {}};

@@ -14,6 +14,12 @@ bytes builtin_key(const query_context& context, std::string_view table, const va
   return *contracts::key_of(*context.rules->find_table(table), key);
 }
 
+/// An amount keeps its meaning if a version only begins to declare its currency.
+bool has_other_unit(const contracts::field& past, const contracts::field& present) {
+  return past.kind != present.kind || past.scale != present.scale
+         || (!past.currency.empty() && past.currency != present.currency);
+}
+
 /// Fills `changed` and `withheld`.
 void compare_fields(const contracts::table& past, const contracts::table& present,
                     bool is_migrated, api::earlier_form& form) {
@@ -29,9 +35,7 @@ void compare_fields(const contracts::table& past, const contracts::table& presen
     const auto then = past_fields.find(field);
     const bool is_key = std::ranges::count(present.key, field - present.fields.data()) > 0;
     const bool has_other_type =
-        then == past_fields.end()
-            ? !field->optional
-            : then->second->kind != field->kind || then->second->scale != field->scale;
+        then == past_fields.end() ? !field->optional : has_other_unit(*then->second, *field);
     if (has_other_type || (is_migrated && !is_key)) form.changed.push_back(field->name);
   }
 }

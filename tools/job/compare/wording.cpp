@@ -46,7 +46,7 @@ constexpr std::pair<std::string_view, std::string_view> chinese_phrases[] = {
     {"bad_cell", "单元格有错误值、未计算的公式或被合并"},
     {"does_not_fit", "不符合字段的类型或范围"},
     {"unclear_footer", "疑似合计或表尾行，但与上方各行不符"},
-    {"other_currency", "货币符号与前面的行不同"},
+    {"other_currency", "货币符号与字段或前面的行不同"},
     {"no_key", "缺少主键"},
     {"bad_characters", "含有不符合所选编码的字符"},
     {"unreadable", "无法读取"}};

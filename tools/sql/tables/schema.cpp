@@ -58,9 +58,10 @@ void add_fields(table_schema& schema, const contracts::table& table,
                                                                         : visibility::no_rows;
     schema.columns.push_back(
         {column_name(fields, i), *fields[i], readable_in, readable_in == visibility::all_rows});
-    if (const auto* holder = table.find_field(fields[i]->currency_in))
-      schema.columns.back().currency_column =
-          first_column + (std::ranges::find(fields, holder) - fields.begin());
+    const auto holder =
+        std::ranges::find(fields, fields[i]->currency_in, &contracts::field::name);
+    if (holder != fields.end())
+      schema.columns.back().currency_column = first_column + (holder - fields.begin());
   }
 }
 

@@ -72,9 +72,10 @@ table_at(client::connection& client, const contracts::table& present, block_heig
   past.declared.fields = then->fields;
   past.declared.key = then->key;
   for (auto& each : past.declared.fields)
-    if (const auto* now = present.find_renamed(each.name);
-        now != nullptr && std::ranges::count(past.form.withheld, each.name) == 0)
-      each.name = now->name;
+    for (auto* name : {&each.name, &each.currency_in})
+      if (const auto* now = present.find_renamed(*name);
+          now != nullptr && std::ranges::count(past.form.withheld, *name) == 0)
+        *name = now->name;
   return std::optional(std::move(past));
 }
 

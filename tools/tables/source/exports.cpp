@@ -60,7 +60,9 @@ export_marker::export_marker(const contracts::table& table,
     : table_(table), is_for_people_(is_for_people), footers_(names, {}) {
   using contracts::field_kind;
   for (const auto& name : names) {
-    const auto* field = table.find_field(name);
+    // The fields of an earlier version are not sorted.
+    const auto found = std::ranges::find(table.fields, name, &contracts::field::name);
+    const auto* field = found == table.fields.end() ? nullptr : &*found;
     const bool has_texts =
         field != nullptr
         && (field->kind == field_kind::text || field->kind == field_kind::one_of

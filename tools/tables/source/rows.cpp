@@ -218,6 +218,7 @@ void row_reader::bind_fields(const row_source& source) {
       if (field.name != rules_[i].rule.field) continue;
       targets_[i].kind = field.kind;
       targets_[i].is_optional = field.optional;
+      targets_[i].currency = configs::symbol_of(field.currency);
       if (has_blank_cells())
         targets_[i].values_by_label = values_by_label(source.labels, field);
       if (std::holds_alternative<xlsx::table_reader>(rows_))
@@ -311,7 +312,7 @@ void row_reader::check_currencies() {
     if (symbol.empty() || symbol == first) continue;
     cells_.problem_code = "other_currency";
     cells_.problem = "column " + rule.column + ": the amount is in " + std::string(symbol)
-                     + ", and earlier ones are in " + std::string(first)
+                     + ", but its field or an earlier row is in " + std::string(first)
                      + "; use one file for each currency";
   }
 }

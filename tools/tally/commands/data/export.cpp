@@ -119,7 +119,7 @@ exit_code export_table(export_options& options, const std::string& full_name) {
       out << (&each == columns.data() ? "" : ",") << each;
     out << line_end;
   }
-  export_marker marker(*table, columns, false);
+  export_marker marker(*past ? (*past)->declared : *table, columns, false);
   std::uint64_t count = 0;
   std::map<std::string, std::uint64_t> unreadable; // by field and cause
   std::optional<progress> bar;                     // not between rows on a terminal

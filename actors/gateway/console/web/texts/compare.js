@@ -103,7 +103,7 @@ export default {
   'row.bad_cell': ['A cell has an error or an uncalculated formula, is merged, or has no title', '单元格有错误值、未计算的公式、被合并或没有列标题'],
   'row.does_not_fit': ['Does not fit the type or range of the field', '不符合字段的类型或范围'],
   'row.unclear_footer': ['Looks like a total or a note, but does not agree with the rows above; correct or remove it', '疑似合计或表尾行，但与上方各行不符，请更正或删除'],
-  'row.other_currency': ['Has another currency symbol than earlier rows', '货币符号与前面的行不同'],
+  'row.other_currency': ['Has another currency symbol than its field or earlier rows', '货币符号与字段或前面的行不同'],
   'row.no_key': ['The key is missing', '缺少主键'],
   'row.bad_characters': ['Characters do not fit the encoding', '含有不符合所选编码的字符'],
   'row.unreadable': ['The line cannot be read', '该行无法读取'],
