@@ -322,9 +322,9 @@ void table_reader::append_change(const api::row_change& change, const client::ro
   }
   const auto first = rows.size();
   append_json(row_of_change(change), std::move(extra), rows);
-  const auto& form = change.action == "store" ? change.after_form : change.before_form;
-  for (std::size_t i = 0; form && i < used_.size(); ++i)
-    if (std::ranges::count(form->changed, schema_.columns[used_[i]].field.name) > 0)
+  const auto& earlier = change.action == "store" ? change.after_form : change.before_form;
+  for (std::size_t i = 0; earlier && i < used_.size(); ++i)
+    if (std::ranges::count(earlier->changed, schema_.columns[used_[i]].field.name) > 0)
       rows[first + i] = make_datum(kind::hidden, earlier_version_cause);
 }
 
