@@ -241,7 +241,8 @@ END
   db "insert into calls (no, logged) values (3, '2026-11-05 00:30:00.0001$(! is sqlite || echo Z)')"
   db "insert into calls (no, began) values (4, '$(is postgresql && echo infinity || echo '0000-00-00 00:00:00')')"
   once 1
-  out_satisfies '.refused == 2'
+  out_satisfies '.refused == 1'
+  chain_has calls '.[2].logged | endswith(":30:00.000100Z")'
 }
 
 scenario mirrors_follow_contracts_and_rights
