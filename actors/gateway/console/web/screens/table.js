@@ -119,12 +119,13 @@ function SortedRows({ table, view, after }) {
       ${sort && kindOf(table, sort.replace(/^-/, '')) === 'text' && html`<p class="muted">${t('sort.texts')}</p>`}`}`;
 }
 
-/** Leaves out the fields that SQL may be unable to read, and says so in a workbook. */
+/** Leaves out the fields that SQL may be unable to read. A workbook says so, and so do the returned warnings. */
 async function saveSelection(table, { sort, conditions }, format, options) {
   const leftOut = table.columns.filter((name) => fieldOf(table.hidden, name) || isEncrypted(table.fields[name]));
   const query = sortedRows(table, table.columns.filter((name) => !leftOut.includes(name)), conditions, sort);
   const warnings = leftOut.length ? [t('note.left_out', { names: list(leftOut.map((name) => labelOf(table, name))) })] : [];
   await saveWorkbook(table, query, await runSql({ query: `${query} LIMIT 0` }, options), options, warnings, format);
+  return warnings;
 }
 
 export function TableRows({ parts: [name], query: { after, sort, ...conditions } }) {
@@ -134,7 +135,8 @@ export function TableRows({ parts: [name], query: { after, sort, ...conditions }
   // The form would not show such a condition, so the rows would seem to be all.
   const isBroken = described.data && !filtersOf(described.data, conditions);
 
-  const save = (format) => workbook.start((options) => saveSelection(described.data, view, format, options));
+  const [warnings, setWarnings] = useState([]);
+  const save = (format) => workbook.start((options) => saveSelection(described.data, view, format, options).then(setWarnings));
 
   const actions = described.data && !isBroken && html`
     <span class="muted">${t('rows.total', { n: described.data.records })}</span>
@@ -143,6 +145,7 @@ export function TableRows({ parts: [name], query: { after, sort, ...conditions }
   return html`
     <${TablePage} name=${name} table=${described.data} tab="rows" conditions=${conditions} actions=${actions}>
       <${JobState} of=${workbook} />
+      ${warnings.map((text) => html`<p class="notice warn" role="status" translate=${false}>${text}</p>`)}
       <${Loaded} from=${described}>${(table) => html`
         <${Filter} table=${table} ...${view} />
         ${isBroken ? html`<${Problem} error=${{ code: 'bad_link' }} />` : html`
