@@ -91,6 +91,19 @@ BOOST_AUTO_TEST_CASE(records_that_resemble_footers_stay) {
              == "a|5| Total|5| ");
 }
 
+BOOST_AUTO_TEST_CASE(an_unclear_line_is_neither_dropped_nor_stored) {
+  const std::string rows = "id,n,note\na,100,x\nb,50,y\n", kept = "a|100|x| b|50|y| ";
+  BOOST_TEST(records(rows + "Total Energies,150,oil\n") == kept + "! ");
+  BOOST_TEST(records(rows + "Total,151,CNY\n") == kept + "! ");
+  BOOST_TEST(records(rows + "Total 2026,150,\n") == kept + "-4");
+  BOOST_TEST(records(rows + "Notebook: X1,,new\n") == kept + "Notebook: X1||new| ");
+  BOOST_TEST(records(rows + "合计,150,\n注塑机: A,9,\n") == kept + "注塑机: A|9|| -4");
+  BOOST_TEST(records(rows + "小计,150,\n审核人 李娜,,\n财务：王五,,\n") == kept + "! -4-5");
+  BOOST_TEST(records(rows + "小计,150,\nc,5,\n合计,5,\n") == kept + "c|5|| ! -4");
+  BOOST_TEST(records("id,n,m\na,100,1\nb,-30,2\n合计,75,3\n") == "a|100|1| b|-30|2| ! ");
+  BOOST_TEST(records("id    n\na     1\n(1 row)\n") == "a|1| ");
+}
+
 BOOST_AUTO_TEST_CASE(other_separators_count_only_without_a_usual_one) {
   BOOST_TEST(records("a|b\n1,5|2\n") == "1,5|2| ");
   BOOST_TEST(records("a\x01z\n1\x01x\n") == "1|x| ");

@@ -24,11 +24,23 @@ constexpr std::string_view note_starts[] = {
     "打印",       "导出",       "製表",      "審核", "preparedby", "reviewedby", "reviewer",
     "approvedby", "checkedby",  "signature", "note"};
 
+constexpr std::string_view note_ends[] = {"",     "人",   "者", "单位", "部门",
+                                          "时间", "日期", "意", "释",   "s"};
+
+/// Not for a word that only begins like one, such as "notebook".
+bool is_note_word(std::string_view word) {
+  return std::ranges::any_of(note_starts, [&](std::string_view each) {
+    return word.starts_with(each)
+           && std::ranges::count(note_ends, word.substr(each.size())) > 0;
+  });
+}
+
 /// What the first cell of a row says.
 struct row_label {
   bool is_total = false;
   bool is_chinese = false;
-  bool is_exact = false; ///< "Total", but not "Total Energies" or "浙江小计"
+  bool is_exact = false;    ///< "Total", but not "Total Energies" or "浙江小计"
+  bool names_group = false; ///< "浙江小计"
   bool is_subtotal = false;
   bool is_note = false;
   bool has_colon = false;
@@ -36,32 +48,33 @@ struct row_label {
 };
 
 row_label label_in(std::string_view content) {
-  constexpr std::size_t max_label_bytes = 60, max_note_suffix_bytes = 6; // as in 打印时间
+  constexpr std::size_t max_label_bytes = 60;
   const auto colon = std::min(content.find(':'), content.find("："));
   const auto head =
       trim(content.substr(0, std::min({colon, content.find('('), content.find("（")})));
-  if (head.empty() || head.size() > max_label_bytes || configs::is_digit(head.back()))
-    return {};
+  if (head.empty() || head.size() > max_label_bytes) return {};
+  if (configs::is_digit(head.back()) && head.find(' ') == head.npos) return {}; // most keys
   const auto lower = to_lower(head);
   auto word = boost::erase_all_copy(lower, "\u3000");
   std::erase(word, ' ');
   row_label out;
   out.has_colon = colon != content.npos;
-  out.is_signature = word.ends_with("人") || word.ends_with("by");
-  out.is_chinese = std::ranges::any_of(chinese_totals, [&](std::string_view each) {
-    return word.starts_with(each) || word.ends_with(each);
-  });
+  const auto first_word = lower.substr(0, lower.find(' '));
+  const bool has_name = first_word.ends_with("人") && is_note_word(first_word); // 审核人 李娜
+  out.is_signature = has_name || word.ends_with("人") || word.ends_with("by");
+  out.names_group =
+      std::ranges::any_of(chinese_totals, [&](auto each) { return word.ends_with(each); });
+  out.is_chinese = out.names_group || std::ranges::any_of(chinese_totals, [&](auto each) {
+                     return word.starts_with(each);
+                   });
   out.is_exact =
       std::ranges::count(chinese_totals, word) + std::ranges::count(english_totals, word) > 0;
   out.is_total = out.is_chinese || out.is_exact
                  || std::ranges::any_of(english_totals, [&](std::string_view each) {
-                      return lower.substr(0, lower.find(' ')) == each
-                             || lower.substr(lower.rfind(' ') + 1) == each;
+                      return first_word == each || lower.substr(lower.rfind(' ') + 1) == each;
                     });
   out.is_subtotal = !out.is_exact || word.starts_with("小") || word.starts_with("sub");
-  out.is_note = std::ranges::any_of(note_starts, [&](std::string_view each) {
-    return word.starts_with(each) && word.size() <= each.size() + max_note_suffix_bytes;
-  });
+  out.is_note = has_name || is_note_word(word);
   return out;
 }
 
@@ -156,9 +169,11 @@ std::string footer_finder::sum_text(billionths sum) {
   return (sum < 0 ? "-" : "") + digits;
 }
 
-/// A total covers the rows since the header or since any earlier total.
+/// A subtotal covers the rows since the header or any earlier total. Another total does not
+/// begin at a subtotal.
 footer_finder::total_check footer_finder::check_total(const text::text_row& row,
-                                                      std::size_t label_at) const {
+                                                      std::size_t label_at,
+                                                      bool is_subtotal) const {
   total_check out;
   std::string doubt; // counts only if no other cell agrees
   for (auto i = label_at + 1; i < row.cells.size(); ++i) {
@@ -168,17 +183,19 @@ footer_finder::total_check footer_finder::check_total(const text::text_row& row,
     const auto& above = sums_[i];
     // A total in cents can be rounded, and any other can have the residues of a spreadsheet.
     const billionths margin = *stated % (billion / 100) == 0 ? billion / 200 : 1000;
-    const auto start = above.starts.lower_bound(above.sum - *stated - margin);
+    const auto& starts = is_subtotal ? above.starts : above.table_starts;
+    const auto start = starts.lower_bound(above.sum - *stated - margin);
     const bool is_count =
         *stated % billion == 0 && record_starts_.contains(records_ - *stated / billion);
-    const bool is_sum = start != above.starts.end() && *start < above.sum - *stated + margin;
+    const bool is_sum = start != starts.end() && *start < above.sum - *stated + margin;
     // Zero is also the sum of no rows, so it proves nothing.
     if (is_sum && *stated == 0 && above.sum != 0) continue;
     if (above.numbers > 0 ? is_sum : is_count && *stated > 0) {
       ++out.agreeing;
       continue;
     }
-    const bool may_be_average = *stated >= above.least && *stated <= above.most;
+    const bool may_be_average =
+        above.least >= 0 && *stated >= above.least && *stated <= above.most;
     auto& into = is_count || may_be_average || !above.is_used ? doubt : out.problem;
     if (!into.empty()) continue;
     into = "column " + above.name + " says " + sum_text(*stated)
@@ -198,15 +215,20 @@ footer_finder::judgement footer_finder::judge(const text::text_row& row) const {
     return why + "; correct or remove it, or read it as a record with --keep-footers";
   };
   if (label.is_total) {
-    const auto checked = check_total(row, at);
+    const auto checked = check_total(row, at, label.is_subtotal);
     const bool is_likely = (label.is_chinese && label.is_exact)
                            || (checked.texts == 0 && (label.is_chinese || label.is_exact));
+    const bool is_plain_label = label.is_exact || label.names_group;
     // A single row has the same amount too often.
-    if (checked.problem.empty() && (is_likely || records_ > 1))
+    if (checked.problem.empty()
+        && (is_likely || (records_ > 1 && (is_plain_label || checked.texts == 0))))
       return {role::total, "", !label.is_subtotal};
-    if (is_likely)
+    if (is_likely || (records_ > 1 && is_plain_label))
       return {role::unclear, refusal("this looks like a total, but " + checked.problem),
               !label.is_subtotal};
+    if (records_ > 1 && checked.problem.empty())
+      return {role::unclear,
+              refusal("this has the sum of the rows above, and texts like a record")};
   }
   if (label.is_note && is_below_table_ && (label.has_colon || label.is_signature))
     return {role::note};
@@ -216,8 +238,8 @@ footer_finder::judgement footer_finder::judge(const text::text_row& row) const {
       return {role::note};
     return {role::unclear, refusal("this looks like a note below the table")};
   }
-  if (is_below_table_ && !has_number(row))
-    return {role::unclear, refusal("this line follows the total and has no number")};
+  if (is_below_total_ && !has_number(row))
+    return {role::unclear, refusal("this line follows a total and has no number")};
   return {};
 }
 
@@ -255,6 +277,8 @@ bool footer_finder::leaves_out(text::text_row& row) {
     if (record_starts_.insert(records_).second)
       for (auto& each : sums_)
         if (each.numbers > 0) each.starts.insert(each.sum);
+    for (auto& each : sums_)
+      if (judged.ends_table) each.table_starts.insert(each.sum);
   }
   if (judged.is == role::unclear) {
     row.problem = std::move(judged.problem);

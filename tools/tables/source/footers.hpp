@@ -52,8 +52,9 @@ private:
     std::string name;
     bool decimal_comma = false, is_used = false;
     billionths sum = 0, least = 0, most = 0;
-    std::size_t numbers = 0, others = 0; ///< cells
-    std::set<billionths> starts{0};      ///< `sum` at each earlier total
+    std::size_t numbers = 0, others = 0;  ///< cells
+    std::set<billionths> starts{0};       ///< `sum` at each earlier total
+    std::set<billionths> table_starts{0}; ///< the same without subtotals
   };
   struct total_check {
     std::size_t agreeing = 0, texts = 0; ///< cells
@@ -61,7 +62,8 @@ private:
   };
 
   judgement judge(const text::text_row& row) const;
-  total_check check_total(const text::text_row& row, std::size_t label_at) const;
+  total_check check_total(const text::text_row& row, std::size_t label_at,
+                          bool is_subtotal) const;
   std::optional<billionths> number_at(const text::text_row& row, std::size_t at) const;
   bool has_number(const text::text_row& row) const;
   void add(const text::text_row& row);

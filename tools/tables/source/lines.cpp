@@ -102,6 +102,11 @@ result<bool> line_reader::finish() {
   return false;
 }
 
+/// As psql writes it below its rows.
+static bool is_row_count(std::string_view line, std::uint64_t rows) {
+  return trim(line) == "(" + std::to_string(rows) + (rows == 1 ? " row)" : " rows)");
+}
+
 void line_reader::split_separated(text::text_row& out) const {
   for (std::string_view rest = row_;;) {
     const auto end = std::min(rest.find(form_.separator), rest.size());
@@ -193,7 +198,8 @@ result<bool> line_reader::next(text::text_row& out) {
     out.line = std::exchange(held_line_, line_);
     if (!had_row) continue;
     const bool is_rule = rows_ == 0 && row_.find_first_not_of("-= ") == row_.npos;
-    if (is_aligned() && (is_rule || configs::is_blank(row_))) continue;
+    if (is_aligned() && (is_rule || configs::is_blank(row_) || is_row_count(row_, rows_)))
+      continue;
     ++rows_;
     split(out);
     return true;

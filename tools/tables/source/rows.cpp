@@ -219,6 +219,8 @@ void row_reader::bind_fields(const row_source& source) {
       targets_[i].kind = field.kind;
       targets_[i].is_optional = field.optional;
       targets_[i].currency = configs::symbol_of(field.currency);
+      for (const auto& other : rules_)
+        if (other.rule.field == field.currency_in) targets_[i].currency_rule = other;
       if (has_blank_cells())
         targets_[i].values_by_label = values_by_label(source.labels, field);
       if (std::holds_alternative<xlsx::table_reader>(rows_))
@@ -307,13 +309,18 @@ void row_reader::check_currencies() {
     const auto& rule = rules_[i].rule;
     if (rule.as != configs::reading_as::number || rule.column.empty() || rule.values) continue;
     const auto symbol = configs::split_amount(cells_.cells[rules_[i].column]).currency;
+    if (symbol.empty()) continue;
     auto& first = targets_[i].currency;
+    if (const auto& holder = targets_[i].currency_rule) {
+      const auto code = read_cell(*holder, contracts::field_kind::text, cells_);
+      first = code && *code ? configs::symbol_of(**code) : std::string_view();
+    }
     if (first.empty()) first = symbol;
-    if (symbol.empty() || symbol == first) continue;
+    if (symbol == first) continue;
     cells_.problem_code = "other_currency";
     cells_.problem = "column " + rule.column + ": the amount is in " + std::string(symbol)
                      + ", but its field or an earlier row is in " + std::string(first)
-                     + "; use one file for each currency";
+                     + "; correct it, or use one file for each currency";
   }
 }
 

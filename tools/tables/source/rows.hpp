@@ -108,7 +108,8 @@ private:
     std::optional<contracts::field_kind> kind;
     bool is_optional = false;
     configs::translation values_by_label;
-    std::string_view currency; ///< the first symbol in its column
+    std::string_view currency; ///< the declared symbol, or else the first in its column
+    std::optional<bound_rule> currency_rule; ///< of the field that holds its currency
   };
   table_reader rows_;
   std::vector<std::string> columns_;
