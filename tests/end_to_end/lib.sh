@@ -47,6 +47,12 @@ expect() {
 # out_has TEXT..., err_has TEXT...: the output of the last `expect` contains all texts.
 out_has() { file_has "$scratch/out" "$@"; }
 err_has() { file_has "$scratch/err" "$@"; }
+out_lacks() {
+  local text
+  for text in "$@"; do
+    ! grep -qaF -e "$text" "$scratch/out" || fail "unexpected '$text' in: $(head -c 2000 "$scratch/out")"
+  done
+}
 file_has() {
   local file=$1 text
   shift
