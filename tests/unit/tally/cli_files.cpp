@@ -81,6 +81,17 @@ BOOST_AUTO_TEST_CASE(a_total_that_does_not_agree_is_refused) {
   BOOST_TEST(records(rows + "合计,30.50\n李娜,\n") == kept + "! -4");
 }
 
+BOOST_AUTO_TEST_CASE(a_sum_that_misses_a_row_does_not_pass_for_an_average) {
+  const std::string rows = "id,count,price,amount\na,1,10,10\nb,2,20,40\n",
+                    kept = "a|1|10|10| b|2|20|40| ";
+  for (const std::string line : {"合计,3,,40", "合计,3,,10", "合计,3,16.68,50"})
+    BOOST_TEST(records(rows + line) == kept + "! ");
+  for (const std::string line : {"合计,3,15,50", "合计,3,16.67,50"})
+    BOOST_TEST(records(rows + line) == kept + "-4");
+  BOOST_TEST(records(rows + "小计,3,15,50\nc,4,12,48\n小计,4,12,\n合计,7,14,")
+             == kept + "c|4|12|48| -4-6-7");
+}
+
 BOOST_AUTO_TEST_CASE(records_that_resemble_footers_stay) {
   BOOST_TEST(records("id,n\na,5\nTotal Energies,5\n审核,6\n")
              == "a|5| Total Energies|5| 审核|6| ");

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <boost/algorithm/string/erase.hpp>
 #include <boost/json.hpp>
+#include <cmath>
 
 namespace tallymesh::tally {
 
@@ -169,6 +170,37 @@ std::string footer_finder::sum_text(billionths sum) {
   return (sum < 0 ? "-" : "") + digits;
 }
 
+/// The mean of its column, or a weighted one: the quotient of two other cells, also in percent.
+bool footer_finder::is_average(const text::text_row& row, std::size_t at,
+                               billionths stated) const {
+  constexpr std::size_t max_operands = 32; // each pair of them is tried
+  const auto& above = sums_[at];
+  if (stated < above.least || stated > above.most) return false;
+  std::int64_t last_digit = billion;
+  while (stated % last_digit != 0)
+    last_digit /= 10;
+  const auto is_quotient = [&](long double dividend, long double divisor) {
+    return divisor != 0
+           && std::abs(dividend / divisor - static_cast<long double>(stated))
+                  <= last_digit / 2.0L + 1;
+  };
+  for (const auto& start : {partial_sum(), above.before_table, above.before_group})
+    if (is_quotient(static_cast<long double>(above.sum - start.sum),
+                    above.numbers - start.numbers))
+      return true;
+  std::vector<long double> operands;
+  for (std::size_t i = 0; i < row.cells.size() && operands.size() < max_operands; ++i)
+    if (const auto number = number_at(row, i); number && i != at)
+      operands.push_back(static_cast<long double>(*number));
+  for (const auto& dividend : operands)
+    for (const auto& divisor : operands)
+      if (&dividend != &divisor
+          && (is_quotient(dividend * billion, divisor)
+              || is_quotient(dividend * billion * 100, divisor)))
+        return true;
+  return false;
+}
+
 /// A subtotal covers the rows since the header or any earlier total. Another total does not
 /// begin at a subtotal.
 footer_finder::total_check footer_finder::check_total(const text::text_row& row,
@@ -194,9 +226,9 @@ footer_finder::total_check footer_finder::check_total(const text::text_row& row,
       ++out.agreeing;
       continue;
     }
-    const bool may_be_average =
-        above.least >= 0 && *stated >= above.least && *stated <= above.most;
-    auto& into = is_count || may_be_average || !above.is_used ? doubt : out.problem;
+    if (!out.problem.empty()) continue;
+    auto& into =
+        is_count || !above.is_used || is_average(row, i, *stated) ? doubt : out.problem;
     if (!into.empty()) continue;
     into = "column " + above.name + " says " + sum_text(*stated)
            + ", and the rows above add up to " + sum_text(above.sum);
@@ -277,8 +309,12 @@ bool footer_finder::leaves_out(text::text_row& row) {
     if (record_starts_.insert(records_).second)
       for (auto& each : sums_)
         if (each.numbers > 0) each.starts.insert(each.sum);
-    for (auto& each : sums_)
-      if (judged.ends_table) each.table_starts.insert(each.sum);
+    for (auto& each : sums_) {
+      each.before_group = {each.sum, each.numbers};
+      if (!judged.ends_table) continue;
+      each.table_starts.insert(each.sum);
+      each.before_table = each.before_group;
+    }
   }
   if (judged.is == role::unclear) {
     row.problem = std::move(judged.problem);

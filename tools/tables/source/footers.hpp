@@ -48,13 +48,18 @@ private:
     std::string problem{};
     bool ends_table = false; ///< a total that is no subtotal
   };
+  struct partial_sum {
+    billionths sum = 0;
+    std::size_t numbers = 0;
+  };
   struct column_sum {
     std::string name;
     bool decimal_comma = false, is_used = false;
     billionths sum = 0, least = 0, most = 0;
-    std::size_t numbers = 0, others = 0;  ///< cells
-    std::set<billionths> starts{0};       ///< `sum` at each earlier total
-    std::set<billionths> table_starts{0}; ///< the same without subtotals
+    std::size_t numbers = 0, others = 0;    ///< cells
+    std::set<billionths> starts{0};         ///< `sum` at each earlier total
+    std::set<billionths> table_starts{0};   ///< the same without subtotals
+    partial_sum before_group, before_table; ///< at the last total; the same without subtotals
   };
   struct total_check {
     std::size_t agreeing = 0, texts = 0; ///< cells
@@ -65,6 +70,7 @@ private:
   total_check check_total(const text::text_row& row, std::size_t label_at,
                           bool is_subtotal) const;
   std::optional<billionths> number_at(const text::text_row& row, std::size_t at) const;
+  bool is_average(const text::text_row& row, std::size_t at, billionths stated) const;
   bool has_number(const text::text_row& row) const;
   void add(const text::text_row& row);
   static std::string sum_text(billionths sum);
