@@ -92,6 +92,15 @@ BOOST_AUTO_TEST_CASE(a_sum_that_misses_a_row_does_not_pass_for_an_average) {
              == kept + "c|4|12|48| -4-6-7");
 }
 
+BOOST_AUTO_TEST_CASE(a_total_can_follow_a_running_number_or_the_name_of_its_group) {
+  const std::string rows = "id,name,amount\n1,x,10\n2,y,20\n", kept = "1|x|10| 2|y|20| ";
+  for (const std::string line : {"3,合计,30", "浙江,小计,30", "3,Total,30"})
+    BOOST_TEST(records(rows + line) == kept + "-4");
+  BOOST_TEST(records(rows + "3,合计,31") == kept + "! ");
+  BOOST_TEST(records(rows + "3,Total,31") == kept + "3|Total|31| ");
+  BOOST_TEST(records("id,word\n1,合计\n") == "1|合计| ");
+}
+
 BOOST_AUTO_TEST_CASE(records_that_resemble_footers_stay) {
   BOOST_TEST(records("id,n\na,5\nTotal Energies,5\n审核,6\n")
              == "a|5| Total Energies|5| 审核|6| ");
@@ -112,6 +121,7 @@ BOOST_AUTO_TEST_CASE(an_unclear_line_is_neither_dropped_nor_stored) {
   BOOST_TEST(records(rows + "小计,150,\n审核人 李娜,,\n财务：王五,,\n") == kept + "! -4-5");
   BOOST_TEST(records(rows + "小计,150,\nc,5,\n合计,5,\n") == kept + "c|5|| ! -4");
   BOOST_TEST(records("id,n,m\na,100,1\nb,-30,2\n合计,75,3\n") == "a|100|1| b|-30|2| ! ");
+  BOOST_TEST(records("id,n,note\na,100,CNY\nTotal,100,CNY\n") == "a|100|CNY| ! ");
   BOOST_TEST(records("id    n\na     1\n(1 row)\n") == "a|1| ");
 }
 

@@ -107,8 +107,10 @@ void export_marker::mark(std::vector<std::optional<std::string>>& cells) {
       cells[i] = with_text_mark(*cells[i]);
     row.cells.push_back(cells[i] ? std::string_view(*cells[i]) : "");
   }
-  for (std::size_t i = 0; i < cells.size() && !footers_.is_record(row); ++i)
-    if (!row.cells[i].empty()) row.cells[i] = cells[i].emplace(with_text_mark(row.cells[i]));
+  for (std::size_t i = 0; i < cells.size() && !footers_.is_record(row); ++i) {
+    const auto at = footer_finder::label_cell(row);
+    row.cells[at] = cells[at].emplace(with_text_mark(row.cells[at]));
+  }
   footers_.leaves_out(row);
 }
 

@@ -36,7 +36,7 @@ bool is_note_word(std::string_view word) {
   });
 }
 
-/// What the first cell of a row says.
+/// What a cell says about its row.
 struct row_label {
   bool is_total = false;
   bool is_chinese = false;
@@ -77,6 +77,13 @@ row_label label_in(std::string_view content) {
   out.is_subtotal = !out.is_exact || word.starts_with("小") || word.starts_with("sub");
   out.is_note = has_name || is_note_word(word);
   return out;
+}
+
+/// Excludes most cells faster than `label_in`.
+bool may_name_total(std::string_view content) {
+  constexpr std::string_view parts[] = {"计", "計", "总", "otal", "OTAL"};
+  return std::ranges::any_of(parts,
+                             [&](auto each) { return content.find(each) != content.npos; });
 }
 
 /// Also true for a dash, and for a cell that is merged with the label.
@@ -212,6 +219,7 @@ footer_finder::total_check footer_finder::check_total(const text::text_row& row,
     const auto stated = number_at(row, i);
     out.texts += !stated && !says_nothing(row, i);
     if (!stated) continue;
+    ++out.numbers;
     const auto& above = sums_[i];
     // A total in cents can be rounded, and any other can have the residues of a spreadsheet.
     const billionths margin = *stated % (billion / 100) == 0 ? billion / 200 : 1000;
@@ -239,14 +247,37 @@ footer_finder::total_check footer_finder::check_total(const text::text_row& row,
   return out;
 }
 
+/// A running number or the name of a group can come before the word: "浙江, 小计, 30.50".
+std::size_t footer_finder::label_cell(const text::text_row& row) {
+  constexpr std::size_t max_cells_before = 2;
+  const auto first = first_filled(row);
+  for (auto at = first + 1; at < row.cells.size() && at <= first + max_cells_before; ++at) {
+    if (!may_name_total(row.cells[at]) || !label_in(row.cells[at]).is_exact) continue;
+    const auto leading = label_in(row.cells[first]);
+    return leading.is_total || leading.is_note ? first : at;
+  }
+  return first;
+}
+
 footer_finder::judgement footer_finder::judge(const text::text_row& row) const {
-  const auto at = first_filled(row);
+  const auto at = label_cell(row);
   if (at == row.cells.size()) return {};
   const auto label = label_in(row.cells[at]);
   const auto refusal = [](const std::string& why) {
     return why + "; correct or remove it, or read it as a record with --keep-footers";
   };
-  if (label.is_total) {
+  if (at != first_filled(row)) {
+    // Here the word can also be a value of a record, so the numbers decide.
+    const auto checked = check_total(row, at, true);
+    if (checked.problem.empty() && (label.is_chinese || (records_ > 1 && checked.texts == 0)))
+      return {role::total, "", !label.is_subtotal};
+    if (checked.problem.empty())
+      return {role::unclear,
+              refusal("this has the sum of the rows above, and texts like a record")};
+    if (label.is_chinese && checked.numbers > 0)
+      return {role::unclear, refusal("this looks like a total, but " + checked.problem),
+              !label.is_subtotal};
+  } else if (label.is_total) {
     const auto checked = check_total(row, at, label.is_subtotal);
     const bool is_likely = (label.is_chinese && label.is_exact)
                            || (checked.texts == 0 && (label.is_chinese || label.is_exact));
@@ -258,7 +289,7 @@ footer_finder::judgement footer_finder::judge(const text::text_row& row) const {
     if (is_likely || (records_ > 1 && is_plain_label))
       return {role::unclear, refusal("this looks like a total, but " + checked.problem),
               !label.is_subtotal};
-    if (records_ > 1 && checked.problem.empty())
+    if ((records_ > 1 || is_plain_label) && checked.problem.empty())
       return {role::unclear,
               refusal("this has the sum of the rows above, and texts like a record")};
   }
@@ -323,7 +354,7 @@ bool footer_finder::leaves_out(text::text_row& row) {
   }
   if (found_.count++ < max_listed)
     found_.first.push_back({row.line,
-                            valid_utf8(row.cells[first_filled(row)].substr(0, max_text_bytes)),
+                            valid_utf8(row.cells[label_cell(row)].substr(0, max_text_bytes)),
                             judged.is == role::total});
   return true;
 }

@@ -17,7 +17,7 @@ constexpr std::string_view unclear_footer = "unclear_footer";
 struct footer_list {
   struct entry {
     std::size_t line = 0;
-    std::string text; ///< the beginning of its first cell
+    std::string text; ///< the beginning of its label
     bool is_total = false;
   };
   std::vector<entry> first; ///< at most 20
@@ -38,6 +38,8 @@ public:
   bool leaves_out(text::text_row& row);
   /// Whether the row would be a record if it came next.
   bool is_record(const text::text_row& row) const { return judge(row).is == role::record; }
+  /// The cell by which a row that is not blank is judged.
+  static std::size_t label_cell(const text::text_row& row);
   const footer_list& found() const { return found_; }
 
 private:
@@ -62,7 +64,7 @@ private:
     partial_sum before_group, before_table; ///< at the last total; the same without subtotals
   };
   struct total_check {
-    std::size_t agreeing = 0, texts = 0; ///< cells
+    std::size_t numbers = 0, agreeing = 0, texts = 0; ///< cells
     std::string problem;
   };
 
