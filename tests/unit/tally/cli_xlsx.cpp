@@ -336,6 +336,9 @@ BOOST_AUTO_TEST_CASE(a_cover_and_a_sheet_without_the_headings_are_skipped) {
   BOOST_TEST(read(with_first(row({"x", "y", "z"}))) == "1:x|y|z|");
   BOOST_TEST(read(with_first(row({"x", "y", "z"})), {"", 0, {"id", "a"}}) == "1:id|a|b|");
   BOOST_TEST(read(with_first(row({"id", "a"})), {"", 0, {"id", "a", "b"}}) == "1:id|a|");
+  const xlsx::sheet_choice with_key{"", 0, {"id", "a", "b"}, {"id"}};
+  BOOST_TEST(read(with_first(row({"id", "a"})), with_key) == "1:id|a|");
+  BOOST_TEST(read(with_first(row({"a", "b"})), with_key) == "1:id|a|b|");
 }
 
 BOOST_AUTO_TEST_CASE(the_header_is_found_below_titles_or_chosen) {

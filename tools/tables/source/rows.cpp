@@ -108,17 +108,19 @@ result<table_reader> open_table(text::text_stream text, row_format format,
   return table_reader(std::move(csv));
 }
 
-/// The headings by which the sheet with the data is recognised.
-static std::vector<std::string> headings_for(const row_source& source, const mapping* map) {
+/// The headings by which the sheet with the data is recognised: all of a mapping, or else those
+/// of `fields`.
+static std::vector<std::string> headings_for(const row_source& source, const mapping* map,
+                                             const std::vector<contracts::field>& fields) {
   std::vector<std::string> out;
   for (const auto& each : source.rules)
     out.push_back(each.column);
   for (std::size_t i = 0; map != nullptr && i < map->rules().size(); ++i)
     out.push_back(map->rules()[i].rule.column);
   if (!out.empty()) return out;
-  for (const auto& each : source.fields)
+  for (const auto& each : fields)
     out.push_back(each.name);
-  for (const auto& each : fields_by_label(source.labels, source.fields))
+  for (const auto& each : fields_by_label(source.labels, fields))
     out.push_back(each.first);
   return out;
 }
@@ -135,7 +137,9 @@ static result<table_reader> open_table(const row_source& source, const mapping* 
   TALLYMESH_TRY(const bool has_sheets, is_workbook(source));
   if (has_sheets) {
     TALLYMESH_TRY(const auto plain, plain_file_of(source.file));
-    const xlsx::sheet_choice wanted{source.sheet, source.header_row, headings_for(source, map)};
+    const xlsx::sheet_choice wanted{source.sheet, source.header_row,
+                                    headings_for(source, map, source.fields),
+                                    headings_for(source, map, source.key)};
     TALLYMESH_TRY(auto sheet, xlsx::table_reader::open(file_name(source), plain.path, wanted));
     return table_reader(std::move(sheet));
   }
@@ -173,6 +177,9 @@ static result<row_reader> open_with_mapping(const row_source& source) {
 void row_source::set_target(const contracts::table& table) {
   fields = table.fields;
   labels = table.labels;
+  key.clear();
+  for (const auto number : table.key)
+    key.push_back(table.fields[number]);
   for (const auto& alias : table.aliases)
     if (const auto* field = table.find_renamed(alias.first))
       fields.emplace_back(*field).name = alias.first;

@@ -42,8 +42,9 @@ struct row_source {
   std::vector<configs::field_rule> rules;
   contracts::label_map labels{}; ///< without a mapping, they can stand for fields and choices
   bool keeps_footers = false;    ///< totals and notes are records too
+  std::vector<contracts::field> key{}; ///< those of `fields` that identify a row
 
-  /// Sets `fields` and `labels`.
+  /// Sets `fields`, `labels` and `key`.
   void set_target(const contracts::table& table);
 
   /// Declares FILE and the options.

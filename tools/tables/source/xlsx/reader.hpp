@@ -9,7 +9,8 @@ namespace tallymesh::tally::xlsx {
 struct sheet_choice {
   std::string name;           ///< empty: the visible sheet that has the table
   std::size_t header_row = 0; ///< with the names of the columns, from 1; 0: it is searched
-  std::vector<std::string> headings{}; ///< that the table may have, if they are known
+  std::vector<std::string> headings{};     ///< that the table may have, if they are known
+  std::vector<std::string> key_headings{}; ///< those of them that it needs
 };
 
 class table_reader {
