@@ -93,21 +93,31 @@ return {
                  started_by = node, started = datetime },
       labels = { order_id = { zh = "工单号" }, subject = { zh = "主题" }, province = { zh = "省份" },
                  quantity = { zh = "数量" }, state = { zh = "状态" }, result = { zh = "结果" },
-                 passed_on = { zh = "已下发" }, started = { zh = "发起时间" } },
+                 passed_on = { zh = "已下发" }, steps = { zh = "步骤数" }, started_by = { zh = "发起节点" },
+                 started = { zh = "发起时间" }, ["result.done"] = { zh = "完成" }, ["result.failed"] = { zh = "失败" },
+                 ["state.new"] = { zh = "新建" }, ["state.processed"] = { zh = "已处理" },
+                 ["state.rejected"] = { zh = "已驳回" }, ["state.received"] = { zh = "已接收" },
+                 ["state.done"] = { zh = "已完成" }, ["state.failed"] = { zh = "已失败" },
+                 ["state.filed"] = { zh = "已归档" }, ["state.cancelled"] = { zh = "已撤销" } },
       index  = { {"state"}, {"province", "state"} },
       read   = readers,
     },
     steps = {
+      label  = { en = "Steps", zh = "工单步骤" },
       key    = { "province", "order_id", "step" },
       fields = { province = node, order_id = order_id, step = int64{min=1},
                  action = one_of{"start", "change", "process", "reject", "receive", "answer", "file", "cancel"},
                  state = state, node = node, account = text{max=64}, note = optional(note),
                  time = datetime },
+      labels = { province = { zh = "省份" }, order_id = { zh = "工单号" }, step = { zh = "步骤" },
+                 action = { zh = "操作" }, state = { zh = "状态" }, node = { zh = "节点" },
+                 account = { zh = "账号" }, note = { zh = "备注" }, time = { zh = "时间" } },
       read   = readers,
     },
   },
   actions = {
     start = {
+      label = { en = "Start", zh = "发起" },
       doc = "Level 1 starts an order for a province.", may = { "level1" },
       params = { province = node, order_id = order_id, subject = subject, quantity = quantity,
                  note = optional(note) },
@@ -118,6 +128,7 @@ return {
                started_by = ctx.author.node, started = datetime(ctx.time) }, p.note)
       end },
     change = {
+      label = { en = "Change", zh = "变更" },
       doc = "Level 1 changes an order, which then starts again.", may = { "level1" },
       params = { province = node, order_id = order_id, subject = optional(subject), quantity = quantity,
                  note = note },
@@ -125,6 +136,7 @@ return {
         advance(ctx, "change", p, { state = "new", subject = p.subject, quantity = p.quantity, result = none })
       end },
     process = {
+      label = { en = "Process", zh = "处理" },
       doc = "Level 2 has processed an order, and passes it on to the province.", may = { "level2" },
       params = { province = node, order_id = order_id, note = note },
       run = function(ctx, p)
@@ -132,6 +144,7 @@ return {
         advance(ctx, "process", p, { state = "processed", passed_on = true })
       end },
     reject = {
+      label = { en = "Reject", zh = "驳回" },
       doc = "Level 2 rejects an order, with a reason.", may = { "level2" },
       params = { province = node, order_id = order_id, note = note },
       run = function(ctx, p)
@@ -139,18 +152,22 @@ return {
         advance(ctx, "reject", p, { state = "rejected" })
       end },
     receive = {
+      label = { en = "Receive", zh = "接收" },
       doc = "The province has received its order.", may = { own },
       params = { province = node, order_id = order_id, note = optional(note) },
       run = function(ctx, p) advance(ctx, "receive", p, { state = "received" }) end },
     answer = {
+      label = { en = "Answer", zh = "回复" },
       doc = "The province reports the result of its order.", may = { own },
       params = { province = node, order_id = order_id, result = result, note = note },
       run = function(ctx, p) advance(ctx, "answer", p, { state = p.result, result = p.result }) end },
     file = {
+      label = { en = "File", zh = "归档" },
       doc = "Level 1 files the result. The order is then final.", may = { "level1" },
       params = { province = node, order_id = order_id, note = optional(note) },
       run = function(ctx, p) advance(ctx, "file", p, { state = "filed" }) end },
     cancel = {
+      label = { en = "Cancel", zh = "撤销" },
       doc = "A manager of level 1 cancels an order.",
       may = { role("manager", "level1"), role("admin", "level1") },
       params = { province = node, order_id = order_id, note = note },
