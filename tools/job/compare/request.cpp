@@ -111,7 +111,7 @@ result<compared_file> compare_file(const input& task, bool keeps_rows) {
                             .source = source_of(task.request),
                             .keeps_rows = keeps_rows};
   TALLYMESH_TRY(request.source.rules, rules_of(task.request, table.declared));
-  request.source.fields = table.declared.fields;
+  request.source.set_target(table.declared);
   if (const auto height = number_at(task.request, "height"); height > 0)
     request.height = static_cast<std::uint64_t>(height);
   for (const auto& each : list_at(task.request, "where"))

@@ -127,7 +127,9 @@ boost::json::value footer_list::to_json() const {
 }
 
 footer_finder::footer_finder(const std::vector<std::string>& names,
-                             const std::vector<configs::bound_rule>& rules) {
+                             const std::vector<configs::bound_rule>& rules,
+                             std::vector<std::size_t> key)
+    : key_columns_(std::move(key)) {
   for (const auto& each : names)
     sums_.emplace_back().name = each;
   for (const auto& each : rules) {
@@ -159,6 +161,12 @@ std::optional<footer_finder::billionths> footer_finder::number_at(const text::te
   for (std::size_t i = 0; i <= point + decimals; ++i)
     if (i != point) out = out * 10 + (i < number.size() ? number[i] - '0' : 0);
   return is_negative ? -out : out;
+}
+
+bool footer_finder::lacks_key(const text::text_row& row) const {
+  return !key_columns_.empty() && std::ranges::all_of(key_columns_, [&](std::size_t at) {
+    return at < row.cells.size() && row.cells[at].empty();
+  });
 }
 
 bool footer_finder::has_number(const text::text_row& row) const {
@@ -211,11 +219,11 @@ bool footer_finder::is_average(const text::text_row& row, std::size_t at,
 /// A subtotal covers the rows since the header or any earlier total. Another total does not
 /// begin at a subtotal.
 footer_finder::total_check footer_finder::check_total(const text::text_row& row,
-                                                      std::size_t label_at,
+                                                      std::size_t first_cell,
                                                       bool is_subtotal) const {
   total_check out;
   std::string doubt; // counts only if no other cell agrees
-  for (auto i = label_at + 1; i < row.cells.size(); ++i) {
+  for (auto i = first_cell; i < row.cells.size(); ++i) {
     const auto stated = number_at(row, i);
     out.texts += !stated && !says_nothing(row, i);
     if (!stated) continue;
@@ -268,7 +276,7 @@ footer_finder::judgement footer_finder::judge(const text::text_row& row) const {
   };
   if (at != first_filled(row)) {
     // Here the word can also be a value of a record, so the numbers decide.
-    const auto checked = check_total(row, at, true);
+    const auto checked = check_total(row, at + 1, true);
     if (checked.problem.empty() && (label.is_chinese || (records_ > 1 && checked.texts == 0)))
       return {role::total, "", !label.is_subtotal};
     if (checked.problem.empty())
@@ -278,7 +286,7 @@ footer_finder::judgement footer_finder::judge(const text::text_row& row) const {
       return {role::unclear, refusal("this looks like a total, but " + checked.problem),
               !label.is_subtotal};
   } else if (label.is_total) {
-    const auto checked = check_total(row, at, label.is_subtotal);
+    const auto checked = check_total(row, at + 1, label.is_subtotal);
     const bool is_likely = (label.is_chinese && label.is_exact)
                            || (checked.texts == 0 && (label.is_chinese || label.is_exact));
     const bool is_plain_label = label.is_exact || label.names_group;
@@ -292,6 +300,14 @@ footer_finder::judgement footer_finder::judge(const text::text_row& row) const {
     if ((records_ > 1 || is_plain_label) && checked.problem.empty())
       return {role::unclear,
               refusal("this has the sum of the rows above, and texts like a record")};
+  }
+  if (records_ > 0 && lacks_key(row)) { // a spreadsheet's AutoSum has no label
+    const auto checked = check_total(row, at, true);
+    if (checked.texts == 0 && checked.problem.empty() && records_ > 1) return {role::total};
+    if (checked.texts == 0)
+      return {role::unclear,
+              refusal("this line has only numbers and no key"
+                      + (checked.problem.empty() ? "" : "; " + checked.problem))};
   }
   if (label.is_note && is_below_table_ && (label.has_colon || label.is_signature))
     return {role::note};

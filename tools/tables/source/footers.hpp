@@ -31,8 +31,10 @@ struct footer_list {
 class footer_finder {
 public:
   /// `rules`: how the numbers of the columns are written, and which columns are used.
+  /// `key_columns`: empty if they are not known.
   footer_finder(const std::vector<std::string>& names,
-                const std::vector<configs::bound_rule>& rules);
+                const std::vector<configs::bound_rule>& rules,
+                std::vector<std::size_t> key_columns = {});
 
   /// Takes the next row. True if it is a footer. If that is not clear, the row gets a problem.
   bool leaves_out(text::text_row& row);
@@ -69,15 +71,17 @@ private:
   };
 
   judgement judge(const text::text_row& row) const;
-  total_check check_total(const text::text_row& row, std::size_t label_at,
+  total_check check_total(const text::text_row& row, std::size_t first_cell,
                           bool is_subtotal) const;
   std::optional<billionths> number_at(const text::text_row& row, std::size_t at) const;
   bool is_average(const text::text_row& row, std::size_t at, billionths stated) const;
+  bool lacks_key(const text::text_row& row) const;
   bool has_number(const text::text_row& row) const;
   void add(const text::text_row& row);
   static std::string sum_text(billionths sum);
 
   std::vector<column_sum> sums_;
+  std::vector<std::size_t> key_columns_;
   std::size_t records_ = 0;
   std::set<billionths> record_starts_{0}; ///< `records_` at each earlier total
   bool is_below_total_ = false, is_below_table_ = false;

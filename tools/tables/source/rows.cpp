@@ -235,6 +235,16 @@ void row_reader::bind_fields(const row_source& source) {
     }
 }
 
+static std::vector<std::size_t> key_columns_of(const row_source& source,
+                                               const std::vector<configs::bound_rule>& rules) {
+  std::vector<std::size_t> out;
+  for (const auto& each : rules)
+    if (!each.rule.column.empty()
+        && std::ranges::count(source.key, each.rule.field, &contracts::field::name) > 0)
+      out.push_back(each.column);
+  return out;
+}
+
 result<row_reader> row_reader::open(const row_source& source) {
   TALLYMESH_TRY(auto out, open_with_mapping(source));
   if (!source.rules.empty()) TALLYMESH_CHECK(out.bind(source.rules));
@@ -243,7 +253,7 @@ result<row_reader> row_reader::open(const row_source& source) {
   const auto* lines = std::get_if<line_reader>(&out.rows_);
   if (!source.keeps_footers && out.has_columns() && !out.is_query()
       && (lines == nullptr || lines->is_aligned()))
-    out.footers_.emplace(out.columns_, out.rules_);
+    out.footers_.emplace(out.columns_, out.rules_, key_columns_of(source, out.rules_));
   return out;
 }
 
