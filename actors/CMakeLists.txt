@@ -41,6 +41,10 @@ add_library(tallymesh_verification STATIC
 )
 tallymesh_target(tallymesh_verification)
 target_link_libraries(tallymesh_verification PUBLIC tallymesh_ledger_tables)
+# The audit log, without CAF.
+add_library(tallymesh_audit STATIC audit/log.cpp audit/syslog.cpp)
+tallymesh_target(tallymesh_audit)
+target_link_libraries(tallymesh_audit PUBLIC tallymesh_audit_files)
 add_subdirectory(runtime)
 add_subdirectory(peer_link)
 add_subdirectory(gateway)

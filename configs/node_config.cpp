@@ -120,6 +120,14 @@ void read_log(section section, log_config& out) {
   section.path("file", out.file, presence::optional);
 }
 
+void read_audit(section section, audit_config& out) {
+  section.number("keep_days", out.keep_days, 1, 36'500);
+  read_duration(section, "anchor_interval_ms", out.anchor_interval, 100, 86'400'000);
+  section.number("account_bytes_per_day", out.account_bytes_per_day, 100'000,
+                 mebibyte * mebibyte);
+  section.path("syslog", out.syslog, presence::optional);
+}
+
 const std::vector<std::pair<std::string_view, introspection::role>> roles = {
     {"read", introspection::role::read}, {"control", introspection::role::control}};
 
@@ -194,8 +202,8 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   reading state{file.string(), {}};
   section root(state, document, "", 1,
                {"node", "number", "genesis", "data_directory", "link_key_file", "vote_key_file",
-                "link", "gateway", "mempool", "consensus", "log", "erasure", "operator",
-                "xml"});
+                "link", "gateway", "mempool", "consensus", "log", "erasure", "audit",
+                "operator", "xml"});
   auto link = root.table("link", {"listen", "peer_timeout_ms", "queue_bytes"});
   auto gateway = root.table("gateway", {"listen", "tls_certificate", "tls_key",
                                         "client_certificates", "tokens_file", "max_connections",
@@ -205,6 +213,8 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   auto consensus = root.table("consensus", {"delta_ms"});
   auto log = root.table("log", {"level", "format", "file"});
   auto erasure = root.table("erasure", {"rewrite_interval_ms"});
+  auto audit = root.table(
+      "audit", {"keep_days", "anchor_interval_ms", "account_bytes_per_day", "syslog"});
 
   node_config out;
   out.file = file;
@@ -218,6 +228,7 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   read_duration(consensus, "delta_ms", out.consensus.delta, 10, 60'000);
   read_log(log, out.log);
   read_duration(erasure, "rewrite_interval_ms", out.erasure.rewrite_interval, 0, 2'592'000'000);
+  read_audit(audit, out.audit);
   read_operators(root, out);
   out.xml = read_xml(root, read);
   if (state.failure) return std::move(*state.failure);
@@ -429,6 +440,10 @@ std::vector<config_value> values_of(const node_config& config) {
   add("log.format", name_in(log_formats, config.log.format));
   add("log.file", config.log.file.empty() ? "standard error" : config.log.file.string());
   add("erasure.rewrite_interval_ms", number(config.erasure.rewrite_interval.count()));
+  add("audit.keep_days", number(config.audit.keep_days));
+  add("audit.anchor_interval_ms", number(config.audit.anchor_interval.count()));
+  add("audit.account_bytes_per_day", number(config.audit.account_bytes_per_day));
+  add("audit.syslog", config.audit.syslog.string());
   for (std::size_t i = 0; i < config.operators.size(); ++i) {
     const auto prefix = "operator[" + std::to_string(i) + "].";
     add(prefix + "name", config.operators[i].name);

@@ -2,6 +2,7 @@
 // configs/README.md describes each key. Loaded at start and partly on HUP; read by any thread.
 #pragma once
 
+#include "configs/audit_config.hpp"
 #include "configs/document.hpp"
 #include "configs/genesis.hpp"
 #include "configs/network.hpp"
@@ -88,6 +89,7 @@ struct node_config {
   consensus_config consensus;
   log_config log;
   erasure_config erasure;
+  audit_config audit;
   std::vector<node_operator> operators;
   std::vector<xml_config> xml;
   /// The source of each value that is not a default ("node.toml:12", "command line"), by full

@@ -1,5 +1,5 @@
 # The built-in contracts are compiled in byte for byte.
-foreach(name settlement distribution lifecycle erasure reconciliation encryption)
+foreach(name settlement distribution lifecycle erasure reconciliation encryption audit)
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS builtin/${name}.lua)
   file(READ builtin/${name}.lua ${name}_lua)
 endforeach()
@@ -55,6 +55,7 @@ add_library(tallymesh_contracts STATIC
   execution/transaction_changes.cpp
   execution/transaction_host.cpp
   builtin/accounts.cpp
+  builtin/audit.cpp
   builtin/builtins.cpp
   builtin/distribution.cpp
   builtin/encryption.cpp

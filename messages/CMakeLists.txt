@@ -36,6 +36,11 @@ add_library(tallymesh_text STATIC api/json.cpp api/operations.cpp
 tallymesh_target(tallymesh_text)
 target_link_libraries(tallymesh_text PUBLIC tallymesh_messages Boost::json PRIVATE PkgConfig::expat)
 
+# The files of an audit log.
+add_library(tallymesh_audit_files STATIC audit/files.cpp)
+tallymesh_target(tallymesh_audit_files)
+target_link_libraries(tallymesh_audit_files PUBLIC tallymesh_text)
+
 # Connections with or without TLS, and the client's side of HTTP.
 add_library(tallymesh_http STATIC http/client_connection.cpp http/transport.cpp)
 tallymesh_target(tallymesh_http)

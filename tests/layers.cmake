@@ -2,12 +2,12 @@
 #   cmake -D SOURCE_DIR=. -P tests/layers.cmake
 # From the lowest to the highest. A folder counts with its subfolders, unless they are listed too.
 set(layers
-  messages/base messages/encoding messages messages/api messages/introspection
+  messages/base messages/encoding messages messages/api messages/audit messages/introspection
   contracts/model contracts/rows contracts/encryption contracts/comparison contracts/lua contracts/execution
   contracts/builtin contracts/access contracts/json
   storage
   configs
-  actors/machines
+  actors/machines actors/audit
   actors/runtime
   actors/peer_link
   actors/gateway/scheduling actors/gateway/queries actors/gateway/encryption actors/gateway/events

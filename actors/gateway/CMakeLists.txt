@@ -10,6 +10,7 @@ add_subdirectory(console)
 add_library(tallymesh_api STATIC
   scheduling/callback.cpp
   scheduling/work_queue.cpp
+  queries/audit_trail.cpp
   queries/changes.cpp
   queries/comparison_registry.cpp
   queries/context.cpp
@@ -41,7 +42,7 @@ add_library(tallymesh_api STATIC
 )
 tallymesh_target(tallymesh_api)
 target_link_libraries(tallymesh_api
-  PUBLIC tallymesh_json tallymesh_configs tallymesh_ledger_tables
+  PUBLIC tallymesh_audit tallymesh_json tallymesh_configs tallymesh_ledger_tables
   PRIVATE Boost::json PkgConfig::sodium spdlog::spdlog)
 
 # What uses sockets: the HTTP server, and webhooks.
@@ -65,10 +66,12 @@ target_link_libraries(tallymesh_http_server
 
 # The route table and its adapters.
 add_library(tallymesh_gateway STATIC
+  routing/auditing.cpp
   routing/route.cpp
   routing/router.cpp
   routing/schemas.cpp
   rest/accounts.cpp
+  rest/audit.cpp
   rest/chain.cpp
   rest/contracts.cpp
   rest/deliveries.cpp
@@ -112,6 +115,7 @@ target_link_libraries(tallymesh_gateway
 
 add_library(tallymesh_gateway_actors STATIC
   actors/assembly.cpp
+  actors/audit.cpp
   actors/child_specs.cpp
   actors/jobs.cpp
   actors/live_tokens.cpp

@@ -4,6 +4,8 @@
 #include "actors/gateway/console/browsers.hpp"
 #include "actors/gateway/console/jobs.hpp"
 #include "actors/gateway/http/content.hpp"
+#include "actors/gateway/routing/auditing.hpp"
+#include "contracts/builtin/audit.hpp"
 #include "messages/base/ascii.hpp"
 
 namespace tallymesh::gateway {
@@ -60,6 +62,7 @@ responder responder_for(const route& found, const call_ptr& handled, workload ki
                         && accepts(handled->request.accept_encoding, "gzip");
   return [&found, handled, offloads,
           send = negotiated(handled->request, std::move(answer))](result<response> outcome) {
+    outcome = audited(handled->caller.trail, std::move(outcome));
     if (!outcome)
       return send(
           refusal_at(&found, outcome.error(), *handled, handled->request, &handled->caller));
@@ -85,23 +88,37 @@ dispatcher::dispatcher(node_api& api, std::shared_ptr<console::sessions> session
     : api_(api), sessions_(std::move(sessions)), hosts_(std::move(hosts)),
       routes_(make_routes(sessions_, messages)) {}
 
-screened dispatcher::screen(const request& head) {
-  try {
-    return decide(head);
-  } catch (...) {
-    return {problem(report_exception())};
-  }
+template <class Decide>
+screened dispatcher::screen_with(const request& head, Decide decide) try {
+  auto match = match_route(routes_, head.method, head.target);
+  const auto trail = begin_trail(api_.node, match, head);
+  auto decided = decide(match, trail);
+  if (!decided.refused) return decided;
+  note_status(*trail, decided.refused->status);
+  std::ignore = trail->commit(); // nothing was read, so it only adds to a sum
+  return decided;
+} catch (...) {
+  return {problem(report_exception())};
 }
 
-screened dispatcher::decide(const request& head) {
-  auto match = match_route(routes_, head.method, head.target);
+screened dispatcher::screen(const request& head) {
+  return screen_with(head, std::bind_front(&dispatcher::decide, this, std::cref(head)));
+}
+
+screened dispatcher::screen_job(request head, const job_ticket* job) {
+  if (job) head.client_address = job->client_address;
+  return screen_with(head, std::bind_front(&dispatcher::decide_for_job, this, job));
+}
+
+screened dispatcher::decide(const request& head, route_match& match,
+                            const audit_trail_ptr& trail) {
   const auto* found = match.found;
   auto token = bearer_token(head.authorization);
   if (auto decided = console::screen_browser(api_.node, *sessions_, hosts_, head,
                                              found ? &found->access : nullptr, token))
     return std::move(*decided);
   if (found && found->access.open_to == audience::anyone)
-    return accept(*found, {std::move(*match.parameters), api_, {}, {}});
+    return accept(*found, {std::move(*match.parameters), api_, {{}, trail}, {}});
   if (found && token.empty() && found->protocol.find_token) {
     const auto max_body_bytes = found->protocol.max_body_without_token;
     if (max_body_bytes > 0 && !head.has_body && head.authorization.empty()
@@ -113,13 +130,23 @@ screened dispatcher::decide(const request& head) {
   const bool is_bootstrapping = api_.node.is_bootstrapping(); // before the account is looked up
   // The token is checked first, so that others do not even learn which paths exist.
   auto sender = token.empty() ? certified(head, found) : api_.node.authenticate(token);
-  if (!sender) return refuse_unknown(match, head);
-  if (const auto allowed = check_sender(*sender, found, is_bootstrapping); !allowed)
+  if (!sender) {
+    trail->fail({errc::unauthenticated});
+    return refuse_unknown(match, head);
+  }
+  const bool is_session = token.starts_with(sessions_->prefix);
+  trail->identify(sender->full_name(), is_session ? "console" : "");
+  if (const auto allowed = check_sender(*sender, found, is_bootstrapping); !allowed) {
+    trail->fail(allowed.error());
     return refuse(match, head, allowed.error(),
                   allowed.error().code == errc::forbidden ? nullptr : &*sender);
+  }
   if (!found) return refuse_url(match);
-  call accepted{std::move(*match.parameters), api_, std::move(*sender), std::move(token)};
-  if (accepted.token.starts_with(sessions_->prefix))
+  call accepted{std::move(*match.parameters),
+                api_,
+                {std::move(*sender), trail, is_session && !head.reveals},
+                std::move(token)};
+  if (is_session)
     accepted.restriction = [&api = api_, caller = accepted.caller](const operation& sent) {
       return sent.contract == "mesh" ? console::check_administration(api.query_as(caller), sent)
                                      : console::check_session_operation(sent);
@@ -127,23 +154,25 @@ screened dispatcher::decide(const request& head) {
   return accept(*found, std::move(accepted));
 }
 
-screened dispatcher::screen_job(const request& head, const job_ticket* job) try {
+screened dispatcher::decide_for_job(const job_ticket* job, route_match& match,
+                                    const audit_trail_ptr& trail) {
   const bool is_bootstrapping = api_.node.is_bootstrapping();
   // Its rights end with the session that has started it.
   auto sender = job ? api_.node.authenticate(job->token) : std::nullopt;
   if (!sender)
     return {problem(make_error(errc::unauthenticated, "the job's session has ended"))};
-  auto match = match_route(routes_, head.method, head.target);
+  trail->identify(sender->full_name(), "console");
   if (!match.found) return refuse_url(match);
   if (!console::is_open_to_job(*match.found, job->kind.writes))
     return {problem(make_error(errc::forbidden, "a job cannot do this"))};
   if (const auto allowed = check_sender(*sender, match.found, is_bootstrapping); !allowed)
     return {problem(allowed.error())};
-  call accepted{std::move(*match.parameters), api_, std::move(*sender), job->token};
+  call accepted{std::move(*match.parameters),
+                api_,
+                {std::move(*sender), trail, job->gets_masked_values},
+                job->token};
   accepted.restriction = std::bind_front(console::check_job_operation, job->kind.writes);
   return accept(*match.found, std::move(accepted));
-} catch (...) {
-  return {problem(report_exception())};
 }
 
 std::optional<principal> dispatcher::certified(const request& head, const route* found) const {
@@ -170,6 +199,12 @@ result<void> dispatcher::check_sender(const principal& sender, const route* foun
       && !sender.administers(node.name))
     return make_error(errc::forbidden,
                       sender.full_name() + " is no administrator of " + node.name);
+  if (found && found->access.open_to == audience::auditors
+      && (sender.node != node.name || !sender.roles.contains(contracts::audit::auditor_role)))
+    return make_error(
+        errc::forbidden,
+        sender.full_name() + " is no auditor of " + node.name
+            + "; an administrator adds one with `tally account add NAME --role auditor`");
   return {};
 }
 

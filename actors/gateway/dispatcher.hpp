@@ -23,10 +23,15 @@ public:
   screened screen(const request& head);
   /// The same for a request of a job, on the thread of the actor `jobs`. `job`: null if the
   /// token is unknown.
-  screened screen_job(const request& head, const job_ticket* job);
+  screened screen_job(request head, const job_ticket* job);
 
 private:
-  screened decide(const request& head);
+  /// Gives the request its audit trail, and logs a refusal.
+  template <class Decide>
+  screened screen_with(const request& head, Decide decide);
+  screened decide(const request& head, route_match& match, const audit_trail_ptr& trail);
+  screened decide_for_job(const job_ticket* job, route_match& match,
+                          const audit_trail_ptr& trail);
   std::optional<principal> certified(const request& head, const route* found) const;
   result<void> check_sender(const principal& sender, const route* found,
                             bool is_bootstrapping) const;

@@ -14,6 +14,7 @@ static constexpr std::chrono::milliseconds time_for_answer{50};
 static void log_action(const requester& requester, const std::string& message) {
   const auto& session = requester.current_session();
   spdlog::warn("operator {} from {}: {}", session.identity.name, session.address, message);
+  requester.self->state.context->audit->write_or_add(audit_entry_of(session, message));
 }
 
 static void end_actor(const requester& requester, const std::string& name, bool at_once) {

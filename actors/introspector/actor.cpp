@@ -17,8 +17,14 @@ using work_atom = caf::atom_constant<caf::atom("work")>;
 void show_rows(const requester& requester, const rows_arguments& arguments) {
   auto& session = requester.self->state.sessions.at(requester.session);
   const bool hides = session.identity.role != introspection::role::control || arguments.hide;
-  requester.answer(
-      rows(*requester.self->state.context, arguments, hides ? &session.hidden : nullptr));
+  const auto& context = *requester.self->state.context;
+  const auto page = rows(context, arguments, hides ? &session.hidden : nullptr);
+  auto entry = audit_entry_of(session, "rows");
+  if (context.in_force.look()->find_table(arguments.table)) entry.table = arguments.table;
+  if (page) entry.rows = page->rows.size();
+  if (!page) entry.outcome = page.error().name();
+  context.audit->add(std::move(entry));
+  requester.answer(page);
 }
 
 void show(const requester& requester, const question& question) {
@@ -68,6 +74,9 @@ void show(const requester& requester, const question& question) {
 void answer_question(const requester& requester, const question& x) {
   const auto& session = requester.current_session();
   if (needs_control(x.about) && session.identity.role != introspection::role::control) {
+    auto entry = audit_entry_of(session, to_string(x.about));
+    entry.outcome = to_string(errc::forbidden);
+    requester.self->state.context->audit->add(std::move(entry));
     log_limited(requester.self, session, "refused",
                 fmt::format("refused `{}`, which needs the role control", to_string(x.about)));
     return requester.refuse("operator " + session.identity.name + " may only read; `"
@@ -168,7 +177,8 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
         if (x.handle != handle) x.since_ms = node::now().wall_ms;
         x.identity = *known_operator; // for a known session, too: its role may have changed
         x.address = address;
-        x.handle = handle;
+        if (std::exchange(x.handle, handle) != handle)
+          self->state.context->audit->add(audit_entry_of(x, "connect"));
       },
       [=](operator_down_atom, std::uint64_t serial) {
         end_streams_of(self, serial);

@@ -1,5 +1,6 @@
 #include "actors/introspector/answers.hpp"
 
+#include "actors/audit/log.hpp"
 #include "actors/runtime/inspection/inspected.hpp"
 
 #include <fstream>
@@ -175,6 +176,7 @@ tree_report tree(const node::context& context) {
                          count(sync.conflicts), count(sync.rejected), count(sync.unverified)});
   out.encryption = keys_at_risk(context);
   out.erasure = context.erasures.get();
+  out.audit_problem = context.audit->problem();
   out.usage = usage(context);
   for (const auto& each : context.evidence->culprits())
     out.contradicting.push_back(each);

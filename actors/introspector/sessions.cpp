@@ -45,6 +45,16 @@ void log_limited(self_ptr self, const session& session, const std::string& kind,
   if (log.allow(now, kind, session.identity.name, line, lines_at_once)) spdlog::warn(line);
 }
 
+api::audit_entry audit_entry_of(const session& session, std::string_view action) {
+  return {.time_ms = node::now().wall_ms,
+          .kind = "shell",
+          .account = session.identity.name,
+          .address = session.address.substr(0, session.address.rfind(':')),
+          .interface = "shell",
+          .action = std::string(action),
+          .outcome = "ok"};
+}
+
 charged::charged(self_ptr self, std::int64_t more_us)
     : self_(self), more_us_(more_us), began_us_(node::processor_us()) {}
 charged::~charged() {

@@ -2,6 +2,7 @@
 // by the files that answer questions; on the introspector's thread only.
 #pragma once
 
+#include "actors/audit/log.hpp"
 #include "actors/introspector/answers.hpp"
 #include "actors/runtime/status/limited_log.hpp"
 #include "actors/runtime/wiring.hpp"
@@ -84,6 +85,9 @@ void send_answer(self_ptr self, std::uint64_t session, const introspection::answ
 /// that operators who may only read cannot fill the log.
 void log_limited(self_ptr self, const session& session, const std::string& kind,
                  const std::string& message);
+
+/// For the audit log.
+api::audit_entry audit_entry_of(const session& session, std::string_view action);
 
 /// Charges the processor time that passes while it exists, and `more_us`.
 class charged {

@@ -1,4 +1,5 @@
 #include "actors/maintenance/advance_changes.hpp"
+#include "actors/maintenance/anchoring.hpp"
 #include "actors/maintenance/certifying.hpp"
 #include "actors/maintenance/confirm_deliveries.hpp"
 #include "actors/maintenance/erasing.hpp"
@@ -14,7 +15,7 @@ std::vector<duty> duties_of(node::context& context) {
   return {
       taking_part(context), confirm_deliveries(), erasing(context),        certifying(),
       verify_proposals(),   publishing_keys(),    surveying_keys(context), advance_changes(),
-      voiding_tokens()};
+      voiding_tokens(),     anchoring(context)};
 }
 
 credentials signer_for(const node::context& context, const value_map& order) {

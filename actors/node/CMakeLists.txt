@@ -17,6 +17,7 @@ add_library(tallymesh_node STATIC
   ../ledger_writer/block_feed.cpp
   ../mempool/actor.cpp
   ../maintenance/actor.cpp
+  ../maintenance/anchoring.cpp
   ../maintenance/certifying.cpp
   ../maintenance/advance_changes.cpp
   ../maintenance/voiding_tokens.cpp

@@ -5,6 +5,7 @@
 #include "contracts/builtin/accounts.hpp"
 #include "contracts/execution/rules_in_force.hpp"
 
+#include "actors/audit/log.hpp"
 #include "actors/runtime/keyring.hpp"
 #include "actors/runtime/log.hpp"
 #include "messages/base/clock.hpp"
@@ -228,6 +229,8 @@ node_status context::status() const {
        static_cast<std::uint64_t>(erasing.copied_percent)},
       {"erasure_lacks_space", "1 if the disk has no room to rewrite a file.", true,
        erasing.lack_of_space.empty() ? 0u : 1u},
+      {"audit_log_failing", "1 if the audit log cannot be written.", true,
+       audit->problem().empty() ? 0u : 1u},
       {"actors_switched_off", "Optional actors that kept failing and are switched off.", true,
        count_actors(&child::is_switched_off)},
       {"actors_hung", "Actors that have work, but make no progress.", true,
@@ -294,10 +297,11 @@ result<context_ptr> open_context(configs::node_config config) {
   auto evidence =
       std::make_unique<evidence_log>(config.data_directory / "evidence.log",
                                      [](const std::string& line) { spdlog::warn(line); });
-  auto created = context_ptr(
-      new context{config, keys.link, std::move(*keyring), std::move(executor),
-                  std::move(*ledger), std::move(*batches), std::move(votes.log),
-                  std::move(evidence), now(), vote_keys(config), operators(config.operators)});
+  auto created = context_ptr(new context{
+      config, keys.link, std::move(*keyring), std::move(executor), std::move(*ledger),
+      std::move(*batches), std::move(votes.log), std::move(evidence),
+      std::make_shared<audit::log>(config.data_directory / "audit", config.audit), now(),
+      vote_keys(config), operators(config.operators)});
   created->is_bootstrapping = is_bootstrapping;
   if (!votes.lost.empty()) TALLYMESH_CHECK(begin_bootstrap(*created));
   created->registry.executed(head->height, head->time_ms, {});

@@ -30,6 +30,10 @@
 #include <functional>
 #include <mutex>
 
+namespace tallymesh::audit {
+class log;
+}
+
 namespace tallymesh::node {
 
 /// The status of the node: written by its actors, read by gateway and introspector. Any thread.
@@ -123,6 +127,7 @@ struct context {
   const std::unique_ptr<storage::batch_store> batches;
   const std::unique_ptr<storage::vote_log> votes;
   const std::unique_ptr<evidence_log> evidence;
+  const std::shared_ptr<tallymesh::audit::log> audit;
   const instant started;
 
   // State that several actors need while it changes, and who writes it.

@@ -109,6 +109,13 @@ groups:
         annotations:
           summary: "{{ $value }} changes of the synchronisation {{ $labels.name }} at {{ $labels.instance }} wait for a person"
           description: Run `tally sync status` with its file.
+      - alert: TallymeshAuditLogFailing
+        expr: tallymesh_audit_log_failing > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} cannot write its audit log, and refuses encrypted fields and exports"
+          description: Run `tally shell -c why`.
       - alert: TallymeshSyncUnverified
         expr: tallymesh_sync_unverified > 0
         for: 15m

@@ -248,21 +248,21 @@ bool visible_rows::has(const change& changed) {
   const row_identity row{changed.key, changed.created};
   const bool needs_values =
       !has_all_ && table_.owner_fields > 0 && (changed.after || changed.before);
-  return (!needs_values && has(row)) || fields_if_any(row, changed.after)
-         || fields_if_any(row, changed.before);
+  return (!needs_values && has(row)) || (changed.after && peek(row, *changed.after))
+         || (changed.before && peek(row, *changed.before));
 }
 
 bool visible_rows::has_whole(const change& changed) {
   if (changed.before_erased || changed.after_erased) return false;
   if (!changed.after) return has(changed);
   const row_identity row{changed.key, changed.created};
-  const auto visible = fields(row, *changed.after);
+  const auto visible = peek(row, *changed.after);
   // That a hidden field has no value is hidden, too.
   return visible && visible->size() == stored_row(*changed.after).size()
          && hidden_fields(row, *changed.after).empty();
 }
 
-std::optional<value_map> visible_rows::fields(row_identity row, bytes_view content) {
+std::optional<value_map> visible_rows::peek(row_identity row, bytes_view content) {
   if (!may_have(row.key)) return std::nullopt;
   auto visible = stored_row(content);
   rename_fields(table_.renamed, visible);
@@ -273,19 +273,26 @@ std::optional<value_map> visible_rows::fields(row_identity row, bytes_view conte
     std::erase_if(visible,
                   [&](const auto& each) { return table_.find_field(each.first) == nullptr; });
   hide_fields(table_, visible, reader_, is_owner, granted.owners);
-  for (const auto& each : table_.encrypted) {
-    const auto& type = table_.fields[each.number];
-    if (const auto* stored = find(visible, type.name))
-      put(visible, type.name,
-          each.has_reader(reader_.node, reader_.at, owners_in(table_, row.key))
-              ? rights_.origins.decrypt(table_, type, row.key, *stored)
-              : encryption::unreadable(encryption::not_a_reader));
-  }
   if (table_.full_name == reconciliation::discrepancies_table) {
     // Keys can be confidential, too.
     const auto* subject = rights_.rules.find_table(text_in(visible, "subject"));
     if (subject == nullptr || !rights_.may_read_all(*subject))
       std::erase_if(visible, [](const auto& each) { return each.first == "keys"; });
+  }
+  return visible;
+}
+
+std::optional<value_map> visible_rows::fields(row_identity row, bytes_view content) {
+  auto visible = peek(row, content);
+  if (!visible) return visible;
+  rights_.origins.note_row(table_, row.key);
+  for (const auto& each : table_.encrypted) {
+    const auto& type = table_.fields[each.number];
+    if (const auto* stored = find(*visible, type.name))
+      put(*visible, type.name,
+          each.has_reader(reader_.node, reader_.at, owners_in(table_, row.key))
+              ? rights_.origins.shown_value(table_, type, row.key, *stored)
+              : encryption::unreadable(encryption::not_a_reader));
   }
   return visible;
 }
@@ -297,8 +304,10 @@ visible_rows::fields_if_any(row_identity row, const std::optional<shared_bytes>&
 
 std::optional<shared_bytes> visible_rows::encoded(row_identity row,
                                                   const shared_bytes& content) {
-  if (has_present_fields_ && table_.encrypted.empty() && rights_on(row.key).has_all_fields)
+  if (has_present_fields_ && table_.encrypted.empty() && rights_on(row.key).has_all_fields) {
+    rights_.origins.note_row(table_, row.key);
     return content;
+  }
   auto visible = fields(row, content);
   if (!visible) return std::nullopt;
   for (const auto& name : hidden_fields(row, content))

@@ -22,8 +22,10 @@ public:
   virtual std::optional<block_height> activation_of(const std::string& contract) const = 0;
   /// The clear value of `stored`, or why it is unreadable (encryption/unreadable.hpp). It does
   /// not check rights.
-  virtual value decrypt(const table& declared, const field& type, bytes_view key,
-                        const value& stored) const = 0;
+  virtual value shown_value(const table& declared, const field& type, bytes_view key,
+                            const value& stored) const = 0;
+  /// Called for each row whose values the reader gets, for the audit log.
+  virtual void note_row(const table& declared, bytes_view key) const = 0;
 };
 
 /// The three objects must outlive it.
@@ -63,8 +65,8 @@ struct read_rights {
   /// visible_rows::has_whole.
   bool may_read_arguments(const operation& executed, const receipt& result,
                           bool sees_all_changes) const;
-  /// Whether the reader may read all that decides the result of storing `row`. A dry run leaves
-  /// no trace, so its refusals must not reveal anything else.
+  /// Whether the reader may read all that decides the result of storing `row`. A dry run is not
+  /// on the chain, so its refusals must not reveal anything else.
   bool may_try(const table& declared, const value_map& row, bool row_exists) const;
 
   bool is_author(change_place change, const actor& account) const;
@@ -100,7 +102,10 @@ public:
   /// of the change is erased. Encrypted fields count as visible, as ciphertexts.
   bool has_whole(const change& changed);
 
-  /// The visible fields, decrypted; none if the row is not visible.
+  /// The visible fields, as they are stored; none if the row is not visible. Only for
+  /// decisions, because the audit log does not learn of it.
+  std::optional<value_map> peek(row_identity row, bytes_view content);
+  /// The same for the reader: decrypted, and noted for the audit log.
   std::optional<value_map> fields(row_identity row, bytes_view content);
   /// The same for a row that may not exist.
   std::optional<value_map> fields_if_any(row_identity row,

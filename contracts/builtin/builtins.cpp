@@ -1,5 +1,6 @@
 #include "contracts/execution/builtins.hpp"
 
+#include "contracts/builtin/audit.hpp"
 #include "contracts/builtin/distribution.hpp"
 #include "contracts/builtin/encryption.hpp"
 #include "contracts/builtin/erasure.hpp"
@@ -16,7 +17,8 @@ std::span<const builtin> builtins() {
   // Guards are called in this order, so new contracts go to the end.
   static const std::vector<builtin> all{
       settlement::contract(), distribution::contract(),   lifecycle::contract(),
-      erasure::contract(),    reconciliation::contract(), encryption::contract_of_keys()};
+      erasure::contract(),    reconciliation::contract(), encryption::contract_of_keys(),
+      audit::contract()};
   return all;
 }
 

@@ -7,6 +7,6 @@
 namespace tallymesh::contracts {
 
 extern const std::string_view settlement_source, distribution_source, lifecycle_source,
-    erasure_source, reconciliation_source, encryption_source;
+    erasure_source, reconciliation_source, encryption_source, audit_source;
 
 } // namespace tallymesh::contracts

@@ -12,6 +12,8 @@ constexpr std::string_view not_a_reader = "not_a_reader";
 constexpr std::string_view no_key = "no_key";
 /// Its author has stored something that does not open here, or is no value of the field.
 constexpr std::string_view invalid = "invalid";
+/// A session of the console has not asked for it. The member `hint` shows a part: 138****5678.
+constexpr std::string_view masked = "masked";
 
 constexpr char unreadable_member[] = "encrypted";
 

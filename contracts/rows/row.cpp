@@ -284,6 +284,12 @@ std::vector<std::string> key_parts(std::string_view key, std::size_t max_parts) 
   return parts;
 }
 
+void append_key_part(std::string& key, bool is_first, std::string_view part) {
+  if (!is_first) key += ',';
+  for (const char c : part)
+    (key += c == ',' || c == '\\' ? "\\" : "") += c;
+}
+
 value_map stored_row(bytes_view raw) {
   auto row = decode<value_map>(raw);
   TALLYMESH_INVARIANT(row.has_value());

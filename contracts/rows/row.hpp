@@ -146,6 +146,8 @@ result<bytes> key_from_text(const table& x, std::span<const field_number> fields
 /// Splits a key such as "2026,17" at commas; "\\," is a comma inside a part. Returns only the
 /// first `max_parts`.
 std::vector<std::string> key_parts(std::string_view key, std::size_t max_parts = SIZE_MAX);
+/// Adds a part to a key that key_parts can split.
+void append_key_part(std::string& key, bool is_first, std::string_view part);
 
 /// Decodes a stored row. Invalid bytes end the process.
 value_map stored_row(bytes_view raw);

@@ -218,6 +218,7 @@ struct tree_report {
   std::vector<sync_report> syncs;
   std::vector<encrypted_field_report> encryption; ///< only what needs attention
   erasure_report erasure;
+  std::string audit_problem; ///< why the audit log cannot be written; empty if it can
   std::vector<usage_report> usage;
   std::vector<std::string> contradicting; ///< names of nodes
   process_report process;
@@ -226,8 +227,8 @@ struct tree_report {
 BOOST_DESCRIBE_STRUCT(tree_report, (),
                       (node, now_ms, started_ms, last_block_ms, height, operations_executed,
                        halted, clock, bootstrapping, observing, observing_why, awaited_recovery,
-                       expiring, syncs, encryption, erasure, usage, contradicting, process,
-                       actors))
+                       expiring, syncs, encryption, erasure, audit_problem, usage,
+                       contradicting, process, actors))
 
 // --- links
 

@@ -174,8 +174,10 @@ mesh_test(wrong_clock 120)
 mesh_test(bench 300)
 add_dependencies(tests_end_to_end tally_lab)
 
-add_test(NAME end_to_end_responses COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/responses_test.py $<TARGET_FILE_DIR:tallyd>)
-set_tests_properties(end_to_end_responses PROPERTIES LABELS end_to_end TIMEOUT 240)
+foreach(name audit responses)
+  add_test(NAME end_to_end_${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py $<TARGET_FILE_DIR:tallyd>)
+  set_tests_properties(end_to_end_${name} PROPERTIES LABELS end_to_end TIMEOUT 240)
+endforeach()
 
 # What others generate from the OpenAPI document: ../clients, with tools from the npm registry.
 set(clients ${CMAKE_CURRENT_SOURCE_DIR}/../clients)

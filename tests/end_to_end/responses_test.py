@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Sends a request to every route of a real node, and checks requests and responses against the node's /v1/openapi.json."""
+"""Sends a request to every route of a real node, and checks requests and responses against the node's /v1/openapi.json.
+Also looks for each route in the audit log."""
 import json
 import re
 import sys
@@ -177,11 +178,26 @@ class Responses(unittest.TestCase):
         self.mesh.tally("account", "add", "clerk")
         self.send("POST", "/v1/accounts/clerk/token")
 
-    def test_every_route_answers_as_described(self):
-        for use in (self.use_operations, self.use_queries, self.use_encryption, self.use_events, self.use_local_data, self.use_sessions):
+    def use_audit(self):
+        self.mesh.tally("account", "grant", "admin", "auditor")
+        (own := self.mesh.directory / "own.csv").write_text("id\nN\n")
+        self.mesh.tally("reconcile", "shop.notes", own)
+        self.send("POST", "/v1/tables/shop.notes/comparison/result", {"rows": 1, "differences": 0, "name": "november"})
+        self.get("/v1/audit/files/" + self.get("/v1/audit/files")["files"][0]["name"])
+        self.get("/v1/audit/verification")
+        self.get("/v1/audit/entries?table=shop.items&key=A")
+
+    def test_every_route_answers_as_described_and_is_audited(self):
+        for use in (self.use_operations, self.use_queries, self.use_encryption, self.use_events, self.use_local_data, self.use_sessions,
+                    self.use_audit):
             use()
-        routes = {route["operationId"] for methods in self.document["paths"].values() for route in methods.values()}
-        self.assertEqual(routes - self.succeeded, {"compareTable"}, "add a request; only this one has no JSON or text at all")
+        routes = {route["operationId"]: route["x-audit"] for methods in self.document["paths"].values() for route in methods.values()}
+        self.assertEqual(set(routes) - self.succeeded, {"compareTable"}, "add a request; only this one has no JSON or text at all")
+        entries = [entry for entry in self.get("/v1/audit/entries?limit=1000")["entries"] if entry["outcome"] in ("ok", "equal")]
+        unlogged = routes.items() - {(entry["action"], entry["kind"]) for entry in entries}
+        self.assertEqual([name for name, rule in unlogged if not rule.startswith("exempt: ")], [])
+        self.assertEqual({entry["action"] for entry in entries if routes.get(entry["action"], "").startswith("exempt: ")},
+                         {"submitOperation", "listDeliveries", "listEvents"}, "exempt routes are logged when they show rows")
 
 
 if __name__ == "__main__":

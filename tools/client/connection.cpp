@@ -377,6 +377,44 @@ result<api::nothing> connection::record_comparison(std::string_view name,
       retry::at_first);
 }
 
+void connection::state_purpose(std::string_view purpose, std::string_view sql) {
+  constexpr std::size_t max_sql_bytes = 2048;
+  for (auto& gateway : gateways_)
+    gateway.set_purpose(std::string(purpose) + " " + url_encoded(sql.substr(0, max_sql_bytes)));
+}
+
+result<api::nothing> connection::report_comparison(std::string_view table,
+                                                   const api::comparison_result& compared) {
+  return call<api::nothing>(
+      {http_method::post, table_path(table) + "/comparison/result", api::to_json(compared)},
+      retry::at_first);
+}
+
+result<api::audit_page> connection::audit_entries(const parameters& query) {
+  return call<api::audit_page>(
+      {.path = with_query("/v1/audit/entries", query), .timeout = scan_timeout},
+      retry::at_first);
+}
+
+result<api::audit_verification>
+connection::verify_audit_log(const std::optional<std::string>& after) {
+  return call<api::audit_verification>(
+      {.path = read_path("/v1/audit/verification", {{"after", after}}),
+       .timeout = scan_timeout},
+      retry::at_first);
+}
+
+result<api::audit_file_list> connection::audit_files() {
+  return call<api::audit_file_list>({.path = "/v1/audit/files"}, retry::at_first);
+}
+
+result<std::string> connection::audit_file(std::string_view name, std::uint64_t start) {
+  return exchange(
+      {.path = with_query("/v1/audit/files/" + url_encoded(name), {{"start", start}}),
+       .timeout = scan_timeout},
+      retry::at_first);
+}
+
 result<api::sync_list> connection::syncs() {
   return call<api::sync_list>({.path = "/v1/syncs"}, retry::at_first);
 }
@@ -500,7 +538,8 @@ result<api::change_page> connection::history(std::string_view table, const row_k
 
 result<api::access_report> connection::access(std::string_view table, const row_key& key,
                                               std::string_view account) {
-  return read<api::access_report>(table_path(table, key) + "/access", {{"account", account}});
+  return read<api::access_report>(table_path(table, key) + "/access",
+                                  {{"account", unless_empty(std::string(account))}});
 }
 
 result<api::key_survey> connection::encryption() {

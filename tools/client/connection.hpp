@@ -39,6 +39,10 @@ public:
   /// Also read the writes up to this height, such as those of a loader or another connection.
   void read_after(std::uint64_t height) { min_height_ = std::max(min_height_, height); }
 
+  /// Tells the audit log what later queries are for. `purpose`: "sql" or "export". `sql` must
+  /// have no values.
+  void state_purpose(std::string_view purpose, std::string_view sql);
+
   // --- Operations
 
   /// Waits until the operation is final. Check `ok`: a refused one has a receipt, too. Only a
@@ -106,7 +110,8 @@ public:
                                      const parameters& query = {});
   result<api::change_page> history(std::string_view table, const row_key& key,
                                    const parameters& query = {});
-  /// The rights of an account to a row, or with an empty key to the table.
+  /// The rights of an account to a row, or with an empty key to the table. An empty `account`
+  /// is that of the token.
   result<api::access_report> access(std::string_view table, const row_key& key,
                                     std::string_view account);
   result<api::key_survey> encryption();
@@ -140,6 +145,13 @@ public:
                                      bool gives);
   result<api::nothing> record_comparison(std::string_view name,
                                          const api::comparison_report& report);
+  result<api::nothing> report_comparison(std::string_view table,
+                                         const api::comparison_result& compared);
+  result<api::audit_page> audit_entries(const parameters& query);
+  result<api::audit_verification> verify_audit_log(const std::optional<std::string>& after);
+  result<api::audit_file_list> audit_files();
+  /// Up to 4 MiB from the byte `start`.
+  result<std::string> audit_file(std::string_view name, std::uint64_t start);
   result<api::sync_list> syncs();
   result<api::sync_requests> report_sync(std::string_view name, const api::sync_report& report);
   result<api::nothing> remove_sync(std::string_view name);

@@ -172,6 +172,8 @@ struct http_client::state {
     return error{errc::unavailable, failures, reason};
   }
 
+  std::string purpose{};
+
   tallymesh::http::client_request with_headers(const http_request& request) const {
     tallymesh::http::client_request out{
         request.method == http_method::get ? "GET" : "DELETE",
@@ -180,6 +182,7 @@ struct http_client::state {
         {}};
     if (!target.token.empty())
       out.headers.emplace_back("Authorization", "Bearer " + target.token);
+    if (!purpose.empty()) out.headers.emplace_back("Tallymesh-Purpose", purpose);
     if (request.method == http_method::post) {
       out.method = "POST";
       out.headers.emplace_back("Content-Type", request.content_type);
@@ -206,6 +209,8 @@ http_client::http_client(http_client&&) noexcept = default;
 http_client& http_client::operator=(http_client&&) noexcept = default;
 
 const http_target& http_client::target() const { return state_->target; }
+
+void http_client::set_purpose(std::string header) { state_->purpose = std::move(header); }
 
 result<http_response> http_client::send(const http_request& request) {
   auto& my = *state_;

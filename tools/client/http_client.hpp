@@ -94,6 +94,8 @@ public:
   result<http_response> send(const http_request& request);
 
   const http_target& target() const;
+  /// The header Tallymesh-Purpose of later requests.
+  void set_purpose(std::string header);
 
 private:
   struct state;

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "messages/api/accounts.hpp"
+#include "messages/api/audit.hpp"
 #include "messages/api/chain.hpp"
 #include "messages/api/events.hpp"
 #include "messages/api/json.hpp"

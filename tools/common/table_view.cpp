@@ -2,8 +2,11 @@
 
 #include "configs/mapping/times.hpp"
 #include "contracts/rows/dates.hpp"
+#include "messages/base/clock.hpp"
 
 #include <iostream>
+
+#include <charconv>
 
 namespace tallymesh::tally {
 
@@ -100,6 +103,30 @@ result<client::parameters> table_view::conditions(const std::vector<std::string>
       TALLYMESH_CHECK(add_time_condition(out, field, relation, text));
   }
   return out;
+}
+
+static std::optional<std::int64_t> time_in(const std::string& text) {
+  const auto now = wall_clock();
+  std::uint32_t count = 0;
+  const auto [end, failure] = std::from_chars(text.data(), text.data() + text.size(), count);
+  const std::string_view unit(end, text.data() + text.size());
+  for (const auto& [name, minutes] : {std::pair{"m", 1}, {"h", 60}, {"d", 24 * 60}})
+    if (failure == std::errc{} && unit == name)
+      return (now - std::chrono::minutes(std::int64_t{count} * minutes))
+          .time_since_epoch()
+          .count();
+  const auto us = moment_of(text == "today" ? time_text(wall_clock_ms()).substr(0, 10) : text);
+  return us ? std::optional(*us / 1000) : std::nullopt;
+}
+
+result<std::optional<std::int64_t>> time_option(std::string_view option,
+                                                const std::string& text) {
+  const auto time_ms = time_in(text);
+  if (text.empty() || time_ms >= 0) return time_ms;
+  return make_error(
+      errc::bad_config,
+      std::string(option) + " is " + text.substr(0, 80)
+          + ", expected today, a date (2026-12-01), or a time ago (30m, 12h, 7d)");
 }
 
 } // namespace tallymesh::tally

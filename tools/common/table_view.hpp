@@ -36,5 +36,9 @@ private:
 /// Microseconds since 1970 of a day or a time, which is in the zone unless it has an offset.
 /// `days_later`: on the calendar. Errors: malformed.
 result<std::int64_t> moment_of(std::string_view text, int days_later = 0);
+/// Milliseconds since 1970 of "today", "2026-12-01" or "2026-12-01 14:30" in the zone, or of a
+/// time ago: "30m", "12h", "7d". Nothing for an empty text. Errors: bad_config.
+result<std::optional<std::int64_t>> time_option(std::string_view option,
+                                                const std::string& text);
 
 } // namespace tallymesh::tally

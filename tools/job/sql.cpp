@@ -31,13 +31,14 @@ result<std::string> only_select(std::string_view text) {
   return error{errc::malformed, "expected exactly one SELECT", "only_select"};
 }
 
-result<query_result> run_select(const place& where, std::string_view text,
+result<query_result> run_select(const input& task, std::string_view text,
                                 std::optional<std::uint64_t> height) {
   TALLYMESH_TRY(const auto query, only_select(text));
-  TALLYMESH_TRY(const auto node, find_gateway(where));
+  TALLYMESH_TRY(const auto node, find_gateway(task.where));
   client::connection client(node.target);
   const std::atomic<bool> is_interrupted = false; // the node cancels a job by killing it
-  auto answer = sql::run_query(client, query, height, is_interrupted);
+  auto answer = sql::run_query(client, query, height, is_interrupted,
+                               member(task.request, "export") ? "export" : "sql");
   if (!answer && answer.error().name() == sql::out_of_memory)
     return error{errc::too_large, answer.error().context, "job_out_of_memory"};
   return answer;
@@ -125,14 +126,13 @@ result<json::value> run_sql(const input& task) {
   const auto query = text_at(request, "query");
   std::optional<std::uint64_t> height;
   if (const auto wanted = number_at(request, "height"); wanted > 0) height = wanted;
-  TALLYMESH_TRY(const auto answer, run_select(task.where, query, height));
+  TALLYMESH_TRY(const auto answer, run_select(task, query, height));
 
   if (const auto* layout = member(request, "export")) return file_of(task, answer, *layout);
   auto shown = first_rows_of(answer);
   TALLYMESH_TRY(shown["tables"], tables_of(query));
   if (member(request, "total") != nullptr) {
-    TALLYMESH_TRY(const auto total,
-                  run_select(task.where, text_at(request, "total"), answer.height));
+    TALLYMESH_TRY(const auto total, run_select(task, text_at(request, "total"), answer.height));
     if (total.rows.size() == 1) shown["total"] = values_of(total.rows.front());
   }
   return json::value(std::move(shown));

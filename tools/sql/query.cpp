@@ -1,6 +1,7 @@
 #include "tools/sql/query.hpp"
 
 #include "messages/base/clock.hpp"
+#include "tools/sql/language/tokens.hpp"
 #include "tools/sql/tables/virtual_table.hpp"
 
 #include <sqlite3.h>
@@ -39,10 +40,12 @@ int check_interrupt(void* context) {
   return static_cast<read_context*>(context)->is_interrupted;
 }
 
-/// Later reads wait for this height, and need no quorum.
-result<block_height> fix_height(client::connection& client, const std::string& table,
+/// Later reads wait for this height, and need no quorum. It asks a public table, so that the
+/// audit log names no row that the query does not need.
+result<block_height> fix_height(client::connection& client,
                                 std::optional<block_height> wanted) {
-  TALLYMESH_TRY(const auto page, client.row_page(table, {{"limit", 1}, {"at", wanted}}));
+  TALLYMESH_TRY(const auto page,
+                client.row_page("mesh.contracts", {{"limit", 1}, {"at", wanted}}));
   const block_height height = page.height.value_or(0);
   client.read_after(height);
   return height;
@@ -78,7 +81,7 @@ result<void> add_tables(query_state& state, read_context& context, const transla
   for (const auto& source : query.tables) {
     TALLYMESH_TRY(auto schema, read_schema(context.client, tables, source));
     if (!answer.height) {
-      TALLYMESH_TRY(context.height, fix_height(context.client, source.table, height));
+      TALLYMESH_TRY(context.height, fix_height(context.client, height));
       answer.height = context.height;
     }
     // An earlier version of the contract may have had other keys and indexes.
@@ -111,12 +114,16 @@ datum datum_at(sqlite3_stmt* statement, int column) {
   return {data, static_cast<std::size_t>(sqlite3_column_bytes(statement, column))};
 }
 
-result<void> execute(query_state& state, const translation& query, query_result& answer) {
+result<statement_ptr> prepare(query_state& state, const translation& query) {
   sqlite3_stmt* prepared = nullptr;
   if (sqlite3_prepare_v2(state.database, query.sql.c_str(), -1, &prepared, nullptr)
       != SQLITE_OK)
     return failure_of(state);
-  const statement_ptr statement(prepared, sqlite3_finalize);
+  return statement_ptr(prepared, sqlite3_finalize);
+}
+
+result<void> execute(query_state& state, const translation& query, sqlite3_stmt* prepared,
+                     query_result& answer) {
   for (int number = 0; const auto& each : query.parameters)
     sqlite3_bind_text64(prepared, ++number, each.data(), each.size(), SQLITE_STATIC,
                         SQLITE_UTF8);
@@ -138,7 +145,8 @@ result<void> execute(query_state& state, const translation& query, query_result&
 
 result<query_result> run_query(client::connection& client, std::string_view query,
                                std::optional<std::uint64_t> height,
-                               const std::atomic<bool>& is_interrupted) {
+                               const std::atomic<bool>& is_interrupted,
+                               std::string_view purpose) {
   constexpr int instructions_between_checks = 10'000;
   TALLYMESH_TRY(const auto translated, translate(query));
   read_context context{client, is_interrupted};
@@ -151,7 +159,10 @@ result<query_result> run_query(client::connection& client, std::string_view quer
   sqlite3_set_authorizer(state.database, allow_only_select, nullptr);
   sqlite3_progress_handler(state.database, instructions_between_checks, check_interrupt,
                            &context);
-  TALLYMESH_CHECK(execute(state, translated, answer));
+  TALLYMESH_TRY(const auto statement, prepare(state, translated));
+  // Only now is it certain that no name is a value in the wrong quotes.
+  client.state_purpose(purpose, without_values(query));
+  TALLYMESH_CHECK(execute(state, translated, statement.get(), answer));
   answer.rows_read = context.rows;
   answer.requests = context.requests;
   return answer;

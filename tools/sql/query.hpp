@@ -29,10 +29,12 @@ inline constexpr char out_of_memory[] = "out_of_memory";
 
 /// Returns rows only if the whole query has succeeded. `height`: by default the newest. Use a
 /// new connection for each query: after one, it no longer asks a quorum for the newest height.
+/// `purpose`: see client::connection::state_purpose.
 /// Errors: those of client::connection; malformed, not_found, forbidden, too_large; refused if
 /// `is_interrupted` becomes true.
 result<query_result> run_query(client::connection& client, std::string_view query,
                                std::optional<std::uint64_t> height,
-                               const std::atomic<bool>& is_interrupted);
+                               const std::atomic<bool>& is_interrupted,
+                               std::string_view purpose = "sql");
 
 } // namespace tallymesh::tally::sql

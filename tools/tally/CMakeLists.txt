@@ -21,6 +21,7 @@ add_executable(tally
   commands/admin/console.cpp
   commands/admin/encryption.cpp
   commands/admin/status.cpp
+  commands/audit/audit.cpp
   commands/audit/certificate.cpp
   commands/audit/compare.cpp
   commands/audit/discrepancies.cpp
@@ -49,5 +50,5 @@ add_executable(tally
 tallymesh_target(tally)
 tallymesh_split_unity(tally "commands/(data|settle)")
 target_compile_definitions(tally PRIVATE TALLYMESH_VERSION="${PROJECT_VERSION}")
-target_link_libraries(tally PRIVATE tallymesh_tally tallymesh_editor tallymesh_source_options tallymesh_sql tallymesh_xml)
+target_link_libraries(tally PRIVATE tallymesh_tally tallymesh_audit_files tallymesh_editor tallymesh_source_options tallymesh_sql tallymesh_xml)
 add_dependencies(tally tally_admin tally_job tally_sync)

@@ -42,7 +42,7 @@ static void add_commands(command& program, char** argv) {
   program.heading("Business");
   add({add_contract, add_deliveries, add_take, add_settle, add_discrepancies});
   program.heading("Evidence");
-  add({add_history, add_changes, add_compare, add_proof, add_certificate});
+  add({add_history, add_changes, add_audit, add_compare, add_proof, add_certificate});
   program.heading("Operating");
   delegate("tally-admin", "init", "Create a mesh in a new directory.");
   delegate("tally-admin", "up", "Start the nodes of a mesh in the background.");

@@ -89,6 +89,7 @@ std::vector<node::child_spec> child_specs(const assembly_ptr& parts) {
       if (each.kind == workload::scan || each.kind == workload::lookup)
         specs.back().patience = node::long_job_patience;
     }
+  add("audit", false, spawn_audit); // it stops last, and writes the last sums
   return specs;
 }
 

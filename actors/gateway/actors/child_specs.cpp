@@ -76,6 +76,7 @@ backend backend_of(const node::context_ptr& context, const tokens_ptr& tokens) {
   node.first_rules = context->executor.base();
   node.cursors = hash(digest_kind::record, {as_bytes("cursors"), context->link_key.seed()}).raw;
   node.keys = std::make_shared<unwrapped_keys>(context->keyring);
+  node.audit = context->audit;
   node.rules = [context] { return context->in_force.look(); };
   node.authenticate =
       std::bind_front(authenticate, context, tokens, configs::credential::token);

@@ -27,6 +27,7 @@ caf::actor spawn_submissions(caf::actor_system& system, assembly_ptr parts);
 caf::actor spawn_subscriptions(caf::actor_system& system, assembly_ptr parts);
 caf::actor spawn_webhooks(caf::actor_system& system, assembly_ptr parts);
 caf::actor spawn_jobs(caf::actor_system& system, assembly_ptr parts);
+caf::actor spawn_audit(caf::actor_system& system, assembly_ptr parts);
 caf::actor spawn_worker(caf::actor_system& system, assembly_ptr parts, workload kind,
                         unsigned number);
 

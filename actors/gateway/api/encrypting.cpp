@@ -22,7 +22,7 @@ error unshared_key(const std::string& cause) {
 } // namespace
 
 struct node_api::encryption_job {
-  principal author;
+  requester author;
   bool is_for_signing;
   time_point deadline, readers_deadline;
   encrypted_operations output;
@@ -30,7 +30,7 @@ struct node_api::encryption_job {
   bool is_latest = false; ///< it has waited for consistency=latest
 };
 
-void node_api::encrypt(const principal& author,
+void node_api::encrypt(const requester& author,
                        std::vector<contracts::checked_operation> operations,
                        std::chrono::milliseconds timeout, bool is_for_signing,
                        const callback<encrypted_operations>& done) {
@@ -66,9 +66,9 @@ void node_api::continue_encrypting(const std::shared_ptr<encryption_job>& job,
   if (auto sharings = attempt.take_sharings(); !sharings.empty()) {
     if (++job->sharing_rounds > max_sharing_rounds)
       return done(unshared_key("they keep changing"));
-    return share_keys(std::move(sharings), job->deadline, [=](const result<void>& shared) {
-      shared ? resume(shared) : done(shared.error());
-    });
+    return share_keys(
+        job->author, std::move(sharings), job->deadline,
+        [=](const result<void>& shared) { shared ? resume(shared) : done(shared.error()); });
   }
   for (auto& [index, refusal] : refusals)
     operations[index].content = std::move(refusal);
@@ -81,12 +81,14 @@ void node_api::continue_encrypting(const std::shared_ptr<encryption_job>& job,
   for (std::size_t i = 0; job->is_for_signing && i < operations.size(); ++i)
     values.push_back(operations[i].content ? std::move(prepared[&*operations[i].content])
                                            : std::vector<prepared_value>());
+  // Stored values were compared with the new ones, so a receipt can confirm a guess.
+  if (const auto logged = job->author.trail->commit(); !logged) return done(logged.error());
   done(std::move(job->output));
 }
 
 /// Requests that need the same key submit the same operation, so it is executed once.
-void node_api::share_keys(std::vector<operation> sharings, time_point deadline,
-                          const callback<void>& done) {
+void node_api::share_keys(const requester& author, std::vector<operation> sharings,
+                          time_point deadline, const callback<void>& done) {
   encrypted_operations encrypted_sharings;
   for (auto& each : sharings) {
     const auto id = each.id;
@@ -95,7 +97,8 @@ void node_api::share_keys(std::vector<operation> sharings, time_point deadline,
   const auto left =
       std::chrono::ceil<std::chrono::milliseconds>(deadline - std::chrono::steady_clock::now());
   submit_encrypted(
-      {.name = std::string(contracts::node_account), .node = node.name, .home = node.lane},
+      author.with_rights(
+          {.name = std::string(contracts::node_account), .node = node.name, .home = node.lane}),
       std::move(encrypted_sharings), {wait_for::finalized, left},
       done.after<submission_result>([this](const submission_result& shared) {
         result<void> all;
@@ -110,7 +113,7 @@ void node_api::share_keys(std::vector<operation> sharings, time_point deadline,
       }));
 }
 
-void node_api::check_repeated(const principal& author, submission_result& result) const {
+void node_api::check_repeated(const requester& author, submission_result& result) const {
   const auto context = query_as(author);
   executed_operations executed(node, max_repeated_batch_bytes);
   std::ranges::sort(result.repeated, std::greater(), [&](const auto& each) {

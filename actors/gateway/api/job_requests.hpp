@@ -33,6 +33,8 @@ struct job_ticket {
   std::string account;
   std::string token; ///< of the client; the job never gets it
   std::chrono::milliseconds time_limit;
+  std::string client_address{};
+  bool gets_masked_values = false;
 };
 
 struct job_request {

@@ -1,5 +1,6 @@
 #include "actors/gateway/api/node_api.hpp"
 
+#include "contracts/builtin/audit.hpp"
 #include "contracts/builtin/distribution.hpp"
 #include "messages/base/clock.hpp"
 #include "messages/results/action_result.hpp"
@@ -31,6 +32,19 @@ result<void> check_role(const backend& node,
   };
   if (std::ranges::all_of(operations, is_allowed)) return {};
   return make_error(errc::unavailable, "this node is leaving the mesh; use another node");
+}
+
+/// An auditor can only order certificates. An administrator could take the role off anyway.
+void refuse_for_auditor(const principal& author,
+                        std::vector<contracts::checked_operation>& operations) {
+  if (author.is_admin || !author.roles.contains(contracts::audit::auditor_role)) return;
+  for (auto& checked : operations)
+    if (auto& sent = checked.content;
+        sent && (sent->contract != "reconciliation" || sent->action != "certify"))
+      sent =
+          make_error(errc::forbidden,
+                     author.full_name()
+                         + " has the role auditor, so it changes nothing; use another account");
 }
 
 result<operation_status> only_status(submission_result result) {
@@ -74,10 +88,11 @@ contracts::operation_reader node_api::make_reader(const principal& author,
        [this] { return node.status().clock; }, is_before_signing});
 }
 
-void node_api::submit(const principal& author,
+void node_api::submit(const requester& author,
                       std::vector<contracts::checked_operation> operations, wait_options wait,
                       callback<submission_result> done) {
   if (auto allowed = check_role(node, operations); !allowed) return done(allowed.error());
+  refuse_for_auditor(author, operations);
   if (std::ranges::all_of(operations,
                           [](const auto& each) { return each.encrypted_values == 0; }))
     return submit_encrypted(author, {std::move(operations)}, wait, std::move(done));
@@ -88,7 +103,7 @@ void node_api::submit(const principal& author,
           });
 }
 
-void node_api::submit_encrypted(const principal& author, encrypted_operations encrypted,
+void node_api::submit_encrypted(const requester& author, encrypted_operations encrypted,
                                 wait_options wait, callback<submission_result> done) {
   auto& operations = encrypted.operations;
   const auto client = std::make_shared<waiting_client>();
@@ -101,6 +116,7 @@ void node_api::submit_encrypted(const principal& author, encrypted_operations en
     auto& [content, client_id, encrypted_values] = operations[i];
     auto& status = client->result.operations[i];
     if (!content) {
+      if (content.error().code == errc::forbidden) author.trail->fail(content.error());
       status = {client_id, operation_state::refused, std::move(content).error()};
       continue;
     }
@@ -111,15 +127,18 @@ void node_api::submit_encrypted(const principal& author, encrypted_operations en
   hand_over(author, client, wait, std::move(done));
 }
 
-void node_api::submit_one(const principal& author, contracts::checked_operation operation,
+void node_api::submit_one(const requester& author, contracts::checked_operation operation,
                           wait_options wait, const callback<operation_status>& done) {
-  if (!operation.content) return done(operation.content.error());
+  if (!operation.content) {
+    author.trail->fail(operation.content.error()); // an XML message gets 200
+    return done(operation.content.error());
+  }
   std::vector<contracts::checked_operation> operations;
   operations.push_back(std::move(operation));
   submit(author, std::move(operations), wait, done.after<submission_result>(only_status));
 }
 
-void node_api::find_operation(const principal& reader, const account_id& author,
+void node_api::find_operation(const requester& reader, const account_id& author,
                               const operation_id& id, wait_options wait,
                               const callback<operation_status>& done) {
   if (const auto stored = node.ledger.receipt(id, author);
@@ -140,7 +159,7 @@ void node_api::find_operation(const principal& reader, const account_id& author,
 }
 
 /// Reads the receipts of repeated operations on the worker, because there can be many.
-void node_api::hand_over(const principal& caller, const waiting_client_ptr& client,
+void node_api::hand_over(const requester& caller, const waiting_client_ptr& client,
                          wait_options wait, callback<submission_result> done) {
   const auto head = node.ledger.head();
   if (!head) return done(head.error());
@@ -274,7 +293,7 @@ void node_api::read_events(const std::shared_ptr<event_subscription>& subscripti
     done(event_batch{.is_last = woken->cause == wakeup::reason::stopping});
   };
   const auto read = [=, this]() -> result<void> {
-    auto& [account, token, filter, at, level, poll_for] = *subscription;
+    auto& [subscriber, token, filter, at, level, poll_for] = *subscription;
     TALLYMESH_CHECK(reauthenticate(token));
     TALLYMESH_CHECK(check_staleness(level));
     TALLYMESH_TRY(const auto head, node.ledger.head());
@@ -282,35 +301,36 @@ void node_api::read_events(const std::shared_ptr<event_subscription>& subscripti
     if (at.height <= head.height && head.height - at.height >= far_behind)
       batch.blocks_behind = head.height + 1 - at.height;
     TALLYMESH_TRY(batch.events,
-                  events.read(account, filter, at,
+                  events.read(subscriber, filter, at,
                               poll_for ? limits.poll_bytes : limits.stream_part_bytes));
     if (!batch.events.empty() || batch.blocks_behind > 0 || at.height <= head.height)
       done(std::move(batch));
     else
-      ports_.subscriptions({account, poll_for.has_value(), at.height,
+      ports_.subscriptions({subscriber.full_name(), poll_for.has_value(), at.height,
                             std::bind_front(&event_filter::may_match, filter), heartbeat,
                             on_wakeup});
     return {};
   };
-  run(workload::page, subscription->account, done, [read, done] {
+  run(workload::page, subscription->subscriber.full_name(), done, [read, done] {
     if (const auto started = read(); !started) done(started.error());
   });
 }
 
 /// Each reading has the rights of its time: the subscriber can lose them while it waits.
-void node_api::poll_inbox(const std::string& account, const inbox_query& query,
+void node_api::poll_inbox(const requester& subscriber, const inbox_query& query,
                           time_point deadline, callback<inbox_page> done) {
-  const auto subscriber = principal_named(node.rules()->mesh(), node.name, account);
-  if (!subscriber.barred.empty()) return done(make_error(errc::forbidden, subscriber.barred));
+  const auto account = subscriber.full_name();
+  const auto present = principal_named(node.rules()->mesh(), node.name, account);
+  if (!present.barred.empty()) return done(make_error(errc::forbidden, present.barred));
   const auto head = node.ledger.head();
   if (!head) return done(head.error());
-  auto page = read_inbox(query_as(subscriber), query);
+  auto page = read_inbox(query_as(subscriber.with_rights(present)), query);
   if (!page || page->is_news || deadline <= std::chrono::steady_clock::now())
     return done(std::move(page));
   const auto on_wakeup = [=, this](result<wakeup> woken) {
     if (!woken) return done(woken.error());
     const auto end = woken->cause == wakeup::reason::block ? deadline : time_point::min();
-    run(workload::page, account, done, [=, this] { poll_inbox(account, query, end, done); });
+    run(workload::page, account, done, [=, this] { poll_inbox(subscriber, query, end, done); });
   };
   const auto has_deliveries = [](const std::set<std::string>& tables) {
     return tables.contains(contracts::distribution::deliveries_table);

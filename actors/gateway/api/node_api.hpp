@@ -56,7 +56,7 @@ private:
 
 /// A client's place in the stream of events.
 struct event_subscription {
-  std::string account;
+  requester subscriber;
   std::string token; ///< the stream ends with it
   event_filter filter;
   event_place at;
@@ -103,18 +103,18 @@ public:
                                           bool is_before_signing = false) const;
   /// Encrypts the values for encrypted fields. If they need new keys, it waits until these are
   /// on the chain. Errors: unavailable, overloaded.
-  void encrypt(const principal& author, std::vector<contracts::checked_operation> operations,
+  void encrypt(const requester& author, std::vector<contracts::checked_operation> operations,
                std::chrono::milliseconds timeout, bool is_for_signing,
                const callback<encrypted_operations>& done);
   /// Encrypts first. Operations that hold an error are reported as refused. Errors:
   /// unavailable, overloaded.
-  void submit(const principal& author, std::vector<contracts::checked_operation> operations,
+  void submit(const requester& author, std::vector<contracts::checked_operation> operations,
               wait_options wait, callback<submission_result> done);
   /// The status is never `refused`: that is an error here.
-  void submit_one(const principal& author, contracts::checked_operation operation,
+  void submit_one(const requester& author, contracts::checked_operation operation,
                   wait_options wait, const callback<operation_status>& done);
   /// `wait_for::accepted` does not wait. Errors: not_found, overloaded, unavailable.
-  void find_operation(const principal& reader, const account_id& author, const operation_id& id,
+  void find_operation(const requester& reader, const account_id& author, const operation_id& id,
                       wait_options wait, const callback<operation_status>& done);
 
   // --- queries
@@ -125,7 +125,7 @@ public:
   /// "behind").
   void await_tables(const freshness& required, const callback<void>& done);
   /// For the functions of queries/queries.hpp.
-  query_context query_as(const principal& reader) const {
+  query_context query_as(const requester& reader) const {
     return {node, reader, limits.page_bytes};
   }
   /// A stream or a waiting read can last longer than its token. Without a token, `certificate`
@@ -140,7 +140,7 @@ public:
   void next_events(std::shared_ptr<event_subscription> subscription,
                    callback<event_batch> done);
   /// Waits until the page is news, but at most until `deadline`.
-  void poll_inbox(const std::string& account, const inbox_query& query,
+  void poll_inbox(const requester& subscriber, const inbox_query& query,
                   std::chrono::steady_clock::time_point deadline, callback<inbox_page> done);
   /// For administrators only. Any thread.
   void manage_webhooks(webhook_request request) { ports_.webhooks(std::move(request)); }
@@ -169,14 +169,14 @@ private:
   struct encryption_job;
   void continue_encrypting(const std::shared_ptr<encryption_job>& job,
                            const callback<encrypted_operations>& done);
-  void share_keys(std::vector<operation> sharings, time_point deadline,
+  void share_keys(const requester& author, std::vector<operation> sharings, time_point deadline,
                   const callback<void>& done);
-  void submit_encrypted(const principal& author, encrypted_operations encrypted,
+  void submit_encrypted(const requester& author, encrypted_operations encrypted,
                         wait_options wait, callback<submission_result> done);
-  void hand_over(const principal& caller, const waiting_client_ptr& client, wait_options wait,
+  void hand_over(const requester& caller, const waiting_client_ptr& client, wait_options wait,
                  callback<submission_result> done);
   /// Refuses those of `result.repeated` that differ from their first attempt.
-  void check_repeated(const principal& author, submission_result& result) const;
+  void check_repeated(const requester& author, submission_result& result) const;
   void complete_receipts(const account_id& author, submission_result& result) const;
   result<void> check_staleness(consistency level) const;
   void await_height(block_height height, time_point deadline, const callback<void>& done);

@@ -19,8 +19,10 @@ result<ticket_ptr> ticket_of(const call& handled) {
                       "the kinds of jobs are preview, compare, ask, store, sql and diff");
   const auto max_ms = static_cast<std::uint64_t>(kind->max_time.count()) * 1000;
   TALLYMESH_TRY(const auto timeout_ms, handled.number("timeout_ms", max_ms, 1, max_ms));
+  handled.caller.trail->select(kind->name);
   return std::make_shared<const job_ticket>(job_ticket{
-      *kind, handled.caller.full_name(), handled.token, std::chrono::milliseconds(timeout_ms)});
+      *kind, handled.caller.full_name(), handled.token, std::chrono::milliseconds(timeout_ms),
+      handled.request.client_address, handled.caller.gets_masked_values});
 }
 
 response output_of(node_api& api, const ticket_ptr& ticket) {
@@ -68,6 +70,7 @@ bool is_open_to_job(const route& requested, job_writes writes) {
   if (requested.method == "GET")
     return requested.access.sessions == access_rule::session_use::allowed;
   return requested.operation_id == "compareTable"
+         || requested.operation_id == "reportComparison"
          || (requested.operation_id == "submitOperation" && writes != job_writes::nothing);
 }
 

@@ -102,7 +102,7 @@ result<disclosure> disclose_value(const query_context& context, const row_name& 
                                   std::optional<block_height> height) {
   TALLYMESH_TRY(const auto head, context.node.ledger.head());
   disclosure made{row, field, height.value_or(head.height)};
-  TALLYMESH_TRY(const auto visible, get_row(context, row, made.height));
+  TALLYMESH_TRY(const auto visible, get_row(context.for_fields({field}), row, made.height));
   TALLYMESH_TRY(const auto stored, read_stored(context, made));
   const auto* shown = find(visible.fields, field);
   if (shown == nullptr || stored.ciphertext.empty())
@@ -132,6 +132,7 @@ result<disclosure> open_disclosure(const query_context& context, disclosure clai
         "this key opens no value at this place and height; the disclosure is wrong, or "
         "the row has been erased",
         "mismatch"};
+  context.reader.trail->add_decryption(*stored.table, claimed.field, stored.key);
   claimed.clear = std::move(*clear);
   claimed.time_ms = stored.time_ms;
   return claimed;

@@ -235,6 +235,7 @@ void event_reader::read_delivery(const change& changed) {
   const auto* key = find(row, "row_key");
   if (key == nullptr || !is_about(table, *key->as<bytes>()) || !context_.rights.may_take(row))
     return;
+  context_.note_row(*context_.rules->find_table(changed.table), changed.key);
   add(delivery_event{contracts::number_in(row, "number"), table,
                      key_or_null(*context_.rules->find_table(table), *key->as<bytes>()),
                      contracts::text_in(row, "author")});

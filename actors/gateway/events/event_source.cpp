@@ -90,13 +90,13 @@ result<event_place> event_source::begin(const std::string& after) const {
   return event_place{std::max<block_height>(place.height, 1), place.number};
 }
 
-result<std::vector<chain_event>> event_source::read(const std::string& account,
+result<std::vector<chain_event>> event_source::read(const requester& subscriber,
                                                     const event_filter& filter, event_place& at,
                                                     std::size_t max_bytes) const {
-  auto subscriber = principal_named(node_.rules()->mesh(), node_.name, account);
-  if (!subscriber.barred.empty()) return make_error(errc::forbidden, subscriber.barred);
+  auto account = principal_named(node_.rules()->mesh(), node_.name, subscriber.full_name());
+  if (!account.barred.empty()) return make_error(errc::forbidden, account.barred);
   TALLYMESH_TRY(const auto head, node_.ledger.head());
-  const query_context context(node_, std::move(subscriber), max_bytes);
+  const query_context context(node_, subscriber.with_rights(std::move(account)), max_bytes);
   event_list out;
   event_reader reader(context, filter, out);
   for (std::size_t blocks = 0; at.height <= head.height && blocks < max_blocks_read; ++blocks) {

@@ -24,7 +24,7 @@ public:
   /// Reads events behind `at`, and moves `at`. Ends after about `max_bytes` or 200 blocks, so
   /// the list can be empty although there are more. Then `at` has moved. Errors: forbidden, if
   /// the account can no longer use this gateway; those of the ledger.
-  result<std::vector<chain_event>> read(const std::string& account, const event_filter& filter,
+  result<std::vector<chain_event>> read(const requester& subscriber, const event_filter& filter,
                                         event_place& at, std::size_t max_bytes) const;
 
 private:

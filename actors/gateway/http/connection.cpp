@@ -96,7 +96,8 @@ public:
     const auto remote = bytes_->socket().remote_endpoint(failure);
     if (failure) return;
     address_ = client_of(remote.address());
-    is_trusted_proxy_ = parts_->settings.is_trusted_proxy(remote.address().to_string());
+    whole_address_ = remote.address().to_string();
+    is_trusted_proxy_ = parts_->settings.is_trusted_proxy(whole_address_);
   }
   ~connection() { parts_->open.remove(this); }
 
@@ -221,10 +222,17 @@ private:
     read_more();
   }
 
+  std::string client_address() const {
+    if (!is_trusted_proxy_) return whole_address_;
+    error_code is_invalid;
+    const auto forwarded = net::ip::make_address(parser_->forwarded_for(), is_invalid);
+    return is_invalid ? whole_address_ : forwarded.to_string();
+  }
   void on_head() {
     phase_ = phase::body;
     auto& head = parser_->result();
     head.address = address_;
+    head.client_address = client_address();
     head.is_secure = !parts_->settings.tls_certificate.empty();
     if (is_trusted_proxy_)
       head.is_secure = parser_->is_forwarded_secure().value_or(head.is_secure);
@@ -389,7 +397,7 @@ private:
   bool timer_runs_ = false;
   phase phase_ = phase::greeting;
   beast::flat_buffer buffer_;
-  std::string address_;
+  std::string address_, whole_address_;
   bool is_trusted_proxy_ = false;
   std::shared_ptr<request_parser> parser_;
   std::shared_ptr<connection> while_waiting_; ///< see `resume_with`

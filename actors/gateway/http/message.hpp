@@ -24,6 +24,10 @@ struct request {
   std::string certificate; ///< SHA-256 of the client's TLS certificate, in hexadecimal
   std::string address;     ///< of the client, without the port
   std::string host;        ///< as the client names this node
+  /// For the audit log: the whole address, or the one that a trusted proxy names.
+  std::string client_address;
+  std::string purpose;     ///< Tallymesh-Purpose
+  bool reveals = false;    ///< Tallymesh-Reveal: a session asks for clear values
   bool is_secure = false;  ///< the client uses TLS, with this node or with a trusted proxy
   bool has_body = false;   ///< false while only the head is there
   bool is_partial = false; ///< more of the body follows, see `screened`

@@ -79,6 +79,10 @@ void request_parser::on_field_impl(field which, text name, text value, error_cod
   if (which == field::cookie) request_.cookie.append(value.data(), value.size()) += ';';
   if (boost::beast::iequals(name, "Sec-Fetch-Site")) request_.fetch_site = value;
   if (boost::beast::iequals(name, "Tallymesh-Proof")) request_.proof = value;
+  if (boost::beast::iequals(name, "Tallymesh-Purpose")) request_.purpose = value;
+  if (boost::beast::iequals(name, "Tallymesh-Reveal")) request_.reveals = value == "true";
+  if (boost::beast::iequals(name, "X-Forwarded-For"))
+    forwarded_for_ = value.substr(value.find_last_of(", \t") + 1);
   // Proxies append, so the first value is the client's.
   if (boost::beast::iequals(name, "X-Forwarded-Proto") && !is_forwarded_secure_)
     is_forwarded_secure_ =

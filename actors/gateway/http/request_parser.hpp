@@ -50,6 +50,8 @@ public:
   bool takes_chunks() const { return is_http_1_1_; }
   /// True if the header X-Forwarded-Proto says https; none without this header.
   std::optional<bool> is_forwarded_secure() const { return is_forwarded_secure_; }
+  /// The last element of X-Forwarded-For. The client can have written the others.
+  const std::string& forwarded_for() const { return forwarded_for_; }
 
 private:
   static constexpr std::size_t part_bytes = 256 * 1024;
@@ -80,6 +82,7 @@ private:
   std::vector<field> seen_; ///< headers that may occur only once
   request request_;
   std::optional<bool> is_forwarded_secure_;
+  std::string forwarded_for_;
   bool is_http_1_1_ = false, expects_continue_ = false;
 };
 

@@ -1,6 +1,7 @@
 // The node as the gateway sees it. Its functions are called from any thread of the gateway.
 #pragma once
 
+#include "actors/gateway/queries/audit_trail.hpp"
 #include "actors/gateway/queries/comparison_registry.hpp"
 #include "actors/gateway/queries/cursor.hpp"
 #include "actors/gateway/queries/parsed_versions.hpp"
@@ -52,6 +53,8 @@ struct backend {
   cursor_key cursors = random_cursor_key();
   std::shared_ptr<unwrapped_keys> keys =
       std::make_shared<unwrapped_keys>(contracts::encryption::keyring());
+
+  std::shared_ptr<tallymesh::audit::log> audit = {};
 
   /// The contracts in force, with nodes and accounts. A new node is not among these nodes until
   /// it has caught up.

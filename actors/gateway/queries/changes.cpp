@@ -98,6 +98,8 @@ result<void> check_followed_field(const query_context& context, const contracts:
   if (field == nullptr)
     return make_error(errc::malformed,
                       table.full_name + " has no field '" + name.substr(0, 64) + "'");
+  if (context.reader.gets_masked_values && table.find_encrypted(name))
+    return make_error(errc::forbidden, name + " is masked; send the header Tallymesh-Reveal");
   const auto number = static_cast<contracts::field_number>(field - table.fields.data());
   if (context.rights.may_follow(table, number)) return {};
   return make_error(errc::forbidden, context.reader.full_name() + " may not see " + name
@@ -199,6 +201,11 @@ result<change_page> list_changes(const query_context& context, const change_quer
                              context.cursor_binding(*table, "changes", {}));
   TALLYMESH_TRY(auto next, collector.start());
   contracts::visible_rows visible(context.rights, *table);
+  // The filter reveals nothing of the changes that it drops, unless it has to decrypt them.
+  const auto filtering = query.field && table->find_encrypted(*query.field)
+                             ? context.for_fields({*query.field})
+                             : context.for_checks();
+  contracts::visible_rows candidates(filtering.rights, *table);
   const bool shows_all = visible.has_all() && !query.author && !query.field;
   for (std::size_t reads = 0; reads < max_page_reads; ++reads) {
     TALLYMESH_TRY(const auto read,
@@ -206,7 +213,7 @@ result<change_page> list_changes(const query_context& context, const change_quer
                       query.table, next, query.since_ms,
                       shows_all ? query.page.limit : max_page_rows, context.page_bytes));
     for (const auto& entry : read.entries) {
-      if (!matches(query, visible, entry)) continue;
+      if (!matches(query, candidates, entry)) continue;
       if (collector.is_full())
         return collector.finish({entry.place.height, entry.place.index + 1});
       TALLYMESH_CHECK(collector.add(visible, entry));

@@ -6,6 +6,7 @@
 #include "contracts/execution/conversion.hpp"
 #include "contracts/json/json_in.hpp"
 #include "contracts/rows/row.hpp"
+#include "messages/base/unicode.hpp"
 #include "storage/ledger/ledger.hpp"
 
 namespace tallymesh::gateway {
@@ -26,6 +27,7 @@ result<const contracts::table*> query_context::table(const std::string& name) co
 
 result<const contracts::table*> query_context::readable_table(const std::string& name) const {
   TALLYMESH_TRY(const auto* found, table(name));
+  reader.trail->name_table(*found);
   if (rights.may_read_some(*found)) return found;
   return make_error(errc::forbidden, reader.full_name() + " may not read " + name);
 }
@@ -83,8 +85,31 @@ query_context::data_key_of(bytes_view ciphertext) const {
   return known->second;
 }
 
+void query_context::note_row(const contracts::table& declared, bytes_view key) const {
+  if (is_logged_) reader.trail->add_row(declared, key);
+}
+
 value query_context::decrypt(const contracts::table& declared, const contracts::field& type,
                              bytes_view key, const value& stored) const {
+  auto clear = clear_value(declared, type, key, stored);
+  if (contracts::encryption::unreadable_cause(clear).empty())
+    reader.trail->add_decryption(declared, type.name, key);
+  return clear;
+}
+
+value query_context::shown_value(const contracts::table& declared, const contracts::field& type,
+                                 bytes_view key, const value& stored) const {
+  using namespace contracts::encryption;
+  if (shown_fields_ && std::ranges::count(*shown_fields_, type.name) == 0)
+    return unreadable(masked);
+  if (!reader.gets_masked_values) return decrypt(declared, type, key, stored);
+  const auto clear = clear_value(declared, type, key, stored);
+  if (!unreadable_cause(clear).empty()) return clear;
+  return masked_value(type, clear);
+}
+
+value query_context::clear_value(const contracts::table& declared, const contracts::field& type,
+                                 bytes_view key, const value& stored) const {
   using namespace contracts::encryption;
   // An earlier version can have had a clear field of this name.
   const auto* ciphertext = stored.as<bytes>();
@@ -123,6 +148,21 @@ std::optional<block_height> query_context::activation_of(const std::string& cont
   const auto version = row_of("mesh.versions", {contract, *find(*state, "digest")});
   if (!version || version->empty()) return std::nullopt;
   return contracts::number_in(*version, "height");
+}
+
+value masked_value(const contracts::field& type, const value& clear) {
+  using namespace contracts::encryption;
+  std::string hint = "****";
+  // A part of a number, a date or a choice would give away too much.
+  if (type.kind == contracts::field_kind::text) {
+    const auto text = clear.to_text();
+    constexpr std::size_t phone_digits = 11;
+    if (text.size() >= phone_digits && text.find_first_not_of("0123456789+- Xx") == text.npos)
+      hint = text.substr(0, 3) + hint + text.substr(text.size() - 4);
+    else if (!text.empty() && first_code_point(text).size < text.size())
+      hint = text.substr(0, first_code_point(text).size) + hint;
+  }
+  return value_map{{unreadable_member, std::string(masked)}, {"hint", std::move(hint)}};
 }
 
 result<bytes> encoded_key(const contracts::table& declared,

@@ -15,7 +15,7 @@ namespace tallymesh::gateway {
 class query_context final : contracts::row_origins {
 public:
   /// `backing` must outlive this object.
-  query_context(const backend& backing, principal account, std::size_t max_page_bytes)
+  query_context(const backend& backing, requester account, std::size_t max_page_bytes)
       : node(backing), rules(backing.rules()), reader(std::move(account)),
         page_bytes(max_page_bytes) {}
   query_context(const query_context&) = delete;
@@ -23,9 +23,16 @@ public:
 
   const backend& node;
   const contracts::contract_set_ptr rules;
-  const principal reader;
+  const requester reader;
   const std::size_t page_bytes; ///< a list ends with the entry that exceeds this, as JSON
   const contracts::read_rights rights{*rules, *this, reader};
+
+  /// For rows that the reader does not get: they are neither decrypted nor logged.
+  query_context for_checks() const { return {*this, {}, false}; }
+  /// For rows of which the reader gets only these fields. The others stay encrypted.
+  query_context for_fields(std::vector<std::string> names) const {
+    return {*this, std::move(names), true};
+  }
 
   const contracts::mesh_facts& mesh() const { return rules->mesh(); }
   /// Errors: not_found.
@@ -61,13 +68,24 @@ public:
   }
   /// After about a second of conversions, a query should end its page.
   bool may_convert_more() const { return conversion_gas_ < 1'000'000'000; }
+  /// The clear value, which the audit log notes, or why it is unreadable. Never masked.
   value decrypt(const contracts::table& declared, const contracts::field& type, bytes_view key,
-                const value& stored) const override;
+                const value& stored) const;
+  /// contracts::visible_rows calls it. So must whoever reveals a row in another way.
+  void note_row(const contracts::table& declared, bytes_view key) const override;
   /// Nothing if this node does not have it, or the own node of a guest.
   const std::optional<contracts::encryption::data_key>&
   data_key_of(bytes_view ciphertext) const;
 
 private:
+  query_context(const query_context& outer, std::vector<std::string> fields, bool is_logged)
+      : node(outer.node), rules(outer.rules), reader(outer.reader),
+        page_bytes(outer.page_bytes), shown_fields_(std::move(fields)), is_logged_(is_logged) {}
+
+  value clear_value(const contracts::table& declared, const contracts::field& type,
+                    bytes_view key, const value& stored) const;
+  value shown_value(const contracts::table& declared, const contracts::field& type,
+                    bytes_view key, const value& stored) const override;
   result<void> convert(const contracts::table& declared, bytes_view key, shared_bytes& row,
                        change_place last, block_height height) const;
   std::optional<account_id> author_of(change_place change) const override;
@@ -75,12 +93,17 @@ private:
                                           block_height height) const override;
   std::optional<block_height> activation_of(const std::string& contract) const override;
 
+  const std::optional<std::vector<std::string>> shown_fields_; ///< none: all
+  const bool is_logged_ = true;
   mutable std::map<contracts::encryption::key_id,
                    std::optional<contracts::encryption::data_key>>
       data_keys_;
   mutable contracts::engine code_; ///< compiles a contract when its first row is converted
   mutable std::uint64_t conversion_gas_ = 0;
 };
+
+/// What a screen shows in place of a clear value: see contracts::encryption::masked.
+value masked_value(const contracts::field& type, const value& clear);
 
 /// `parts`: a text for each field of the key. Errors: malformed.
 result<bytes> encoded_key(const contracts::table& declared,

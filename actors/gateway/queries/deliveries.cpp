@@ -149,7 +149,7 @@ result<lateness_report> measure_lateness(const query_context& context,
 
 result<delivery_list> list_row_deliveries(const query_context& context, const row_name& name) {
   // Only accounts that see the row may learn which deliveries belong to it.
-  TALLYMESH_CHECK(get_row(context, name));
+  TALLYMESH_CHECK(get_row(context.for_checks(), name));
   TALLYMESH_TRY(const auto* table, context.readable_table(deliveries_table));
   TALLYMESH_TRY(const auto key, encoded_key(*context.rules->find_table(name.table), name.key));
   const auto record = hash(digest_kind::record, {as_bytes(name.table), key});

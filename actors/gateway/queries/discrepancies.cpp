@@ -184,7 +184,9 @@ result<discrepancy_details> get_discrepancy(const query_context& context, const 
                       "after must be a number from 0 to " + std::to_string(keys.size()));
   discrepancy_details details{*visible};
   if (skipped == keys.size()) return details;
-  dispute_reader reader(context, *visible, *subject);
+  const auto disputed = lines_in(contracts::text_in(*visible, "fields"));
+  const auto narrowed = context.for_fields({disputed.begin(), disputed.end()});
+  dispute_reader reader(disputed.empty() ? context : narrowed, *visible, *subject);
   if (context.rights.may_see_declaration(*subject)) {
     TALLYMESH_TRY(
         details.form,

@@ -84,6 +84,7 @@ private:
     const auto stored = tx.held(*table, *key);
     if (!stored) return dry_run_effect("unknown"); // no gas is left
     if (!context_.rights.may_try(*table, *row, stored->row.has_value())) return std::nullopt;
+    context_.note_row(*table, *key);
     if (stored->row) return "changed";
     return stored->last_change.height > 0 ? "returned" : "new";
   }

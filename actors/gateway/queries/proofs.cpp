@@ -62,8 +62,11 @@ public:
       const auto& each = executed_.changes[place];
       is_erased = is_erased || each.before_erased || each.after_erased;
       if (with_changes_ && may_show_change(context_, each)
-          && take(each.table.size() + each.key.size() + (each.after ? each.after->size() : 0)))
+          && take(each.table.size() + each.key.size()
+                  + (each.after ? each.after->size() : 0))) {
         disclosed.changes.push_back(place);
+        context_.note_row(*context_.rules->find_table(each.table), each.key);
+      }
     }
     // The batch can still have the arguments, and the gas depends on their length.
     if (is_erased) return disclosed;
@@ -185,6 +188,7 @@ result<std::string> prove_row(const query_context& context, const row_name& name
   TALLYMESH_TRY(const auto executed, ledger.execution_of(place.height));
   const auto& changed = executed.changes.at(place.index);
   TALLYMESH_CHECK(check_provable(context, *table, changed)); // it can be erased by now
+  context.note_row(*table, key);
   std::vector<proofs::disclosure> chosen{
       {.receipt = receipt_index(executed, changed.position), .changes = {place.index}}};
   return proof_text(context.node, *head, proofs::block_tree(executed).prove(std::move(chosen)));

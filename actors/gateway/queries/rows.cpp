@@ -56,6 +56,14 @@ result<block_height> checked_height(const query_context& context,
                     "at must be a number from 0 to " + std::to_string(head.height));
 }
 
+void note_conditions(const query_context& context, const contracts::table& table,
+                     const row_query& query) {
+  constexpr const char* relations[] = {" = ?", " > ?", " >= ?", " < ?", " <= ?"};
+  for (const auto& condition : query.conditions)
+    if (table.find_field(condition.field) != nullptr)
+      context.reader.trail->select(condition.field + relations[static_cast<int>(condition.is)]);
+}
+
 } // namespace
 
 result<std::vector<table_summary>> list_tables(const query_context& context) {
@@ -83,6 +91,7 @@ result<row_change> attribute(const query_context& context, change_place place) {
 result<visible_row> get_row(const query_context& context, const row_name& name,
                             std::optional<block_height> height) {
   TALLYMESH_TRY(const auto* table, context.readable_table(name.table));
+  context.reader.trail->select("key = ?");
   TALLYMESH_TRY(const auto key, encoded_key(*table, name.key));
   if (height) {
     TALLYMESH_CHECK(checked_height(context, height));
@@ -102,6 +111,7 @@ result<visible_row> get_row(const query_context& context, const row_name& name,
 /// how their values are ordered.
 result<row_page> list_rows(const query_context& context, const row_query& query) {
   TALLYMESH_TRY(const auto* table, context.readable_table(query.table));
+  note_conditions(context, *table, query);
   TALLYMESH_TRY(const auto height, checked_height(context, query.height));
   TALLYMESH_TRY(auto selected, select_rows(context.rights, *table, query));
   selected.is_descending = query.is_descending;
@@ -126,10 +136,12 @@ result<row_page> list_rows(const query_context& context, const row_query& query)
                   read_selected(context, *table, selected, scan, after,
                                 scan.is_exact() ? query.page.limit : max_page_rows));
     for (auto& entry : stored.entries) {
-      auto fields = visible.fields({entry.row_key, entry.created}, entry.row);
-      if (!fields) continue;
-      if (page.rows.size() == query.page.limit || page_bytes > context.page_bytes)
+      const contracts::row_identity row{entry.row_key, entry.created};
+      if ((page.rows.size() == query.page.limit || page_bytes > context.page_bytes)
+          && visible.peek(row, entry.row))
         return finish();
+      auto fields = visible.fields(row, entry.row);
+      if (!fields) continue;
       TALLYMESH_TRY(auto key, decoded_key(*table, entry.row_key));
       page_bytes += text::json_size(*fields) + entry.row_key.size();
       page.rows.push_back({std::move(key), std::move(*fields)});
@@ -160,7 +172,7 @@ result<access_report> explain_access(const query_context& context, const row_nam
     TALLYMESH_TRY(const auto key, encoded_key(*table, name.key));
     owners = contracts::owners_in(*table, key);
     // Only accounts that see the row may learn who its author is.
-    if (const auto row = get_row(context, name); row) {
+    if (const auto row = get_row(context.for_checks(), name); row) {
       const auto created = context.node.ledger.row(name.table, key);
       is_author = created && context.rights.is_author(created->created, subject);
     } else if (row.error().code != errc::not_found && row.error().code != errc::forbidden) {

@@ -97,7 +97,8 @@ private:
   result<void> add_selected(const contracts::table& table, const conditions& wanted,
                             std::size_t enough) {
     if (is_full() || hits_.size() >= enough) return {};
-    TALLYMESH_TRY(auto rows, read(table, wanted, enough - hits_.size()));
+    TALLYMESH_TRY(auto rows,
+                  read(context_, table, wanted, std::min(enough, max_hits) - hits_.size()));
     for (auto& each : rows)
       add(table, std::move(each), false);
     return {};
@@ -118,7 +119,7 @@ private:
     const auto& name = table.fields[table.key[0]].name;
     conditions owners, later;
     while (table.owner_fields > 0 && owners.size() < max_owners) {
-      TALLYMESH_TRY(const auto next, read(table, later, 1));
+      TALLYMESH_TRY(const auto next, read(context_.for_checks(), table, later, 1));
       if (next.empty()) break;
       owners.push_back({name, relation::eq, next.front().key.front().to_text()});
       later = {{name, relation::gt, owners.back().text}};
@@ -127,12 +128,13 @@ private:
   }
 
   /// No rows if the reader may not select them so, or if the search has read too much.
-  result<std::vector<visible_row>> read(const contracts::table& table, const conditions& wanted,
+  result<std::vector<visible_row>> read(const query_context& context,
+                                        const contracts::table& table, const conditions& wanted,
                                         std::size_t limit) {
     const row_query query{table.full_name, wanted, {}, {limit, {}}};
     if (++index_reads_ > max_index_reads || !select_rows(context_.rights, table, query))
       return std::vector<visible_row>();
-    TALLYMESH_TRY(auto page, list_rows(context_, query));
+    TALLYMESH_TRY(auto page, list_rows(context, query));
     return std::move(page.rows);
   }
 
@@ -171,8 +173,9 @@ private:
 
   result<void> add(contracts::visible_rows& visible, const storage::table_row& stored,
                    bool is_exact) {
+    if (is_full()) return {};
     auto fields = visible.fields({stored.key, stored.created}, stored.row);
-    if (!fields || is_full()) return {};
+    if (!fields) return {};
     TALLYMESH_TRY(auto key, decoded_key(visible.table(), stored.key));
     add(visible.table(), {std::move(key), std::move(*fields)}, is_exact);
     return {};

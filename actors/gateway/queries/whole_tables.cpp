@@ -51,6 +51,13 @@ digest_position decode_digest_position(bytes_view encoded) {
   return at;
 }
 
+std::vector<std::string> fields_in(const comparison::question& question) {
+  auto names = question.subject.fields;
+  for (const auto& [name, wanted] : question.subject.where)
+    names.push_back(name);
+  return names;
+}
+
 result<void> check_question(const comparison::question& question,
                             const contracts::table& table) {
   if (question.count > comparison::max_symbols || question.first > comparison::max_symbols
@@ -62,10 +69,7 @@ result<void> check_question(const comparison::question& question,
     return make_error(errc::malformed,
                       "fields and fingerprints must be sorted, fields once each");
   // Each row is compared with all of them, so there may not be more than the table has.
-  auto names = fields;
-  for (const auto& [name, wanted] : question.subject.where)
-    names.push_back(name);
-  for (const auto& name : names)
+  for (const auto& name : fields_in(question))
     if (table.find_field(name) == nullptr)
       return contracts::make_refusal(outcome::unknown_field, table.full_name + " has no field '"
                                                                  + name.substr(0, 64) + "'");
@@ -73,6 +77,21 @@ result<void> check_question(const comparison::question& question,
     if (!std::ranges::binary_search(fields, table.fields[number].name))
       return make_error(errc::malformed, "the compared fields must include the key");
   return {};
+}
+
+/// Rows are hashed with only the compared fields decrypted. Those of the answer need all.
+result<bytes> with_whole_rows(const query_context& context, const contracts::table& table,
+                              comparison::answer answer) {
+  if (table.encrypted.empty()) return encode(answer);
+  contracts::visible_rows visible(context.rights, table, answer.height);
+  for (auto& wanted : answer.rows) {
+    TALLYMESH_TRY(const auto stored, context.row_at(table, wanted.key, answer.height));
+    const auto row =
+        stored.row ? visible.encoded({wanted.key, stored.created}, *stored.row) : std::nullopt;
+    if (!row) return make_error(errc::unavailable, "a row has just been erased; compare again");
+    wanted.row = {row->begin(), row->end()};
+  }
+  return encode(answer);
 }
 
 /// Reads only the parts of the table with wanted rows.
@@ -92,7 +111,8 @@ result<bytes> answer_from_hashes(const query_context& context, const contracts::
       parts.push_back(part);
   }
   answer.symbols = sketch.symbols();
-  contracts::visible_rows visible(context.rights, table, height);
+  const auto hashing = context.for_fields(fields_in(question));
+  contracts::visible_rows visible(hashing.rights, table, height);
   const row_scan scan(context, table, height);
   comparison::responder responder(question);
   for (const auto i : parts) {
@@ -106,7 +126,7 @@ result<bytes> answer_from_hashes(const query_context& context, const contracts::
         responder.add(each.key, *row);
   }
   answer.rows = responder.finish(height, {}).rows;
-  return encode(answer);
+  return with_whole_rows(context, table, std::move(answer));
 }
 
 result<shared_bytes> add_last_change(const query_context& context, bytes_view row,
@@ -123,6 +143,7 @@ result<digest> rights_digest(const query_context& context, const std::string& ta
   std::string roles(context.reader.is_admin ? contracts::admin_role : "");
   for (const auto& each : context.reader.roles)
     roles += "," + each;
+  if (context.reader.gets_masked_values) roles += " masked";
   const auto* contract = context.rules->find_contract(table.substr(0, table.find('.')));
   TALLYMESH_TRY(const auto counts, context.node.ledger.tables());
   const auto keys = std::ranges::find(counts, contracts::encryption::keys_table,
@@ -220,6 +241,8 @@ result<bytes> compare_rows(const query_context& context, const std::string& tabl
     return make_error(errc::too_large, "a question has at most 1 MiB");
   TALLYMESH_TRY(const auto question, decode<comparison::question>(encoded));
   TALLYMESH_CHECK(check_question(question, *declared));
+  for (const auto& [field, wanted] : question.subject.where)
+    context.reader.trail->select(field + " = ?");
   TALLYMESH_TRY(const auto head, ledger.head());
   if (question.height > head.height)
     return make_error(errc::malformed,
@@ -236,7 +259,8 @@ result<bytes> compare_rows(const query_context& context, const std::string& tabl
                                                 encode(erased_through), rights.raw});
   if (const auto known = is_first && !question.wants_fingerprints ? hashed.find(name) : nullptr)
     return answer_from_hashes(context, *declared, question, height, *known, binding);
-  contracts::visible_rows visible(context.rights, *declared, height);
+  const auto hashing = context.for_fields(fields_in(question));
+  contracts::visible_rows visible(hashing.rights, *declared, height);
   const row_scan scan(context, *declared, height);
   comparison::responder responder(question);
   const auto seen = std::make_shared<hashed_table>();
@@ -252,8 +276,10 @@ result<bytes> compare_rows(const query_context& context, const std::string& tabl
   } while (!after.empty() && compared < max_compared_rows
            && responder.held() < context.page_bytes && context.may_convert_more());
   seen->all = responder.all();
+  TALLYMESH_CHECK(context.reader.trail->commit()); // later answers do not read these rows again
   if (is_first && after.empty()) hashed.keep(name, seen);
-  return encode(responder.finish(height, context.cursor_at(after, binding)));
+  return with_whole_rows(context, *declared,
+                         responder.finish(height, context.cursor_at(after, binding)));
 }
 
 } // namespace tallymesh::gateway

@@ -84,6 +84,7 @@ result<void> renew_token(const call_ptr& started, const callback<api::new_token>
     return make_error(errc::not_found,
                       node.name + " has no account '" + account_name.substr(0, 130)
                           + "', and no other node's account of this name is admitted");
+  handled.caller.trail->select(account);
   const auto day_text = handled.find("last_day");
   const auto last_day = day_text ? configs::day_from_text(*day_text) : std::nullopt;
   if (day_text && !last_day)

@@ -27,19 +27,13 @@ std::string batch_text(const backend& node, event_batch batch, event_place place
   return text.empty() ? mark(node, place) : text;
 }
 
-std::string error_event(const error& failure) {
-  const api::error_event event{std::string(failure.name()), valid_utf8(failure.context)};
-  return "event: error\ndata: " + api::to_json(event) + "\n\n";
-}
-
 struct event_stream : event_subscription {
   bool has_failed = false;
 };
 
 result<std::shared_ptr<event_stream>> subscription_in(const call& handled) {
-  const auto stream = std::make_shared<event_stream>();
-  stream->account = handled.caller.full_name();
-  stream->token = handled.token;
+  const auto stream =
+      std::make_shared<event_stream>(event_stream{{handled.caller, handled.token}});
   TALLYMESH_TRY(const auto wanted, handled.freshness());
   stream->level = wanted.level;
   const auto& last_seen = handled.request.last_event_id;

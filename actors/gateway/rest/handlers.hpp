@@ -71,6 +71,13 @@ sync_handler<api::discrepancy_details> get_one_discrepancy;
 body_handler<api::nothing, api::comparison_report> post_comparison;
 sync_handler<api::nothing> delete_comparison;
 
+// audit.cpp
+sync_handler<api::audit_page> get_audit_entries;
+sync_handler<api::audit_file_list> get_audit_files;
+sync_handler<> get_audit_file;
+sync_handler<api::audit_verification> verify_audit_log;
+body_handler<api::nothing, api::comparison_result> post_comparison_result;
+
 // syncs.cpp
 sync_handler<api::sync_list> get_syncs;
 body_handler<api::sync_requests, api::sync_report> post_sync;

@@ -77,7 +77,7 @@ bool must_run_alone(const contracts::checked_operation& checked) {
 /// these one at a time, and submit at most one new slice for each, so accounts take turns.
 class importer : public std::enable_shared_from_this<importer> {
 public:
-  importer(node_api& api, principal author, bool blank_is_missing)
+  importer(node_api& api, requester author, bool blank_is_missing)
       : api_(api), author_(std::move(author)), blank_is_missing_(blank_is_missing) {}
 
   void add_part(const call_ptr& handled, const responder& respond) {
@@ -246,7 +246,7 @@ private:
   }
 
   node_api& api_;
-  const principal author_;
+  const requester author_;
   const bool blank_is_missing_;
 
   std::mutex mutex_; // guards the two below

@@ -338,6 +338,9 @@ json::object describe_operation(const route& described, json::object details,
                                 const json::object& shared_parameters) {
   details["operationId"] = described.operation_id;
   details["summary"] = described.summary;
+  details["x-audit"] = described.audit.exemption.empty()
+                           ? std::string(described.audit.kind)
+                           : "exempt: " + std::string(described.audit.exemption);
   auto& parameters = details.emplace("parameters", json::array()).first->value().as_array();
   for (auto& each : parameters)
     if (each.is_string()) each = shared_parameters.at(each.get_string());
@@ -357,6 +360,8 @@ json::object describe_operation(const route& described, json::object details,
     responses.emplace("401", "Missing or invalid token");
   if (allowed == access_rule::audience::administrators)
     responses.emplace("403", "The account is no administrator of this node");
+  if (allowed == access_rule::audience::auditors)
+    responses.emplace("403", "The account is no auditor of this node");
   if (described.access.is_read)
     responses.emplace(
         "503", "The node is busy, or its data is not fresh enough: stale, behind or no_quorum");

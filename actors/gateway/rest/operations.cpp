@@ -135,7 +135,9 @@ result<void> submit_changed_lines(const call_ptr& handled, operation_lines lines
       TALLYMESH_TRY(const auto renewed, reauthenticated(*handled));
       TALLYMESH_TRY(const auto unchanged,
                     unchanged_among(renewed->context(), *waiting, fresh ? SIZE_MAX : 0));
-      auto skipped = take_unchanged(*waiting, unchanged);
+      // To skip a row reveals its values. If that cannot be logged, all rows are submitted.
+      auto skipped = take_unchanged(
+          *waiting, renewed->caller.trail->commit() ? unchanged : unchanged_rows());
       submit_lines(*renewed, std::move(*waiting), wait, respond, std::move(skipped));
       return {};
     });

@@ -66,16 +66,20 @@ result<node::sync_state> sync_state_of(const call& handled, const api::sync_repo
   return state;
 }
 
-/// The fields of the entry that the reader may see.
+/// The fields of the entry that the reader may see. Encrypted ones are always masked.
 std::optional<value_map> visible_values(const query_context& context,
-                                        const node::sync_state::stuck_entry& entry) {
+                                        const node::sync_state::stuck_entry& entry,
+                                        bool is_reporter) {
   const auto* table = context.rules->find_table(entry.table);
   if (table == nullptr || !context.rights.may_read_all(*table, entry.row)) return std::nullopt;
   value_map visible;
   for (contracts::field_number i = 0; i < table->fields.size(); ++i)
     if (const auto* cell = find(entry.row, table->fields[i].name);
         cell != nullptr && context.rights.may_know(*table, i, entry.row))
-      put(visible, table->fields[i].name, *cell);
+      put(visible, table->fields[i].name,
+          table->find_encrypted(table->fields[i].name) ? masked_value(table->fields[i], *cell)
+                                                       : *cell);
+  if (!is_reporter) context.note_row(*table, as_bytes(std::to_string(entry.number)));
   return visible;
 }
 
@@ -92,7 +96,8 @@ api::sync_status published_sync(const query_context& context, const node::sync_s
                        sync.name,
                        sync.account};
   out.state = sync.is_silent() && sync.state != "stopped" ? "silent" : sync.state;
-  if (sync.account == context.reader.full_name()) out.problem = sync.problem;
+  const bool is_reporter = sync.account == context.reader.full_name();
+  if (is_reporter) out.problem = sync.problem;
   out.age_ms = sync.age().count();
   for (const auto& entry : sync.entries)
     out.entries.push_back({.number = entry.number,
@@ -100,7 +105,7 @@ api::sync_status published_sync(const query_context& context, const node::sync_s
                            .reason = entry.reason,
                            .table = entry.table,
                            .version = entry.version,
-                           .row = {visible_values(context, entry)}});
+                           .row = {visible_values(context, entry, is_reporter)}});
   for (const auto& decision : sync.decisions) {
     const auto age = std::chrono::steady_clock::now() - decision.requested;
     out.decisions.push_back({choice_of(decision), decision.state, decision.author,

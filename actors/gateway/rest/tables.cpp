@@ -46,14 +46,16 @@ result<row_form> form_at(const query_context& context, const std::string& table,
 /// All rows of a list as NDJSON. Only one part is in memory.
 struct row_stream {
   node_api& api;
-  const std::string account, token;
+  const requester caller;
+  const std::string token;
   row_query query;
   bool has_ended = false;
 
   result<std::string> next_part() {
     has_ended = true;
     TALLYMESH_TRY(auto reader, api.reauthenticate(token));
-    const query_context context(api.node, std::move(reader), stream_part_bytes);
+    const query_context context(api.node, caller.with_rights(std::move(reader)),
+                                stream_part_bytes);
     TALLYMESH_TRY(auto page, list_rows(context, query));
     TALLYMESH_TRY(const auto form, form_at(context, query.table, query.height));
     has_ended = page.next.empty();
@@ -76,9 +78,10 @@ result<response> stream_rows(const call& handled) {
     return make_error(errc::malformed,
                       "a stream has all rows; leave out limit, or ask for application/json");
   TALLYMESH_TRY(auto query, row_query_in(handled));
+  handled.caller.trail->state_purpose("export");
   query.page.limit = max_page_rows;
   const auto stream = std::make_shared<row_stream>(
-      row_stream{handled.api, handled.caller.full_name(), handled.token, std::move(query)});
+      row_stream{handled.api, handled.caller, handled.token, std::move(query)});
   response first{200, ndjson_type};
   TALLYMESH_TRY(first.body, stream->next_part());
   if (stream->query.height)
@@ -91,7 +94,7 @@ result<response> stream_rows(const call& handled) {
       if (!part) stream->has_ended = true;
       take(part ? std::move(*part) : problem(part.error()).body + '\n');
     };
-    stream->api.run(workload::page, stream->account, send,
+    stream->api.run(workload::page, stream->caller.full_name(), send,
                     [stream, send] { send(stream->next_part()); });
   };
   return first;

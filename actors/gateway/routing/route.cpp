@@ -1,5 +1,7 @@
 #include "actors/gateway/routing/route.hpp"
 
+#include "messages/api/events.hpp"
+
 #include <charconv>
 
 namespace tallymesh::gateway {
@@ -79,8 +81,9 @@ void continue_on(workload kind, const call_ptr& handled, const responder& respon
 
 result<call_ptr> reauthenticated(const call& handled) {
   auto renewed = std::make_shared<call>(handled);
-  TALLYMESH_TRY(renewed->caller,
+  TALLYMESH_TRY(auto account,
                 handled.api.reauthenticate(handled.token, handled.request.certificate));
+  renewed->caller = handled.caller.with_rights(std::move(account));
   return call_ptr(std::move(renewed));
 }
 
@@ -134,6 +137,11 @@ unsigned status_of(const error& failure) {
 
 response problem(const error& failure) {
   return problem(status_of(failure), failure.name(), failure.context);
+}
+
+std::string error_event(const error& failure) {
+  const api::error_event event{std::string(failure.name()), valid_utf8(failure.context)};
+  return "event: error\ndata: " + api::to_json(event) + "\n\n";
 }
 
 } // namespace tallymesh::gateway

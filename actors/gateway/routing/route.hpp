@@ -35,7 +35,7 @@ struct url_parameters {
 /// A request whose sender may use its route.
 struct call : url_parameters {
   node_api& api;
-  principal caller;  ///< empty if the route needs no account
+  requester caller;  ///< without a name if the route needs no account
   std::string token; ///< for node_api::reauthenticate
   gateway::request request{};
   /// If set, the caller may send only operations that pass.
@@ -147,7 +147,7 @@ route_handler taking(route_handler handler) {
 }
 
 struct access_rule {
-  enum class audience : std::uint8_t { anyone, accounts, administrators };
+  enum class audience : std::uint8_t { anyone, accounts, administrators, auditors };
   /// What a session of the console may do. Tokens, links and webhooks would outlast it.
   enum class session_use : std::uint8_t { refused, allowed, needs_proof, starts };
 
@@ -156,6 +156,17 @@ struct access_rule {
   bool takes_certificates = false; ///< for systems that cannot send a bearer token
   bool is_diagnostic = false;      ///< also works while the node bootstraps
   bool is_read = false; ///< its handler runs when the tables are as fresh as the query asks
+};
+
+/// What the audit log says of a route. It has no default, so each route must choose.
+struct audit_rule {
+  /// `logged_as`: an api::audit_kind.
+  constexpr explicit audit_rule(std::string_view logged_as, std::string_view reason = {})
+      : kind(logged_as), exemption(reason) {}
+
+  std::string_view kind;
+  /// Why a request needs no entry. It still gets one if it is refused, or reads any row.
+  std::string_view exemption;
 };
 
 /// How a protocol differs from REST.
@@ -171,6 +182,7 @@ struct protocol {
   /// The body can have any length. The handler gets it in parts, and answers with status 100 to
   /// get the next one.
   bool takes_parts = false;
+  std::string_view name = "rest"; ///< for the audit log
 };
 
 /// A workload, or a function that chooses one. It is asked before and after the body is read.
@@ -189,6 +201,7 @@ struct route {
   /// Names of its query keys. With "*", the handler checks them.
   std::vector<std::string_view> query;
   access_rule access;
+  audit_rule audit;
   workload_rule runs_on;
   route_handler handle;
   std::string_view operation_id, summary; ///< for OpenAPI; without an id, it is not described
@@ -213,5 +226,7 @@ inline constexpr const char* catching_up = "catching_up";
 unsigned status_of(const error& failure);
 /// A problem document with the status of the error.
 response problem(const error& failure);
+/// The same as the last of some server-sent events.
+std::string error_event(const error& failure);
 
 } // namespace tallymesh::gateway

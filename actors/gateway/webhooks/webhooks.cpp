@@ -75,9 +75,18 @@ void webhooks::read(const entry_ptr& hook) {
   auto at = hook->kept.at;
   auto rules = node_.rules();
   const auto erased_through = node_.ledger.unreadable_through();
-  auto found = erased_through
-                   ? source_.read(hook->kept.account, hook->kept.filter, at, max_ready_bytes)
-                   : erased_through.error();
+  const auto trail = std::make_shared<audit_trail>(
+      *node_.audit,
+      api::audit_entry{.kind = "subscription",
+                       .account = hook->kept.account,
+                       .address = webhook_target::from_url(hook->kept.url)->address.host,
+                       .interface = "webhook",
+                       .action = hook->kept.id},
+      true);
+  const requester owner(principal_named(rules->mesh(), node_.name, hook->kept.account), trail);
+  auto found = erased_through ? source_.read(owner, hook->kept.filter, at, max_ready_bytes)
+                              : erased_through.error();
+  if (const auto logged = trail->commit(); !logged) found = logged.error();
   if (!found) return failed(hook, found.error().context, {});
   hook->ready = std::move(*found);
   hook->next = 0;

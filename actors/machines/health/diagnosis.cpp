@@ -122,6 +122,8 @@ private:
     look_at_syncs(facts);
     look_at_keys(facts);
     look_at_erasure(facts);
+    if (const auto& problem = facts.tree.audit_problem; !problem.empty())
+      add(weight::harms, facts.name, "audit_log_failing", {{"reason", problem}});
   }
 
   /// Nothing that happens to it stops the mesh.

@@ -67,9 +67,9 @@ a_repair_keeps_rows_that_the_chain_never_had() {
   db_gives 'select id, name from items order by id' '1|item' '2|local'
 }
 
-# A clerk reads the north, and an auditor the south.
+# A clerk reads the north, and a manager the south.
 share_stock() {
-  expect 0 "$tally" account grant erp auditor
+  expect 0 "$tally" account grant erp manager
   db "create table stock (region varchar(8), id int, quantity int check (quantity < 100), cost int, primary key (region, id));
     insert into stock values ('north', 1, 1, 11), ('north', 2, 1, 12), ('north', 3, 1, 13), ('south', 4, 1, 14)"
   init 0 --both-ways stock=trade.stock
@@ -84,7 +84,7 @@ a_lost_right_deletes_no_row() {
   expect 0 "$tally" account revoke erp clerk
   once_any
   db_gives 'select count(*), sum(quantity), sum(cost) from stock' '4|4|50'
-  expect 0 "$tally" account revoke erp auditor
+  expect 0 "$tally" account revoke erp manager
   once_any
   db_gives 'select count(*), sum(quantity), sum(cost) from stock' '4|4|50'
 }

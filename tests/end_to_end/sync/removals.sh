@@ -15,7 +15,7 @@ undo_restores_deleted_rows() {
   db_gives 'select count(*) from items' 2
   on 0 undo --all
   sends_nothing 1
-  expect 0 "$tally" account grant erp auditor # a reload must not repeat the deletes
+  expect 0 "$tally" account grant erp manager # a reload must not repeat the deletes
   sends_nothing 1
   db_gives 'select id, name, cost from items order by id' '1|item|101' '2|item|102' '3|item|103'
   on 1 verify --repair-from local
@@ -380,7 +380,7 @@ a_table_with_the_name_of_a_dropped_mirror_stays() {
   db 'drop table items'
   create_items
   fill_items 1
-  expect 0 "$tally" account grant erp auditor # causes a reload
+  expect 0 "$tally" account grant erp manager # causes a reload
   once 2
   on 0 remove --mirrors --yes
   db_gives 'select id, cost from items' '1|101'

@@ -125,6 +125,22 @@ void add_lifecycle(priced_mesh& mesh, examples& all) {
   all.emplace("mesh.propose_rules", example{rules("shop")});
   all.emplace("mesh.verdict", example{verdict_on(install), "node"});
   all.emplace("mesh.void_token", example{make_row({{"digest", bytes(32, 1)}}), "node"});
+  const auto sum = make_row({{"time", "2026-11-05T08:30:00.000000Z"},
+                             {"account", "admin@hq"},
+                             {"subject", "shop.items"},
+                             {"kind", "read"},
+                             {"requests", n(1)},
+                             {"rows", n(1)},
+                             {"decrypted", n(1)}});
+  add(all, "audit.anchor",
+      {{"file", "20261105T083000000Z.jsonl"},
+       {"start", n(0)},
+       {"size_bytes", n(1)},
+       {"lines", n(1)},
+       {"sha256", bytes(32)},
+       {"keep_days", n(1)},
+       {"activity", value_list(200, sum)}},
+      "node");
   for (const auto& proposal : {install, freeze, own})
     add(all, "mesh.approve", {{"proposal", proposal}});
   add(all, "mesh.reject", {{"proposal", install}});

@@ -91,7 +91,7 @@ BOOST_AUTO_TEST_CASE(repeated_operations_leave_gaps_in_a_block) {
     each.position = 3 * each.position + 2;
   for (auto& each : block.changes)
     each.position = 3 * each.position + 2;
-  const auto context = at.api.query_as(*at.api.node.authenticate(operator_token));
+  const auto context = at.query_as(*at.api.node.authenticate(operator_token));
   const event_filter changes{.kinds = {"change"}};
   event_list found;
   event_place place;

@@ -110,6 +110,7 @@ public:
       now.counters = {{"mempool_bytes", "Bytes in the mempool.", true, 17}};
       return now;
     };
+    out.audit = audit_log;
     out.rules = [this] { return rules; };
     out.usage = [this] {
       if (on_usage) on_usage();
@@ -210,6 +211,8 @@ public:
   }
 
   storage::testing::temporary_directory directory;
+  const std::shared_ptr<audit::log> audit_log =
+      std::make_shared<audit::log>(directory / "audit", configs::audit_config());
   std::unique_ptr<storage::ledger> ledger;
   contracts::contract_set_ptr rules;
   std::optional<contract_executor::machine> executor;
@@ -294,6 +297,11 @@ public:
     api.is_stopping = true;
     submissions.stop_waiting();
     subscriptions.stop_waiting();
+  }
+
+  query_context query_as(principal reader) const {
+    return api.query_as({std::move(reader), std::make_shared<audit_trail>(
+                                                *node.audit_log, api::audit_entry(), true)});
   }
 
   struct pending_answer {

@@ -1,6 +1,7 @@
 #include "tools/admin/backup/backup.hpp"
 
 #include "configs/mapping/mapping.hpp"
+#include "messages/audit/files.hpp"
 #include "messages/base/clock.hpp"
 #include "messages/base/file_descriptor.hpp"
 #include "storage/snapshot.hpp"
@@ -92,20 +93,27 @@ static result<void> copy_files(const locations& at, const node_files& node, cons
     TALLYMESH_TRY(out.files[name], write_file(content, to / name, recipient, advance));
     return {};
   };
-  // First, so that no webhook is ahead of the ledger.
-  for (const auto& [name, file] : small_files(at, node)) {
+  const auto add_file = [&](const fs::path& name, const fs::path& file) -> result<void> {
     std::ifstream content(file, std::ios::binary);
     if (!content)
       return make_error(errc::storage,
                         "cannot read " + file.string() + ": " + std::strerror(errno));
-    TALLYMESH_CHECK(add(name, content));
-  }
+    return add(name, content);
+  };
+  // First, so that no webhook is ahead of the ledger.
+  for (const auto& [name, file] : small_files(at, node))
+    TALLYMESH_CHECK(add_file(name, file));
   TALLYMESH_TRY(const bool started, has_stores(node));
   if (!started) return {};
   const auto add_data = [&](const fs::path& name, std::istream& content) {
     return add("data" / name, content);
   };
   TALLYMESH_TRY(out.height, storage::take_snapshot(node.data, add_data));
+  // Last, so that the audit log has all that the ledger anchors.
+  TALLYMESH_TRY(const auto audit_files, audit::list_files(node.data / "audit"));
+  for (const auto& file : audit_files)
+    if (const auto path = node.data / "audit" / file.name; fs::exists(path)) // it can expire
+      TALLYMESH_CHECK(add_file(fs::path("data/audit") / file.name, path));
   return {};
 }
 

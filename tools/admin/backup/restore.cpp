@@ -174,6 +174,7 @@ private:
     TALLYMESH_CHECK(sync_file_system(work));
     move_data("batches"); // a ledger is never without its batches
     move_data("ledger");
+    move_data("audit");
     for (const auto* each : small_data_files)
       move_data(each);
     for (const auto& file : missing_) {

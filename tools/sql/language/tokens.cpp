@@ -107,6 +107,31 @@ std::vector<token> tokenize(std::string_view text) {
   return tokens;
 }
 
+std::string without_values(std::string_view text) {
+  const auto is_plain = [](const std::string& name) {
+    return !name.empty() && (name[0] < '0' || name[0] > '9')
+           && std::ranges::all_of(name, [](unsigned char letter) {
+                return letter < 128 && (std::isalnum(letter) != 0 || letter == '_');
+              });
+  };
+  std::string redacted;
+  const char* last_end = nullptr;
+  for (const auto& next : tokenize(text)) {
+    if (next.type == token::kind::end) break;
+    if (last_end != nullptr && last_end != next.source.data()) redacted += ' ';
+    last_end = next.source.data() + next.source.size();
+    const bool is_word =
+        next.type == token::kind::word || next.type == token::kind::quoted_name;
+    if (next.type == token::kind::symbol)
+      redacted += next.source;
+    else
+      redacted += is_word && !next.is_any({"true", "false"}) && is_plain(next.content())
+                      ? next.content()
+                      : "?";
+  }
+  return redacted;
+}
+
 statement_list split_statements(std::string_view text) {
   statement_list statements;
   const char* start = nullptr;

@@ -26,6 +26,9 @@ struct token {
 /// Without whitespace and comments. The last one has kind::end.
 std::vector<token> tokenize(std::string_view text);
 
+/// For the audit log: with ? for each literal and each unusual name, and without comments.
+std::string without_values(std::string_view text);
+
 struct statement_list {
   std::vector<std::string> complete; ///< each ended with a semicolon
   std::string rest;                  ///< empty if there are only whitespace and comments

@@ -601,7 +601,11 @@ std::size_t reconcile_result::outdated() const {
 
 result<reconcile_result> reconcile(client::connection& client,
                                    const reconcile_request& request) {
-  return comparison_job(client, request).perform();
+  TALLYMESH_TRY(auto compared, comparison_job(client, request).perform());
+  TALLYMESH_CHECK(
+      client.report_comparison(compared.table, {compared.chain, compared.differences.size(),
+                                                client::unless_empty(request.name)}));
+  return compared;
 }
 
 } // namespace tallymesh::tally

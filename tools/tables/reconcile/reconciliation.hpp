@@ -22,6 +22,7 @@ struct reconcile_request {
   /// Numbers that differ by no more than this are equal.
   std::vector<std::pair<std::string, std::string>> tolerance;
   bool keeps_rows = false; ///< each difference gets the whole rows of both sides
+  std::string name{};      ///< of the comparison, for the audit log; can be empty
 };
 
 /// A change on the chain, as histories show it.
@@ -90,7 +91,7 @@ struct reconcile_result {
   std::size_t outdated() const;
 };
 
-/// Errors: those of the file and of the node; bad_config.
+/// Also tells the audit log the result. Errors: those of the file and of the node; bad_config.
 result<reconcile_result> reconcile(client::connection& client,
                                    const reconcile_request& request);
 

@@ -403,12 +403,6 @@ input_row row_reader::read(const text::text_row& cells) const {
   return row;
 }
 
-void append_key_part(std::string& key, bool is_first, std::string_view part) {
-  if (!is_first) key += ',';
-  for (const char c : part)
-    (key += c == ',' || c == '\\' ? "\\" : "") += c;
-}
-
 result<row_count>
 count_rows(const row_source& source,
            const std::function<void(const row_reader&, const input_row&)>& look) {

@@ -130,9 +130,7 @@ result<table_reader> open_table(text::text_stream text, row_format format,
 result<std::vector<std::pair<std::string, std::string>>>
 conditions_of(const row_source& source);
 
-using contracts::key_parts;
-/// Adds a part to a key that key_parts can split.
-void append_key_part(std::string& key, bool is_first, std::string_view part);
+using contracts::append_key_part, contracts::key_parts;
 
 struct row_count {
   std::uint64_t rows = 0; ///< including invalid ones

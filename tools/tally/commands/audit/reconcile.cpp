@@ -127,6 +127,7 @@ result<reconcile_result> run(reconcile_options options) {
   TALLYMESH_TRY(auto tolerance, pairs_of(options.tolerance, "--tolerance"));
   options.request.where = std::move(where);
   options.request.tolerance = std::move(tolerance);
+  options.request.name = options.record;
   if (options.height > 0) options.request.height = options.height;
   TALLYMESH_TRY(const auto at, find_gateway(options.where));
   client::connection client(at.target);
@@ -253,8 +254,9 @@ void add_reconcile(command& program) {
   subcommand.flag("--attach-values", options->attaches_values,
                   "With --open: let the asked node see your values of the fields that differ");
   subcommand.option("--days", options->days, "Days until it should have answered", 1, 3650);
-  subcommand.option("--record", options->record,
-                    "Keep the result at the node under this name, for its console and metrics");
+  subcommand.option(
+      "--record", options->record,
+      "Keep the result at the node under this name, for console, metrics and audit");
   subcommand.option("--rows", options->rows, "Rows to show", 0, 100'000);
   subcommand.flag("--summary", options->summary, "With -o json: only causes, without rows");
   options->where.declare(subcommand, true);

@@ -1,12 +1,10 @@
 // `tally history table`: who changed what in a table.
-#include "messages/base/clock.hpp"
 #include "tools/common/operations.hpp"
 #include "tools/common/table_view.hpp"
 #include "tools/tables/reconcile/table_snapshot.hpp"
 #include "tools/tables/source/rows.hpp"
 #include "tools/tally/groups.hpp"
 
-#include <charconv>
 #include <iostream>
 #include <map>
 
@@ -20,35 +18,11 @@ struct changes_options {
   std::uint64_t limit = 100;
 };
 
-/// Milliseconds since 1970 of "today", "2026-12-01" or "2026-12-01 14:30" in the zone, or of
-/// a time ago: "30m", "12h", "7d".
-std::optional<std::int64_t> time_in(const std::string& text) {
-  const auto now = wall_clock();
-  std::uint32_t count = 0;
-  const auto [end, failure] = std::from_chars(text.data(), text.data() + text.size(), count);
-  const std::string_view unit(end, text.data() + text.size());
-  for (const auto& [name, minutes] : {std::pair{"m", 1}, {"h", 60}, {"d", 24 * 60}})
-    if (failure == std::errc{} && unit == name)
-      return (now - std::chrono::minutes(std::int64_t{count} * minutes))
-          .time_since_epoch()
-          .count();
-  const auto us = moment_of(text == "today" ? time_text(wall_clock_ms()).substr(0, 10) : text);
-  return us ? std::optional(*us / 1000) : std::nullopt;
-}
-
 result<client::parameters> query_of(const changes_options& options) {
-  client::parameters out{{"author", unless_empty(options.author)},
-                         {"field", unless_empty(options.field)}};
-  if (!options.since.empty()) {
-    const auto time_ms = time_in(options.since);
-    if (!time_ms || *time_ms < 0)
-      return make_error(errc::bad_config,
-                        "--since is " + options.since.substr(0, 80)
-                            + ", expected today, a date (2026-12-01), or a time ago (30m, 12h, "
-                              "7d)");
-    out.emplace_back("since_ms", *time_ms);
-  }
-  return out;
+  TALLYMESH_TRY(const auto since_ms, time_option("--since", options.since));
+  return client::parameters{{"author", unless_empty(options.author)},
+                            {"field", unless_empty(options.field)},
+                            {"since_ms", since_ms}};
 }
 
 /// Reads pages until --limit changes are found. `next` is not null if there are more.

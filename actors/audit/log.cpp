@@ -1,0 +1,208 @@
+#include "actors/audit/log.hpp"
+
+#include "messages/api/json.hpp"
+#include "messages/base/clock.hpp"
+
+#include <cstring>
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+
+namespace tallymesh::audit {
+
+namespace {
+
+constexpr std::uint64_t max_file_bytes = 64 << 20;
+/// The ledger needs this more than the log does: without space, the node stops voting.
+constexpr std::uint64_t min_free_bytes = 128 << 20;
+/// Further sums of a minute lose their details.
+constexpr std::size_t max_sums_of_account = 256, max_sums_of_strangers = 8, max_sums = 20'000;
+
+error file_error(std::string_view action, const std::filesystem::path& path) {
+  return make_error(errc::storage, "cannot " + std::string(action) + " " + path.string() + ": "
+                                       + std::strerror(errno));
+}
+
+std::string lines_of(std::span<const api::audit_entry> entries) {
+  std::string lines;
+  text::json_out out(lines);
+  for (const auto& entry : entries) {
+    api::write(out, entry);
+    out.end_line();
+  }
+  return lines;
+}
+
+/// Equal for entries that differ only in their time and their counts.
+std::string sum_key(const api::audit_entry& entry) {
+  std::string key;
+  key.reserve(128);
+  for (const auto part : std::initializer_list<std::string_view>{
+           entry.kind, entry.account, entry.address, entry.interface, entry.action, entry.table,
+           entry.outcome, entry.selection})
+    key.append(part) += '\0';
+  if (entry.differences)
+    key += std::to_string(*entry.differences) + '\0' + std::to_string(entry.rows) + '\0'
+           + entry.name.value_or("");
+  return key;
+}
+
+} // namespace
+
+log::log(std::filesystem::path place, configs::audit_config chosen)
+    : directory(std::move(place)), settings(std::move(chosen)) {}
+
+result<void> log::write(std::span<const api::audit_entry> entries) {
+  using namespace std::chrono;
+  const auto text = lines_of(entries);
+  const auto& account = entries.front().account;
+  const auto now_us = floor<microseconds>(steady_clock::now().time_since_epoch()).count();
+  const auto per_day = settings.account_bytes_per_day;
+  const std::lock_guard lock(file_mutex_);
+  auto& quota = quotas_.try_emplace(account, per_day, per_day * 1000 / day_ms).first->second;
+  if (quota.wait_us(now_us) > 0)
+    return error{errc::forbidden,
+                 account
+                     + " has used its share of the audit log; try again later, or ask the "
+                       "node's operator to raise audit.account_bytes_per_day",
+                 "audit_quota"};
+  if (std::string_view lines = text; !append(lines))
+    return error{errc::unavailable,
+                 "the node cannot write its audit log, so it refuses encrypted fields, exports "
+                 "and long lists; `why` shows the cause to its operator",
+                 "audit_unavailable"};
+  quota.charge(std::ssize(text), now_us);
+  return {};
+}
+
+void log::add(api::audit_entry entry) {
+  entry.decrypted.reset();
+  auto key = sum_key(entry);
+  const std::lock_guard lock(sums_mutex_);
+  auto sum = sums_.find(key);
+  if (sum == sums_.end()) {
+    // Anyone can fail to log in under the name of an account.
+    const bool is_stranger = entry.account.empty() || entry.kind == "login";
+    if (++sums_by_account_[is_stranger ? "" : entry.account]
+            > (is_stranger ? max_sums_of_strangers : max_sums_of_account)
+        || sums_.size() >= max_sums) {
+      entry.address = entry.interface = entry.action = entry.selection = "*";
+      entry.differences.reset();
+      entry.name.reset();
+      key = sum_key(entry);
+    }
+    bool is_new = false;
+    std::tie(sum, is_new) = sums_.try_emplace(std::move(key), entry);
+    if (is_new) return;
+  }
+  sum->second.time_ms = std::min(sum->second.time_ms, entry.time_ms);
+  sum->second.requests += entry.requests;
+  if (!entry.differences) sum->second.rows += entry.rows;
+}
+
+void log::write_or_add(api::audit_entry entry) {
+  if (!write({&entry, 1})) add(std::move(entry));
+}
+
+void log::flush() {
+  const std::lock_guard lock(file_mutex_);
+  std::vector<api::audit_entry> entries;
+  {
+    const std::lock_guard sums_lock(sums_mutex_);
+    for (auto& sum : sums_)
+      entries.push_back(std::move(sum.second));
+    sums_.clear();
+    sums_by_account_.clear();
+  }
+  if (entries.empty()) return;
+  std::ranges::sort(entries, {}, &api::audit_entry::time_ms);
+  const auto text = lines_of(entries);
+  if (std::string_view lines = text; !append(lines))
+    for (auto& entry : std::span(entries).last(std::ranges::count(lines, '\n')))
+      add(std::move(entry));
+}
+
+result<void> log::append(std::string_view& lines) {
+  auto outcome = prepare_file(lines.size());
+  std::size_t done = 0;
+  while (outcome && done < lines.size()) {
+    const auto count = ::write(file_->get(), lines.data() + done, lines.size() - done);
+    if (count <= 0) outcome = file_error("write", path_);
+    done += static_cast<std::size_t>(std::max<ssize_t>(count, 0));
+  }
+  is_dirty_ |= done > 0;
+  // After half a line, the file has another size than this, so the next entry begins a new one.
+  const auto whole_bytes = lines.substr(0, done).rfind('\n') + 1;
+  size_bytes_ += whole_bytes;
+  lines.remove_prefix(whole_bytes);
+  set_problem(outcome ? "" : outcome.error().context);
+  return outcome;
+}
+
+result<void> log::prepare_file(std::size_t more_bytes) {
+  const auto now_ms = wall_clock_ms();
+  struct stat info {};
+  if (!file_ || now_ms / day_ms != opened_ms_ / day_ms || size_bytes_ >= max_file_bytes
+      || ::stat(path_.c_str(), &info) != 0 || std::cmp_not_equal(info.st_size, size_bytes_))
+    TALLYMESH_CHECK(open_file(now_ms));
+  if (room_bytes_ < more_bytes) {
+    struct statvfs disk {};
+    if (::fstatvfs(file_->get(), &disk) != 0) return file_error("examine", path_);
+    if (disk.f_bavail * disk.f_frsize < min_free_bytes + more_bytes)
+      return make_error(errc::storage, "less than 128 MiB are free at " + directory.string());
+    room_bytes_ = more_bytes + (1 << 20);
+  }
+  room_bytes_ -= more_bytes;
+  return {};
+}
+
+/// Never an existing file: after a restore, the chain can have anchors beyond its end.
+result<void> log::open_file(std::int64_t now_ms) {
+  if (const auto last = std::exchange(file_, nullptr)) ::fdatasync(last->get());
+  if (::mkdir(directory.c_str(), 0700) != 0 && errno != EEXIST)
+    return file_error("create", directory);
+  file_descriptor created;
+  for (auto name_ms = now_ms + (now_ms == opened_ms_ ? 1 : 0); !created; ++name_ms) {
+    path_ = directory / file_name_at(name_ms);
+    created = file_descriptor(
+        ::open(path_.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+    if (!created && errno != EEXIST) return file_error("create a file in", directory);
+  }
+  for (const auto& parent : {directory, directory.parent_path()})
+    ::fsync(file_descriptor(::open(parent.c_str(), O_RDONLY | O_CLOEXEC)).get());
+  file_ = std::make_shared<file_descriptor>(std::move(created));
+  opened_ms_ = now_ms;
+  size_bytes_ = 0;
+  return {};
+}
+
+void log::sync() {
+  std::unique_lock lock(file_mutex_);
+  const auto file = file_;
+  if (!std::exchange(is_dirty_, false) || !file) return;
+  lock.unlock(); // readers do not wait for this
+  if (::fdatasync(file->get()) == 0) return;
+  set_problem(file_error("sync a file in", directory).context);
+  lock.lock();
+  if (file_ == file) file_.reset();
+}
+
+void log::remove_expired(std::int64_t now_ms) const {
+  const auto files = list_files(directory);
+  if (!files) return;
+  const auto oldest = file_name_at(now_ms - (settings.keep_days + 1) * day_ms);
+  for (const auto& file : *files)
+    if (file.name < oldest) ::unlink((directory / file.name).c_str());
+}
+
+void log::set_problem(std::string problem) {
+  const std::lock_guard lock(sums_mutex_);
+  problem_ = std::move(problem);
+}
+
+std::string log::problem() const {
+  const std::lock_guard lock(sums_mutex_);
+  return problem_;
+}
+
+} // namespace tallymesh::audit

@@ -1,0 +1,99 @@
+// The audit log, for the auditors of this node. No route changes it.
+#include "contracts/builtin/audit.hpp"
+#include "actors/gateway/rest/forms.hpp"
+#include "messages/base/clock.hpp"
+
+namespace tallymesh::gateway::rest {
+
+namespace {
+
+/// The log outlasts versions of a contract, so a table or field may be gone. But an empty
+/// answer must not come from a question that no entry can match.
+result<void> check_unanswered(const query_context& context, const audit::filter& wanted) {
+  if (wanted.account && wanted.account->find('@') != std::string::npos
+      && context.mesh().find_account(*wanted.account) == nullptr)
+    return make_error(errc::not_found, "the mesh has no such account; write account@node");
+  if (!wanted.table) return {};
+  TALLYMESH_TRY(const auto* table, context.table(*wanted.table));
+  if (!wanted.key || !table->encrypted.empty()) return {};
+  return error{errc::refused,
+               "the log names keys only for decryptions, and " + table->full_name
+                   + " has no encrypted field; ask without the key",
+               "no_encrypted_field"};
+}
+
+result<audit::filter> audit_filter_in(const call& handled, const query_context& context) {
+  audit::filter wanted{handled.find("table"), handled.find("account"), handled.find("kind"),
+                       handled.find("key")};
+  TALLYMESH_TRY(wanted.since_ms, handled.number("since_ms", 0, 0, INT64_MAX));
+  TALLYMESH_TRY(wanted.until_ms, handled.number("until_ms", INT64_MAX, 0, INT64_MAX));
+  if (wanted.kind && std::ranges::count(api::audit_kind::choices, *wanted.kind) == 0)
+    return make_error(errc::malformed,
+                      "kind must be read, search, sql, export, comparison, subscription, "
+                      "login, refusal, administration or shell");
+  if (wanted.account && wanted.account->find('@') == std::string::npos
+      && wanted.kind != "shell")
+    *wanted.account += "@" + context.node.name;
+  if (!wanted.key) return wanted;
+  if (!wanted.table) return make_error(errc::malformed, "a key needs its table");
+  if (const auto* table = context.rules->find_table(*wanted.table)) {
+    TALLYMESH_TRY(const auto key, encoded_key(*table, contracts::key_parts(*wanted.key)));
+    wanted.key = logged_key(*table, key);
+  }
+  return wanted;
+}
+
+} // namespace
+
+result<api::audit_page> get_audit_entries(const call& handled) {
+  const auto context = handled.context();
+  auto& log = *context.node.audit;
+  TALLYMESH_TRY(const auto wanted, audit_filter_in(handled, context));
+  TALLYMESH_TRY(const auto request, page_in(handled, "before"));
+  log.flush();
+  TALLYMESH_TRY(auto page, audit::search(log.directory, wanted, request.cursor, request.limit));
+  if (page.entries.empty() && !page.next) TALLYMESH_CHECK(check_unanswered(context, wanted));
+  return page;
+}
+
+result<api::audit_file_list> get_audit_files(const call& handled) {
+  const auto& node = handled.api.node;
+  api::audit_file_list list{node.name, node.height()};
+  node.audit->flush();
+  TALLYMESH_TRY(list.files, audit::list_files(node.audit->directory));
+  return list;
+}
+
+result<response> get_audit_file(const call& handled) {
+  TALLYMESH_TRY(const auto start, handled.number("start", 0, 0, INT64_MAX));
+  TALLYMESH_TRY(auto text,
+                audit::read_span(handled.api.node.audit->directory, handled.path[0], start));
+  return response{200, "application/octet-stream", std::move(text)};
+}
+
+result<api::audit_verification> verify_audit_log(const call& handled) {
+  const auto context = handled.context();
+  const row_query query{.table = contracts::audit::anchors_table,
+                        .conditions = {condition::from_text("node", context.node.name)},
+                        .page = {.cursor = handled.find("after")}};
+  TALLYMESH_TRY(auto anchors, list_rows(context.for_checks(), query));
+  api::audit_verification report{.next = if_set(anchors.next)};
+  for (const auto& anchor : anchors.rows) {
+    const auto expected =
+        audit::anchor::from_row(*text::parse_json(api::to_json(anchor.fields)));
+    TALLYMESH_CHECK(
+        audit::verify(context.node.audit->directory, expected, wall_clock_ms(), report));
+  }
+  return report;
+}
+
+result<api::nothing> post_comparison_result(const call& handled,
+                                            api::comparison_result compared) {
+  TALLYMESH_CHECK(handled.context().readable_table(handled.path[0]));
+  if (compared.name && !is_name(*compared.name, true))
+    return make_error(errc::malformed, "the name must have up to 64 of a-z, 0-9, - and _");
+  handled.caller.trail->set_result(compared);
+  return api::nothing();
+}
+
+} // namespace tallymesh::gateway::rest

@@ -1,0 +1,42 @@
+-- What each node says about its audit log: a digest of each part, and who has read which table in it.
+-- Rows here never change, and have no keys or values of other tables.
+local name   = text{max=64, min=1}
+local file   = text{max=25, min=25}
+local count  = int64{min=0}
+local size   = int64{min=1, max=4194304}
+local sha256 = bytes{max=32, min=32}
+local days   = int64{min=1, max=36500}
+local party  = text{max=130, min=1}
+local kind   = one_of{"read", "search", "sql", "export", "comparison", "subscription"}
+local result = optional(one_of{"equal", "different"})
+local all    = { "level1", "level2", "level3", "service" }
+local own    = { "level1", node_in("node") }
+
+return {
+  contract = "audit", version = 1,
+  tables = {
+    -- The anchors of a file cover its bytes from the first one, without a gap.
+    anchors = {
+      key    = { "node", "file", "start" },
+      fields = { node = name, file = file, start = count, size_bytes = size, first_line = count, lines = size,
+                 sha256 = sha256, keep_days = days, recorded = datetime },
+      read   = { role("auditor", all), role("admin", all) },
+    },
+    -- The sums of the entries that an anchor covers. `decrypted` counts rows, too.
+    activity = {
+      key    = { "node", "file", "start", "number" },
+      fields = { node = name, file = file, start = count, number = count,
+                 time = datetime, account = party, subject = party, kind = kind,
+                 requests = count, rows = count, decrypted = count,
+                 result = result, differences = optional(count), name = optional(name) },
+      read   = { role("auditor", own), role("admin", own) },
+    },
+  },
+  actions = {
+    anchor = { may = { "anyone" }, doc = "Record the next part of one's audit log; by nodes only.",
+      params = { file = file, start = count, size_bytes = size, lines = size, sha256 = sha256, keep_days = days,
+                 activity = list{ record{ time = datetime, account = party, subject = party, kind = kind,
+                                          requests = count, rows = count, decrypted = count, result = result,
+                                          differences = optional(count), name = optional(name) }, max=200 } } },
+  },
+}

@@ -1,0 +1,224 @@
+#include "messages/audit/files.hpp"
+
+#include "messages/api/json.hpp"
+#include "messages/base/digest.hpp"
+#include "messages/base/file_descriptor.hpp"
+
+#include <charconv>
+#include <ctime>
+#include <fcntl.h>
+#include <sys/stat.h>
+
+namespace tallymesh::audit {
+
+namespace {
+
+constexpr std::string_view name_pattern = "00000000T000000000Z.jsonl";
+
+/// A search continues below this offset.
+struct position {
+  std::string file;
+  std::uint64_t end = 0;
+};
+
+result<position> position_in(std::string_view cursor) {
+  position parsed{std::string(cursor.substr(0, name_pattern.size()))};
+  const auto digits = cursor.substr(std::min(name_pattern.size() + 1, cursor.size()));
+  const auto read = std::from_chars(digits.begin(), digits.end(), parsed.end);
+  if (is_file_name(parsed.file) && read.ec == std::errc() && read.ptr == digits.end())
+    return parsed;
+  return make_error(errc::malformed, "before must be `next` of the previous page");
+}
+
+class entry_search {
+public:
+  entry_search(const filter& wanted, std::size_t limit) : wanted_(wanted), limit_(limit) {
+    for (const auto& text : {wanted.key, wanted.table, wanted.account, wanted.kind})
+      if (text) needles_.push_back(api::to_json(*text));
+  }
+
+  api::audit_page page;
+
+  bool is_full() const {
+    return page.entries.size() == limit_ || page_bytes_ > max_span_bytes
+           || read_bytes_ > 16 * max_span_bytes;
+  }
+
+  /// Takes lines from the end of `text`, and returns the length of what is left. Unless it is
+  /// the start of the file, its first line is left, because that can be incomplete.
+  std::size_t read_backwards(std::string_view text, bool is_file_start) {
+    const auto size = text.size();
+    text = text.substr(0, text.rfind('\n') + 1);
+    while (!text.empty() && !is_full()) {
+      const auto start = text.substr(0, text.size() - 1).rfind('\n') + 1;
+      if (start == 0 && !is_file_start && text.size() < size) break;
+      add_if_wanted(text.substr(start));
+      text = text.substr(0, start);
+    }
+    read_bytes_ += size;
+    return text.size();
+  }
+
+private:
+  void add_if_wanted(std::string_view line) {
+    for (const auto& needle : needles_) // much faster than parsing
+      if (line.find(needle) == line.npos) return;
+    auto entry = parse_entry(line);
+    if (!entry) ++page.damaged_lines;
+    if (!entry || !matches(*entry)) return;
+    if (wanted_.key) entry->decrypted->keys = {*wanted_.key};
+    page_bytes_ += line.size();
+    page.entries.push_back(std::move(*entry));
+  }
+
+  bool matches(const api::audit_entry& entry) const {
+    const auto fits = [](const std::optional<std::string>& text, const std::string& found) {
+      return !text || *text == found;
+    };
+    return fits(wanted_.table, entry.table) && fits(wanted_.account, entry.account)
+           && fits(wanted_.kind, entry.kind) && entry.time_ms >= wanted_.since_ms
+           && entry.time_ms < wanted_.until_ms
+           && (!wanted_.key
+               || (entry.decrypted
+                   && std::ranges::count(entry.decrypted->keys, *wanted_.key) > 0));
+  }
+
+  const filter& wanted_;
+  const std::size_t limit_;
+  std::vector<std::string> needles_;
+  std::size_t page_bytes_ = 0, read_bytes_ = 0;
+};
+
+} // namespace
+
+std::string file_name_at(std::int64_t time_ms) {
+  constexpr std::int64_t end_of_9999_ms = 253'402'300'799'999;
+  time_ms = std::clamp<std::int64_t>(time_ms, 0, end_of_9999_ms);
+  const std::time_t seconds = time_ms / 1000;
+  std::tm parts{};
+  char text[name_pattern.size()];
+  std::strftime(text, sizeof text, "%Y%m%dT%H%M%S", ::gmtime_r(&seconds, &parts));
+  return text + std::to_string(1000 + time_ms % 1000).substr(1) + "Z.jsonl";
+}
+
+bool is_file_name(std::string_view name) {
+  return std::ranges::equal(name, name_pattern, [](char letter, char expected) {
+    return expected == '0' ? letter >= '0' && letter <= '9' : letter == expected;
+  });
+}
+
+result<std::vector<api::audit_file>> list_files(const std::filesystem::path& directory) {
+  std::vector<api::audit_file> files;
+  std::error_code failure;
+  for (std::filesystem::directory_iterator entry(directory, failure), end;
+       !failure && entry != end; entry.increment(failure)) {
+    std::error_code is_gone;
+    const api::audit_file file{entry->path().filename(), entry->file_size(is_gone)};
+    if (!is_gone && is_file_name(file.name)) files.push_back(file);
+  }
+  if (failure && failure != std::errc::no_such_file_or_directory)
+    return make_error(errc::storage,
+                      "cannot list " + directory.string() + ": " + failure.message());
+  std::ranges::sort(files, {}, &api::audit_file::name);
+  return files;
+}
+
+result<std::string> read_span(const std::filesystem::path& directory, std::string_view name,
+                              std::uint64_t start, std::size_t max_bytes) {
+  const error missing{errc::not_found, "the audit log has no such file"};
+  if (!is_file_name(name)) return missing;
+  const auto path = directory / name;
+  const auto failure = [&] {
+    return make_error(errc::storage,
+                      "cannot read " + path.string() + ": " + std::strerror(errno));
+  };
+  // A copy from another organisation could hold a pipe.
+  const file_descriptor file(::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
+  struct stat info {};
+  if (!file || ::fstat(file.get(), &info) != 0) return errno == ENOENT ? missing : failure();
+  const auto size = static_cast<std::uint64_t>(info.st_size);
+  std::string text(std::min({size - std::min(start, size), max_bytes, max_span_bytes}), '\0');
+  for (std::size_t done = 0; done < text.size();) {
+    const auto count = ::pread(file.get(), text.data() + done, text.size() - done,
+                               static_cast<off_t>(start + done));
+    if (count < 0) return failure();
+    if (count == 0) text.resize(done);
+    done += static_cast<std::size_t>(count);
+  }
+  return text;
+}
+
+std::optional<std::string_view> take_line(std::string_view& text) {
+  const auto end = text.find('\n');
+  if (end == text.npos) return std::nullopt;
+  return std::exchange(text, text.substr(end + 1)).substr(0, end);
+}
+
+result<api::audit_entry> parse_entry(std::string_view line) {
+  return api::parse<api::audit_entry>(line);
+}
+
+result<api::audit_page> search(const std::filesystem::path& directory, const filter& wanted,
+                               const std::optional<std::string>& before, std::size_t limit) {
+  TALLYMESH_TRY(auto files, list_files(directory));
+  if (before) {
+    TALLYMESH_TRY(const auto cursor, position_in(*before));
+    std::erase_if(files, [&](const auto& file) { return file.name > cursor.file; });
+    if (!files.empty() && files.back().name == cursor.file)
+      files.back().size_bytes = std::min(files.back().size_bytes, cursor.end);
+  }
+  const auto oldest = file_name_at(wanted.since_ms - day_ms); // a file lasts for a day at most
+  entry_search found(wanted, limit);
+  for (; !files.empty() && files.back().name >= oldest; files.pop_back()) {
+    const auto& name = files.back().name;
+    for (auto end = files.back().size_bytes; end > 0;) {
+      if (found.is_full()) {
+        found.page.next = name + "-" + std::to_string(end);
+        return std::move(found.page);
+      }
+      const auto start = end - std::min(end, max_span_bytes);
+      TALLYMESH_TRY(const auto text, read_span(directory, name, start, end - start));
+      end = start + found.read_backwards(text, start == 0);
+    }
+  }
+  return std::move(found.page);
+}
+
+anchor anchor::from_row(const boost::json::value& row) {
+  const auto number = [&](std::string_view field) {
+    return static_cast<std::uint64_t>(text::number_at(row, field));
+  };
+  return {.file = text::text_at(row, "file"),
+          .start = number("start"),
+          .size_bytes = number("size_bytes"),
+          .first_line = number("first_line"),
+          .lines = number("lines"),
+          .sha256 = text::text_at(row, "sha256"),
+          .keep_days = std::clamp<std::int64_t>(text::number_at(row, "keep_days"), 0, 36'500)};
+}
+
+void add_mismatch(api::audit_verification& report, api::audit_verification::mismatch found) {
+  if (report.mismatches.empty() || report.mismatches.back().file != found.file)
+    report.mismatches.push_back(std::move(found));
+}
+
+result<void> verify(const std::filesystem::path& directory, const anchor& expected,
+                    std::int64_t now_ms, api::audit_verification& report) {
+  const auto text = read_span(directory, expected.file, expected.start, expected.size_bytes);
+  if (!text && text.error().code != errc::not_found) return text.error();
+  const bool is_complete = text && text->size() == expected.size_bytes;
+  if (is_complete && plain_sha256(as_bytes(*text)).hex() == expected.sha256) {
+    report.verified_entries += expected.lines;
+    report.verified_bytes += expected.size_bytes;
+  } else if (!text && is_file_name(expected.file)
+             && expected.file < file_name_at(now_ms - expected.keep_days * day_ms)) {
+    report.expired_entries += expected.lines;
+  } else {
+    const char* problem = is_complete ? "changed" : text ? "truncated" : "missing";
+    add_mismatch(report, {expected.file, problem, expected.first_line,
+                          expected.first_line + expected.lines - 1});
+  }
+  return {};
+}
+
+} // namespace tallymesh::audit
