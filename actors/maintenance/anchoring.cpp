@@ -58,9 +58,8 @@ private:
       return !name.empty() && name.size() <= 130;
     };
     return std::ranges::count(kinds, std::string_view(entry.kind)) > 0 && fits(entry.account)
-           && fits(entry.table) && !entry.table.starts_with("mesh.") // public, and read by all
-           && (!entry.name || is_name(*entry.name, true)) && entry.time_ms >= 0
-           && entry.time_ms <= contracts::max_datetime_ms;
+           && fits(entry.table) && (!entry.name || is_name(*entry.name, true))
+           && entry.time_ms >= 0 && entry.time_ms <= contracts::max_datetime_ms;
   }
 
   std::map<std::string, value_map> sums_;

@@ -29,7 +29,8 @@ def setUpModule():
     log = mesh.directory / "coop/data/audit"
     mesh.tally("init", mesh.directory, "--nodes", "hq:level1,coop:level2,platform:level3,service:service", "--contract", HERE / "audit.lua")
     config = mesh.directory / "coop/node.toml"
-    config.write_text(config.read_text().replace("[gateway]\n", '[gateway]\nwebhook_targets = ["127.0.0.1"]\ntrusted_proxies = ["127.0.0.1"]\n')
+    config.write_text(config.read_text().replace('role = "read"', 'role = "control"')
+                      .replace("[gateway]\n", '[gateway]\nwebhook_targets = ["127.0.0.1"]\ntrusted_proxies = ["127.0.0.1"]\n')
                       + f'\n[audit]\nanchor_interval_ms = {int(ANCHOR_INTERVAL_S * 1000)}\naccount_bytes_per_day = 100000\nsyslog = "{scratch}/syslog"\n')
     unittest.addModuleCleanup(mesh.tally, "down", "--force")
     mesh.tally("up", "--timeout", "120")
@@ -84,7 +85,7 @@ class Audit(unittest.TestCase):
     def test_sql_is_logged_with_the_decrypted_keys_but_without_values(self):
         mesh.tally("sql", "select phone from crm.customers where phone <> '13855550001' and length(id) < 77 -- 13855550002", *self.at_coop)
         self.assertEqual(run("sql", 'select 1 from crm.customers where plan = "gold"', *self.at_coop).returncode, 2)
-        self.request(f"{ROWS}?13855550003=gold", 422)
+        self.request(f"{ROWS}?13855550003=gold", 400)
         self.request("/v1/tables/13855550004/rows", 404, **{"Tallymesh-Purpose": "sql select%2013855550005"})
         self.request("/v1/search?q=13855550006")
         entries = self.entries("crm.customers", "--kind", "sql")
@@ -131,7 +132,7 @@ class Audit(unittest.TestCase):
         self.assertEqual(sum(entry["requests"] for entry in audit("log", "--kind", "refusal")["entries"] if not entry["account"]), 50)
 
     def test_actions_of_the_shell_are_logged(self):
-        mesh.tally("shell", "--node", "coop", "-c", "log info")
+        mesh.tally("shell", "coop", "-c", "log info")
         self.assertEqual({entry["action"] for entry in audit("log", "--kind", "shell")["entries"]}, {"connect", "log info"})
 
     def test_only_an_auditor_reads_the_log_and_it_changes_nothing(self):

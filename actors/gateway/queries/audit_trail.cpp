@@ -56,6 +56,12 @@ void add_with_keys(std::vector<api::audit_entry>& entries, api::audit_entry entr
   }
 }
 
+/// Programs poll the public tables of nodes, accounts and contracts, and ask for new erasures.
+bool is_routine_poll(std::string_view table, std::uint64_t rows) {
+  return table.starts_with("mesh.") ? table != "mesh.misfits"
+                                    : table == "erasure.erasures" && rows == 0;
+}
+
 /// False if `last` is this key already.
 bool move_to(std::optional<bytes>& last, bytes_view key) {
   if (last && std::ranges::equal(*last, key)) return false;
@@ -155,7 +161,8 @@ std::vector<api::audit_entry> audit_trail::take_entries() {
   const bool is_quiet = std::exchange(is_quiet_, true);
   if (!is_quiet && uses_.empty()) uses_.emplace_back();
   for (auto& use : uses_) {
-    if (is_quiet && use.rows == 0) continue;
+    if ((is_quiet && use.rows == 0) || (!is_refused_ && is_routine_poll(use.table, use.rows)))
+      continue;
     auto entry = request_;
     entry.time_ms = wall_clock_ms();
     entry.table = use.table;
