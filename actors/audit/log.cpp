@@ -17,10 +17,16 @@ constexpr std::uint64_t max_file_bytes = 64 << 20;
 constexpr std::uint64_t min_free_bytes = 128 << 20;
 /// Further sums of a minute lose their details.
 constexpr std::size_t max_sums_of_account = 256, max_sums_of_strangers = 8, max_sums = 20'000;
+constexpr std::size_t usual_line_bytes = 256;
 
 error file_error(std::string_view action, const std::filesystem::path& path) {
   return make_error(errc::storage, "cannot " + std::string(action) + " " + path.string() + ": "
                                        + std::strerror(errno));
+}
+
+std::int64_t monotonic_us() {
+  using namespace std::chrono;
+  return floor<microseconds>(steady_clock::now().time_since_epoch()).count();
 }
 
 std::string lines_of(std::span<const api::audit_entry> entries) {
@@ -53,13 +59,11 @@ log::log(std::filesystem::path place, configs::audit_config chosen)
     : directory(std::move(place)), settings(std::move(chosen)) {}
 
 result<void> log::write(std::span<const api::audit_entry> entries) {
-  using namespace std::chrono;
   const auto text = lines_of(entries);
   const auto& account = entries.front().account;
-  const auto now_us = floor<microseconds>(steady_clock::now().time_since_epoch()).count();
-  const auto per_day = settings.account_bytes_per_day;
+  const auto now_us = monotonic_us();
   const std::lock_guard lock(file_mutex_);
-  auto& quota = quotas_.try_emplace(account, per_day, per_day * 1000 / day_ms).first->second;
+  auto& quota = quota_of(account);
   if (quota.wait_us(now_us) > 0)
     return error{errc::forbidden,
                  account
@@ -75,18 +79,36 @@ result<void> log::write(std::span<const api::audit_entry> entries) {
   return {};
 }
 
-void log::add(api::audit_entry entry) {
+token_bucket& log::quota_of(const std::string& account) {
+  const auto per_day = settings.account_bytes_per_day;
+  return quotas_.try_emplace(account, per_day, per_day * 1000 / day_ms).first->second;
+}
+
+bool log::has_room_for(const api::audit_entry& sum) {
+  if (const auto minute = wall_clock_ms() / 60'000; std::exchange(minute_, minute) != minute)
+    sums_by_account_.clear();
+  // Anyone can fail to log in under the name of an account.
+  const bool is_stranger = sum.account.empty() || sum.kind == "login";
+  auto& count =
+      sums_by_account_[is_stranger ? std::string(sum.kind) + " by strangers" : sum.account];
+  count += 1 + sum.selection.size() / usual_line_bytes;
+  return count <= (is_stranger ? max_sums_of_strangers : max_sums_of_account)
+         && sums_.size() < max_sums;
+}
+
+void log::add(api::audit_entry entry) { add_to_sum(std::move(entry), true); }
+
+void log::add_to_sum(api::audit_entry entry, bool is_limited) {
   entry.decrypted.reset();
   auto key = sum_key(entry);
   const std::lock_guard lock(sums_mutex_);
   auto sum = sums_.find(key);
   if (sum == sums_.end()) {
-    // Anyone can fail to log in under the name of an account.
-    const bool is_stranger = entry.account.empty() || entry.kind == "login";
-    if (++sums_by_account_[is_stranger ? "" : entry.account]
-            > (is_stranger ? max_sums_of_strangers : max_sums_of_account)
-        || sums_.size() >= max_sums) {
-      entry.address = entry.interface = entry.action = entry.selection = "*";
+    if (is_limited && !has_room_for(entry)) {
+      entry.address = "*";
+      // No flood may hide whose token an administrator has made. There are few such entries.
+      if (entry.kind != "administration" && entry.kind != "shell")
+        entry.interface = entry.action = entry.selection = "*";
       entry.differences.reset();
       entry.name.reset();
       key = sum_key(entry);
@@ -112,14 +134,20 @@ void log::flush() {
     for (auto& sum : sums_)
       entries.push_back(std::move(sum.second));
     sums_.clear();
-    sums_by_account_.clear();
   }
   if (entries.empty()) return;
   std::ranges::sort(entries, {}, &api::audit_entry::time_ms);
   const auto text = lines_of(entries);
   if (std::string_view lines = text; !append(lines))
     for (auto& entry : std::span(entries).last(std::ranges::count(lines, '\n')))
-      add(std::move(entry));
+      add_to_sum(std::move(entry), false);
+}
+
+void log::flush_for(const std::string& account) {
+  if (const std::lock_guard lock(file_mutex_);
+      !quota_of(account).take(usual_line_bytes, monotonic_us()))
+    return;
+  flush();
 }
 
 result<void> log::append(std::string_view& lines) {
@@ -190,7 +218,7 @@ void log::sync() {
 void log::remove_expired(std::int64_t now_ms) const {
   const auto files = list_files(directory);
   if (!files) return;
-  const auto oldest = file_name_at(now_ms - (settings.keep_days + 1) * day_ms);
+  const auto oldest = file_name_at(now_ms - settings.keep_days * day_ms - max_anchor_delay_ms);
   for (const auto& file : *files)
     if (file.name < oldest) ::unlink((directory / file.name).c_str());
 }

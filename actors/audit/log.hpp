@@ -33,6 +33,8 @@ public:
 
   /// Writes the sums. If that fails, they stay in memory.
   void flush();
+  /// The same before an auditor reads, unless it has used its quota in this way.
+  void flush_for(const std::string& account);
   /// Makes what is written survive a loss of power.
   void sync();
   /// Removes the files whose entries are older than `keep_days` at this time.
@@ -45,6 +47,9 @@ private:
   result<void> append(std::string_view& lines);
   result<void> prepare_file(std::size_t more_bytes);
   result<void> open_file(std::int64_t now_ms);
+  token_bucket& quota_of(const std::string& account);
+  void add_to_sum(api::audit_entry entry, bool is_limited);
+  bool has_room_for(const api::audit_entry& sum);
   void set_problem(std::string problem);
 
   std::mutex file_mutex_; // guards the next group
@@ -57,7 +62,8 @@ private:
 
   mutable std::mutex sums_mutex_; // guards the rest
   std::unordered_map<std::string, api::audit_entry> sums_;
-  std::map<std::string, std::size_t> sums_by_account_;
+  std::map<std::string, std::size_t> sums_by_account_; ///< in `minute_`
+  std::int64_t minute_ = 0;
   std::string problem_;
 };
 

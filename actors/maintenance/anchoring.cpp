@@ -20,10 +20,12 @@ public:
   void add(const api::audit_entry& entry) {
     const bool is_result = entry.outcome == "equal" || entry.outcome == "different";
     if (!is_activity(entry) || (entry.rows == 0 && entry.outcome != "ok" && !is_result)) return;
-    const auto group = entry.account + " " + entry.table + " " + entry.kind + " "
-                       + (is_result ? std::to_string(sums_.size()) : "");
+    auto group = entry.account + " " + entry.table + " " + entry.kind;
+    // A further result replaces the last one, so that no account can add many rows.
+    constexpr int max_results = 12;
+    if (is_result) group += " " + std::to_string(std::min(++results_[group], max_results));
     auto& sum = sums_[group];
-    if (sum.empty())
+    if (sum.empty() || is_result)
       sum = contracts::make_row({{"time", contracts::microseconds_text(entry.time_ms * 1000)},
                                  {"account", entry.account},
                                  {"subject", entry.table},
@@ -63,6 +65,7 @@ private:
   }
 
   std::map<std::string, value_map> sums_;
+  std::map<std::string, int> results_; ///< of comparisons, by account and table
 };
 
 result<std::uint64_t> anchored_bytes(const node::context& context, const std::string& file) {

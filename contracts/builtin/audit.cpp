@@ -26,10 +26,13 @@ static result<void, refusal> anchor(transaction& tx, std::string_view action,
       last.empty() ? 1 : number_in(last[0], "first_line") + number_in(last[0], "lines"));
   put(row, "recorded", microseconds_text(facts.time_ms * 1000));
   TALLYMESH_CHECK(tx.put(anchors_table, row));
+  constexpr std::int64_t max_age_ms = 2 * 86'400'000;
+  const auto earliest = microseconds_text((facts.time_ms - max_age_ms) * 1000);
   std::int64_t number = 0;
   for (const auto& sum : *find(arguments, "activity")->as<value_list>()) {
     row = *sum.as<value_map>();
     put(row, "node", node);
+    put(row, "time", std::max(text_in(row, "time"), earliest));
     put(row, "file", file);
     put(row, "start", start);
     put(row, "number", ++number);

@@ -22,7 +22,8 @@ return {
                  sha256 = sha256, keep_days = days, recorded = datetime },
       read   = { role("auditor", all), role("admin", all) },
     },
-    -- The sums of the entries that an anchor covers. `decrypted` counts rows, too.
+    -- The sums of the entries that an anchor covers. `decrypted` counts rows, too. `time` is at most two days
+    -- before the anchor, so that no node can claim an earlier comparison.
     activity = {
       key    = { "node", "file", "start", "number" },
       fields = { node = name, file = file, start = count, number = count,

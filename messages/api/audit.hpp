@@ -58,7 +58,7 @@ struct audit_file_list {
 };
 BOOST_DESCRIBE_STRUCT(audit_file_list, (), (node, height, files))
 
-/// What some anchors on the chain say about a log. The numbers of all pages add up.
+/// What some anchors on the chain say about a log. The counts of all pages add up.
 struct audit_verification {
   /// The first anchor of a file that fails.
   struct mismatch {
@@ -68,14 +68,18 @@ struct audit_verification {
   };
 
   std::uint64_t verified_entries = 0;
-  std::uint64_t verified_bytes = 0;  ///< The other bytes of the files are not anchored yet
-  std::uint64_t expired_entries = 0; ///< Removed after the time that their anchors name
+  std::uint64_t verified_bytes = 0;    ///< The other bytes of the files are not anchored yet
+  std::uint64_t expired_entries = 0;   ///< Removed after the time that their anchors name
+  std::int64_t expired_through_ms = 0; ///< When the newest of these was anchored
+  /// Verified, but anchored days after their time: the node was down, or has backdated them
+  std::uint64_t late_entries = 0;
   std::vector<mismatch> mismatches;
   nullable<std::string> next; ///< For `after`; null on the last page
 };
 BOOST_DESCRIBE_STRUCT(audit_verification::mismatch, (), (file, problem, first_line, last_line))
 BOOST_DESCRIBE_STRUCT(audit_verification, (),
-                      (verified_entries, verified_bytes, expired_entries, mismatches, next))
+                      (verified_entries, verified_bytes, expired_entries, expired_through_ms,
+                       late_entries, mismatches, next))
 
 /// What a client has found when it compared a table with its own data.
 struct comparison_result {

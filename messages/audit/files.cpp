@@ -34,7 +34,7 @@ class entry_search {
 public:
   entry_search(const filter& wanted, std::size_t limit) : wanted_(wanted), limit_(limit) {
     for (const auto& text : {wanted.key, wanted.table, wanted.account, wanted.kind})
-      if (text) needles_.push_back(api::to_json(*text));
+      if (text) needles_.emplace_back(api::to_json(*text)).pop_back(); // the last quote
   }
 
   api::audit_page page;
@@ -75,7 +75,9 @@ private:
     const auto fits = [](const std::optional<std::string>& text, const std::string& found) {
       return !text || *text == found;
     };
-    return fits(wanted_.table, entry.table) && fits(wanted_.account, entry.account)
+    return fits(wanted_.table, entry.table)
+           && (fits(wanted_.account, entry.account)
+               || entry.account.starts_with(*wanted_.account + '@'))
            && fits(wanted_.kind, entry.kind) && entry.time_ms >= wanted_.since_ms
            && entry.time_ms < wanted_.until_ms
            && (!wanted_.key
@@ -188,13 +190,16 @@ anchor anchor::from_row(const boost::json::value& row) {
   const auto number = [&](std::string_view field) {
     return static_cast<std::uint64_t>(text::number_at(row, field));
   };
+  std::tm recorded{};
+  ::strptime(text::text_at(row, "recorded").c_str(), "%Y-%m-%dT%H:%M:%S", &recorded);
   return {.file = text::text_at(row, "file"),
           .start = number("start"),
           .size_bytes = number("size_bytes"),
           .first_line = number("first_line"),
           .lines = number("lines"),
           .sha256 = text::text_at(row, "sha256"),
-          .keep_days = std::clamp<std::int64_t>(text::number_at(row, "keep_days"), 0, 36'500)};
+          .keep_days = std::clamp<std::int64_t>(text::number_at(row, "keep_days"), 0, 36'500),
+          .recorded_ms = ::timegm(&recorded) * 1000};
 }
 
 void add_mismatch(api::audit_verification& report, api::audit_verification::mismatch found) {
@@ -209,10 +214,12 @@ result<void> verify(const std::filesystem::path& directory, const anchor& expect
   const bool is_complete = text && text->size() == expected.size_bytes;
   if (is_complete && plain_sha256(as_bytes(*text)).hex() == expected.sha256) {
     report.verified_entries += expected.lines;
+    if (expected.file < file_name_at(expected.recorded_ms - max_anchor_delay_ms))
+      report.late_entries += expected.lines;
     report.verified_bytes += expected.size_bytes;
-  } else if (!text && is_file_name(expected.file)
-             && expected.file < file_name_at(now_ms - expected.keep_days * day_ms)) {
+  } else if (!text && expected.recorded_ms < now_ms - expected.keep_days * day_ms) {
     report.expired_entries += expected.lines;
+    report.expired_through_ms = std::max(report.expired_through_ms, expected.recorded_ms);
   } else {
     const char* problem = is_complete ? "changed" : text ? "truncated" : "missing";
     add_mismatch(report, {expected.file, problem, expected.first_line,

@@ -13,6 +13,8 @@ namespace tallymesh::audit {
 /// Of what one anchor covers, and of one read. No line is that long.
 inline constexpr std::size_t max_span_bytes = std::size_t{4} << 20;
 inline constexpr std::int64_t day_ms = 86'400'000;
+/// A running node has anchored a file so long after its creation.
+inline constexpr std::int64_t max_anchor_delay_ms = 2 * day_ms;
 
 /// "20261105T083000123Z.jsonl". The order of names is that of their times.
 std::string file_name_at(std::int64_t time_ms);
@@ -44,6 +46,7 @@ struct anchor {
   std::uint64_t start = 0, size_bytes = 0, first_line = 0, lines = 0;
   std::string sha256; ///< in hexadecimal
   std::int64_t keep_days = 0;
+  std::int64_t recorded_ms = 0; ///< the time of its block, in whole seconds
 
   /// `row`: as in JSON, with texts for all values.
   static anchor from_row(const boost::json::value& row);

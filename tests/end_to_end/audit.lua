@@ -11,4 +11,7 @@ return {
     plans = { key = { "id" }, fields = { id = id }, read = all, store = all },
     salaries = { key = { "id" }, fields = { id = id }, read = { "hq" }, store = { "hq" } },
   },
+  actions = {
+    list_plans = { may = all, params = {}, run = function(ctx) return ctx.range("plans", nil, nil, { limit = 10 }) end },
+  },
 }

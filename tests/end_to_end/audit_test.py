@@ -91,7 +91,7 @@ class Audit(unittest.TestCase):
         entries = self.entries("crm.customers", "--kind", "sql")
         self.assertEqual(keys_in(entries), [row["id"] for row in CUSTOMERS])
         self.assertEqual(sum(entry["rows"] for entry in entries), 750)
-        self.assertEqual({entry["selection"] for entry in entries}, {"select phone from crm.customers where phone <> ? and length(id) < ?"})
+        self.assertEqual({entry["selection"].split(";")[0] for entry in entries}, {"select phone from crm.customers where phone <> ? and length(id) < ?"})
         self.assertNotRegex(log_text(), "1385555|gold")
 
     def test_a_customer_is_named_only_if_the_account_got_the_number(self):
@@ -103,7 +103,7 @@ class Audit(unittest.TestCase):
         entry, = self.entries("crm.customers", "key0007")
         self.assertEqual([entry[x] for x in ("address", "interface", "selection", "rows", "outcome")], ["192.0.2.7", "rest", "plan = ?", 1, "ok"])
         self.assertEqual(self.entries("crm.customers", "key0007", "--until", "1h"), [])
-        for question in (["crm.plans", "gold"], ["crm.customer"], ["--by", "nobody"]):  # an empty answer would mislead
+        for question in (["crm.plans", "gold"], ["crm.customer"], ["crm.customers", "key"], ["--by", "nobody"]):  # an empty answer would mislead
             self.assertEqual(run("audit", "log", *question, "--node", "coop", "--as", "zhao").returncode, 2)
 
     def test_a_guess_of_an_encrypted_value_is_logged(self):
@@ -180,7 +180,7 @@ class Audit(unittest.TestCase):
 
     def test_what_a_client_has_received_survives_a_kill(self):
         mesh.tally("export", "crm.plans", *self.at_coop)
-        self.request("/v1/tables/crm.plans/rows", Accept="application/x-ndjson")
+        self.request("/v1/tables/crm.plans/rows", Accept="application/x-ndjson", **{"Tallymesh-Purpose": "sql"})
         self.request(f"{ROWS}/key0005")
         kill_coop()
         mesh.tally("up", "--timeout", "120")
@@ -210,6 +210,22 @@ class Audit(unittest.TestCase):
     def test_one_account_cannot_fill_the_disk(self):
         wait_for(lambda: mesh.get(f"{ROWS}?limit=1000", "coop", self.account).get("code") == "audit_quota")
         self.assertIn("row", mesh.get(f"{ROWS}/key0001", "coop"))
+        mesh.tally("account", "grant", self.account, "auditor", "--node", "coop")  # its operations end before their encryption
+        right_guess = {"contract": "crm", "action": "store", "arguments": {"table": "customers", "row": CUSTOMERS[0]}}
+        self.request("/v1/operations?unchanged=skip", 403, right_guess, **{"Content-Type": "application/x-ndjson"})
+
+    def test_the_result_of_an_action_is_logged(self):
+        self.assertIn("gold", mesh.tally("call", "crm", "list_plans", *self.at_coop))
+        self.assertIn("result of an action", [entry["selection"] for entry in self.entries()])
+
+    def test_backdated_entries_are_noticed(self):
+        self.request(f"{ROWS}/key0001")
+        month_ago_s = int(time.time()) - 30 * 86400
+        forged = {**self.entries()[0], "time_ms": month_ago_s * 1000, "kind": "export"}
+        (log / time.strftime("%Y%m%dT000000000Z.jsonl", time.gmtime(month_ago_s))).write_text(json.dumps(forged) + "\n")
+        wait_for(lambda: self.activity("--kind", "export"))
+        self.assertEqual(self.activity("--until", "3d"), [])
+        self.assertEqual(audit("verify")["late_entries"], 1)
 
     def test_an_idle_mesh_with_a_synchronisation_adds_no_block(self):
         mesh.tally("sync", "join", "crm", "--tables", "plans", "--db", f"sqlite3://{scratch}/own.db", "--file", scratch / "sync.toml", *self.at_coop)

@@ -183,8 +183,11 @@ void node_api::hand_over(const requester& caller, const waiting_client_ptr& clie
       done.guard([&] {
         if (!moved->repeated.empty()) check_repeated(caller, *moved);
         complete_receipts(author, *moved);
-        for (auto& status : moved->operations)
-          if (status.receipt && author != caller.id()) remove_result(*status.receipt);
+        for (auto& status : moved->operations) {
+          if (!status.receipt) continue;
+          if (author != caller.id()) remove_result(*status.receipt);
+          if (result_among(status.receipt->events)) caller.trail->add_action_result();
+        }
         done(std::move(*moved));
       });
     };

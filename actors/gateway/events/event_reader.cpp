@@ -4,6 +4,7 @@
 #include "contracts/builtin/erasure.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/rows/row.hpp"
+#include "messages/results/action_result.hpp"
 #include "messages/text/json_out.hpp"
 
 #include <algorithm>
@@ -256,6 +257,7 @@ void event_reader::read_receipt(const receipt& executed) {
   std::size_t event_bytes = 0;
   for (const auto& each : executed.events)
     event_bytes += text::json_size(each.fields);
+  if (result_among(executed.events)) context_.reader.trail->add_action_result();
   add(receipt_event{executed, node_name(context_.mesh(), executed.lane)}, event_bytes);
 }
 

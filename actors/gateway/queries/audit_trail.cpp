@@ -10,7 +10,7 @@ namespace tallymesh::gateway {
 
 namespace {
 
-/// A response with more rows is not summed, so that no table leaves in pages unrecorded.
+/// A response with more rows is not summed, so that no kill loses its entry.
 constexpr std::uint64_t max_summed_rows = 100;
 /// With both, a line usually fits into the 8 KiB of a syslog message.
 constexpr std::size_t max_selection_bytes = 2048, max_entry_key_bytes = 4096;
@@ -20,7 +20,7 @@ bool has_sql_literal(std::string_view sql) {
   bool is_in_word = false;
   for (const unsigned char letter : sql) {
     const bool is_digit = std::isdigit(letter) != 0;
-    if (letter < ' ' || letter > '~' || letter == '\'' || letter == '"'
+    if (letter < ' ' || letter > '~' || letter == '\'' || letter == '"' || letter == '\\'
         || (is_digit && !is_in_word))
       return true;
     is_in_word = is_digit || std::isalpha(letter) != 0 || letter == '_';
@@ -91,12 +91,13 @@ void audit_trail::state_purpose(std::string_view header) {
   const auto purpose = header.substr(0, header.find(' '));
   if (purpose != "sql" && purpose != "export") return;
   const std::lock_guard lock(mutex_);
-  if (is_quiet_ || (request_.kind != "read" && !is_export_)) return;
+  if (is_quiet_ || (request_.kind != "read" && request_.kind != "sql" && !is_export_)) return;
   request_.kind = purpose;
   is_export_ |= purpose == "export";
   const auto sql = text::percent_decoded(header.substr(purpose.size()), false);
   if (!sql || sql->empty() || has_sql_literal(*sql)) return;
-  request_.selection = sql->substr(1, max_selection_bytes);
+  auto& selection = request_.selection;
+  selection = sql->substr(1, max_selection_bytes) + (selection.empty() ? "" : "; ") + selection;
 }
 
 audit_trail::table_use& audit_trail::use_of(const contracts::table& table) {
@@ -112,7 +113,7 @@ void audit_trail::name_table(const contracts::table& table) {
 void audit_trail::select(std::string_view term) {
   const std::lock_guard lock(mutex_);
   auto& selection = request_.selection;
-  if (request_.kind == "search" || selection.size() > max_selection_bytes) return;
+  if (request_.kind == "search" || selection.size() > max_selection_bytes + 1024) return;
   if (selection.empty())
     selection = term;
   else if ((" " + selection).find(" " + std::string(term)) == selection.npos)
@@ -134,6 +135,12 @@ void audit_trail::add_decryption(const contracts::table& table, const std::strin
   if (move_to(use.last_decrypted, key)) use.decrypted.keys.push_back(logged_key(table, key));
   if (std::ranges::count(use.decrypted.fields, field) == 0)
     use.decrypted.fields.push_back(field);
+}
+
+void audit_trail::add_action_result() {
+  select("result of an action");
+  const std::lock_guard lock(mutex_);
+  is_quiet_ = false;
 }
 
 void audit_trail::set_result(const api::comparison_result& compared) {
@@ -170,6 +177,10 @@ std::vector<api::audit_entry> audit_trail::take_entries() {
     entry.rows += use.rows;
     if (entry.outcome.empty()) entry.outcome = "ok";
     if (is_refused_ && use.rows == 0 && entry.kind != "login") entry.kind = "refusal";
+    if (entry.account.empty()) { // a stranger gets one sum, whatever it asks for
+      entry.selection.clear();
+      if (entry.kind == "refusal") entry.action.clear();
+    }
     if (use.decrypted.keys.empty())
       entries.push_back(std::move(entry));
     else
@@ -181,6 +192,7 @@ std::vector<api::audit_entry> audit_trail::take_entries() {
 
 result<void> audit_trail::commit() {
   const std::lock_guard lock(mutex_);
+  if (!decryptions_logged_) return decryptions_logged_;
   auto entries = take_entries();
   const bool must_write = std::ranges::any_of(entries, [&](const api::audit_entry& entry) {
     return entry.decrypted || (is_export_ && entry.outcome == "ok")
@@ -190,6 +202,7 @@ result<void> audit_trail::commit() {
   if (must_write && written) return {};
   for (auto& entry : entries) {
     if (!written) {
+      if (entry.decrypted) decryptions_logged_ = written;
       entry.kind = "refusal";
       entry.outcome = written.error().name();
       entry.rows = 0;

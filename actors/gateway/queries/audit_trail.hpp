@@ -17,7 +17,7 @@ public:
 
   /// `interface`: empty if it stays the same.
   void identify(std::string account, std::string_view interface = {});
-  /// From the header Tallymesh-Purpose. It never makes a request less visible.
+  /// From the header Tallymesh-Purpose. What would be written at once still is.
   void state_purpose(std::string_view header);
   /// The request is about this table, even if it gets no rows.
   void name_table(const contracts::table& table);
@@ -25,6 +25,8 @@ public:
   void select(std::string_view term);
   void add_row(const contracts::table& table, bytes_view key);
   void add_decryption(const contracts::table& table, const std::string& field, bytes_view key);
+  /// An action has returned something, which can be rows of any of its tables.
+  void add_action_result();
   void set_result(const api::comparison_result& compared);
   void fail(const error& failure);
 
@@ -48,6 +50,7 @@ private:
   api::audit_entry request_;
   bool is_quiet_, is_export_, is_refused_ = false;
   std::vector<table_use> uses_;
+  result<void> decryptions_logged_; ///< an error stays, so that no later part reveals them
 };
 using audit_trail_ptr = std::shared_ptr<audit_trail>;
 

@@ -2,6 +2,7 @@
 #include "contracts/builtin/audit.hpp"
 #include "actors/gateway/rest/forms.hpp"
 #include "messages/base/clock.hpp"
+#include "storage/ledger/ledger.hpp"
 
 namespace tallymesh::gateway::rest {
 
@@ -10,16 +11,23 @@ namespace {
 /// The log outlasts versions of a contract, so a table or field may be gone. But an empty
 /// answer must not come from a question that no entry can match.
 result<void> check_unanswered(const query_context& context, const audit::filter& wanted) {
-  if (wanted.account && wanted.account->find('@') != std::string::npos
-      && context.mesh().find_account(*wanted.account) == nullptr)
+  if (const auto& name = wanted.account;
+      name && !context.mesh().find_account(*name)
+      && !context.mesh().find_account(*name + "@" + context.node.name))
     return make_error(errc::not_found, "the mesh has no such account; write account@node");
   if (!wanted.table) return {};
   TALLYMESH_TRY(const auto* table, context.table(*wanted.table));
-  if (!wanted.key || !table->encrypted.empty()) return {};
-  return error{errc::refused,
-               "the log names keys only for decryptions, and " + table->full_name
-                   + " has no encrypted field; ask without the key",
-               "no_encrypted_field"};
+  if (!wanted.key) return {};
+  if (table->encrypted.empty())
+    return error{errc::refused,
+                 "the log names keys only for decryptions, and " + table->full_name
+                     + " has no encrypted field; ask without the key",
+                 "no_encrypted_field"};
+  TALLYMESH_TRY(const auto key, encoded_key(*table, contracts::key_parts(*wanted.key)));
+  if (!contracts::visible_rows(context.rights, *table).has_key(key)) return {};
+  const auto stored = context.node.ledger.row(table->full_name, key);
+  if (stored && stored->last.height == 0) return no_such_row(*table); // it has never existed
+  return {};
 }
 
 result<audit::filter> audit_filter_in(const call& handled, const query_context& context) {
@@ -31,9 +39,8 @@ result<audit::filter> audit_filter_in(const call& handled, const query_context& 
     return make_error(errc::malformed,
                       "kind must be read, search, sql, export, comparison, subscription, "
                       "login, refusal, administration or shell");
-  if (wanted.account && wanted.account->find('@') == std::string::npos
-      && wanted.kind != "shell")
-    *wanted.account += "@" + context.node.name;
+  if (wanted.since_ms >= wanted.until_ms)
+    return make_error(errc::malformed, "the period ends before it begins");
   if (!wanted.key) return wanted;
   if (!wanted.table) return make_error(errc::malformed, "a key needs its table");
   if (const auto* table = context.rules->find_table(*wanted.table)) {
@@ -50,7 +57,7 @@ result<api::audit_page> get_audit_entries(const call& handled) {
   auto& log = *context.node.audit;
   TALLYMESH_TRY(const auto wanted, audit_filter_in(handled, context));
   TALLYMESH_TRY(const auto request, page_in(handled, "before"));
-  log.flush();
+  log.flush_for(handled.caller.full_name());
   TALLYMESH_TRY(auto page, audit::search(log.directory, wanted, request.cursor, request.limit));
   if (page.entries.empty() && !page.next) TALLYMESH_CHECK(check_unanswered(context, wanted));
   return page;
@@ -59,7 +66,7 @@ result<api::audit_page> get_audit_entries(const call& handled) {
 result<api::audit_file_list> get_audit_files(const call& handled) {
   const auto& node = handled.api.node;
   api::audit_file_list list{node.name, node.height()};
-  node.audit->flush();
+  node.audit->flush_for(handled.caller.full_name());
   TALLYMESH_TRY(list.files, audit::list_files(node.audit->directory));
   return list;
 }

@@ -125,6 +125,7 @@ result<unchanged_rows> unchanged_among(const query_context& context,
 result<void> submit_changed_lines(const call_ptr& handled, operation_lines lines,
                                   wait_options wait, const responder& respond) {
   TALLYMESH_TRY(const auto here, unchanged_among(handled->context(), lines, 1));
+  TALLYMESH_CHECK(handled->caller.trail->commit()); // the next branch can confirm a guess
   if (here.indexes.empty()) {
     submit_lines(*handled, std::move(lines), wait, respond);
     return {};

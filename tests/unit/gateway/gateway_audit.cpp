@@ -72,17 +72,17 @@ BOOST_AUTO_TEST_CASE(pages_have_each_entry_once_also_after_a_torn_line) {
 BOOST_AUTO_TEST_CASE(a_file_stays_for_180_days_and_may_be_missing_only_then) {
   log.write_or_add({});
   const audit::anchor anchor{
-      audit::list_files(log.directory)->back().name, 0, 1, 1, 1, "", 180};
+      audit::list_files(log.directory)->back().name, 0, 1, 1, 1, "", 180, wall_clock_ms()};
   const auto after_days = [](int days) { return wall_clock_ms() + days * audit::day_ms; };
 
   log.remove_expired(after_days(180));
   BOOST_TEST(written().size() == 1u);
-  log.remove_expired(after_days(182));
+  log.remove_expired(after_days(183));
   BOOST_TEST(written().empty());
 
   api::audit_verification early, late;
   audit::verify(log.directory, anchor, after_days(179), early).value();
-  audit::verify(log.directory, anchor, after_days(182), late).value();
+  audit::verify(log.directory, anchor, after_days(183), late).value();
   BOOST_TEST(early.mismatches.size() == 1u);
   BOOST_TEST(late.mismatches.empty());
 }

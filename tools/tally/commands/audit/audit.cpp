@@ -46,6 +46,12 @@ result<api::audit_page> read_entries(const audit_options& options, client::conne
     all.next = page->next;
     bar.update(all.entries.size());
   } while (all.next && all.entries.size() < options.limit);
+  bar.finish();
+  TALLYMESH_TRY(const auto list, node.audit_files());
+  if (since_ms && !list.files.empty()
+      && audit::file_name_at(*since_ms) < list.files.front().name)
+    std::cerr << "the log begins after --since, with the file "
+              << printable(list.files.front().name) << '\n';
   std::ranges::stable_sort(all.entries, std::greater(), &api::audit_entry::time_ms);
   return all;
 }
@@ -205,7 +211,7 @@ exit_code show_activity(const audit_options& options, const invocation& args) {
         }
         if (lines.empty())
           std::cerr
-              << "nothing yet; by default, nodes record their activity every 10 minutes\n";
+              << "nothing matches; by default, nodes record their activity every 10 minutes\n";
         else
           print_table(std::cout,
                       {{"node"},
@@ -216,7 +222,7 @@ exit_code show_activity(const audit_options& options, const invocation& args) {
                        {"rows", true},
                        {"decrypted", true},
                        {"last"},
-                       {"result"}},
+                       {"reported result"}},
                       lines, args.output);
       });
 }
@@ -262,6 +268,8 @@ exit_code export_audit_log(const audit_options& options, const invocation& args)
 struct verified_log {
   api::audit_verification report{};
   std::vector<api::audit_file> files{};
+  std::int64_t copied_ms = INT64_MAX; ///< the time of --at
+  std::uint64_t later_entries = 0;    ///< anchored after that, and not in the copy
 };
 
 result<verified_log> verify_at_node(client::connection& node) {
@@ -271,6 +279,8 @@ result<verified_log> verify_at_node(client::connection& node) {
   do {
     TALLYMESH_TRY(auto page, node.verify_audit_log(all.next));
     all.verified_bytes += page.verified_bytes;
+    all.late_entries += page.late_entries;
+    all.expired_through_ms = std::max(all.expired_through_ms, page.expired_through_ms);
     all.expired_entries += page.expired_entries;
     for (auto& mismatch : page.mismatches)
       audit::add_mismatch(all, std::move(mismatch));
@@ -290,23 +300,31 @@ result<verified_log> verify_log(const audit_options& options, client::connection
                       "name a directory with the copy of a log, and its node with --of");
   verified_log log;
   TALLYMESH_TRY(log.files, audit::list_files(options.directory));
-  client::parameters anchors{{"node", options.logging_node}};
-  if (options.height > 0) anchors.emplace_back("at", options.height);
+  if (options.height > 0) {
+    node.read_after(options.height);
+    TALLYMESH_TRY(const auto block, node.block(options.height));
+    log.copied_ms = block.time_ms;
+  }
+  const auto is_later = [&](const client::row& row) {
+    return contracts::microseconds_from_text(row.text("recorded")).value_or(0) / 1000
+           > log.copied_ms;
+  };
   result<void> outcome;
   progress bar("entries verified", 0);
+  const auto check = [&](const client::row& row) {
+    const auto anchor = audit::anchor::from_row(row.fields);
+    const auto file = std::ranges::find(log.files, anchor.file, &api::audit_file::name);
+    if (is_later(row)
+        && (file == log.files.end() || file->size_bytes < anchor.start + anchor.size_bytes))
+      log.later_entries += anchor.lines;
+    else
+      outcome = audit::verify(options.directory, anchor, wall_clock_ms(), log.report);
+    bar.update(log.report.verified_entries);
+    return outcome.has_value();
+  };
   TALLYMESH_CHECK(
-      node.each_row(contracts::audit::anchors_table, anchors, [&](const client::row& row) {
-        outcome = audit::verify(options.directory, audit::anchor::from_row(row.fields),
-                                wall_clock_ms(), log.report);
-        bar.update(log.report.verified_entries);
-        return outcome.has_value();
-      }));
+      node.each_row(contracts::audit::anchors_table, {{"node", options.logging_node}}, check));
   TALLYMESH_CHECK(outcome);
-  // Whoever hands over the copy also names the height, and could name an early one.
-  if (options.height > 0) {
-    TALLYMESH_TRY(const auto block, node.block(options.height));
-    std::cerr << "anchors after " << time_text(block.time_ms) << " are not checked\n";
-  }
   return log;
 }
 
@@ -326,6 +344,7 @@ exit_code show_verification(const audit_options& options, const invocation& args
   if (args.json()) {
     auto tree = json_tree(found);
     tree.get_object()["unverified_bytes"] = other_bytes;
+    tree.get_object()["later_entries"] = log->later_entries;
     print_json(tree);
     return code;
   }
@@ -337,9 +356,17 @@ exit_code show_verification(const audit_options& options, const invocation& args
             << "; entries that match their anchors: " << grouped(found.verified_entries)
             << '\n';
   if (found.expired_entries > 0)
-    std::cout << "entries that have expired: " << grouped(found.expired_entries) << '\n';
+    std::cout << "entries that have expired, up to " << time_text(found.expired_through_ms)
+              << ": " << grouped(found.expired_entries) << '\n';
+  if (found.late_entries > 0)
+    std::cout << painted(colour::yellow, "anchored days late")
+              << ", so the node was down or has backdated them: " << grouped(found.late_entries)
+              << '\n';
+  if (log->later_entries > 0)
+    std::cout << "entries after " << time_text(log->copied_ms)
+              << " that the copy lacks: " << grouped(log->later_entries) << '\n';
   if (code == exit_code::ok && other_bytes > 0)
-    std::cout << "not anchored yet, so not verified: "
+    std::cout << "not verified, because no anchor fits them yet: "
               << bytes_text(static_cast<std::int64_t>(other_bytes)) << '\n';
   return code;
 }
@@ -401,8 +428,8 @@ void add_audit(command& program) {
       {"tally audit verify --as zhao", "tally audit verify coop-log --of coop --at 4711"});
   verify.optional_argument("DIRECTORY", options->directory, "A copy of the log");
   verify.option("--of", options->logging_node, "The node that has written it");
-  verify.option("--at", options->height, "Only anchors up to this height, when it was copied",
-                1, INT64_MAX);
+  verify.option("--at", options->height,
+                "The height when it was copied; it may lack later entries", 1, INT64_MAX);
   verify.on_run(run(show_verification));
 
   for (auto* subcommand : {&log, &activity, &copy, &verify})
