@@ -217,7 +217,7 @@ void in_parallel(std::size_t count, const std::function<void(std::size_t)>& work
 
 std::string_view unreadable_cause(const json::value& field) {
   const auto* map = field.if_object();
-  const auto* why = map != nullptr && map->size() == 1
+  const auto* why = map != nullptr && map->size() == 1 + map->count("hint")
                         ? map->if_contains(contracts::encryption::unreadable_member)
                         : nullptr;
   if (why == nullptr || !why->is_string()) return {};
@@ -225,7 +225,8 @@ std::string_view unreadable_cause(const json::value& field) {
 }
 
 std::string unreadable_text(std::string_view why) {
-  if (why == contracts::encryption::not_a_reader) return "(encrypted)";
+  if (why == contracts::encryption::not_a_reader || why == contracts::encryption::masked)
+    return "(encrypted)";
   return why == contracts::encryption::no_key ? "(encrypted: no key)" : "(encrypted: invalid)";
 }
 

@@ -243,6 +243,9 @@ error hidden_error(const table_schema& schema, const table_column& column) {
 error undecryptable_error(const table_cursor& cursor, const table_column& column,
                           std::string_view why) {
   const auto& schema = cursor.table.reader.schema();
+  if (why == contracts::encryption::masked)
+    return {errc::forbidden, column.name + " is masked; send the header Tallymesh-Reveal",
+            "masked"};
   if (why == earlier_version_cause)
     return make_error(
         errc::malformed,

@@ -278,6 +278,7 @@ private:
     if (!same_sums && found.only_local.empty() && found.only_chain.empty()
         && local.repeated().empty())
       return make_error(errc::conflict, "the sums differ, but no row does; compare again");
+    TALLYMESH_CHECK(check_unmasked(found));
     out_.height = found.height, out_.chain = found.rows;
     out_.yours = local.size() + local.repeated().size() + out_.count(kind::unreadable);
     out_.equal = local.size() - found.only_local.size();
@@ -285,6 +286,18 @@ private:
     if (out_.height == 0) return {};
     TALLYMESH_TRY(const auto block, client_.block(out_.height));
     out_.time_ms = block.time_ms;
+    return {};
+  }
+
+  /// A mask equals no local value, so each row with a compared one is among those that differ.
+  result<void> check_unmasked(const table_difference& found) const {
+    if (table_->encrypted.empty()) return {};
+    for (const auto& each : found.only_chain)
+      for (const auto& [name, held] : contracts::stored_row(each.row))
+        if (unreadable_cause(held) == contracts::encryption::masked
+            && std::ranges::count(out_.compared, name) > 0)
+          return error{errc::forbidden, name + " is masked; send the header Tallymesh-Reveal",
+                       "masked"};
     return {};
   }
 
