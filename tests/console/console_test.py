@@ -248,7 +248,7 @@ class Screens(unittest.TestCase):
             self.assertTrue(found, file)
             return found
 
-        texts = browser.run("""return Promise.all(['admin', 'causes', 'codes', 'compare', 'health', 'screens', 'sums', 'tables'].map((x) => import(`/console/texts/${x}.js`)))
+        texts = browser.run("""return Promise.all(['admin', 'audit', 'causes', 'codes', 'compare', 'health', 'screens', 'sums', 'tables'].map((x) => import(`/console/texts/${x}.js`)))
                                  .then((all) => Object.assign({}, ...all.map((x) => x.default)))""")
         findings = listed("actors/machines/health/finding.cpp", "wordings(.*)Only the shell", r'\{"(\w+)"')
         choices = lambda name, after: listed(f"contracts/builtin/{name}.lua", after + r" = one_of\{(.*?)\}", r'"(\w+)"')
@@ -260,6 +260,7 @@ class Screens(unittest.TestCase):
             "cause": listed("tools/tables/reconcile/causes.cpp", "cause_count(.*?)};", '"(.+?)"')
             + listed("tools/tables/reconcile/report.cpp", "title_of(.*?)}", '"(.+?)"'),
             "comparison": schemas["comparison"]["properties"]["result"]["enum"],
+            "audit.kind": listed("messages/api/audit.hpp", "audit_kind =(.*?);", r'"(\w+)"'),
             "delivery": choices("distribution", "state"), "discrepancy": choices("reconciliation", "state"),
             "answer": choices("reconciliation", "answer"), "entry": choices("settlement", "state"), "says": choices("settlement", "says"),
             "sync.state": schemas["sync_status"]["properties"]["state"]["enum"],

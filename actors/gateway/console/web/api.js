@@ -47,6 +47,16 @@ export function rowPath(table, key) {
   return `${tablePath(table)}/rows/${key.map(encodeURIComponent).join(',')}`;
 }
 
+/** {key, row} of a described table. It also reads the keys that no path can have. */
+export async function readRow(table, key, query, options) {
+  if (!/^\.{0,2}$/.test(key)) return get(rowPath(table.table, key), query, options);
+  const { rows } = await get(`${tablePath(table.table)}/rows`, { [`${table.key[0]}.eq`]: key[0], ...query }, options);
+  return rows[0] ?? Promise.reject(new Failure({ code: 'not_found' }));
+}
+
+/** With these headers, the node sends encrypted values in clear, and records that. */
+export const revealing = { 'Tallymesh-Reveal': 'true' };
+
 const maxRows = 100000;
 
 /** The first `most` rows that the query selects. Without `most`, all of them or a Failure. */

@@ -1,5 +1,6 @@
 // Texts, numbers, money and times in the chosen language.
 import admin from './texts/admin.js';
+import audit from './texts/audit.js';
 import causes from './texts/causes.js';
 import codes from './texts/codes.js';
 import compare from './texts/compare.js';
@@ -8,7 +9,7 @@ import screens from './texts/screens.js';
 import sums from './texts/sums.js';
 import tables from './texts/tables.js';
 
-const texts = new Map(Object.entries({ ...admin, ...causes, ...codes, ...compare, ...health, ...screens, ...sums, ...tables }));
+const texts = new Map(Object.entries({ ...admin, ...audit, ...causes, ...codes, ...compare, ...health, ...screens, ...sums, ...tables }));
 const formats = new Map();
 export let locale;
 
@@ -41,7 +42,10 @@ export function t(key, parameters = {}) {
 
 /** The gateway sends {encrypted: cause} in place of a value that the account cannot decrypt. */
 export const isUnreadable = (value) => typeof value?.encrypted === 'string';
-export const unreadableText = ({ encrypted }) => t(hasText(`value.encrypted.${encrypted}`) ? `value.encrypted.${encrypted}` : 'value.encrypted');
+/** The account can ask for such a value. Its `hint` shows a part of it. */
+export const isMasked = (value) => value?.encrypted === 'masked' && typeof value.hint === 'string';
+export const unreadableText = ({ encrypted, hint }) =>
+  (isMasked({ encrypted, hint }) ? hint : t(hasText(`value.encrypted.${encrypted}`) ? `value.encrypted.${encrypted}` : 'value.encrypted'));
 
 export const number = (x) => format('NumberFormat').format(x);
 /** Intl formats a decimal string exactly. */

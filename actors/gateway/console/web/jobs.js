@@ -1,5 +1,5 @@
 // Jobs: the node runs `tally job` in a sandbox. It keeps nothing between jobs, so each one sends its file.
-import { Failure, get, send } from './api.js';
+import { Failure, get, revealing, send } from './api.js';
 
 /** `off` is the Failure that says why the node runs no jobs. */
 export async function describeJobs() {
@@ -21,13 +21,15 @@ async function* linesOf(response) {
 /**
  * Returns the job's result, or throws a Failure; its code is "cancelled" if `signal` has aborted the job.
  * `onProgress` gets { waiting: true }, or { label, done, total }; `total` is 0 if it is not known.
+ * Without `reveals`, a job that needs an encrypted value fails with the code "masked".
  */
-export async function runJob(kind, request, { file = '', signal, onProgress } = {}) {
+export async function runJob(kind, request, { file = '', signal, onProgress, reveals } = {}) {
   const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
   const body = new Blob([JSON.stringify({ zone, language: document.documentElement.lang, ...request }), '\n', file]);
+  const headers = { 'Tallymesh-Proof': localStorage.getItem('proof'), ...(reveals && revealing) };
   let last = {};
   try {
-    const response = await send(`/v1/jobs/${kind}`, { method: 'POST', headers: { 'Tallymesh-Proof': localStorage.getItem('proof') }, body, signal });
+    const response = await send(`/v1/jobs/${kind}`, { method: 'POST', headers, body, signal });
     for await (const line of linesOf(response)) {
       if (!line.startsWith('{"progress"') && !line.startsWith('{"waiting"')) last = line; // an error can follow half a result
       else onProgress?.(JSON.parse(line).progress ?? { waiting: true });

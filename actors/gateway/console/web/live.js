@@ -8,6 +8,9 @@ const pollMs = 1000;
 /** The responses of /v1/session, /v1/mesh and /v1/why. With `stale`, the last poll has failed. */
 export const live = { session: null, mesh: null, why: null, stale: false };
 export const announce = (name, detail) => dispatchEvent(new CustomEvent(name, { detail }));
+export const isAuditor = () => live.session.roles.includes('auditor');
+/** The node refuses the operations of such an account. */
+export const isReadOnly = () => isAuditor() && !live.session.admin;
 /** By the node's clock. */
 export const now = () => live.mesh?.now_ms ?? Date.now();
 

@@ -6,6 +6,7 @@ import { Empty, Page, Problem } from './parts/basics.js';
 import { Frame } from './parts/frame.js';
 import { currentRoute } from './routes.js';
 import { Account, Accounts } from './screens/accounts.js';
+import { Audit } from './screens/audit/screen.js';
 import { Block, Operation } from './screens/chain.js';
 import { Compare } from './screens/compare/screen.js';
 import { Deliveries } from './screens/deliveries.js';
@@ -38,6 +39,7 @@ const screens = new Map(Object.entries({
   accounts: [Accounts, 'admin'],
   account: [Account, 'admin'],
   syncs: [Syncs, 'admin'],
+  audit: [Audit, 'audit'],
   find: [Find, 'find'],
   table: [TableRows, 'find'],
   changes: [TableChanges, 'find'],

@@ -1,7 +1,7 @@
 // The dialog through which every operation is sent, and the message after it.
 import { get, newOperationId, perform } from '../api.js';
 import { t } from '../format.js';
-import { announce, live, useEvent, useLoad } from '../live.js';
+import { announce, isReadOnly, live, useEvent, useLoad } from '../live.js';
 import { toOperation } from '../routes.js';
 import { html, useLayoutEffect, useRef, useState } from '../ui.js';
 import { Card, Problem, withCode } from './basics.js';
@@ -19,7 +19,7 @@ const contractPauseMs = 30000;
  * - `args(values)`: the arguments of the operation, a list of them for several operations, or null while there is nothing to send
  * - `request()`: in place of `call` and `args`, for a request that is no operation. It must be safe to repeat
  */
-export const Action = ({ primary, ...action }) => html`
+export const Action = ({ primary, ...action }) => !isReadOnly() && html`
   <button class=${primary ? 'primary' : null} onClick=${() => announce('action', action)}>${action.label}</button>`;
 
 /** `param` is [contract, action, parameter], whose declaration limits the length. */

@@ -45,7 +45,7 @@ export const Withheld = ({ icon, children }) => html`<span class="withheld ${ico
 /** A value exactly as it is given. FieldValue in values.js formats the field of a row. */
 export function Value({ of }) {
   if (of === undefined || of === null) return html`<i class="muted">${t('value.none')}</i>`;
-  if (isUnreadable(of)) return html`<${Withheld} icon="encrypted">${unreadableText(of)}<//>`;
+  if (isUnreadable(of)) return html`<${Withheld} icon="encrypted"><bdi>${unreadableText(of)}</bdi><//>`;
   if (of === '') return html`<i class="muted">${t('value.empty')}</i>`;
   return typeof of === 'boolean' ? t(`value.${of}`) : html`<bdi class="value" translate=${false}>${of}</bdi>`;
 }

@@ -1,5 +1,5 @@
 // Changes of rows: one line for each field that differs.
-import { isUnreadable, t, time } from '../format.js';
+import { isMasked, isUnreadable, t, time } from '../format.js';
 import { to, toOperation } from '../routes.js';
 import { html, useState } from '../ui.js';
 import { Badge, Value } from './basics.js';
@@ -23,13 +23,19 @@ export function inForms(table, ...forms) {
   return { ...table, labels: without(table?.labels), fields: { ...table?.fields, ...Object.fromEntries(changed.map((name) => [name, ''])) } };
 }
 
+/** Different masks prove a change, but equal ones prove nothing. */
+function mayBeEqual(before, after) {
+  if (isMasked(before) !== isMasked(after)) return before !== undefined && after !== undefined;
+  return isUnreadable(before) && before.encrypted === after?.encrypted && before.hint === after.hint;
+}
+
 /** `before` and `after` are rows, or null. */
 export function Diff({ table, before, after }) {
   const [expanded, setExpanded] = useState(false);
   const names = inOrder(table, Object.keys({ ...before, ...after })).filter((name) => fieldOf(before, name) !== fieldOf(after, name));
   if (names.length === 0) return html`<p class="muted">${t('diff.none')}</p>`;
   const shown = expanded ? names : names.slice(0, firstLines);
-  const isUnknown = (name) => isUnreadable(fieldOf(before, name)) && fieldOf(before, name).encrypted === fieldOf(after, name)?.encrypted;
+  const isUnknown = (name) => mayBeEqual(fieldOf(before, name), fieldOf(after, name));
   return html`
     <ul class="diff">
       ${shown.map((name) => html`

@@ -1,7 +1,7 @@
 // Forms that are made from a contract: add a row, and call an action.
 import { get, tablePath } from '../api.js';
 import { t } from '../format.js';
-import { useLoad } from '../live.js';
+import { isReadOnly, useLoad } from '../live.js';
 import { html } from '../ui.js';
 import { Action } from './action.js';
 import { faultOf, needsInput, refusedField } from './fields.js';
@@ -54,7 +54,7 @@ export function Forms({ table, row }) {
     () => Promise.all([get(`/v1/contracts/${contractName}`), get(`${tablePath(table.table)}/access`)]), undefined, pauseMs);
   if (!data) return !error && html`<span aria-busy="true" />`;
   const [{ builtin, signed, actions }, { rights }] = data;
-  if (builtin) return null;
+  if (builtin || isReadOnly()) return null;
   const given = (name) => rights.find((x) => x.right === name && x.given);
   const key = row && Object.fromEntries(table.key.map((name) => [name, row[name]]));
   const offered = actions.map((x) => ({ ...x, fields: x.params, right: given(`call ${x.action}`) }))

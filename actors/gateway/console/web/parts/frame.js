@@ -1,7 +1,7 @@
 // What surrounds every screen: menu, search box, account, and the state of the connection.
 import { staleMs } from '../api.js';
 import { duration, t, time } from '../format.js';
-import { live, useEvent, useLive } from '../live.js';
+import { isAuditor, live, useEvent, useLive } from '../live.js';
 import { to } from '../routes.js';
 import { html, useLayoutEffect, useRef } from '../ui.js';
 import { Actions } from './action.js';
@@ -52,7 +52,7 @@ export function Frame({ section, search, logOut, children }) {
       <nav>
         <div class="brand"><img src="/console/icon.svg" alt="" /><span>Tallymesh<small>${t('at_node', live.session)}</small></span></div>
         <div class="menu">
-          ${[...sections, ...(live.session.admin ? ['admin'] : [])].map((each) => html`
+          ${[...sections, ...(live.session.admin ? ['audit', 'admin'] : isAuditor() ? ['audit'] : [])].map((each) => html`
             <a href=${to([each])} aria-current=${each === section ? 'page' : null}><${Icon} name=${each} />${t(each === 'compare' ? 'compare.title' : each)}</a>`)}
         </div>
         <div class="account">

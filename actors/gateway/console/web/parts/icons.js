@@ -14,6 +14,7 @@ const paths = {
   upload: 'M10 13V3M6 7l4-4 4 4M3 12v5h14v-5',
   hidden: 'M2 10q8-10 16 0q-8 10-16 0M4 17L16 3',
   encrypted: 'M4 9h12v8H4zM7 9V6a3 3 0 0 1 6 0v3',
+  audit: `M2 10q8-10 16 0q-8 10-16 0${circle(10, 10, 2)}`,
   admin: 'M10 2.5l6.5 2.5v5c0 3.5-2.5 6.5-6.5 7.5-4-1-6.5-4-6.5-7.5V5zM7.5 10l2 2 3-4',
   good: `${ring}M6.5 10l2.5 2.5 4.5-5`,
   warn: 'M10 2.5l8 14H2zM10 8v3.5M10 14v.1',

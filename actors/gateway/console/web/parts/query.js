@@ -10,7 +10,7 @@ import { download } from './download.js';
 import { choiceOf, labelOf, titleOf, typeOf } from './values.js';
 
 // Trying again does not help with these.
-const lasting = ['bad_filter', 'bad_link', 'beyond_excel', 'only_select', 'sql_unreadable'];
+const lasting = ['bad_filter', 'bad_link', 'beyond_excel', 'no_encrypted_field', 'only_select', 'sql_unreadable'];
 
 export const zone = () => Intl.DateTimeFormat().resolvedOptions().timeZone;
 
@@ -22,29 +22,30 @@ export const runSql = (request, options) => runJob('sql', request, options).catc
 });
 
 /**
- * Returns {busy, progress, data, error, start, cancel, retry}. `start(work)` cancels the former work, and calls `work` with
+ * Returns {busy, progress, data, error, start, cancel, retry, reveal}. `start(work)` cancels the former work, and calls `work` with
  * the options for runJob; without `work` it only clears the state. The work also ends when the screen is left.
+ * `reveal` repeats the work with clear values. `retry` never does, because events call it too.
  */
 export function useJob() {
   const [state, setState] = useState({});
   const job = useRef({}).current;
 
-  async function start(work) {
+  async function start(work, reveals = false) {
     job.controller?.abort();
     const controller = new AbortController();
     Object.assign(job, { controller, work });
     const show = (next) => job.controller === controller && setState(next);
     show({ busy: Boolean(work) });
     try {
-      if (work) show({ data: await work({ signal: controller.signal, onProgress: (progress) => show({ busy: true, progress }) }) });
+      if (work) show({ data: await work({ reveals, signal: controller.signal, onProgress: (progress) => show({ busy: true, progress }) }) });
     } catch (error) {
-      show({ error });
+      show({ error: controller.signal.aborted ? new Failure({ code: 'cancelled' }) : error });
     }
   }
 
   const cancel = () => job.controller?.abort();
   useLayoutEffect(() => cancel, []);
-  return { ...state, start, cancel, retry: () => start(job.work) };
+  return { ...state, start, cancel, retry: () => start(job.work), reveal: () => start(job.work, true) };
 }
 
 /** For a job whose result is on the screen, where an erased row must not stay. */
@@ -61,7 +62,9 @@ export function useJobsOff() {
   return off;
 }
 
-export function JobState({ of: { busy, progress = {}, error, cancel, retry } }) {
+export function JobState({ of: { busy, progress = {}, error, cancel, retry, reveal } }) {
+  if (error?.code === 'masked')
+    return html`<div class="notice warn" role="status"><span class="grow">${t('code.masked')}</span><button onClick=${reveal}>${t('reveal.continue')}</button></div>`;
   if (error?.code === 'sql')
     return html`<div class="notice bad" role="alert"><div class="grow">${t('code.sql')}<br /><code lang="en">${error.detail}</code></div></div>`;
   if (error?.code === 'cancelled')

@@ -76,6 +76,8 @@ export function textOf(owner, name, value) {
   return time(date, { ...clock, fractionalSecondDigits: date % 1000 || micros ? 3 : undefined }).replace(/[.,]\d{3}\b/, `$&${micros}`);
 }
 
+/** A key as command lines and the node write it. */
+export const joinedKey = (parts) => parts.map((part) => part.replace(/[\\,]/g, '\\$&')).join();
 export const keyText = (table, key) => key.map((value, i) => textOf(table, table.key[i], value)).join(', ');
 
 /** The node leaves out hidden fields as well as missing ones. `table.hidden` says in which rows a field is hidden. */

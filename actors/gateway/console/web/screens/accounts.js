@@ -9,7 +9,7 @@ import { DisplayName } from '../parts/party.js';
 import { to } from '../routes.js';
 import { html, useRef } from '../ui.js';
 
-const rolesIn = (text = '') => text.split(/[\s,，、]+/).filter(Boolean);
+const rolesIn = ({ roles = '', auditor }) => [...new Set([...roles.split(/[\s,，、]+/), auditor && 'auditor'])].filter(Boolean);
 const isName = (text) => /^[a-z][a-z0-9-]{0,63}$/.test(text);
 
 async function loadAccounts() {
@@ -37,15 +37,19 @@ const Input = ({ name, label, hint, set }) => html`
     <small>${hint}</small>
   </label>`;
 
+const Auditor = ({ set }) => html`
+  <label class="choice"><input type="checkbox" name="auditor" onChange=${(event) => set('auditor', event.target.checked)} />${t('account.auditor')}</label>`;
+
 const NewAccount = ({ set }) => html`
   <${Input} name="account" label=${t('account.name')} hint=${t('account.name.hint')} set=${set} />
-  <${Input} name="roles" label=${t('account.roles.optional')} hint=${t('account.roles.hint')} set=${set} />`;
+  <${Input} name="roles" label=${t('account.roles.optional')} hint=${t('account.roles.hint')} set=${set} />
+  <${Auditor} set=${set} />`;
 
 export function Accounts() {
   const loaded = useLoad(loadAccounts, (all) => all.map((x) => x.name));
   const added = useRef();
   useEvent('performed', () => added.current && (location.hash = to(['account', added.current])));
-  function args({ account = '', roles }) {
+  function args({ account = '', ...roles }) {
     added.current = account;
     return [account, ...rolesIn(roles)].every(isName) ? { name: account, roles: rolesIn(roles) } : null;
   }
@@ -74,9 +78,10 @@ function Changes({ of: x }) {
         <input type="checkbox" checked=${!values[`-${role}`]} onChange=${(event) => set(`-${role}`, !event.target.checked)} />
         <${Name}>${role}<//>
       </label>`)}
-    <${Input} name="roles" label=${t('account.roles.more')} hint=${t('account.roles.hint')} set=${set} />`;
+    <${Input} name="roles" label=${t('account.roles.more')} hint=${t('account.roles.hint')} set=${set} />
+    ${!x.roles.includes('auditor') && html`<${Auditor} set=${set} />`}`;
   function roles(values) {
-    const [grant, revoke] = [rolesIn(values.roles), x.roles.filter((role) => values[`-${role}`])];
+    const [grant, revoke] = [rolesIn(values), x.roles.filter((role) => values[`-${role}`])];
     return grant.length + revoke.length > 0 && grant.every(isName) ? { name: x.name, grant, revoke } : null;
   }
   const toggle = x.active ? 'account.disable' : 'account.enable';

@@ -5,7 +5,8 @@ import { live, now, useLoad } from '../live.js';
 import { Action, TextInput } from '../parts/action.js';
 import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Loaded, Page, Pager, Table, Tabs, Withheld } from '../parts/basics.js';
 import { EarlierForm, inForms } from '../parts/changes.js';
-import { FieldValue, inOrder, isolated, keyText, Label, labelOf, loadTables, Name, titleOf } from '../parts/values.js';
+import { useReveal } from '../parts/reveal.js';
+import { FieldValue, inOrder, isolated, joinedKey, keyText, Label, labelOf, loadTables, Name, titleOf } from '../parts/values.js';
 import { to, toOperation } from '../routes.js';
 import { html } from '../ui.js';
 
@@ -24,7 +25,7 @@ export const causeOf = (x, subject) => x.cause.replace(/(?<=^|; )(?:(\w+): )?([^
 /** Commas separate the parts of a key, and a backslash escapes a comma or itself. */
 function keyOf(subject, text) {
   const parts = Array.from(`${text},`.matchAll(/((?:\\.|[^\\,])*),/gs), ([, part]) => part.replace(/\\(.)/gs, '$1'));
-  const fits = parts.length === subject.key.length && parts.map((part) => part.replace(/[\\,]/g, '\\$&')).join() === text;
+  const fits = parts.length === subject.key.length && joinedKey(parts) === text;
   return fits ? keyText(subject, parts) : text;
 }
 
@@ -170,17 +171,19 @@ function Differences({ discrepancy, subject, rows }) {
 }
 
 export function Discrepancy({ parts: [id], query: { after } }) {
+  const loadPage = (options) => get(`/v1/discrepancies/${encodeURIComponent(id)}`, { after }, options);
   const loaded = useLoad(async () => {
-    const [page, tableOf] = await Promise.all([get(`/v1/discrepancies/${encodeURIComponent(id)}`, { after }), loadTables()]);
+    const [page, tableOf] = await Promise.all([loadPage(), loadTables()]);
     return [page, tableOf, await loadSiblings(page.discrepancy)];
   });
+  const [rows, button] = useReveal(loaded.data?.[0].rows, async (options) => (await loadPage(options)).rows);
   const shown = loaded.data?.[0].discrepancy;
   return html`
     <${Page} title=${t('discrepancy')} about=${shown && causeOf(shown, loaded.data[1](shown.subject))} back=${['#/discrepancies', t('discrepancies')]}
       actions=${shown && html`<${Steps} of=${shown} siblings=${loaded.data[2]} subject=${loaded.data[1](shown.subject)} />`}>
-      <${Loaded} from=${loaded}>${([{ discrepancy, rows, next, form }, tableOf]) => html`
+      <${Loaded} from=${loaded}>${([{ discrepancy, next, form }, tableOf]) => html`
         <${Card} title=${t('details')}><${Facts} of=${factsOf(discrepancy, tableOf(discrepancy.subject))} /><//>
-        <${Card} title=${t('discrepancy.rows', { n: number(discrepancy.rows) })}>
+        <${Card} title=${t('discrepancy.rows', { n: number(discrepancy.rows) })} actions=${button}>
           ${rows.length ? html`<${Differences} discrepancy=${discrepancy} subject=${inForms(tableOf(discrepancy.subject), form)} rows=${rows} />`
             : html`<${Empty}>${t('discrepancy.no_keys')}<//>`}
           ${form && html`<footer><${EarlierForm} of=${form} /></footer>`}

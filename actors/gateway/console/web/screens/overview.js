@@ -1,7 +1,7 @@
 // The manager's page. Each line opens its detail.
 import { get, rowsOf } from '../api.js';
 import { duration, magnitude, money, t, time, units } from '../format.js';
-import { live, useLive, useLoad } from '../live.js';
+import { isReadOnly, live, useLive, useLoad } from '../live.js';
 import { Badge, Card, Empty, Line, Loaded, Page, PrintButton } from '../parts/basics.js';
 import { Verdict } from '../parts/health.js';
 import { Bar, Icon } from '../parts/icons.js';
@@ -32,6 +32,7 @@ async function load() {
 }
 
 function tasksIn({ discrepancies, statements, inbox, voting, tableOf }) {
+  if (isReadOnly()) return [];
   const ofDiscrepancy = (x) => ({
     href: to(['discrepancy', x.id]), icon: 'discrepancies', note: causeOf(x, tableOf(x.subject)),
     text: t(`task.${nextStep(x)}`, { ...x, subject: isolated(titleOf(tableOf(x.subject))) }),

@@ -1,14 +1,16 @@
 // One row: its value, history, deliveries and rights.
-import { describeTable, get, rowPath, rowsOf } from '../api.js';
-import { isUnreadable, t, time, unreadableText } from '../format.js';
-import { live, useLoad } from '../live.js';
+import { describeTable, get, readRow, rowPath, rowsOf } from '../api.js';
+import { isMasked, isUnreadable, t, time, unreadableText } from '../format.js';
+import { isAuditor, live, useLoad } from '../live.js';
 import { Action } from '../parts/action.js';
+import { isGuest } from '../parts/admin.js';
 import { Badge, Card, Empty, Facts, Loaded, Page, Pager, withCode } from '../parts/basics.js';
 import { Change, changeId, Diff, EarlierForm, inForms } from '../parts/changes.js';
 import { Field, needsInput, refusedField, valueFrom } from '../parts/fields.js';
 import { Forms } from '../parts/forms.js';
 import { Proof } from '../parts/proof.js';
-import { fieldOf, FieldValue, isolated, keyText, Label, labelOf, titleOf } from '../parts/values.js';
+import { RevealButton, useReveal } from '../parts/reveal.js';
+import { fieldOf, FieldValue, isEncrypted, isolated, joinedKey, keyText, Label, labelOf, titleOf } from '../parts/values.js';
 import { to } from '../routes.js';
 import { html, useState } from '../ui.js';
 import { DeliveryState, recipientOf } from './deliveries.js';
@@ -39,24 +41,32 @@ const mayStore = (rights) => rights?.some((x) => x.right === 'store' && x.given)
 const mayExpect = (rights, name) => rights.every(({ right, by }) => !['read', `see ${name}`].includes(right) || !/\bauthor\)?$/.test(by));
 
 /** Sends the edited fields with their old values, so it overwrites nothing that others have changed meanwhile. */
-function Correction({ table, row, rights, contract }) {
+function Correction({ table, row, rights, contract, loadRow }) {
+  const clearRow = '.clear'; // among the values of the form; no field has this name
+  const oldValue = (values, name) => fieldOf((isMasked(fieldOf(row, name)) && values[clearRow]) || row, name);
   // The input for an unreadable value starts empty, so the value can be replaced, but not cleared.
-  const isKnown = (name) => !isUnreadable(fieldOf(row, name));
-  const textOf = (name) => (isKnown(name) ? String(fieldOf(row, name) ?? '') : '');
+  const textOf = (value) => (isUnreadable(value) ? '' : String(value ?? ''));
   const editable = table.columns.filter((name) => !table.key.includes(name) && !isHidden(rights, name));
   const Form = ({ values, set, error, field }) => editable.map((name) => {
-    const text = fieldOf(values, name) ?? textOf(name);
-    return html`
-      <${Field} owner=${table} name=${name} value=${text} multiline=${textOf(name).includes('\n')} onText=${(typed) => set(name, typed)}
-        placeholder=${isKnown(name) ? null : unreadableText(row[name])} required=${isKnown(name) && needsInput(table.fields[name])}
+    const old = oldValue(values, name);
+    const text = fieldOf(values, name) ?? textOf(old);
+    const shown = html`<${FieldValue} table=${forRow(table, rights)} name=${name} row=${{ [name]: old }} />`;
+    // A masked value has no input, because `expect` needs the clear one.
+    return isMasked(old) ? html`
+      <div>
+        <p><${Label} owner=${table} name=${name} /> <span class="muted">${t('reveal.edit')}</span></p>
+        ${shown} <${RevealButton} load=${loadRow} onClear=${(clear) => set(clearRow, clear)} />
+      </div>` : html`
+      <${Field} owner=${table} name=${name} value=${text} multiline=${textOf(old).includes('\n')} onText=${(typed) => set(name, typed)}
+        placeholder=${isUnreadable(old) ? unreadableText(old) : null} required=${!isUnreadable(old) && needsInput(table.fields[name])}
         refusal=${name === field && t(`code.${error.code}`)}>
-        ${text !== textOf(name) && html`<small>${t('correct.was')} <${FieldValue} table=${forRow(table, rights)} name=${name} row=${row} /></small>`}
+        ${text !== textOf(old) && html`<small>${t('correct.was')} ${shown}</small>`}
       <//>`;
   });
   const args = (values) => {
-    const edited = Object.keys(values).filter((name) => values[name] !== textOf(name));
+    const edited = Object.keys(values).filter((name) => name !== clearRow && values[name] !== textOf(oldValue(values, name)));
     const fields = [...table.key.map((name) => [name, row[name]]), ...edited.map((name) => [name, valueFrom(table.fields[name], values[name])])];
-    const old = edited.filter((name) => isKnown(name) && mayExpect(rights, name)).map((name) => [name, fieldOf(row, name) ?? null]);
+    const old = edited.map((name) => [name, oldValue(values, name) ?? null]).filter(([name, value]) => !isUnreadable(value) && mayExpect(rights, name));
     const expect = old.length ? { expect: Object.fromEntries(old) } : {};
     return edited.length ? { table: table.table.split('.')[1], row: Object.fromEntries(fields), ...expect } : null;
   };
@@ -75,7 +85,10 @@ function Now({ table, row, rights }) {
       <footer><button class="quiet" onClick=${() => setExpanded(true)}>${t('diff.all', { n: table.columns.length })}</button></footer>`}`;
 }
 
-function History({ table, path, changes, next }) {
+function History({ table, path, before, changes, next }) {
+  // Newer changes can be waiting to be shown.
+  const [clear, button] = useReveal(changes, async (options) =>
+    (await get(`${path}/history`, { before, calls: true }, options)).changes.filter((x) => x.height <= changes[0].height));
   const [versions, setVersions] = useState(chosen.session === live.session && chosen.path === path ? chosen.versions : []);
   // One operation can change a row several times.
   const isSame = (a, b) => changeId(a) === changeId(b) && JSON.stringify(a.after) === JSON.stringify(b.after);
@@ -86,11 +99,12 @@ function History({ table, path, changes, next }) {
   };
   const toggle = (change, place) =>
     choose(isChosen(change) ? versions.filter((x) => !isSame(x, change)) : [...versions.slice(-1), { ...change, place }]);
-  const [older, newer] = [...versions].sort((a, b) => a.height - b.height || b.place - a.place);
+  const [older, newer] = [...versions].sort((a, b) => a.height - b.height || b.place - a.place)
+    .map((version) => clear[changes.findIndex((x) => isSame(x, version))] ?? version);
   return html`
-    <${Card} title=${t('history')} actions=${changes.length > 1 && html`<small>${t('compare.hint')}</small>`}>
+    <${Card} title=${t('history')} actions=${[changes.length > 1 && html`<small>${t('compare.hint')}</small>`, button]}>
       ${changes.map((x, place) => html`
-        <${Change} table=${table} of=${x} end=${html`
+        <${Change} table=${table} of=${clear[place] ?? x} end=${html`
           <input type="checkbox" aria-label=${t('compare.choose', x)} checked=${isChosen(x)} onChange=${() => toggle(x, place)} />`} />`)}
       <${Pager} name="before" next=${next} />
       ${newer && html`
@@ -130,20 +144,31 @@ function Rights({ table, rights, contract }) {
     <//>`;
 }
 
+/** The log names keys only for decryptions. */
+function AuditLink({ table, rowKey }) {
+  const key = Object.values(table.fields).some(isEncrypted) ? joinedKey(rowKey) : undefined;
+  return html`<footer class="unprinted"><a href=${to(['audit', 'log'], { table: table.table, key })}>${t(key ? 'audit.of_record' : 'audit.of_table')}</a></footer>`;
+}
+
 export function Record({ parts: [name, ...key], query: { before } }) {
   const loaded = useLoad(() => load(name, key, before), ({ history }) => history.changes.map(changeId));
   const { newest } = loaded; // only the history waits
   const table = newest?.table ?? { table: name, key: [] };
+  const loadRow = async (options) => (await readRow(table, key, {}, options)).row;
+  const [row, button] = useReveal(newest?.row, loadRow, newest?.history.changes[0]?.height);
   return html`
     <${Page} title=${keyText(table, key) || t('value.empty')} back=${[to(['table', name]), titleOf(table)]}
-      actions=${newest?.row && html`<${Forms} ...${newest} />${mayStore(newest.rights) && html`<${Correction} ...${newest} />`}`}>
+      actions=${newest?.row && html`<${Forms} ...${newest} />${mayStore(newest.rights) && html`<${Correction} ...${newest} row=${row} loadRow=${loadRow} />`}`}>
       <${Loaded} from=${loaded}>${(data) => html`
         <div class="sides">
           <div class="stack">
-            <${Card} title=${t('record.now')}>${newest.row ? html`<${Now} ...${newest} />` : html`<${Empty}>${t('record.deleted')}<//>`}<//>
+            <${Card} title=${t('record.now')} actions=${button}>
+              ${row ? html`<${Now} ...${newest} row=${row} />` : html`<${Empty}>${t('record.deleted')}<//>`}
+              ${isAuditor() && !isGuest() && html`<${AuditLink} table=${table} rowKey=${key} />`}
+            <//>
             ${newest.row && html`<${Sent} ...${newest.sent} /><${Proof} ...${newest} /><${Rights} ...${newest} />`}
           </div>
-          <${History} table=${table} path=${rowPath(name, key)} ...${data.history} />
+          <${History} table=${table} path=${rowPath(name, key)} before=${before} ...${data.history} />
         </div>`}
       <//>
     <//>`;

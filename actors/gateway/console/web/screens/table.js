@@ -1,6 +1,6 @@
 // The rows of a table with filters and sorting, and its latest changes.
-import { describeTable, get, rowPath, tablePath } from '../api.js';
-import { list, locale, t } from '../format.js';
+import { describeTable, get, readRow, tablePath } from '../api.js';
+import { isMasked, list, locale, t } from '../format.js';
 import { useEvent, useLoad } from '../live.js';
 import { Card, Empty, Loaded, Page, Pager, Problem, Table, Tabs, Value } from '../parts/basics.js';
 import { Change, changeId } from '../parts/changes.js';
@@ -8,6 +8,7 @@ import { faultOf, isNumeric } from '../parts/fields.js';
 import { conditionsOf, Filters, filtersOf } from '../parts/filters.js';
 import { Forms } from '../parts/forms.js';
 import { JobState, runSql, saveWorkbook, useJob, useQuery } from '../parts/query.js';
+import { useReveal } from '../parts/reveal.js';
 import { fieldOf, FieldValue, isEncrypted, keyText, Label, labelOf, titleOf } from '../parts/values.js';
 import { to, toRecord } from '../routes.js';
 import { kindOf, sortedRows } from '../sql.js';
@@ -57,8 +58,13 @@ function Filter({ table, sort, conditions }) {
     </form>`;
 }
 
-/** `view` is {sort, conditions}. */
-function Rows({ table, page, view: { sort, conditions } }) {
+function MaskedCell({ table, name, entry, at }) {
+  const [{ row }, button] = useReveal(entry, (options) => readRow(table, entry.key, { at }, options));
+  return html`<${FieldValue} table=${table} name=${name} row=${row} /> ${button}`;
+}
+
+/** `view` is {sort, conditions}. `at` is the height of rows that do not follow new blocks. */
+function Rows({ table, page, at, view: { sort, conditions } }) {
   const filtered = Object.keys(conditions).length > 0;
   const direction = (name) => (sort === name ? 'ascending' : sort === `-${name}` ? 'descending' : undefined);
   function title(name) {
@@ -69,10 +75,11 @@ function Rows({ table, page, view: { sort, conditions } }) {
   const columns = table.columns.slice(0, mostColumns).map((name, i) => [
     title(name),
     ({ key, row }) => {
+      if (isMasked(fieldOf(row, name))) return html`<${MaskedCell} table=${table} name=${name} entry=${{ key, row }} at=${at} />`;
       const value = html`<${FieldValue} table=${table} name=${name} row=${row} />`;
       return i === 0 || table.key.includes(name) ? html`<a href=${toRecord(table.table, key)}>${value}</a>` : value;
     },
-    i > 0 && isNumeric(table.fields[name]) ? 'number' : 'clipped',
+    i > 0 && isNumeric(table.fields[name]) ? 'number' : isEncrypted(table.fields[name]) ? null : 'clipped',
     direction(name),
   ]);
   return html`
@@ -96,11 +103,7 @@ async function loadSorted(table, { sort, conditions }, after, options) {
   const { rows: keys, height, notes } = await runSql({ query, height: at }, options);
   // The headings are those of the present version, so an older order starts again.
   if (at && notes.some((x) => x.code === 'changed')) return loadSorted(table, { sort, conditions }, null, options);
-  // Browsers remove "." and ".." from a path.
-  const read = async (key) => (/^\.{0,2}$/.test(key)
-    ? (await get(`${tablePath(table.table)}/rows`, { [`${table.key[0]}.eq`]: key[0], at: height })).rows[0]
-    : get(rowPath(table.table, key), { at: height }));
-  const rows = await Promise.all(keys.slice(0, sortedPageRows).map(read));
+  const rows = await Promise.all(keys.slice(0, sortedPageRows).map((key) => readRow(table, key, { at: height })));
   return { rows, height, next: keys.length > sortedPageRows ? `${height}-${skipped + sortedPageRows}` : null };
 }
 
@@ -114,14 +117,14 @@ function SortedRows({ table, view, after }) {
     <${JobState} of=${job} />
     ${job.error && sort && html`<p><a href=${to(['table', table.table], conditions)}>${t('sort.none')}</a></p>`}
     ${job.data && html`
-      <${Rows} table=${table} page=${job.data} view=${view} />
+      <${Rows} table=${table} page=${job.data} at=${job.data.height} view=${view} />
       <p class="muted">${t('sort.as_of', job.data)} <button class="quiet" onClick=${update}>${t('sort.update')}</button></p>
       ${sort && kindOf(table, sort.replace(/^-/, '')) === 'text' && html`<p class="muted">${t('sort.texts')}</p>`}`}`;
 }
 
 /** Leaves out the fields that SQL may be unable to read. A workbook says so, and so do the returned warnings. */
-async function saveSelection(table, { sort, conditions }, format, options) {
-  const leftOut = table.columns.filter((name) => fieldOf(table.hidden, name) || isEncrypted(table.fields[name]));
+async function saveSelection(table, { sort, conditions }, format, withEncrypted, options) {
+  const leftOut = table.columns.filter((name) => fieldOf(table.hidden, name) || (!withEncrypted && isEncrypted(table.fields[name])));
   const query = sortedRows(table, table.columns.filter((name) => !leftOut.includes(name)), conditions, sort);
   const warnings = leftOut.length ? [t('note.left_out', { names: list(leftOut.map((name) => labelOf(table, name))) })] : [];
   await saveWorkbook(table, query, await runSql({ query: `${query} LIMIT 0` }, options), options, warnings, format);
@@ -136,10 +139,15 @@ export function TableRows({ parts: [name], query: { after, sort, ...conditions }
   const isBroken = described.data && !filtersOf(described.data, conditions);
 
   const [warnings, setWarnings] = useState([]);
-  const save = (format) => workbook.start((options) => saveSelection(described.data, view, format, options).then(setWarnings));
+  const [withEncrypted, setWithEncrypted] = useState(false);
+  const save = (format) => workbook.start((options) => saveSelection(described.data, view, format, withEncrypted, options).then(setWarnings), withEncrypted);
 
   const actions = described.data && !isBroken && html`
     <span class="muted">${t('rows.total', { n: described.data.records })}</span>
+    ${described.data.columns.some((field) => isEncrypted(described.data.fields[field]) && !fieldOf(described.data.hidden, field)) && html`
+      <label class="choice" title=${t('reveal.about')}>
+        <input type="checkbox" checked=${withEncrypted} onChange=${(event) => setWithEncrypted(event.target.checked)} />${t('reveal.export')}
+      </label>`}
     ${['xlsx', 'csv'].map((format) => html`<button disabled=${workbook.busy} onClick=${() => save(format)}>${t(format)}</button>`)}
     <${Forms} table=${described.data} />`;
   return html`

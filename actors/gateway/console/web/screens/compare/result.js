@@ -1,6 +1,6 @@
 // What a comparison has found.
 import { decimal, hasText, list, locale, number, t, time } from '../../format.js';
-import { Card, Detail, Table, Value } from '../../parts/basics.js';
+import { Card, Detail, Table, Value, Withheld } from '../../parts/basics.js';
 import { Icon } from '../../parts/icons.js';
 import { inOrder, isolated, keyText, Label, labelOf, Name, textOf, titleOf } from '../../parts/values.js';
 import { toRecord } from '../../routes.js';
@@ -14,7 +14,11 @@ const declared = (table, fields) => inOrder(table, fields.map((x) => x.field)).m
 export const Reason = ({ column, code, detail }) => html`
   ${column && html`<${Name}>${column}<//>${colon()}`}${t([`row.${code}`, `code.${code}`, 'code.refused'].find(hasText))}<${Detail} text=${detail} />`;
 
-export const Side = ({ table, name, value }) => html`<${Value} of=${value && typeof value === 'string' ? textOf(table, name, value) : value} />`;
+/** `table.masked` lists the fields whose values wait for a click. */
+const unlessMasked = (table, name, content) => (table.masked.includes(name) ? html`<${Withheld} icon="encrypted">****<//>` : content);
+
+export const Side = ({ table, name, value }) =>
+  unlessMasked(table, name, html`<${Value} of=${value && typeof value === 'string' ? textOf(table, name, value) : value} />`);
 
 /** A link if the chain has the row. */
 export function RowKey({ table, row, isOnChain }) {
@@ -63,9 +67,10 @@ const Totals = ({ table, totals }) => html`
   <${Card} title=${t('compare.totals')}>
     <${Table} rows=${totals} columns=${[
       [t('discrepancy.field'), (x) => html`<${Label} owner=${table} name=${x.field} />${x.currency && html` (<${Name}>${x.currency}<//>)`}`],
-      [t('compare.yours'), (x) => sum(x.yours), 'number'],
-      [t('compare.chain'), (x) => sum(x.chain), 'number'],
-      [t('compare.difference'), (x) => (x.difference === null ? '–' : html`<b class=${/[1-9]/.test(x.difference) ? 'fault' : null}>${decimal(x.difference)}</b>`), 'number'],
+      [t('compare.yours'), (x) => unlessMasked(table, x.field, sum(x.yours)), 'number'],
+      [t('compare.chain'), (x) => unlessMasked(table, x.field, sum(x.chain)), 'number'],
+      [t('compare.difference'), (x) => unlessMasked(table, x.field, x.difference === null ? '–'
+        : html`<b class=${/[1-9]/.test(x.difference) ? 'fault' : null}>${decimal(x.difference)}</b>`), 'number'],
     ]} />
   <//>`;
 

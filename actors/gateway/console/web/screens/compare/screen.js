@@ -1,14 +1,15 @@
 // Compares a file with a table: first how to read it, then the result and what to do about it.
-import { hasText, number, size, t } from '../../format.js';
+import { hasText, list, number, size, t } from '../../format.js';
 import { Page, Problem } from '../../parts/basics.js';
-import { Name } from '../../parts/values.js';
-import { html } from '../../ui.js';
+import { Icon } from '../../parts/icons.js';
+import { isolated, labelOf, Name } from '../../parts/values.js';
+import { html, useState } from '../../ui.js';
 import { DropZone } from './drop.js';
 import { Mapping, failedPreconditionOf } from './mapping.js';
 import { Findings, Verdict } from './result.js';
 import { save } from './saved.js';
 import { Steps } from './steps.js';
-import { cancel, compare, update, useWork } from './work.js';
+import { cancel, compare, encryptedFields, update, useWork } from './work.js';
 
 /** Floats, so that the menus do not move while a job runs. */
 function Progress({ running: { name }, progress }) {
@@ -31,9 +32,12 @@ const Failed = ({ name, error, retry }) => html`
 
 export function Compare() {
   const work = useWork();
-  const { file, preview, result, table, pinned, running, failed, checked, step } = work;
+  const { file, preview, result, pinned, running, failed, checked, step } = work;
+  const [unmasked, setUnmasked] = useState(); // the result whose encrypted values are shown
   if (!file) return html`<${Page} title=${t('compare.title')}><${DropZone} /><//>`;
   const failedPrecondition = preview && !preview.fault && !result && failedPreconditionOf(work);
+  const encrypted = encryptedFields(work);
+  const table = { ...work.table, masked: unmasked === result ? [] : encrypted };
   const isBusy = Boolean(running);
   const begin = () => {
     save(work);
@@ -47,9 +51,15 @@ export function Compare() {
     <${Page} title=${t('compare.title')} about=${html`<${Name}>${file.name}<//> · ${size(file.size)}`} actions=${actions}>
       ${failed && html`<${Failed} ...${failed} />`}
       ${failedPrecondition && html`<p class="notice warn" role="status" translate=${false}>${failedPrecondition}</p>`}
+      ${encrypted.length > 0 && html`
+        <div class="notice plain unprinted">
+          <${Icon} name="encrypted" />
+          <span class="grow">${t(result ? 'reveal.compared' : 'reveal.compare', { names: list(encrypted.map((name) => `“${isolated(labelOf(table, name))}”`)) })}</span>
+          ${result && html`<button onClick=${() => setUnmasked(unmasked !== result && result)}>${t(unmasked === result ? 'reveal.hide' : 'reveal.compared.show')}</button>`}
+        </div>`}
       ${result ? html`
         <${Verdict} table=${table} result=${result} where=${pinned.where} />
-        <${Steps} work=${work} />
+        <${Steps} work=${{ ...work, table }} />
         ${step !== 'store' && html`<${Findings} table=${table} result=${result} />`}` : preview && html`
         <fieldset class="whole" disabled=${running?.name === 'compare'}><${Mapping} work=${work} /></fieldset>`}
       ${!result && !running && (preview?.fault || !preview) && html`<${DropZone} />`}

@@ -1,7 +1,7 @@
 // What the clerk can do with a result: download it, ask a partner, or store the file's values.
 import { list, t } from '../../format.js';
 import { bytesOf } from '../../jobs.js';
-import { live, useLive } from '../../live.js';
+import { isReadOnly, live, useLive } from '../../live.js';
 import { Badge, Card, Line } from '../../parts/basics.js';
 import { download } from '../../parts/download.js';
 import { inOrder, Label, Name } from '../../parts/values.js';
@@ -125,7 +125,7 @@ export function Steps({ work }) {
   const rest = corrections && result.different - corrections.changed - corrections.added;
   return html`
     <div class="actions">
-      ${result.different > 0 && [button('ask', () => update({ step: 'ask' }), !step), button('store', tryStore)]}
+      ${result.different > 0 && !isReadOnly() && [button('ask', () => update({ step: 'ask' }), !step), button('store', tryStore)]}
       ${button('compare.report', () => save(file, 'report'))}
       ${result.different > 0 && button('compare.corrections', () => save(file, 'corrections'))}
     </div>

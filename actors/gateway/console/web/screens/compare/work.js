@@ -3,6 +3,7 @@
 import { Failure, get } from '../../api.js';
 import { runJob } from '../../jobs.js';
 import { announce, live, useEvent } from '../../live.js';
+import { isEncrypted } from '../../parts/values.js';
 import { useState } from '../../ui.js';
 import { guessTable, savedFor } from './saved.js';
 
@@ -25,14 +26,18 @@ export function useWork() {
   return work;
 }
 
+/** The fields that a comparison decrypts. */
+export const encryptedFields = ({ table, rules }) => (rules ?? []).map((x) => x.field).filter((name) => isEncrypted(table.fields[name]));
+
 /** Runs `task` in place of the running one. It gets a function that runs a job, and returns the changes of the work. */
 async function start(name, task) {
   cancel();
   const running = { name, abort: new AbortController() };
   const ifCurrent = (changes) => work.running === running && update(changes);
   const { file, form } = work;
+  const reveals = name !== 'preview' && encryptedFields(work).length > 0;
   const job = (kind, request) => runJob(kind, { name: file.name, ...form, ...request },
-    { file: work.content, signal: running.abort.signal, onProgress: (progress) => ifCurrent({ progress }) });
+    { file: work.content, reveals, signal: running.abort.signal, onProgress: (progress) => ifCurrent({ progress }) });
   update({ running, progress: null, failed: null });
   try {
     ifCurrent({ ...(await task(job)), running: null });
