@@ -1,5 +1,5 @@
 # The console in a real browser; see README.md.
-foreach(name console console_compare console_jobs console_sums)
+foreach(name console console_audit console_compare console_jobs console_sums)
   string(REPLACE console_ "" script ${name})
   add_test(NAME ${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${script}_test.py $<TARGET_FILE_DIR:tallyd>)
   set_tests_properties(${name} PROPERTIES LABELS console TIMEOUT 600)
