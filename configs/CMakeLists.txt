@@ -1,6 +1,7 @@
 add_library(tallymesh_configs STATIC
   document.cpp
   genesis.cpp
+  login_config.cpp
   mapping/answer_template.cpp
   mapping/field_rule.cpp
   mapping/file_form.cpp

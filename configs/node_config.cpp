@@ -202,8 +202,8 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   reading state{file.string(), {}};
   section root(state, document, "", 1,
                {"node", "number", "genesis", "data_directory", "link_key_file", "vote_key_file",
-                "link", "gateway", "mempool", "consensus", "log", "erasure", "audit",
-                "operator", "xml"});
+                "link", "gateway", "mempool", "consensus", "log", "erasure", "operator", "xml",
+                "login", "audit"});
   auto link = root.table("link", {"listen", "peer_timeout_ms", "queue_bytes"});
   auto gateway = root.table("gateway", {"listen", "tls_certificate", "tls_key",
                                         "client_certificates", "tokens_file", "max_connections",
@@ -224,6 +224,7 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   if (out.self >= out.mesh.nodes.size())
     link.address("listen", out.link.listen, presence::required);
   read_gateway(gateway, out.gateway);
+  out.login = read_login(root);
   read_mempool(mempool, out.mempool);
   read_duration(consensus, "delta_ms", out.consensus.delta, 10, 60'000);
   read_log(log, out.log);
@@ -433,6 +434,13 @@ std::vector<config_value> values_of(const node_config& config) {
     (hosts += hosts.empty() ? "" : ", ") += each;
   add("gateway.hosts", hosts);
   add("gateway.trusted_proxies", config.gateway.trusted_proxies_text);
+  add("login.idle_ms", number(config.login.idle.count()));
+  add("login.lifetime_ms", number(config.login.lifetime.count()));
+  add("login.oidc.issuer", config.login.oidc.issuer);
+  add("login.oidc.client_id", config.login.oidc.client_id);
+  add("login.oidc.client_secret_file", config.login.oidc.client_secret_file.string());
+  add("login.oidc.ca_file", config.login.oidc.ca_file.string());
+  add("login.oidc.scope", config.login.oidc.scope);
   add("mempool.queue_bytes", number(config.mempool.queue_bytes));
   add("mempool.queue_operations", number(config.mempool.queue_operations));
   add("consensus.delta_ms", number(config.consensus.delta.count()));

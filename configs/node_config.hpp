@@ -5,6 +5,7 @@
 #include "configs/audit_config.hpp"
 #include "configs/document.hpp"
 #include "configs/genesis.hpp"
+#include "configs/login_config.hpp"
 #include "configs/network.hpp"
 #include "configs/xml_config.hpp"
 #include "messages/introspection/introspection.hpp"
@@ -39,7 +40,7 @@ struct gateway_config {
   milliseconds max_staleness{60'000}; ///< S36.3
   configs::webhook_targets webhook_targets;
   std::vector<std::string> hosts; ///< more names that browsers use for this node, without ports
-  std::vector<network> trusted_proxies; ///< whose header X-Forwarded-Proto counts
+  std::vector<network> trusted_proxies; ///< whose headers X-Forwarded-* count
   std::string trusted_proxies_text;     ///< for display
 
   bool uses_tls() const { return !tls_certificate.empty(); }
@@ -85,6 +86,7 @@ struct node_config {
   std::filesystem::path link_key_file, vote_key_file;
   link_config link;
   gateway_config gateway;
+  login_config login;
   mempool_config mempool;
   consensus_config consensus;
   log_config log;
@@ -101,6 +103,10 @@ struct node_config {
   std::filesystem::path starts_file() const { return vote_key_file.string() + ".used"; }
   /// The handovers of all epochs (S29).
   std::filesystem::path epochs_file() const { return link_key_file.parent_path() / "epochs"; }
+  /// Password hashes and TOTP keys of the console.
+  std::filesystem::path passwords_file() const {
+    return link_key_file.parent_path() / "passwords";
+  }
   /// Opens the encrypted fields of which the node is a reader.
   std::filesystem::path encryption_key_file() const {
     return link_key_file.parent_path() / "encryption.key";

@@ -102,14 +102,16 @@ struct other_lines {
   std::vector<token_hash> removed;
 };
 /// `file` is valid.
-other_lines without_account(std::string_view file, std::string_view account) {
+other_lines without_account(std::string_view file, std::string_view account,
+                            bool keeps_tokens = false) {
   other_lines out;
   while (!file.empty()) {
     const auto line = file.substr(0, file.find('\n'));
     file.remove_prefix(std::min(line.size() + 1, file.size()));
     auto words = line;
     const auto name = next_word(words), token = next_word(words);
-    if (name != account || token.starts_with(pinned)) {
+    if (name != account || token.starts_with(pinned)
+        || (keeps_tokens && !token.starts_with(voided))) {
       (out.text += line) += '\n';
       continue;
     }
@@ -140,6 +142,19 @@ result<std::string> void_lines(std::vector<void_token> all, std::string_view acc
     text += each.account + " " + std::string(voided) + to_hex(each.fingerprint) + " "
             + text_of(each.day) + "\n";
   return text;
+}
+
+/// A symbolic link must stay when the file is replaced.
+std::filesystem::path behind_links(const std::filesystem::path& file) {
+  std::error_code ignored;
+  return std::filesystem::weakly_canonical(std::filesystem::absolute(file), ignored);
+}
+
+result<void> write_tokens(const std::filesystem::path& file, const std::string& text) {
+  if (text.size() > max_config_bytes)
+    return make_error(errc::too_large, file.string() + ": has too many tokens");
+  TALLYMESH_CHECK(token_list::parse(text, file.string()));
+  return replace_file(file, text);
 }
 
 } // namespace
@@ -231,13 +246,17 @@ result<token_list> token_list::parse(std::string_view text, const std::string& f
   return out;
 }
 
-result<token_list> token_list::load(const std::filesystem::path& file) {
+result<std::string> read_private(const std::filesystem::path& file, std::size_t max_bytes) {
   struct stat info {};
   if (::stat(file.c_str(), &info) == 0 && S_ISREG(info.st_mode) && (info.st_mode & 077) != 0)
     return make_error(errc::forbidden, file.string()
                                            + ": can be read by others; run: chmod 600 "
                                            + file.string());
-  TALLYMESH_TRY(const auto text, read_bounded(file));
+  return read_bounded(file, max_bytes);
+}
+
+result<token_list> token_list::load(const std::filesystem::path& file) {
+  TALLYMESH_TRY(const auto text, read_private(file));
   return parse(text, file.string());
 }
 
@@ -273,10 +292,7 @@ result<std::string> renew_token(const std::filesystem::path& tokens_file,
                                 std::string_view account, std::optional<token_day> last_day,
                                 renewed_by renewer) {
   TALLYMESH_CHECK(check_account(account));
-  // Resolved, so that a symbolic link stays.
-  std::error_code ignored;
-  const auto file =
-      std::filesystem::weakly_canonical(std::filesystem::absolute(tokens_file), ignored);
+  const auto file = behind_links(tokens_file);
   const auto lock = lock_folder_of(file);
   const auto valid = token_list::load(file); // the node would not accept a file with errors
   if (!valid && valid.error().code != errc::not_found) return valid.error();
@@ -296,11 +312,19 @@ result<std::string> renew_token(const std::filesystem::path& tokens_file,
   (text += account) += " " + std::string(hashed) + to_hex(hash_token(token));
   if (last_day.value_or(never) != never) text += " " + text_of(*last_day);
   text += '\n' + replaced;
-  if (text.size() > max_config_bytes)
-    return make_error(errc::too_large, file.string() + ": has too many tokens");
-  TALLYMESH_CHECK(token_list::parse(text, file.string()));
-  TALLYMESH_CHECK(replace_file(file, text));
+  TALLYMESH_CHECK(write_tokens(file, text));
   return token;
+}
+
+result<void> add_void(const std::filesystem::path& tokens_file, std::string_view account,
+                      const token_hash& hash) {
+  const auto file = behind_links(tokens_file);
+  const auto lock = lock_folder_of(file);
+  TALLYMESH_TRY(const auto before, read_private(file));
+  TALLYMESH_TRY(const auto valid, token_list::parse(before, file.string()));
+  TALLYMESH_TRY(const auto lines,
+                void_lines(valid.void_tokens(), account, {hash}, renewed_by::administrator));
+  return write_tokens(file, without_account(before, account, true).text + lines);
 }
 
 } // namespace tallymesh::configs

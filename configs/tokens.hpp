@@ -33,8 +33,20 @@ struct void_token {
   token_day day;          ///< when it was replaced
 };
 
+/// Like read_bounded, for a file with secrets. Further errors: forbidden, if others can read
+/// it.
+result<std::string> read_private(const std::filesystem::path& file,
+                                 std::size_t max_bytes = max_config_bytes);
+
 class token_list {
 public:
+  struct entry {
+    std::string account;
+    token_hash hash;
+    std::optional<token_day> last_day;
+    credential kind;
+  };
+
   /// Errors: not_found, forbidden (the file can be read by others), bad_config, too_large.
   static result<token_list> load(const std::filesystem::path& file);
   static result<token_list> parse(std::string_view text, const std::string& file);
@@ -48,18 +60,13 @@ public:
                                         std::chrono::system_clock::time_point now,
                                         credential kind) const;
   std::size_t size() const { return entries_.size(); }
+  const std::vector<entry>& entries() const { return entries_; }
   /// Last day and account of the entries that have a last day, earliest first.
   std::vector<std::pair<token_day, std::string>> last_days() const;
   /// Oldest first. The node records them on the chain.
   const std::vector<void_token>& void_tokens() const { return void_; }
 
 private:
-  struct entry {
-    std::string account;
-    token_hash hash;
-    std::optional<token_day> last_day;
-    credential kind;
-  };
   static result<entry> parse_line(std::string_view line);
   static result<void_token> parse_void_line(std::string_view line);
 
@@ -77,5 +84,8 @@ enum class renewed_by {
 result<std::string> renew_token(const std::filesystem::path& file, std::string_view account,
                                 std::optional<token_day> last_day,
                                 renewed_by renewer = renewed_by::administrator);
+/// Lists another secret of the account as void, and leaves its tokens. Errors as above.
+result<void> add_void(const std::filesystem::path& file, std::string_view account,
+                      const token_hash& hash);
 
 } // namespace tallymesh::configs

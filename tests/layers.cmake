@@ -12,7 +12,7 @@ set(layers
   actors/peer_link
   actors/gateway/scheduling actors/gateway/queries actors/gateway/encryption actors/gateway/events
   actors/gateway/api actors/gateway/webhooks actors/gateway/jobs actors/gateway/http actors/gateway/routing
-  actors/gateway/rest actors/gateway/soap actors/gateway/xml actors/gateway/console
+  actors/gateway/rest actors/gateway/soap actors/gateway/xml actors/gateway/login actors/gateway/console
   actors/gateway actors/gateway/actors
   actors/consensus actors/mempool actors/contract_executor actors/ledger_writer actors/maintenance
   actors/introspector

@@ -45,13 +45,18 @@ target_link_libraries(tallymesh_api
   PUBLIC tallymesh_audit tallymesh_json tallymesh_configs tallymesh_ledger_tables
   PRIVATE Boost::json PkgConfig::sodium spdlog::spdlog)
 
-# What uses sockets: the HTTP server, and webhooks.
+# What uses sockets: the HTTP server, logins and webhooks.
 add_library(tallymesh_http_server STATIC
   http/connection.cpp
   http/connection_list.cpp
   http/content.cpp
   http/http_front.cpp
   http/request_parser.cpp
+  login/id_token.cpp
+  login/passwords.cpp
+  login/provider.cpp
+  login/token_history.cpp
+  login/totp.cpp
   webhooks/message.cpp
   webhooks/requests.cpp
   webhooks/sender.cpp
@@ -62,7 +67,8 @@ add_library(tallymesh_http_server STATIC
 tallymesh_target(tallymesh_http_server)
 target_link_libraries(tallymesh_http_server
   PUBLIC tallymesh_api tallymesh_http
-  PRIVATE Boost::url cereal::cereal OpenSSL::SSL PkgConfig::sodium spdlog::spdlog ZLIB::ZLIB)
+  PRIVATE Boost::url cereal::cereal OpenSSL::SSL PkgConfig::sodium spdlog::spdlog ZLIB::ZLIB
+          Boost::json PkgConfig::jwt PkgConfig::oath PkgConfig::qrcodegen)
 
 # The route table and its adapters.
 add_library(tallymesh_gateway STATIC
@@ -102,6 +108,7 @@ add_library(tallymesh_gateway STATIC
   console/headers.cpp
   console/health.cpp
   console/jobs.cpp
+  console/logins.cpp
   console/sessions.cpp
   dispatcher.cpp
   routes.cpp

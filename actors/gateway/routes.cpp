@@ -3,6 +3,7 @@
 #include "actors/gateway/console/browsers.hpp"
 #include "actors/gateway/console/health.hpp"
 #include "actors/gateway/console/jobs.hpp"
+#include "actors/gateway/console/logins.hpp"
 #include "actors/gateway/rest/handlers.hpp"
 #include "actors/gateway/rest/openapi.hpp"
 #include "actors/gateway/routing/router.hpp"
@@ -18,6 +19,7 @@ using enum access_rule::audience;
 using session_use = access_rule::session_use;
 
 constexpr access_rule probes{anyone};
+constexpr access_rule strangers{anyone, session_use::starts};
 constexpr access_rule readers{.is_read = true};
 constexpr access_rule writers{accounts, session_use::needs_proof};
 constexpr access_rule programs{accounts, session_use::refused};
@@ -39,6 +41,7 @@ constexpr audit_rule as_read{"read"}, as_search{"search"}, as_export{"export"},
 constexpr audit_rule monitoring{"read", "it concerns the state of nodes, and programs poll it"};
 constexpr audit_rule metadata{"read", "it shows no rows, but what all accounts may know"};
 constexpr audit_rule on_chain{"read", "the chain records operations"};
+constexpr audit_rule beside_login{"login", "it starts no session"};
 constexpr audit_rule polling{"subscription", "a poll without rows shows nothing"};
 
 /// The past of a row is found through its history.
@@ -252,6 +255,37 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
       {"GET", "/v1/why", {}, diagnostic({administrators}), monitoring, quick,
        returning<api::diagnosis>(part_of_health(&console::health_responses::why)),
        "getWhy", "What holds this node back; for its administrators"},
+
+      {"POST", "/v1/login/redirect", {}, strangers, beside_login, workload::login,
+       returning<api::oidc_redirect>(console::for_strangers(sessions, console::begin_oidc)),
+       "beginOidcLogin", "Where a browser logs in by OpenID Connect"},
+      {"POST", "/v1/login/oidc", {}, strangers, as_login, workload::login,
+       console::login_step<api::oidc_return, api::login>(sessions, console::finish_oidc),
+       "logInWithOidc", "Start a session with the code of the OpenID provider"},
+      {"POST", "/v1/login/invitation", {}, strangers, beside_login, workload::login,
+       console::login_step<api::invitation_secret, api::authenticator_key>(
+           sessions, console::open_invitation),
+       "openInvitation", "A new TOTP key for an invited account"},
+      {"POST", "/v1/login/enrolment", {}, strangers, as_login, workload::login,
+       console::login_step<api::enrolment, api::login>(sessions, console::accept_invitation),
+       "acceptInvitation", "Set the password of an invited account, and start a session"},
+      {"POST", "/v1/login/password", {}, strangers, as_login, workload::login,
+       console::login_step<api::password_login, api::login>(sessions, console::check_password),
+       "logInWithPassword", "Start a session with a password and a TOTP code"},
+      {"POST", "/v1/session/activity", {}, diagnostic(writers), beside_login, quick,
+       bind_front(console::note_activity, sessions),
+       "noteActivity", "Report that the person of a session is not idle"},
+      {"POST", "/v1/accounts/{account}/invitation", {},
+       {administrators, session_use::needs_proof}, as_administration, page,
+       bind_front(console::invite, sessions),
+       "inviteAccount", "A link that sets a password once. The former password and sessions end"},
+      {"DELETE", "/v1/accounts/{account}/login", {},
+       {administrators, session_use::needs_proof}, as_administration, page,
+       bind_front(console::reset_login, sessions),
+       "resetLogin", "End the password, the invitation and the sessions of an account"},
+      {"GET", "/v1/credentials", {}, reading({administrators}), monitoring, page,
+       bind_front(console::get_credentials, sessions),
+       "listCredentials", "Age and last use of this node's tokens, passwords and invitations"},
 
       {"GET", "/soap/{contract}", {"wsdl", "WSDL"}, systems, metadata, page,
        bind_front(&soap::adapter::get_wsdl, soap),

@@ -128,6 +128,18 @@ static std::vector<expiry_report> expiring(const node::context& context) {
   return out;
 }
 
+static std::vector<stale_token_report> stale_tokens(const node::context& context) {
+  constexpr std::size_t max_listed = 10; // `tally account credentials` has all
+  std::vector<stale_token_report> out;
+  const auto mesh = context.mesh();
+  for (const auto& token : context.token_uses.get()()) {
+    const auto* account = mesh->find_account(token.account);
+    if (token.is_stale() && account != nullptr && account->is_active && out.size() < max_listed)
+      out.push_back({token.account, configs::text_of(token.unused_since())});
+  }
+  return out;
+}
+
 static std::vector<usage_report> usage(const node::context& context) {
   std::vector<usage_report> nodes;
   for (const auto& node : context.usage.report(*context.mesh(), node::now().wall_ms)) {
@@ -166,6 +178,7 @@ tree_report tree(const node::context& context) {
   }
   out.clock = registry.clock;
   out.expiring = expiring(context);
+  out.stale_tokens = stale_tokens(context);
   const auto count = [](std::uint64_t reported) {
     return static_cast<std::int64_t>(std::min<std::uint64_t>(reported, INT64_MAX));
   };

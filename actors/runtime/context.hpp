@@ -137,8 +137,9 @@ struct context {
   contract_registry in_force{}; ///< executor and ledger writer
   epoch_registry epochs{};      ///< ledger writer and consensus
   child_registry children{};    ///< supervisor
-  guarded<expiry_source> expiries{[] { return std::vector<expiry>(); }}; ///< gateway
-  sync_registry syncs{};                                                 ///< gateway
+  guarded<expiry_source> expiries{[] { return std::vector<expiry>(); }};         ///< gateway
+  guarded<token_use_source> token_uses{[] { return std::vector<token_use>(); }}; ///< gateway
+  sync_registry syncs{};                                                         ///< gateway
   guarded<std::vector<introspection::encrypted_field_report>>
       data_keys{};                                   ///< maintenance actor
   guarded<introspection::erasure_report> erasures{}; ///< maintenance actor

@@ -151,6 +151,12 @@ struct expiry_report {
 };
 BOOST_DESCRIBE_STRUCT(expiry_report, (), (account, day, expired))
 
+struct stale_token_report {
+  std::string account;
+  std::string day; ///< since which it was not used
+};
+BOOST_DESCRIBE_STRUCT(stale_token_report, (), (account, day))
+
 /// A process of `tally sync`.
 struct sync_report {
   std::string name, account, state;
@@ -215,6 +221,7 @@ struct tree_report {
   std::string observing_why;
   std::optional<recovery_report> awaited_recovery;
   std::vector<expiry_report> expiring;
+  std::vector<stale_token_report> stale_tokens;
   std::vector<sync_report> syncs;
   std::vector<encrypted_field_report> encryption; ///< only what needs attention
   erasure_report erasure;
@@ -227,7 +234,7 @@ struct tree_report {
 BOOST_DESCRIBE_STRUCT(tree_report, (),
                       (node, now_ms, started_ms, last_block_ms, height, operations_executed,
                        halted, clock, bootstrapping, observing, observing_why, awaited_recovery,
-                       expiring, syncs, encryption, erasure, audit_problem, usage,
+                       expiring, stale_tokens, syncs, encryption, erasure, audit_problem, usage,
                        contradicting, process, actors))
 
 // --- links

@@ -248,7 +248,7 @@ class Screens(unittest.TestCase):
             self.assertTrue(found, file)
             return found
 
-        texts = browser.run("""return Promise.all(['admin', 'audit', 'causes', 'codes', 'compare', 'health', 'screens', 'sums', 'tables'].map((x) => import(`/console/texts/${x}.js`)))
+        texts = browser.run("""return Promise.all(['admin', 'audit', 'causes', 'codes', 'compare', 'health', 'login', 'screens', 'sums', 'tables'].map((x) => import(`/console/texts/${x}.js`)))
                                  .then((all) => Object.assign({}, ...all.map((x) => x.default)))""")
         findings = listed("actors/machines/health/finding.cpp", "wordings(.*)Only the shell", r'\{"(\w+)"')
         choices = lambda name, after: listed(f"contracts/builtin/{name}.lua", after + r" = one_of\{(.*?)\}", r'"(\w+)"')
@@ -1056,6 +1056,7 @@ class SessionsAndFailures(unittest.TestCase):
         browser.driver.get(link)
         browser.find("[role=alert]", "already used")
         self.assertEqual(browser.violations(), [])
+        browser.find("button", "Other ways").click()
         browser.fill("[name=token]", mesh.token(account="clerk") + "\n")
         browser.find("nav", "clerk@hq")
         mesh.tally("account", "token", "clerk", "--save")

@@ -1,5 +1,7 @@
 """A mesh of real nodes in a directory, and requests to them."""
 import argparse
+import base64
+import hmac
 import http.client
 import json
 import signal
@@ -20,6 +22,12 @@ def wait_for(condition, describe=lambda: ""):
         assert time.monotonic() < end, f"timeout: {describe()}"
         time.sleep(0.02)
     return result
+
+
+def totp(key, steps_ahead=0):
+    """What an authenticator app shows (RFC 6238)."""
+    mac = hmac.digest(base64.b32decode(key), (int(time.time()) // 30 + steps_ahead).to_bytes(8), "sha1")
+    return f"{int.from_bytes(mac[mac[-1] % 16:][:4]) % 2**31 % 10**6:06}"
 
 
 def run_tests(**numbers):

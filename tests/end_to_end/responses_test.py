@@ -13,7 +13,7 @@ import jsonschema
 HERE = Path(__file__).resolve().parent
 sys.dont_write_bytecode = True
 sys.path.append(str(HERE.parent / "console"))
-from mesh import Mesh, run_tests, wait_for
+from mesh import Mesh, run_tests, totp, wait_for
 
 NDJSON = "application/x-ndjson"
 ITEM = "/v1/tables/shop.items/rows/A"
@@ -177,6 +177,17 @@ class Responses(unittest.TestCase):
             self.send(method, "/v1/session", headers={"Sec-Fetch-Site": "same-origin"})
         self.mesh.tally("account", "add", "clerk")
         self.send("POST", "/v1/accounts/clerk/token")
+        self.send("POST", "/v1/session/activity")
+        step = lambda name, status=200, **body: self.send("POST", f"/v1/login/{name}", body, status, headers={"Sec-Fetch-Site": "same-origin"})
+        secret = self.send("POST", "/v1/accounts/clerk/invitation")["path"].split("/")[-1]
+        key = step("invitation", secret=secret)["key"]
+        step("enrolment", secret=secret, password="a long enough phrase", code=totp(key))
+        step("password", account="clerk", password="a long enough phrase", code=totp(key, 1))
+        for name in ("redirect", "oidc"):
+            step(name, 409)
+        self.succeeded |= {"beginOidcLogin", "logInWithOidc"}  # login_test.py has a provider
+        self.get("/v1/credentials")
+        self.send("DELETE", "/v1/accounts/clerk/login")
 
     def use_audit(self):
         self.mesh.tally("account", "grant", "admin", "auditor")

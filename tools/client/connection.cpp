@@ -361,6 +361,19 @@ result<api::new_token> connection::new_token(std::string_view account,
   return administer<api::new_token>("/v1/accounts/" + url_encoded(account) + "/token", query);
 }
 
+result<api::login_link> connection::invite(std::string_view account) {
+  return administer<api::login_link>("/v1/accounts/" + url_encoded(account) + "/invitation");
+}
+
+result<api::nothing> connection::reset_login(std::string_view account) {
+  return call<api::nothing>(
+      {http_method::remove, "/v1/accounts/" + url_encoded(account) + "/login"}, retry::never);
+}
+
+result<api::credential_list> connection::credentials() {
+  return read<api::credential_list>("/v1/credentials");
+}
+
 result<api::share_page> connection::share_keys(std::string_view reader, const parameters& query,
                                                bool gives) {
   return call<api::share_page>(

@@ -140,6 +140,9 @@ public:
   result<api::webhook> add_webhook(std::string_view url, const event_filter& filter);
   result<api::login_link> new_login_link();
   result<api::new_token> new_token(std::string_view account, const parameters& query);
+  result<api::login_link> invite(std::string_view account);
+  result<api::nothing> reset_login(std::string_view account);
+  result<api::credential_list> credentials();
   /// A page of the data keys that a reader lacks. `gives`: also share them.
   result<api::share_page> share_keys(std::string_view reader, const parameters& query,
                                      bool gives);

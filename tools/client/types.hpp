@@ -8,6 +8,7 @@
 #include "messages/api/events.hpp"
 #include "messages/api/json.hpp"
 #include "messages/api/local_data.hpp"
+#include "messages/api/logins.hpp"
 #include "messages/api/node.hpp"
 
 #include <cstdint>

@@ -7,6 +7,7 @@
 namespace tallymesh::tally {
 
 void add_account(command& program);
+void add_logins(command& accounts); ///< commands of `tally account`
 void add_audit(command& program);
 void add_call(command& program);
 void add_certificate(command& program);

@@ -130,7 +130,10 @@ int check(const configs::node_config& config) {
       return config_error(parsed.error());
   const auto tokens = configs::token_list::load(config.gateway.tokens_file);
   if (!tokens) return config_error(tokens.error());
-  for (const auto& file : {config.gateway.tls_certificate, config.gateway.tls_key})
+  if (const auto& file = config.login.oidc.client_secret_file; !file.empty())
+    if (const auto read = configs::read_private(file); !read) return config_error(read.error());
+  for (const auto& file :
+       {config.gateway.tls_certificate, config.gateway.tls_key, config.login.oidc.ca_file})
     if (!file.empty())
       if (const auto read = configs::read_bounded(file); !read)
         return config_error(read.error());

@@ -23,11 +23,15 @@ struct gateway_settings {
   job_settings jobs{};
   std::vector<std::string> hosts{};
   std::vector<configs::xml_config> messages{};
+  configs::login_config logins{};
+  login::password_settings passwords{};
 
   // Called by the actor `gateway`.
   std::function<result<void>()> before_listening = [] { return result<void>(); };
   /// Also after the certificate was reloaded, and once a day.
   std::function<void(const http_front&)> while_listening = [](const http_front&) {};
+  /// Optional. A worker calls it twice a minute, and the actor when it stops.
+  std::function<void()> save_state{};
 };
 
 /// The present actor of a role; null while there is none. Each actor enters itself.
@@ -54,7 +58,8 @@ struct assembly {
   const gateway_settings settings;
   actor_slot submissions, subscriptions, webhooks, jobs;
   std::deque<worker_pool> pools; ///< by workload
-  const std::shared_ptr<console::sessions> sessions = std::make_shared<console::sessions>();
+  const std::shared_ptr<console::sessions> sessions =
+      std::make_shared<console::sessions>(settings.logins, settings.passwords);
   node_api api;
   gateway::dispatcher dispatcher;
 };

@@ -49,7 +49,43 @@ std::optional<principal> authenticate(const node::context_ptr& context,
   // With two spellings, a new token for one would not end that of the other.
   if (name->ends_with("@" + here))
     owner.barred = "the tokens file must name " + *name + " without its node";
+  if (owner.barred.empty()) tokens->history.note_use(shown, wall_clock_ms());
   return owner;
+}
+
+std::vector<node::token_use> token_uses(const node::context& context, live_tokens& tokens) {
+  using namespace std::chrono;
+  refresh_or_log(tokens);
+  std::vector<node::token_use> uses;
+  const auto current = tokens.current();
+  for (const auto& entry : current->entries()) {
+    const auto times = tokens.history.times_of(entry.hash);
+    if (!times || is_void(context, entry.hash)) continue;
+    node::token_use use{entry.account,
+                        entry.kind == configs::credential::certificate,
+                        times->first_seen_ms,
+                        times->last_used_ms,
+                        {}};
+    if (use.account.find('@') == std::string::npos) use.account += "@" + context.config.node;
+    if (entry.last_day)
+      use.expires_ms =
+          milliseconds(sys_days(*entry.last_day).time_since_epoch() + days(1)).count();
+    if (use.expires_ms.value_or(INT64_MAX) > wall_clock_ms()) uses.push_back(std::move(use));
+  }
+  return uses;
+}
+
+login::password_settings password_settings_of(const node::context_ptr& context,
+                                              const tokens_ptr& tokens) {
+  login::password_settings settings{context->config.passwords_file()};
+  settings.make_void = [context, tokens](const std::string& account, const auto& hash) {
+    auto added = configs::add_void(context->config.gateway.tokens_file,
+                                   account.substr(0, account.find('@')), hash);
+    refresh_or_log(*tokens); // tells `maintenance`
+    return added;
+  };
+  settings.is_void = [context](const auto& hash) { return is_void(*context, hash); };
+  return settings;
 }
 
 void ask_introspector(const node::context_ptr& context, const callback<report_ptr>& done) {
@@ -84,9 +120,11 @@ backend backend_of(const node::context_ptr& context, const tokens_ptr& tokens) {
       std::bind_front(authenticate, context, tokens, configs::credential::certificate);
   node.is_token_valid = [context, tokens](const configs::token_hash& hash) {
     refresh_or_log(*tokens);
+    tokens->history.note_use(hash, wall_clock_ms()); // by a webhook
     return tokens->current()->account_of(hash, wall_clock(), configs::credential::token)
            && !is_void(*context, hash);
   };
+  node.token_uses = [context, tokens] { return token_uses(*context, *tokens); };
   node.renew_token = std::bind_front(&live_tokens::renew, tokens);
   node.has_recorded_void_tokens = std::bind_front(has_recorded_void_tokens, context, tokens);
   node.status = [context] { return context->status(); };
@@ -112,6 +150,7 @@ backend backend_of(const node::context_ptr& context, const tokens_ptr& tokens) {
 
 void publish_expiries(node::context& context, const tokens_ptr& tokens,
                       const http_front& front) {
+  context.token_uses.set([&context, tokens] { return token_uses(context, *tokens); });
   context.expiries.set([tokens, tls = front.certificate_expiry()] {
     using namespace std::chrono;
     std::vector<node::expiry> all;
@@ -164,6 +203,12 @@ gateway_settings settings_of(const node::context_ptr& context, const tokens_ptr&
   settings.hosts = gateway_config.hosts;
   settings.hosts.push_back(gateway_config.listen.host);
   settings.messages = config.xml;
+  settings.logins = config.login;
+  settings.passwords = password_settings_of(context, tokens);
+  settings.save_state = [tokens] {
+    if (const auto saved = tokens->history.save(); !saved)
+      spdlog::warn("gateway: cannot save the last use of tokens: {}", saved.error().context);
+  };
   settings.before_listening = [tokens] { return tokens->load(); };
   settings.while_listening = [context, tokens](const http_front& listening) {
     publish_expiries(*context, tokens, listening);
@@ -183,8 +228,9 @@ std::vector<node::child_spec> child_specs(node::context_ptr context,
       if (const auto maintenance = owner->children.find("maintenance"))
         caf::anon_send(maintenance, node::tokens_atom::value);
   };
-  const auto tokens =
-      std::make_shared<live_tokens>(context->config.gateway.tokens_file, tell_maintenance);
+  const auto tokens = std::make_shared<live_tokens>(
+      context->config.gateway.tokens_file,
+      context->config.data_directory / "token_history.json", tell_maintenance);
   auto settings = settings_of(context, tokens);
   settings.jobs = {job_program, context->config.data_directory / "jobs"};
   auto node = backend_of(context, tokens);

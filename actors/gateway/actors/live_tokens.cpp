@@ -25,6 +25,7 @@ result<void> live_tokens::refresh() {
   seen_ = now;
   TALLYMESH_TRY(auto read, configs::token_list::load(file_));
   tokens_ = std::make_shared<const configs::token_list>(std::move(read));
+  history.follow(*tokens_, wall_clock_ms());
   if (!tokens_->void_tokens().empty()) on_void_tokens_();
   return {};
 }

@@ -2,6 +2,7 @@
 // nobody has to restart the node or to send it a signal. Any thread.
 #pragma once
 
+#include "actors/gateway/login/token_history.hpp"
 #include "configs/tokens.hpp"
 
 #include <functional>
@@ -14,8 +15,10 @@ namespace tallymesh::gateway {
 class live_tokens {
 public:
   /// `on_void_tokens` is called after a file with void tokens was read. It must not block.
-  live_tokens(std::filesystem::path file, std::function<void()> on_void_tokens)
-      : file_(std::move(file)), on_void_tokens_(std::move(on_void_tokens)) {}
+  live_tokens(std::filesystem::path file, std::filesystem::path history_file,
+              std::function<void()> on_void_tokens)
+      : history(std::move(history_file)), file_(std::move(file)),
+        on_void_tokens_(std::move(on_void_tokens)) {}
 
   /// Like `refresh`, but reports an error again.
   result<void> load();
@@ -29,6 +32,8 @@ public:
   result<std::string> renew(std::string_view account,
                             std::optional<configs::token_day> last_day,
                             configs::renewed_by renewer);
+
+  login::token_history history;
 
 private:
   const std::filesystem::path file_;

@@ -54,6 +54,7 @@ void start_listening(server_actor* self) {
   auto& front = *self->state.front;
   const auto& settings = self->state.parts->settings;
   auto started = settings.before_listening();
+  if (started) started = self->state.parts->sessions->passwords.load();
   if (started) started = front.start();
   if (!started) return self->quit(exit_reason_of(started.error()));
   spdlog::info("gateway: listening on {}:{}", settings.front.host, front.bound_port());
@@ -75,6 +76,9 @@ caf::behavior server_behavior(server_actor* self, assembly_ptr parts) {
         if (self->state.front->bound_port() == 0) start_listening(self);
       },
       [self](probe_atom) {
+        if (const auto& save = self->state.parts->settings.save_state)
+          self->state.parts->api.run(workload::page, {}, callback<void>(), save);
+        self->state.after_events();
         self->delayed_send(self, std::chrono::seconds(30), probe_atom::value);
       },
       [self](daily_atom) {
@@ -90,7 +94,10 @@ caf::behavior server_behavior(server_actor* self, assembly_ptr parts) {
         self->send(self->state.parts->submissions.get(), release_atom::value);
         self->delayed_send(self, last_writes, close_atom::value);
       },
-      [self](close_atom) { self->quit(caf::exit_reason::user_shutdown); },
+      [self](close_atom) {
+        if (const auto& save = self->state.parts->settings.save_state) save();
+        self->quit(caf::exit_reason::user_shutdown);
+      },
   };
 }
 

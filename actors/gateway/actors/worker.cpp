@@ -1,4 +1,4 @@
-// The workers `quick_1` to `lookup_3`: each runs tasks from the queue of its workload.
+// The workers `quick_1` to `login_3`: each runs tasks from the queue of its workload.
 #include "actors/gateway/actors/messages.hpp"
 
 #include <unistd.h>

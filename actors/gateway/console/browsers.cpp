@@ -9,6 +9,12 @@
 
 namespace tallymesh::gateway::console {
 
+struct console_state {
+  bool logged_in = false, oidc = false;
+  std::int64_t idle_ms = 0;
+};
+BOOST_DESCRIBE_STRUCT(console_state, (), (logged_in, oidc, idle_ms))
+
 namespace {
 
 /// Browsers send the cookies of a host to all its ports, so each node has a name of its own.
@@ -48,8 +54,8 @@ bool is_for_programs(const access_rule& access) {
 /// Lets the page choose its first screen without a request that fails.
 response session_state(const backend& node, const sessions& known, const request& head) {
   const auto caller = node.authenticate(known.prefix + secret_in(node, head));
-  return {.body = caller && caller->barred.empty() ? R"({"logged_in":true})"
-                                                   : R"({"logged_in":false})"};
+  return json_response(console_state{caller && caller->barred.empty(), known.config.uses_oidc(),
+                                     known.config.idle.count()});
 }
 
 error too_many_sessions() {
@@ -59,11 +65,14 @@ error too_many_sessions() {
 } // namespace
 
 backend with_sessions(backend node, sessions_ptr known) {
-  node.authenticate = [known, by_token = std::move(node.authenticate)](std::string_view given) {
+  node.authenticate = [known, rules = node.rules, here = node.name,
+                       by_token = std::move(node.authenticate)](std::string_view given) {
     if (!given.starts_with(known->prefix)) return by_token(given);
     const auto secret = given.substr(known->prefix.size());
-    const auto token = known->cookies.use(secret);
-    auto caller = token ? by_token(*token) : std::nullopt;
+    std::optional<principal> caller;
+    if (const auto session = known->cookies.find(secret))
+      caller = session->token.empty() ? principal_named(rules()->mesh(), here, session->account)
+                                      : by_token(session->token);
     // It must not come back when the account is enabled again.
     if (!caller || !caller->barred.empty()) known->cookies.take(secret);
     return caller;
@@ -102,7 +111,9 @@ std::optional<screened> screen_browser(const backend& node, sessions& known,
   const bool needs_origin = logs_in || (!reads && !secret.empty());
   if (page == sender::other_origin || (needs_origin && page == sender::unknown))
     return turned_away(403, "the request does not come from this node's console");
-  if (logs_in) {
+  if (logs_in && access && access->open_to == access_rule::audience::anyone) {
+    if (!head.has_body) return screened{.unknown_body_bytes = sessions::max_login_bytes};
+  } else if (logs_in) {
     token = known.links.take(token).value_or(token);
   } else if (!secret.empty()) {
     if (use == session_use::refused)
@@ -134,14 +145,25 @@ result<void> check_session_operation(const operation& sent) {
   return make_error(errc::forbidden, "a session cannot call " + name + "; send a bearer token");
 }
 
-result<response> log_in(const sessions_ptr& known, const call& handled) {
+result<response> start_session(sessions& known, const call& handled, const std::string& account,
+                               const std::string& token) {
   const auto& node = handled.api.node;
-  known->cookies.take(secret_in(node, handled.request)); // the new cookie replaces it
-  const auto secret = known->cookies.add(handled.caller.full_name(), handled.token);
+  known.cookies.take(secret_in(node, handled.request)); // the new cookie replaces it
+  const auto secret = known.cookies.add(account, token);
   if (!secret) return too_many_sessions();
   auto started = with_cookie(node, handled.request, *secret);
-  started.body = api::to_json(api::login{proof_of(*known, *secret)});
+  started.body = api::to_json(api::login{proof_of(known, *secret)});
   return started;
+}
+
+result<response> log_in(const sessions_ptr& known, const call& handled) {
+  return start_session(*known, handled, handled.caller.full_name(), handled.token);
+}
+
+result<api::nothing> note_activity(const sessions_ptr& known, const call& handled) {
+  if (handled.token.starts_with(known->prefix))
+    known->cookies.use(handled.token.substr(known->prefix.size()));
+  return api::nothing{};
 }
 
 result<api::login_link> log_in_link(const sessions_ptr& known, const call& handled) {

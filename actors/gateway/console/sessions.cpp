@@ -36,13 +36,24 @@ std::optional<std::string> secrets::add(const std::string& account, std::string 
   return secret;
 }
 
-std::optional<std::string> secrets::use(std::string_view secret, clock::time_point now) {
+std::optional<secrets::entry> secrets::find(std::string_view secret, clock::time_point now) {
   const auto key = digest_of_secret(secret);
   const std::lock_guard lock(mutex_);
   const auto found = all_.find(key);
   if (found == all_.end() || has_ended(found->second, now)) return std::nullopt;
-  found->second.used = now;
-  return found->second.token;
+  return found->second;
+}
+
+void secrets::use(std::string_view secret, clock::time_point now) {
+  const auto key = digest_of_secret(secret);
+  const std::lock_guard lock(mutex_);
+  const auto found = all_.find(key);
+  if (found != all_.end() && !has_ended(found->second, now)) found->second.used = now;
+}
+
+void secrets::end_all(const std::string& account) {
+  const std::lock_guard lock(mutex_);
+  std::erase_if(all_, [&](const auto& each) { return each.second.account == account; });
 }
 
 std::optional<std::string> secrets::take(std::string_view secret, clock::time_point now) {

@@ -1,7 +1,12 @@
-// Sessions of browsers, and links that start one. Each is a random secret that stands for a
-// token, so it ends when the token does. They are kept in memory only. Any thread.
+// Sessions of browsers, and the ways to start one. A session is a random secret that stands for
+// an account. If a token has started it, it ends when the token does. Sessions are kept in
+// memory only. Any thread.
 #pragma once
 
+#include "actors/gateway/http/failure_limiter.hpp"
+#include "actors/gateway/login/passwords.hpp"
+#include "actors/gateway/login/provider.hpp"
+#include "actors/gateway/scheduling/fair_quota.hpp"
 #include "messages/base/digest.hpp"
 
 #include <chrono>
@@ -18,6 +23,11 @@ class secrets {
 public:
   using clock = std::chrono::steady_clock;
   static constexpr std::size_t max_secrets = 10'000, max_per_account = 32;
+  struct entry {
+    std::string account;
+    std::string token; ///< empty after a login by password or provider
+    clock::time_point created, used;
+  };
 
   /// A secret ends when it was not used for `idle`, and at the latest after `max_length`.
   secrets(clock::duration idle, clock::duration max_length)
@@ -27,17 +37,17 @@ public:
   /// `max_per_account`, the one that was not used for the longest time ends.
   std::optional<std::string> add(const std::string& account, std::string token,
                                  clock::time_point now = clock::now());
-  /// The token of a secret; none if it is unknown or has ended.
-  std::optional<std::string> use(std::string_view secret, clock::time_point now = clock::now());
-  /// The same, and ends the secret.
+  /// None if the secret is unknown or has ended. It does not count as a use, because an open
+  /// page sends requests by itself.
+  std::optional<entry> find(std::string_view secret, clock::time_point now = clock::now());
+  /// Starts the idle time again, unless the secret has ended.
+  void use(std::string_view secret, clock::time_point now = clock::now());
+  /// Ends the secret, and returns its token if it was valid.
   std::optional<std::string> take(std::string_view secret,
                                   clock::time_point now = clock::now());
+  void end_all(const std::string& account);
 
 private:
-  struct entry {
-    std::string account, token;
-    clock::time_point created, used;
-  };
   bool has_ended(const entry& x, clock::time_point now) const;
 
   const clock::duration idle_, max_length_;
@@ -47,11 +57,25 @@ private:
 
 struct sessions {
   static constexpr std::chrono::seconds link_lifetime{3600};
-  secrets cookies{std::chrono::hours(12), std::chrono::days(7)};
+  /// For so long after its login, the session of an administrator can invite.
+  static constexpr std::chrono::minutes recent_login{10};
+  static constexpr std::size_t max_waiting_logins = 64, max_login_bytes = 8192;
+
+  explicit sessions(configs::login_config chosen = {}, login::password_settings stored = {})
+      : config(std::move(chosen)), passwords(std::move(stored)) {}
+
+  const configs::login_config config;
+  secrets cookies{config.idle, config.lifetime};
   secrets links{link_lifetime, link_lifetime};
   /// Marks a cookie that is passed on like a token. Clients do not know it, so they cannot send
   /// a cookie as a token.
   const std::string prefix = new_secret();
+
+  login::password_store passwords;
+  login::oidc_provider provider{config};
+  fair_quota waiting_logins{max_waiting_logins}; ///< by address
+  std::mutex failures_mutex;
+  failure_limiter failures;
 };
 
 } // namespace tallymesh::gateway::console

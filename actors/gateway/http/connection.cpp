@@ -222,20 +222,21 @@ private:
     read_more();
   }
 
-  std::string client_address() const {
-    if (!is_trusted_proxy_) return whole_address_;
-    error_code is_invalid;
-    const auto forwarded = net::ip::make_address(parser_->forwarded_for(), is_invalid);
-    return is_invalid ? whole_address_ : forwarded.to_string();
-  }
   void on_head() {
     phase_ = phase::body;
     auto& head = parser_->result();
     head.address = address_;
-    head.client_address = client_address();
+    head.client_address = whole_address_;
     head.is_secure = !parts_->settings.tls_certificate.empty();
-    if (is_trusted_proxy_)
+    if (is_trusted_proxy_) {
       head.is_secure = parser_->is_forwarded_secure().value_or(head.is_secure);
+      error_code invalid;
+      const auto client = net::ip::make_address(parser_->forwarded_for(), invalid);
+      if (!invalid) {
+        head.address = client_of(client);
+        head.client_address = client.to_string();
+      }
+    }
     head.certificate = bytes_->client_certificate();
     head_only_ = head.method == "HEAD";
     if (!screen()) return;

@@ -39,7 +39,7 @@ struct front_settings {
   std::chrono::milliseconds idle_timeout{30'000}; ///< from the last response to the next header
   std::chrono::milliseconds body_timeout{60'000}; ///< for a whole body
   std::chrono::milliseconds write_timeout{60'000};
-  /// True if the header X-Forwarded-Proto counts from this IP address.
+  /// True if the headers X-Forwarded-Proto and X-Forwarded-For count from this IP address.
   std::function<bool(std::string_view)> is_trusted_proxy = [](auto) { return false; };
 
   std::size_t max_in_flight() const {

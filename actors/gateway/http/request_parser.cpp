@@ -81,12 +81,13 @@ void request_parser::on_field_impl(field which, text name, text value, error_cod
   if (boost::beast::iequals(name, "Tallymesh-Proof")) request_.proof = value;
   if (boost::beast::iequals(name, "Tallymesh-Purpose")) request_.purpose = value;
   if (boost::beast::iequals(name, "Tallymesh-Reveal")) request_.reveals = value == "true";
-  if (boost::beast::iequals(name, "X-Forwarded-For"))
-    forwarded_for_ = value.substr(value.find_last_of(", \t") + 1);
   // Proxies append, so the first value is the client's.
   if (boost::beast::iequals(name, "X-Forwarded-Proto") && !is_forwarded_secure_)
     is_forwarded_secure_ =
         boost::beast::iequals(value.substr(0, value.find_first_of(", \t")), "https");
+  // The proxy appends its entry; the client can have sent those before it.
+  if (boost::beast::iequals(name, "X-Forwarded-For"))
+    forwarded_for_ = std::string_view(value.substr(value.find_last_of(", \t") + 1));
   // Other values are ignored, because old clients name their character set here.
   if (which == field::content_encoding && !unzip_ && boost::beast::iequals(value, "gzip"))
     unzip_.emplace();

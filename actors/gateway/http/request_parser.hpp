@@ -50,7 +50,7 @@ public:
   bool takes_chunks() const { return is_http_1_1_; }
   /// True if the header X-Forwarded-Proto says https; none without this header.
   std::optional<bool> is_forwarded_secure() const { return is_forwarded_secure_; }
-  /// The last element of X-Forwarded-For. The client can have written the others.
+  /// The last entry of X-Forwarded-For; empty without this header.
   const std::string& forwarded_for() const { return forwarded_for_; }
 
 private:

@@ -76,6 +76,7 @@ struct backend {
   std::function<result<std::string>(
       std::string_view name, std::optional<configs::token_day> last_day, configs::renewed_by)>
       renew_token;
+  node::token_use_source token_uses = [] { return std::vector<node::token_use>(); };
   /// Whether the chain has all tokens that the tokens file lists as void for this account.
   std::function<bool(std::string_view name)> has_recorded_void_tokens = [](auto) {
     return true;

@@ -14,6 +14,7 @@ enum class workload : std::uint8_t {
   page,   ///< a list or a part of a stream, of limited length
   scan,   ///< a whole table, or code of a contract: seconds
   lookup, ///< waiting for a name server
+  login,  ///< hashing a password, or waiting for an OpenID provider; open to strangers
 };
 
 struct workload_info {
@@ -21,11 +22,12 @@ struct workload_info {
   std::string_view name;
   int niceness; ///< reads have a lower priority, so they cannot slow down consensus
 };
-inline constexpr std::array<workload_info, 5> workloads{{{workload::quick, "quick", 0},
+inline constexpr std::array<workload_info, 6> workloads{{{workload::quick, "quick", 0},
                                                          {workload::bulk, "bulk", 0},
                                                          {workload::page, "page", 5},
                                                          {workload::scan, "scan", 10},
-                                                         {workload::lookup, "lookup", 0}}};
+                                                         {workload::lookup, "lookup", 0},
+                                                         {workload::login, "login", 5}}};
 
 /// Quick workers parse or compress at most this many bytes for a request.
 inline constexpr std::size_t max_quick_bytes = 16 * 1024;

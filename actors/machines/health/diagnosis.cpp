@@ -144,6 +144,8 @@ private:
       else
         add(weight::note, x.name, "certificate_expires", {{"day", day}});
     }
+    for (const auto& each : x.tree.stale_tokens)
+      add(weight::note, x.name, "token_stale", {{"account", each.account}, {"day", each.day}});
   }
 
   void look_at_erasure(const node_facts& x) {

@@ -88,6 +88,8 @@ constexpr wording wordings[] = {
     {"certificate_expired", "its TLS certificate expired on {day}", renew_it},
     {"token_expires", "the token of {account} expires on {day}",
      "if it is still needed, run `tally account token {account}` at that node"},
+    {"token_stale", "the token of {account} was not used since {day}",
+     "if it is not needed, remove its line from the tokens file, or disable the account"},
     {"only_reader", "only {reader} can still read some values of {field} (data keys: {keys})",
      "back up its encryption.key, or give the keys to a second reader with `tally encryption "
      "share`"},

@@ -37,6 +37,13 @@ std::vector<bad_node> bad_files() {
        ":1: node: is \"n7\", expected a node of mesh/genesis.toml: n1, n2, n3, n4"},
       {"no genesis", replaced(good, "../genesis.toml", "nowhere.toml"),
        ":2: genesis: mesh/n2/nowhere.toml: cannot be read"},
+      {"a provider without TLS", good + "[login.oidc]\nclient_id = 'c'\nissuer = 'http://a:80'",
+       "login.oidc.issuer: is"},
+      {"one account for all users",
+       good
+           + "[login.oidc]\nclient_id = 'c'\nissuer = 'https://a'\n"
+             "rule = [{claim = 'sub', value = '*', account = 'admin'}]",
+       "account: expected one *"},
       {"no tokens", replaced(good, "tokens_file = \"tokens\"\n", ""),
        ":6: gateway.tokens_file: is missing"},
       {"an unknown section", good + "[gatway]\n",

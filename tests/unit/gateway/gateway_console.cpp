@@ -38,10 +38,12 @@ BOOST_AUTO_TEST_CASE(a_session_ends_when_it_is_idle_or_old) {
   console::secrets all(2h, 3h);
   const auto now = console::secrets::clock::now();
   const auto idle = *all.add("a", "token", now), busy = *all.add("a", "token", now);
-  BOOST_TEST(all.use(busy, now + 1h).has_value());
-  BOOST_TEST(!all.use(idle, now + 2h));
-  BOOST_TEST(all.use(busy, now + 2h).has_value());
-  BOOST_TEST(!all.use(busy, now + 3h));
+  all.use(busy, now + 90min);
+  BOOST_TEST(all.find(idle, now + 90min).has_value());
+  all.use(idle, now + 2h);
+  BOOST_TEST(!all.find(idle, now + 2h));
+  BOOST_TEST(all.find(busy, now + 2h).has_value());
+  BOOST_TEST(!all.find(busy, now + 3h));
 }
 
 BOOST_AUTO_TEST_CASE(many_log_ins_end_only_sessions_of_the_same_account) {
@@ -50,8 +52,8 @@ BOOST_AUTO_TEST_CASE(many_log_ins_end_only_sessions_of_the_same_account) {
   const auto other = *all.add("b", "token", now), first = *all.add("a", "token", now);
   for (std::size_t i = 0; i < console::secrets::max_per_account; ++i)
     all.add("a", "token", now + 1s);
-  BOOST_TEST(!all.use(first, now + 2s));
-  BOOST_TEST(all.use(other, now + 2s).has_value());
+  BOOST_TEST(!all.find(first, now + 2s));
+  BOOST_TEST(all.find(other, now + 2s).has_value());
 }
 
 BOOST_AUTO_TEST_CASE(only_loopback_and_listed_hosts_are_known) {

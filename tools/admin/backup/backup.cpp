@@ -48,7 +48,9 @@ result<node_files> files_of(const locations& at, const std::string& node,
   TALLYMESH_TRY(out.config, configs::parse_node(text, file, read_and_list));
   const auto& node_config = out.config;
   out.needed.insert({node_config.link_key_file, node_config.gateway.tokens_file,
-                     node_config.gateway.tls_certificate, node_config.gateway.tls_key});
+                     node_config.gateway.tls_certificate, node_config.gateway.tls_key,
+                     node_config.login.oidc.client_secret_file,
+                     node_config.login.oidc.ca_file});
   out.needed.erase(fs::path());
   out.vote_key_mark = node_config.starts_file();
   out.data = !at.data.empty() ? at.data
@@ -65,7 +67,8 @@ static std::map<fs::path, fs::path> small_files(const locations& at, const node_
   const auto add = [&](const fs::path& file, const fs::path& name) { named[name] = file; };
   auto files = node.needed;
   if (fs::exists(node.vote_key_mark)) files.insert(node.vote_key_mark);
-  for (const auto& each : {node.config.epochs_file(), node.config.encryption_key_file()})
+  for (const auto& each : {node.config.epochs_file(), node.config.encryption_key_file(),
+                           node.config.passwords_file()})
     if (fs::exists(each)) files.insert(each);
   for (const auto& each : fs::directory_iterator(node.config.file.parent_path()))
     if (each.path().extension() == ".token") files.insert(each.path());

@@ -43,7 +43,8 @@ result<node_files> files_of(const locations& at, const std::string& node,
                             const configs::file_source& read);
 
 /// What a backup has of the data directory, besides the stores.
-inline constexpr const char* small_data_files[] = {"webhooks", "evidence.log"};
+inline constexpr const char* small_data_files[] = {"webhooks", "evidence.log",
+                                                   "token_history.json"};
 
 /// Removes a directory with unfinished work.
 struct work_directory {

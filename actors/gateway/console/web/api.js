@@ -23,14 +23,8 @@ export async function send(path, { timeoutMs = 20000, ...options } = {}) {
   throw new Failure({ code: 'offline', ...(await response.json().catch(() => ({}))), status: response.status });
 }
 
-/** `secret` is a token, or that of a link. */
-export async function startSession(secret) {
-  const response = await send('/v1/session', { method: 'POST', headers: { Authorization: `Bearer ${secret}` } });
-  localStorage.setItem('proof', (await response.json()).proof);
-}
-
-/** Null if the browser is not logged in. */
-export const currentSession = async () => ((await get('/console/state')).logged_in ? get('/v1/session') : null);
+/** For a change that has no body. */
+export const sendWithProof = (method, path) => send(path, { method, headers: { 'Tallymesh-Proof': localStorage.getItem('proof') } });
 
 /** Leaves out undefined values. */
 export function withQuery(path, query = {}) {

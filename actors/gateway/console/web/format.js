@@ -5,11 +5,12 @@ import causes from './texts/causes.js';
 import codes from './texts/codes.js';
 import compare from './texts/compare.js';
 import health from './texts/health.js';
+import login from './texts/login.js';
 import screens from './texts/screens.js';
 import sums from './texts/sums.js';
 import tables from './texts/tables.js';
 
-const texts = new Map(Object.entries({ ...admin, ...audit, ...causes, ...codes, ...compare, ...health, ...screens, ...sums, ...tables }));
+const texts = new Map(Object.entries({ ...admin, ...audit, ...causes, ...codes, ...compare, ...health, ...login, ...screens, ...sums, ...tables }));
 const formats = new Map();
 export let locale;
 

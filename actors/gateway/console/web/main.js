@@ -1,5 +1,5 @@
 // Starts the console: logs in, and shows the screen that the address names.
-import { currentSession, send, startSession } from './api.js';
+import { send } from './api.js';
 import { t } from './format.js';
 import { follow, live, useEvent } from './live.js';
 import { Empty, Page, Problem } from './parts/basics.js';
@@ -12,7 +12,7 @@ import { Compare } from './screens/compare/screen.js';
 import { Deliveries } from './screens/deliveries.js';
 import { Discrepancies, Discrepancy } from './screens/discrepancies.js';
 import { Find } from './screens/find.js';
-import { Login, Switch } from './screens/login.js';
+import { Invitation, Login, Switch } from './screens/login.js';
 import { Mesh, Partner } from './screens/mesh.js';
 import { MembershipProposal } from './screens/membership.js';
 import { Overview } from './screens/overview.js';
@@ -24,6 +24,7 @@ import { Statements } from './screens/statements.js';
 import { Sums } from './screens/sums.js';
 import { Syncs } from './screens/syncs.js';
 import { TableChanges, TableRows } from './screens/table.js';
+import { currentSession, isBackFromProvider, reportActivity, startWithProvider, startWithToken } from './session.js';
 import { html, render, useErrorBoundary, useLayoutEffect, useState } from './ui.js';
 
 // Each screen, and the entry of the menu that it belongs to.
@@ -69,6 +70,7 @@ function Guarded({ children }) {
 
 function Console({ logOut }) {
   useLayoutEffect(follow, []);
+  useLayoutEffect(reportActivity, []);
   const route = currentRoute();
   const [Screen, section] = screens.get(route.name) ?? [NoScreen];
   return html`
@@ -78,15 +80,15 @@ function Console({ logOut }) {
 }
 
 function App() {
-  // `notice` is the key of a text for the log-in screen. `former` is a session that `link` would replace.
-  const [{ starting, session, notice, former, link }, setState] = useState({ starting: true });
+  // `notice` is the key of a text for the log-in screen. `former` is a session that `link` or `invitation` would replace.
+  const [{ starting, session, notice, failure, former, link, invitation }, setState] = useState({ starting: true });
   const [, update] = useState();
   if (session) live.session = session;
 
   async function logIn(secret, refusal) {
     try {
       if (secret) {
-        await startSession(secret);
+        await startWithToken(secret);
         otherTabs.postMessage('changed');
       }
       setState({ session: await currentSession() });
@@ -96,6 +98,15 @@ function App() {
     }
   }
 
+  function enter() {
+    otherTabs.postMessage('changed');
+    return logIn();
+  }
+
+  async function showFailure(thrown) {
+    setState({ session: await currentSession().catch(() => null), failure: thrown });
+  }
+
   async function logOut() {
     setState({ starting: true });
     const ended = await send('/v1/session', { method: 'DELETE' }).catch(({ status }) => status === 401);
@@ -103,13 +114,15 @@ function App() {
   }
 
   async function navigate() {
+    if (isBackFromProvider()) return startWithProvider().then(enter, showFailure);
     const { name, parts } = currentRoute();
-    if (name !== 'login') return starting ? logIn() : update({});
+    if (name !== 'login' && name !== 'invitation') return starting ? logIn() : update({});
     history.replaceState(null, '', '#/');
     setState({ starting: true });
     // Anyone can send a link, so it must not change the account unnoticed.
     const current = await currentSession().catch(() => null);
-    if (current) setState({ former: current, link: parts[0] });
+    if (name === 'invitation') setState({ former: current, invitation: parts[0] });
+    else if (current) setState({ former: current, link: parts[0] });
     else logIn(parts[0], 'login.used');
   }
 
@@ -119,9 +132,10 @@ function App() {
   useEvent('sessionend', () => session && setState({ notice: 'login.ended' }));
   if (starting) return null;
   if (session) return html`<${Console} logOut=${logOut} />`;
+  if (invitation) return html`<${Invitation} key=${invitation} secret=${invitation} former=${former} enter=${enter} />`;
   if (former)
     return html`<${Switch} notice=${notice} former=${former} stay=${() => logIn()} change=${link && (() => logIn(link, 'login.used'))} />`;
-  return html`<${Login} notice=${notice} logIn=${(token) => logIn(token, 'login.wrong')} />`;
+  return html`<${Login} notice=${notice} failure=${failure} enter=${enter} logInWithToken=${(token) => logIn(token, 'login.wrong')} />`;
 }
 
 render(html`<${App} />`, document.getElementById('app'));

@@ -426,6 +426,7 @@ void add_account(command& program) {
                        "Change this tokens file of a node directly");
     token.second->where.declare(token.first, true);
   }
+  add_logins(group);
   {
     auto key = sub("key", "Create a key with which an account signs its operations.",
                    {"tally account key li-na.key"}, run_key);

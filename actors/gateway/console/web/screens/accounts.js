@@ -5,6 +5,7 @@ import { live, useEvent, useLoad } from '../live.js';
 import { Action } from '../parts/action.js';
 import { AdminPage, atThisNode, isGuest, Name, SetDisplayName, Shell } from '../parts/admin.js';
 import { Badge, Card, Facts, Loaded, Page, Table, withCode } from '../parts/basics.js';
+import { Credentials } from '../parts/credentials.js';
 import { DisplayName } from '../parts/party.js';
 import { to } from '../routes.js';
 import { html, useRef } from '../ui.js';
@@ -120,6 +121,7 @@ export function Account({ parts: [name] }) {
             x.admitted.length > 0 && [t('account.admitted'), list(x.admitted)],
           ]} />
         <//>
+        ${admin && !isGuest() && html`<${Credentials} of=${x} />`}
         ${admin && html`<${Commands} of=${x} />`}`}
       <//>
     <//>`;

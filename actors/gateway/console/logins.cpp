@@ -1,0 +1,213 @@
+#include "actors/gateway/console/logins.hpp"
+
+#include "actors/gateway/login/id_token.hpp"
+#include "actors/gateway/login/totp.hpp"
+
+namespace tallymesh::gateway::console {
+
+namespace {
+
+/// `name`: with or without this node. None for guests, and for the node's own software.
+std::optional<principal> local_account(const backend& node, const std::string& name) {
+  const auto full_name = name.find('@') == name.npos ? name + "@" + node.name : name;
+  const auto rules = node.rules();
+  if (rules->mesh().find_account(full_name) == nullptr) return std::nullopt;
+  auto account = principal_named(rules->mesh(), node.name, full_name);
+  if (account.node != node.name || account.name == contracts::node_account) return std::nullopt;
+  return account;
+}
+
+/// The account that a successful proof of identity names.
+result<principal> enabled_account(const call& handled, const std::string& name) {
+  const auto account = local_account(handled.api.node, name);
+  if (!account)
+    return error{errc::forbidden,
+                 "there is no account " + name + "; ask an administrator to add it",
+                 "no_account"};
+  handled.caller.trail->identify(account->full_name());
+  if (!account->barred.empty())
+    return error{errc::forbidden, account->barred, "account_disabled"};
+  return *account;
+}
+
+/// A password would bypass the provider's rules and its list of staff.
+result<void> require_passwords(const sessions& known) {
+  if (!known.config.uses_oidc()) return {};
+  return error{errc::conflict, "this node has no passwords; log in through its provider",
+               "other_login_method"};
+}
+
+result<void> require_oidc(const sessions& known) {
+  if (known.config.uses_oidc()) return {};
+  return error{errc::conflict, "this node has no provider; add [login.oidc] to node.toml",
+               "other_login_method"};
+}
+
+/// screen_browser has checked host and origin, and the provider checks the whole.
+std::string redirect_uri_of(const request& request) {
+  const bool uses_tls = request.is_secure || request.origin.starts_with("https://");
+  return (uses_tls ? "https://" : "http://") + request.host + "/";
+}
+
+result<std::string> invitee_of(sessions& known, const call& handled,
+                               const std::string& secret) {
+  TALLYMESH_TRY(auto account, known.passwords.invited_account(secret, wall_clock_ms()));
+  TALLYMESH_CHECK(enabled_account(handled, account));
+  return account;
+}
+
+result<response> start_password_session(sessions& known, const call& handled,
+                                        const std::string& account) {
+  auto started = start_session(known, handled, account, {});
+  // A reset since the check of the password may have missed this session.
+  if (!known.passwords.has_password(account)) return login::wrong_login();
+  return started;
+}
+
+/// The account in the path. Limits what a stolen session can do.
+result<std::string> managed_account(sessions& known, const call& handled) {
+  const auto account = local_account(handled.api.node, handled.path[0]);
+  if (!account)
+    return make_error(errc::not_found, handled.api.node.name + " has no account "
+                                           + configs::in_quotes(handled.path[0]));
+  handled.caller.trail->select(account->full_name());
+  if (!handled.token.starts_with(known.prefix)) return account->full_name();
+  if (account->is_admin)
+    return make_error(errc::forbidden,
+                      "a session cannot change an administrator; send a bearer token");
+  const auto session = known.cookies.find(handled.token.substr(known.prefix.size()));
+  if (!session || secrets::clock::now() - session->created > sessions::recent_login)
+    return error{errc::forbidden, "this needs a login of the last 10 minutes; log in again",
+                 "login_too_old"};
+  return account->full_name();
+}
+
+void end_sessions(sessions& known, const std::string& account) {
+  known.links.end_all(account);
+  known.cookies.end_all(account);
+}
+
+result<void> check_attempt(sessions& known, const call& handled) {
+  // Its tables may not say yet that an account is disabled, or a password void.
+  if (handled.api.node.is_bootstrapping())
+    return error{errc::unavailable, "this node is catching up; try again later", catching_up};
+  const std::lock_guard lock(known.failures_mutex);
+  if (!known.failures.is_exhausted(handled.request.address, secrets::clock::now())) return {};
+  return error{errc::overloaded, "too many logins from this address have failed; wait a moment",
+               "too_many_logins"};
+}
+
+void count_failure(sessions& known, const call& handled) {
+  const std::lock_guard lock(known.failures_mutex);
+  known.failures.allow(handled.request.address, secrets::clock::now());
+}
+
+} // namespace
+
+route_handler for_strangers(const sessions_ptr& known,
+                            result<response> (*step)(sessions&, const call&)) {
+  return [known, step](const call_ptr& handled, const responder& respond) -> result<void> {
+    const auto& address = handled->request.address;
+    TALLYMESH_CHECK(check_attempt(*known, *handled));
+    const auto place = std::make_shared<fair_quota::share>();
+    if (!known->waiting_logins.take(*place, address, 1)) return too_busy();
+    handled->api.run(workload::login, address, respond, [known, step, handled, respond, place] {
+      // Attempts that were ahead in the queue may have failed.
+      if (const auto allowed = check_attempt(*known, *handled); !allowed)
+        return respond(allowed.error());
+      auto outcome = step(*known, *handled);
+      if (!outcome) count_failure(*known, *handled);
+      respond(std::move(outcome));
+    });
+    return {};
+  };
+}
+
+result<response> begin_oidc(sessions& known, const call& handled) {
+  TALLYMESH_CHECK(require_oidc(known));
+  TALLYMESH_TRY(const auto redirect,
+                known.provider.begin(redirect_uri_of(handled.request), wall_clock_ms()));
+  return json_response(redirect);
+}
+
+result<response> finish_oidc(sessions& known, const call& handled) {
+  TALLYMESH_CHECK(require_oidc(known));
+  TALLYMESH_TRY(const auto returned, api::parse<api::oidc_return>(handled.request.body));
+  TALLYMESH_TRY(
+      const auto claims,
+      known.provider.finish(returned, redirect_uri_of(handled.request), wall_clock_ms()));
+  const auto mapped = login::map_claims(known.config.oidc.rules, claims);
+  if (!mapped)
+    return error{errc::forbidden,
+                 "no login.oidc.rule in node.toml matches the user whose claim sub is "
+                     + text::json_quoted(text::text_at(claims, "sub").substr(0, 255)),
+                 "no_matching_rule"};
+  TALLYMESH_TRY(const auto account, enabled_account(handled, mapped->name));
+  // Most providers have a user "admin" of their own.
+  if (account.is_admin && mapped->is_by_pattern)
+    return error{errc::forbidden,
+                 "an administrator needs a login.oidc.rule without * in node.toml",
+                 "admin_needs_rule"};
+  return start_session(known, handled, account.full_name(), {});
+}
+
+result<response> open_invitation(sessions& known, const call& handled) {
+  TALLYMESH_TRY(const auto link, api::parse<api::invitation_secret>(handled.request.body));
+  TALLYMESH_TRY(const auto account, invitee_of(known, handled, link.secret));
+  TALLYMESH_TRY(const auto key, known.passwords.renew_totp_key(link.secret, wall_clock_ms()));
+  return json_response(api::authenticator_key{account, key, login::totp_qr_code(key, account)});
+}
+
+result<response> accept_invitation(sessions& known, const call& handled) {
+  TALLYMESH_TRY(const auto enrolment, api::parse<api::enrolment>(handled.request.body));
+  TALLYMESH_TRY(const auto account, invitee_of(known, handled, enrolment.secret));
+  TALLYMESH_CHECK(known.passwords.enrol(enrolment, wall_clock_ms()));
+  return start_password_session(known, handled, account);
+}
+
+result<response> check_password(sessions& known, const call& handled) {
+  TALLYMESH_CHECK(require_passwords(known));
+  TALLYMESH_TRY(auto attempt, api::parse<api::password_login>(handled.request.body));
+  const auto account = local_account(handled.api.node, attempt.account);
+  attempt.account = account ? account->full_name() : "";
+  if (account) handled.caller.trail->identify(attempt.account);
+  TALLYMESH_CHECK(known.passwords.verify(attempt, wall_clock_ms()));
+  TALLYMESH_CHECK(enabled_account(handled, attempt.account));
+  return start_password_session(known, handled, attempt.account);
+}
+
+result<api::login_link> invite(const sessions_ptr& known, const call& handled) {
+  TALLYMESH_CHECK(require_passwords(*known));
+  TALLYMESH_TRY(const auto account, managed_account(*known, handled));
+  const auto secret = new_secret();
+  const auto invited =
+      known->passwords.invite(account, handled.caller.full_name(), secret, wall_clock_ms());
+  end_sessions(*known, account);
+  TALLYMESH_CHECK(invited);
+  return api::login_link{account, "/#/invitation/" + secret,
+                         login::password_store::invitation_lifetime_ms / 1000};
+}
+
+result<api::nothing> reset_login(const sessions_ptr& known, const call& handled) {
+  TALLYMESH_TRY(const auto account, managed_account(*known, handled));
+  const auto removed = known->passwords.remove(account);
+  end_sessions(*known, account);
+  TALLYMESH_CHECK(removed);
+  return api::nothing{};
+}
+
+result<api::credential_list> get_credentials(const sessions_ptr& known, const call& handled) {
+  const auto& node = handled.api.node;
+  auto listed = known->passwords.list(wall_clock_ms());
+  for (const auto& token : node.token_uses())
+    listed.push_back({.account = token.account,
+                      .kind = token.is_certificate ? "certificate" : "token",
+                      .created_ms = token.first_seen_ms,
+                      .last_used_ms = token.last_used_ms,
+                      .expires_ms = token.expires_ms,
+                      .stale = token.is_stale()});
+  std::ranges::stable_sort(listed, {}, &api::credential::account);
+  return listed;
+}
+
+} // namespace tallymesh::gateway::console

@@ -1,0 +1,30 @@
+// Verifies the ID token of an OpenID provider (OpenID Connect Core 1.0, section 3.1.3.7), and
+// maps its claims to an account. All input is untrusted. Pure functions; any thread.
+#pragma once
+
+#include "configs/login_config.hpp"
+
+#include <boost/json/value.hpp>
+
+namespace tallymesh::gateway::login {
+
+struct expected_claims {
+  std::string issuer, audience, nonce;
+  std::int64_t now_s = 0;
+};
+
+/// Returns the claims. `key_set`: the provider's JWKS. Errors: unauthenticated, with the reason
+/// "id_token_" and one of format, algorithm, signature, issuer, audience, nonce, expiry.
+result<boost::json::value> verify_id_token(const std::string& token,
+                                           const boost::json::value& key_set,
+                                           const expected_claims& expected);
+
+struct mapped_account {
+  std::string name;
+  bool is_by_pattern = false;
+};
+/// The first rule that matches decides. The claim `email` counts only if it is verified.
+std::optional<mapped_account> map_claims(const std::vector<configs::claim_rule>& rules,
+                                         const boost::json::value& claims);
+
+} // namespace tallymesh::gateway::login

@@ -1,0 +1,89 @@
+// Passwords with their TOTP keys, and the invitations that set them. README.md explains the
+// rules. Invitations and failures are kept in memory only. Accounts have their full names. For
+// workers, because hashing and writing take long.
+#pragma once
+
+#include "configs/tokens.hpp"
+#include "messages/api/logins.hpp"
+
+#include <mutex>
+
+namespace tallymesh::gateway::login {
+
+struct password_settings {
+  std::filesystem::path file{}; ///< empty: nothing is stored
+  std::size_t hash_memory_bytes = std::size_t{64} << 20;
+  // A removed password is recorded like a replaced token, so that no backup brings it back.
+  std::function<result<void>(const std::string& account, const configs::token_hash&)>
+      make_void = [](const auto&, const auto&) { return result<void>(); };
+  std::function<bool(const configs::token_hash&)> is_void = [](const auto&) { return false; };
+};
+
+/// An entry of the file.
+struct stored_password {
+  std::string account, hash, totp_key, invited_by;
+  std::int64_t created_ms = 0, last_used_ms = 0;
+  std::int64_t last_step = 0; ///< codes up to this step are used up
+};
+BOOST_DESCRIBE_STRUCT(stored_password, (),
+                      (account, hash, totp_key, invited_by, created_ms, last_used_ms,
+                       last_step))
+
+class password_store {
+public:
+  static constexpr std::int64_t invitation_lifetime_ms = 86'400'000, first_lock_ms = 60'000;
+  static constexpr int max_failures = 5;
+  static constexpr std::size_t max_accounts = 10'000;
+
+  explicit password_store(password_settings settings) : settings_(std::move(settings)) {}
+
+  /// Errors: bad_config, too_large; forbidden, if others can read the file.
+  result<void> load();
+
+  /// Replaces the account's password or invitation. Errors: too_large, and those of `remove`.
+  result<void> invite(const std::string& account, const std::string& inviter,
+                      std::string_view secret, std::int64_t now_ms);
+  /// Removes both. Errors: storage, and those of `make_void`.
+  result<void> remove(const std::string& account);
+
+  // Errors of these three: "invalid_invitation".
+  result<std::string> invited_account(std::string_view secret, std::int64_t now_ms);
+  /// A new TOTP key each time, so whoever has seen the link before does not know it.
+  result<std::string> renew_totp_key(std::string_view secret, std::int64_t now_ms);
+  /// Uses up the invitation. Further errors: "weak_password", "wrong_code", storage.
+  result<void> enrol(const api::enrolment& request, std::int64_t now_ms);
+
+  /// Uses up the code. Errors: "wrong_login"; if both factors are right, "used_code",
+  /// "login_locked" and storage.
+  result<void> verify(const api::password_login& attempt, std::int64_t now_ms);
+
+  bool has_password(const std::string& account) const { return find(account).has_value(); }
+  api::credential_list list(std::int64_t now_ms) const;
+
+private:
+  struct invitation {
+    std::string account, inviter, totp_key;
+    std::int64_t created_ms = 0;
+  };
+  struct password : stored_password {
+    int failures = 0;
+    std::int64_t locked_until_ms = 0;
+  };
+
+  std::optional<stored_password> find(const std::string& account) const;
+  result<std::string> hash_of(const std::string& clear) const;
+  // The caller of these holds the mutex.
+  result<invitation*> find_invitation(std::string_view secret, std::int64_t now_ms);
+  result<void> erase(const std::string& account);
+  result<void> save() const;
+
+  const password_settings settings_;
+  mutable std::mutex mutex_; // guards all below; not held while hashing
+  std::map<std::string, password> passwords_;
+  std::map<configs::token_hash, invitation> invitations_;
+};
+
+/// Does not say which of account, password and code is wrong.
+error wrong_login();
+
+} // namespace tallymesh::gateway::login

@@ -1,0 +1,36 @@
+// How people log in to the console: the table [login] of node.toml. configs/README.md describes
+// each key. Value types; any thread.
+#pragma once
+
+#include "configs/document.hpp"
+
+#include <chrono>
+
+namespace tallymesh::configs {
+
+/// Maps a claim to an account. `value` and `account` both have one `*`, or both have none.
+struct claim_rule {
+  std::string claim, value, account;
+
+  bool is_pattern() const { return value.find('*') != value.npos; }
+  /// The name of the account; none if the rule does not match, or yields no valid name.
+  std::optional<std::string> account_for(std::string_view claimed) const;
+};
+
+struct oidc_config {
+  std::string issuer, client_id;
+  std::filesystem::path client_secret_file, ca_file; ///< both optional
+  std::string scope = "openid profile email";
+  std::vector<claim_rule> rules;
+};
+
+struct login_config {
+  std::chrono::milliseconds idle = std::chrono::minutes(30), lifetime = std::chrono::hours(12);
+  oidc_config oidc{};
+
+  bool uses_oidc() const { return !oidc.issuer.empty(); }
+};
+
+login_config read_login(const section& root);
+
+} // namespace tallymesh::configs

@@ -1,0 +1,154 @@
+// Rules of logins that need control of time. tests/console/login_test.py has a real provider.
+#include "actors/gateway/login/id_token.hpp"
+#include "actors/gateway/login/totp.hpp"
+#include "gateway_fixture.hpp"
+
+namespace gateway_login_tests {
+
+using namespace tallymesh;
+using namespace tallymesh::gateway;
+using namespace tallymesh::gateway::testing;
+using namespace std::chrono_literals;
+using login::password_store;
+
+namespace {
+
+const std::string clerk = "li-na@hq", good_password = "a long enough phrase";
+
+std::string outcome_of(const result<void>& outcome) {
+  return outcome ? "ok" : std::string(outcome.error().name());
+}
+
+struct enrolled_clerk {
+  enrolled_clerk() {
+    invite("first");
+    BOOST_TEST_REQUIRE(enrol("first") == "ok");
+    now_ms += login::totp_step_ms;
+  }
+  void invite(const std::string& secret) {
+    store->invite(clerk, "admin@hq", secret, now_ms).value();
+    key = store->renew_totp_key(secret, now_ms).value();
+  }
+  std::string code(int steps_ahead = 0) const {
+    return login::totp_code(key, now_ms / login::totp_step_ms + steps_ahead);
+  }
+  std::string enrol(const std::string& secret, const std::string& password = good_password) {
+    return outcome_of(store->enrol({{secret}, password, code()}, now_ms));
+  }
+  std::string log_in(const std::string& typed_code,
+                     const std::string& password = good_password) {
+    return outcome_of(store->verify({clerk, password, typed_code}, now_ms));
+  }
+
+  storage::testing::temporary_directory directory;
+  const login::password_settings settings{directory / "passwords", 8192};
+  std::optional<password_store> store{std::in_place, settings};
+  std::int64_t now_ms = 1'800'000'000'000;
+  std::string key;
+};
+
+} // namespace
+
+BOOST_AUTO_TEST_SUITE(logins)
+
+BOOST_AUTO_TEST_CASE(a_code_is_that_of_rfc_6238_and_lasts_three_steps) {
+  const auto is_valid_at = [](std::int64_t seconds) {
+    return login::totp_step_of("GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ", "081804",
+                               1000 * (1111111109 + seconds))
+        .has_value();
+  };
+  BOOST_TEST((is_valid_at(-30) && is_valid_at(0) && is_valid_at(30)));
+  BOOST_TEST((!is_valid_at(-60) && !is_valid_at(60)));
+  BOOST_TEST(!login::totp_step_of("!", "", 0));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_code_works_once_also_after_a_restart, enrolled_clerk) {
+  BOOST_TEST(log_in(code(-1)) == "used_code");
+  BOOST_TEST(log_in(code()) == "ok");
+  store.emplace(settings).load().value();
+  BOOST_TEST(log_in(code()) == "used_code");
+  BOOST_TEST(log_in(code(1)) == "ok");
+}
+
+BOOST_FIXTURE_TEST_CASE(a_stranger_cannot_lock_an_account, enrolled_clerk) {
+  for (int i = 0; i < 4 * password_store::max_failures; ++i)
+    BOOST_TEST(log_in("guess", "guess") == "wrong_login");
+  BOOST_TEST(log_in(code()) == "ok");
+}
+
+BOOST_FIXTURE_TEST_CASE(guessing_the_second_factor_locks_for_longer_each_time, enrolled_clerk) {
+  for (int i = 0; i < 2 * password_store::max_failures; ++i)
+    BOOST_TEST(log_in("guess") == "wrong_login");
+  BOOST_TEST(log_in(code(1)) == "login_locked");
+  now_ms += password_store::first_lock_ms;
+  BOOST_TEST(log_in(code(-1)) == "used_code");
+  BOOST_TEST(log_in(code(), "guess") == "wrong_login");
+  now_ms += password_store::first_lock_ms;
+  BOOST_TEST(log_in(code()) == "login_locked");
+  now_ms += password_store::first_lock_ms;
+  BOOST_TEST(log_in(code()) == "ok");
+}
+
+BOOST_FIXTURE_TEST_CASE(only_the_newest_invitation_works_and_only_for_a_day, enrolled_clerk) {
+  BOOST_TEST(enrol("first") == "invalid_invitation");
+  const auto former_code = code();
+  invite("second");
+  BOOST_TEST(log_in(former_code) == "wrong_login");
+  invite("third");
+  BOOST_TEST(enrol("second") == "invalid_invitation");
+  for (const auto* weak :
+       {"too short", "abababababababab", "I am Li-Na from hq", "六个汉字不够"})
+    BOOST_TEST(enrol("third", weak) == "weak_password");
+  store->renew_totp_key("third", now_ms).value();
+  BOOST_TEST(enrol("third") == "wrong_code");
+  now_ms += password_store::invitation_lifetime_ms;
+  BOOST_TEST(enrol("third") == "invalid_invitation");
+}
+
+BOOST_FIXTURE_TEST_CASE(the_file_has_a_hash_and_must_be_private, enrolled_clerk) {
+  const auto content = configs::read_private(settings.file).value();
+  BOOST_TEST(content.find("$argon2id$") != content.npos);
+  BOOST_TEST(content.find(good_password) == content.npos);
+  std::filesystem::permissions(settings.file, std::filesystem::perms(0640));
+  BOOST_TEST(outcome_of(store->load()) == "forbidden");
+}
+
+BOOST_FIXTURE_TEST_CASE(only_a_recent_session_invites_and_never_an_administrator,
+                        test_gateway) {
+  const auto invite = [&](const std::string& name, std::chrono::minutes age) {
+    const auto cookie =
+        sessions->cookies.add("operator@hq", {}, console::secrets::clock::now() - age);
+    return ask("POST", "/v1/accounts/" + name + "/invitation", {}, {},
+               sessions->prefix + *cookie);
+  };
+  BOOST_TEST(invite("reader", 1min).get().status == 200u);
+  BOOST_TEST(invite("reader", 11min).json().at("code") == "login_too_old");
+  BOOST_TEST(invite("operator", 1min).get().status == 403u);
+  BOOST_TEST(invite("node", 1min).get().status == 404u);
+  BOOST_TEST(ask("POST", "/v1/accounts/reader/invitation", {}, {}, reader_token).get().status
+             == 403u);
+}
+
+BOOST_FIXTURE_TEST_CASE(another_site_cannot_send_a_login, test_gateway) {
+  request attempt{"POST", "/v1/login/password"};
+  attempt.host = "localhost";
+  attempt.origin = "https://evil.example";
+  BOOST_TEST(dispatcher.screen(attempt).refused.value().status == 403u);
+}
+
+BOOST_AUTO_TEST_CASE(claims_map_exactly_and_an_address_must_be_verified) {
+  const auto account_of = [](const char* email, bool is_verified = true) {
+    const auto mapped = login::map_claims({{"email", "*@hq.example", "staff-*"}},
+                                          {{"email", email}, {"email_verified", is_verified}});
+    return mapped ? mapped->name : "";
+  };
+  BOOST_TEST(account_of("li@hq.example") == "staff-li");
+  BOOST_TEST(account_of("li@hq.example", false) == "");
+  for (const auto* other :
+       {"@hq.example", "Li@hq.example", "li@coop@hq.example", "li@hq.example.org"})
+    BOOST_TEST(account_of(other) == "");
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace gateway_login_tests
