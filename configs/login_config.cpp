@@ -67,9 +67,10 @@ std::optional<std::string> claim_rule::account_for(std::string_view claimed) con
 login_config read_login(const section& root) {
   constexpr std::int64_t max_ms = 2'592'000'000;
   login_config login;
-  auto entries = root.table("login", {"idle_ms", "lifetime_ms", "oidc"});
+  auto entries = root.table("login", {"idle_ms", "lifetime_ms", "accept_tokens", "oidc"});
   entries.number("idle_ms", login.idle, 1000, max_ms);
   entries.number("lifetime_ms", login.lifetime, 1000, max_ms);
+  entries.flag("accept_tokens", login.accepts_tokens);
   if (entries.has("oidc"))
     login.oidc = read_oidc(entries.table(
         "oidc", {"issuer", "client_id", "client_secret_file", "ca_file", "scope", "rule"}));

@@ -436,6 +436,7 @@ std::vector<config_value> values_of(const node_config& config) {
   add("gateway.trusted_proxies", config.gateway.trusted_proxies_text);
   add("login.idle_ms", number(config.login.idle.count()));
   add("login.lifetime_ms", number(config.login.lifetime.count()));
+  add("login.accept_tokens", config.login.accepts_tokens ? "true" : "false");
   add("login.oidc.issuer", config.login.oidc.issuer);
   add("login.oidc.client_id", config.login.oidc.client_id);
   add("login.oidc.client_secret_file", config.login.oidc.client_secret_file.string());

@@ -93,6 +93,7 @@ screened dispatcher::screen_with(const request& head, Decide decide) try {
   auto match = match_route(routes_, head.method, head.target);
   const auto trail = begin_trail(api_.node, match, head);
   auto decided = decide(match, trail);
+  if (!decided.account.empty()) trail->state_purpose(head.purpose);
   if (!decided.refused) return decided;
   note_status(*trail, decided.refused->status);
   std::ignore = trail->commit(); // nothing was read, so it only adds to a sum

@@ -20,6 +20,8 @@ HERE = Path(__file__).resolve().parent
 PASSWORD = "西湖 in the rain, 2026"
 CLIENT_SECRET = "with: +%& signs"
 OIDC = """
+[login]
+accept_tokens = false
 [login.oidc]
 issuer = "{issuer}"
 client_id = "tallymesh"
@@ -213,7 +215,8 @@ class Provider(NodeTest):
         self.expect("ok", claims={"aud": ["other", "tallymesh"], "azp": "tallymesh"})
         for part, claims in (("issuer", {"iss": self.issuer + "/"}), ("audience", {"aud": "other"}), ("audience", {"aud": ["other", "tallymesh"]}),
                              ("nonce", {"nonce": "other"}), ("nonce", {"nonce": None}),
-                             ("expiry", {"exp": now - 61}), ("expiry", {"exp": None}), ("expiry", {"nbf": now + 3600})):
+                             ("expiry", {"exp": now - 61}), ("expiry", {"exp": None}), ("expiry", {"nbf": now + 3600}),
+                             ("expiry", {"auth_time": None}), ("expiry", {"auth_time": now - 86400})):
             self.expect(f"id_token_{part}", claims=claims)
         self.expect("provider_failed", claims={"sub": "not the one of the user info"})
 
@@ -238,6 +241,10 @@ class Provider(NodeTest):
                               ("wang@hq.example", "no_account"), ("li-na@evil.example", "no_matching_rule")):
             self.assertEqual(self.outcome(self.authorize(user)), outcome, user)
         self.assertEqual(self.step("password", account="li-na", password="", code="")["code"], "other_login_method")
+        self.assertEqual(self.mesh.request("POST", "/v1/session", {**self.mesh.bearer(), "Sec-Fetch-Site": "same-origin"}).status, 403)
+        self.mesh.tally("account", "grant", "admin", "auditor")
+        logged = {(entry["account"], entry["outcome"]) for entry in self.mesh.get("/v1/audit/entries?kind=login")["entries"]}
+        self.assertLessEqual({("li-na@hq", "ok"), ("admin@hq", "admin_needs_rule"), ("", "no_matching_rule")}, logged)
 
     def check_failures(self):
         returned = self.authorize()

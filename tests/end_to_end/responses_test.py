@@ -204,7 +204,7 @@ class Responses(unittest.TestCase):
             use()
         routes = {route["operationId"]: route["x-audit"] for methods in self.document["paths"].values() for route in methods.values()}
         self.assertEqual(set(routes) - self.succeeded, {"compareTable"}, "add a request; only this one has no JSON or text at all")
-        entries = [entry for entry in self.get("/v1/audit/entries?limit=1000")["entries"] if entry["outcome"] in ("ok", "equal")]
+        entries = [entry for entry in self.get("/v1/audit/entries?limit=1000")["entries"] if entry["kind"] != "refusal"]
         unlogged = routes.items() - {(entry["action"], entry["kind"]) for entry in entries}
         self.assertEqual([name for name, rule in unlogged if not rule.startswith("exempt: ")], [])
         self.assertEqual({entry["action"] for entry in entries if routes.get(entry["action"], "").startswith("exempt: ")},

@@ -10,10 +10,10 @@
 namespace tallymesh::gateway::console {
 
 struct console_state {
-  bool logged_in = false, oidc = false;
+  bool logged_in = false, oidc = false, tokens = false;
   std::int64_t idle_ms = 0;
 };
-BOOST_DESCRIBE_STRUCT(console_state, (), (logged_in, oidc, idle_ms))
+BOOST_DESCRIBE_STRUCT(console_state, (), (logged_in, oidc, tokens, idle_ms))
 
 namespace {
 
@@ -55,7 +55,15 @@ bool is_for_programs(const access_rule& access) {
 response session_state(const backend& node, const sessions& known, const request& head) {
   const auto caller = node.authenticate(known.prefix + secret_in(node, head));
   return json_response(console_state{caller && caller->barred.empty(), known.config.uses_oidc(),
-                                     known.config.idle.count()});
+                                     known.config.accepts_tokens, known.config.idle.count()});
+}
+
+result<void> require_token_logins(const sessions& known) {
+  if (known.config.accepts_tokens) return {};
+  return error{errc::forbidden,
+               "this node's console accepts no tokens (login.accept_tokens); open its address "
+               "and log in there",
+               "other_login_method"};
 }
 
 error too_many_sessions() {
@@ -76,6 +84,12 @@ backend with_sessions(backend node, sessions_ptr known) {
     // It must not come back when the account is enabled again.
     if (!caller || !caller->barred.empty()) known->cookies.take(secret);
     return caller;
+  };
+  node.renew_token = [known, here = node.name, renew = std::move(node.renew_token)](
+                         std::string_view name, auto... more) {
+    auto token = renew(name, more...);
+    if (token) known->passwords.cancel_invitations_by(std::string(name) + "@" + here);
+    return token;
   };
   return node;
 }
@@ -119,10 +133,10 @@ std::optional<screened> screen_browser(const backend& node, sessions& known,
     if (use == session_use::refused)
       return turned_away(403, "a session cannot do this; send a bearer token");
     // Digests are compared, so the time reveals nothing.
-    if (use == session_use::needs_proof
+    if ((use == session_use::needs_proof || head.reveals)
         && proof_of(known, head.proof) != proof_of(known, proof_of(known, secret)))
       return turned_away(
-          401, "an operation of a session needs the header Tallymesh-Proof; log in again");
+          401, "this request of a session needs the header Tallymesh-Proof; log in again");
     token = known.prefix + secret;
   }
   return std::nullopt;
@@ -157,6 +171,7 @@ result<response> start_session(sessions& known, const call& handled, const std::
 }
 
 result<response> log_in(const sessions_ptr& known, const call& handled) {
+  TALLYMESH_CHECK(require_token_logins(*known));
   return start_session(*known, handled, handled.caller.full_name(), handled.token);
 }
 
@@ -167,6 +182,7 @@ result<api::nothing> note_activity(const sessions_ptr& known, const call& handle
 }
 
 result<api::login_link> log_in_link(const sessions_ptr& known, const call& handled) {
+  TALLYMESH_CHECK(require_token_logins(*known));
   const auto account = handled.caller.full_name();
   const auto secret = known->links.add(account, handled.token);
   if (!secret) return too_many_sessions();

@@ -2,6 +2,7 @@
 
 #include "actors/gateway/login/id_token.hpp"
 #include "actors/gateway/login/totp.hpp"
+#include "contracts/builtin/audit.hpp"
 
 namespace tallymesh::gateway::console {
 
@@ -144,9 +145,10 @@ result<response> finish_oidc(sessions& known, const call& handled) {
                  "no_matching_rule"};
   TALLYMESH_TRY(const auto account, enabled_account(handled, mapped->name));
   // Most providers have a user "admin" of their own.
-  if (account.is_admin && mapped->is_by_pattern)
+  if ((account.is_admin || account.roles.contains(contracts::audit::auditor_role))
+      && mapped->is_by_pattern)
     return error{errc::forbidden,
-                 "an administrator needs a login.oidc.rule without * in node.toml",
+                 "an administrator or auditor needs a login.oidc.rule without * in node.toml",
                  "admin_needs_rule"};
   return start_session(known, handled, account.full_name(), {});
 }

@@ -125,6 +125,9 @@ result<void> check_claims(const boost::json::value& claims, const expected_claim
   if (text::number_at(claims, "exp") <= expected.now_s - max_clock_skew_s
       || start_s > expected.now_s + max_clock_skew_s)
     return bad_id_token("expiry", "is not valid now; check the clocks of node and provider");
+  // Whoever sits at the browser can remove max_age from the URL.
+  if (text::number_at(claims, "auth_time") < expected.min_auth_time_s - max_clock_skew_s)
+    return bad_id_token("expiry", "has no recent auth_time; the provider must support max_age");
   if (text::text_at(claims, "sub").empty()) return bad_id_token("format", "has no subject");
   return {};
 }

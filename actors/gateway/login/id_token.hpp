@@ -11,6 +11,7 @@ namespace tallymesh::gateway::login {
 struct expected_claims {
   std::string issuer, audience, nonce;
   std::int64_t now_s = 0;
+  std::int64_t min_auth_time_s = 0; ///< the person must have logged in at the provider since
 };
 
 /// Returns the claims. `key_set`: the provider's JWKS. Errors: unauthenticated, with the reason

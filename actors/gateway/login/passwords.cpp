@@ -33,7 +33,9 @@ result<void> check_strength(const std::string& password, const std::string& acco
 } // namespace
 
 error wrong_login() {
-  return {errc::unauthenticated, "the account, the password or the code is wrong",
+  return {errc::unauthenticated,
+          "the account, the password or the code is wrong, or the account is locked for a "
+          "while; each code works once",
           "wrong_login"};
 }
 
@@ -81,8 +83,15 @@ result<void> password_store::erase(const std::string& account) {
 }
 
 result<void> password_store::remove(const std::string& account) {
+  cancel_invitations_by(account);
   const std::lock_guard lock(mutex_);
   return erase(account);
+}
+
+void password_store::cancel_invitations_by(const std::string& inviter) {
+  const std::lock_guard lock(mutex_);
+  std::erase_if(invitations_,
+                [&](const auto& entry) { return entry.second.inviter == inviter; });
 }
 
 result<void> password_store::invite(const std::string& account, const std::string& inviter,
@@ -167,24 +176,16 @@ result<void> password_store::verify(const api::password_login& attempt, std::int
   const auto found = passwords_.find(attempt.account);
   if (found == passwords_.end() || found->second.hash != stored->hash) return wrong_login();
   auto& entry = found->second;
-  const bool is_locked = now_ms < entry.locked_until_ms;
-  if (!knows_password || !step) {
+  if (now_ms < entry.locked_until_ms) return wrong_login(); // or guessing could go on
+  const bool has_new_code = step > entry.last_step;
+  if (!knows_password || !has_new_code) {
     // A stranger has neither factor, and so cannot lock the account.
-    if ((knows_password || step) && !is_locked && ++entry.failures >= max_failures)
+    if ((knows_password || has_new_code) && ++entry.failures >= max_failures)
       entry.locked_until_ms =
           now_ms + (first_lock_ms << std::min(entry.failures - max_failures, max_doublings));
     return wrong_login();
   }
-  if (*step <= entry.last_step)
-    return error{errc::unauthenticated, "this code was used; wait for the next one",
-                 "used_code"};
-  entry.last_step = *step; // a code that is guessed during a lock must not work after it
-  if (is_locked)
-    return error{errc::forbidden,
-                 "too many attempts have failed; wait "
-                     + std::to_string((entry.locked_until_ms - now_ms + 59'999) / 60'000)
-                     + " min, or ask an administrator for a new invitation",
-                 "login_locked"};
+  entry.last_step = *step;
   entry.failures = 0;
   entry.last_used_ms = now_ms;
   return save();

@@ -45,6 +45,8 @@ public:
                       std::string_view secret, std::int64_t now_ms);
   /// Removes both. Errors: storage, and those of `make_void`.
   result<void> remove(const std::string& account);
+  /// They may be those of a thief.
+  void cancel_invitations_by(const std::string& inviter);
 
   // Errors of these three: "invalid_invitation".
   result<std::string> invited_account(std::string_view secret, std::int64_t now_ms);
@@ -53,8 +55,7 @@ public:
   /// Uses up the invitation. Further errors: "weak_password", "wrong_code", storage.
   result<void> enrol(const api::enrolment& request, std::int64_t now_ms);
 
-  /// Uses up the code. Errors: "wrong_login"; if both factors are right, "used_code",
-  /// "login_locked" and storage.
+  /// Uses up the code. Errors: "wrong_login", storage.
   result<void> verify(const api::password_login& attempt, std::int64_t now_ms);
 
   bool has_password(const std::string& account) const { return find(account).has_value(); }

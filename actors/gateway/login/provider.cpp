@@ -196,7 +196,8 @@ result<boost::json::value> oidc_provider::finish(const api::oidc_return& returne
   // Not cached, so new and withdrawn keys count at once. Only a valid code gets this far.
   TALLYMESH_TRY(const auto key_set, fetch(urls.keys));
   const expected_claims expected{config_.issuer, config_.client_id, derive("nonce", ticket),
-                                 now_ms / 1000};
+                                 now_ms / 1000,
+                                 (now_ms - ticket_lifetime_ms) / 1000 - max_age_.count()};
   TALLYMESH_TRY(auto claims,
                 verify_id_token(text::text_at(tokens, "id_token"), key_set, expected));
   TALLYMESH_CHECK(add_user_info(claims, urls.user_info, text::text_at(tokens, "access_token")));

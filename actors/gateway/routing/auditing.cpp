@@ -40,10 +40,8 @@ audit_trail_ptr begin_trail(const backend& node, const route_match& match,
     entry.action = found->operation_id.empty() ? found->path : found->operation_id;
     entry.selection = selection_of(*found, *match.parameters);
   }
-  auto trail = std::make_shared<audit_trail>(*node.audit, std::move(entry),
-                                             !found || !found->audit.exemption.empty());
-  trail->state_purpose(head.purpose);
-  return trail;
+  return std::make_shared<audit_trail>(*node.audit, std::move(entry),
+                                       !found || !found->audit.exemption.empty());
 }
 
 void note_status(audit_trail& trail, unsigned status) {

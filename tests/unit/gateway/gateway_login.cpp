@@ -63,28 +63,27 @@ BOOST_AUTO_TEST_CASE(a_code_is_that_of_rfc_6238_and_lasts_three_steps) {
 }
 
 BOOST_FIXTURE_TEST_CASE(a_code_works_once_also_after_a_restart, enrolled_clerk) {
-  BOOST_TEST(log_in(code(-1)) == "used_code");
+  BOOST_TEST(log_in(code(-1)) == "wrong_login");
   BOOST_TEST(log_in(code()) == "ok");
   store.emplace(settings).load().value();
-  BOOST_TEST(log_in(code()) == "used_code");
+  BOOST_TEST(log_in(code()) == "wrong_login");
   BOOST_TEST(log_in(code(1)) == "ok");
 }
 
-BOOST_FIXTURE_TEST_CASE(a_stranger_cannot_lock_an_account, enrolled_clerk) {
+BOOST_FIXTURE_TEST_CASE(a_stranger_with_a_used_code_cannot_lock_an_account, enrolled_clerk) {
   for (int i = 0; i < 4 * password_store::max_failures; ++i)
-    BOOST_TEST(log_in("guess", "guess") == "wrong_login");
+    BOOST_TEST(log_in(code(-1), "guess") == "wrong_login");
   BOOST_TEST(log_in(code()) == "ok");
 }
 
 BOOST_FIXTURE_TEST_CASE(guessing_the_second_factor_locks_for_longer_each_time, enrolled_clerk) {
   for (int i = 0; i < 2 * password_store::max_failures; ++i)
     BOOST_TEST(log_in("guess") == "wrong_login");
-  BOOST_TEST(log_in(code(1)) == "login_locked");
+  BOOST_TEST(log_in(code(1)) == "wrong_login");
   now_ms += password_store::first_lock_ms;
-  BOOST_TEST(log_in(code(-1)) == "used_code");
   BOOST_TEST(log_in(code(), "guess") == "wrong_login");
   now_ms += password_store::first_lock_ms;
-  BOOST_TEST(log_in(code()) == "login_locked");
+  BOOST_TEST(log_in(code()) == "wrong_login");
   now_ms += password_store::first_lock_ms;
   BOOST_TEST(log_in(code()) == "ok");
 }
@@ -103,6 +102,12 @@ BOOST_FIXTURE_TEST_CASE(only_the_newest_invitation_works_and_only_for_a_day, enr
   BOOST_TEST(enrol("third") == "wrong_code");
   now_ms += password_store::invitation_lifetime_ms;
   BOOST_TEST(enrol("third") == "invalid_invitation");
+}
+
+BOOST_FIXTURE_TEST_CASE(an_invitation_ends_when_its_inviter_is_reset, enrolled_clerk) {
+  invite("second");
+  store->remove("admin@hq").value();
+  BOOST_TEST(enrol("second") == "invalid_invitation");
 }
 
 BOOST_FIXTURE_TEST_CASE(the_file_has_a_hash_and_must_be_private, enrolled_clerk) {

@@ -49,7 +49,7 @@ export async function readRow(table, key, query, options) {
 }
 
 /** With these headers, the node sends encrypted values in clear, and records that. */
-export const revealing = { 'Tallymesh-Reveal': 'true' };
+export const revealing = () => ({ 'Tallymesh-Reveal': 'true', 'Tallymesh-Proof': localStorage.getItem('proof') });
 
 const maxRows = 100000;
 

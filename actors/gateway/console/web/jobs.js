@@ -26,7 +26,7 @@ async function* linesOf(response) {
 export async function runJob(kind, request, { file = '', signal, onProgress, reveals } = {}) {
   const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
   const body = new Blob([JSON.stringify({ zone, language: document.documentElement.lang, ...request }), '\n', file]);
-  const headers = { 'Tallymesh-Proof': localStorage.getItem('proof'), ...(reveals && revealing) };
+  const headers = { 'Tallymesh-Proof': localStorage.getItem('proof'), ...(reveals && revealing()) };
   let last = {};
   try {
     const response = await send(`/v1/jobs/${kind}`, { method: 'POST', headers, body, signal });

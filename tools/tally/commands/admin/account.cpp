@@ -151,6 +151,21 @@ void print_token(const account_options& options, const gateway& at, const std::s
   std::cout << token << '\n';
 }
 
+/// Whoever has stolen an administrator's token can have set passwords with it.
+void name_invited_accounts(client::connection& client, const std::string& name) {
+  const auto credentials = client.credentials();
+  if (!credentials) return; // only administrators see them
+  std::vector<std::string> accounts;
+  for (const auto& credential : *credentials)
+    if (const auto inviter = credential.invited_by.value_or("");
+        credential.kind == "password" && (inviter == name || inviter.starts_with(name + "@")))
+      accounts.push_back(credential.account);
+  if (!accounts.empty())
+    std::cerr << "passwords that were set by invitations of " << name
+              << " stay valid: " << printable(joined(accounts))
+              << "\nafter a theft, end them with `tally account reset-login`\n";
+}
+
 exit_code run_token(const account_options& options, const invocation& args) {
   if (!options.tokens_file.empty()) {
     const auto token =
@@ -164,6 +179,7 @@ exit_code run_token(const account_options& options, const invocation& args) {
   if (const auto possible = check_saving(options, *at); !possible)
     return report(possible.error());
   client::connection client(at->target);
+  name_invited_accounts(client, options.name);
   const auto token = new_token(options, *at, client);
   if (!token) return report(token.error());
   if (args.json())

@@ -14,7 +14,7 @@ const hasMask = (data) => isMasked(data) || (typeof data === 'object' && Object.
 /** `load` gets the options for its request. With `hide`, the values are on the screen, and a click calls that. */
 export function RevealButton({ load, onClear, hide }) {
   const { busy, error, start } = useJob();
-  const show = () => busy || start(() => load({ headers: revealing }).then(onClear));
+  const show = () => busy || start(() => load({ headers: revealing() }).then(onClear));
   return html`
     <button type="button" class="quiet reveal unprinted" title=${hide ? '' : t('reveal.about')} aria-busy=${busy} onClick=${hide ?? show}>
       ${t(hide ? 'reveal.hide' : 'reveal')}

@@ -34,7 +34,7 @@ const CodeInput = () => html`<${Input} name="code" inputmode="numeric" maxlength
 /** `enter` is called when a session has started. */
 export function Login({ notice, failure, logInWithToken, enter }) {
   const [usesToken, setUsesToken] = useState(false);
-  const other = html`<button type="button" class="quiet" onClick=${() => setUsesToken(!usesToken)}>${t(`login.other.${usesToken}`)}</button>`;
+  const other = loginState.tokens && html`<button type="button" class="quiet" onClick=${() => setUsesToken(!usesToken)}>${t(`login.other.${usesToken}`)}</button>`;
   if (usesToken)
     return html`
       <${Box} key="token" notice=${notice} submit=${({ token }) => logInWithToken(token.trim())}>

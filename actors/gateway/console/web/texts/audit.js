@@ -81,6 +81,7 @@ export default {
   'audit.verified.warn.hint': ['By default, a node anchors new entries every 10 minutes. Try again later.', '节点默认每 10 分钟将新日志的摘要上链，请稍后再试。'],
   'audit.verified.bad': ['The log differs from the chain', '日志与链上摘要不一致'],
   'audit.verified.bad.hint': ['Keep a copy of these files, compare them with a backup, and tell your security officer.', '请保全以下文件，与备份核对，并报告安全负责人。'],
+  'audit.late': ['{n} {n|entry was|entries were} anchored days late: the node was down, or has backdated them.', '{n} 条日志在数天后才上链存证：节点当时已停机，或日志时间被倒填。'],
   'audit.expired': ['{n} older {n|entry was|entries were} removed after the retention period.', '{n} 条较早的日志已过保留期并被清理。'],
   'audit.file': ['File', '文件'],
   'audit.file.changed': ['Changed', '被修改'],

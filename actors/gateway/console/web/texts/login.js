@@ -49,10 +49,8 @@ export default {
   'credential.expires': ['expires {time}', '{time} 到期'],
   'credential.invited_by': ['invited by {invited_by}', '由 {invited_by} 邀请'],
 
-  'code.wrong_login': ['The account, the password or the code is wrong.', '账号、密码或动态口令有误。'],
-  'code.used_code': ['This code was already used. Wait for the next one.', '该动态口令已使用，请等待下一个。'],
-  'code.login_locked': ['Too many attempts have failed. Try again later, or ask an administrator for a new invitation.',
-    '失败次数过多，登录已锁定。请稍后重试，或请管理员重新邀请。'],
+  'code.wrong_login': ['The account, the password or the code is wrong. Each code works once. After five failures, an account is locked for a while.',
+    '账号、密码或动态口令有误。每个动态口令只能使用一次；连续失败五次后，账号将被暂时锁定。'],
   'code.too_many_logins': ['Too many logins from your network have failed. Wait a moment.', '您所在网络的登录失败次数过多，请稍候。'],
   'code.account_disabled': ['This account is disabled. Ask an administrator.', '该账号已停用，请联系管理员。'],
   'code.invalid_invitation': ['This invitation was already used or has expired. Ask an administrator for a new one.', '该邀请已被使用或已过期，请管理员重新邀请。'],
@@ -69,6 +67,6 @@ export default {
     '节点无法使用统一身份认证服务，请重试或联系管理员。'],
   'code.no_account': noAccount,
   'code.no_matching_rule': noAccount,
-  'code.admin_needs_rule': ['An administrator must be named in the login rules of the node. Ask its operator.', '管理员须在节点的登录规则中单独列出，请联系运维人员。'],
+  'code.admin_needs_rule': ['An administrator or auditor must be named in the login rules of the node. Ask its operator.', '管理员和审计员须在节点的登录规则中单独列出，请联系运维人员。'],
   ...Object.fromEntries(['format', 'algorithm', 'signature', 'issuer', 'audience', 'nonce', 'expiry'].map((part) => [`code.id_token_${part}`, rejectedIdToken])),
 };

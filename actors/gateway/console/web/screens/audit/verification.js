@@ -17,12 +17,13 @@ async function verify({ signal, onProgress }) {
   return {
     verified: sum(pages, 'verified_entries'),
     expired: sum(pages, 'expired_entries'),
+    late: sum(pages, 'late_entries'),
     otherBytes: sum(files, 'size_bytes') - sum(pages, 'verified_bytes'),
     mismatches: pages.flatMap((x) => x.mismatches).filter((x, i, all) => x.file !== all[i - 1]?.file),
   };
 }
 
-function Report({ verified, expired, otherBytes, mismatches }) {
+function Report({ verified, expired, late, otherBytes, mismatches }) {
   const tone = mismatches.length ? 'bad' : verified ? 'good' : 'warn';
   return html`
     <section class="verdict ${tone}" role="status">
@@ -31,6 +32,7 @@ function Report({ verified, expired, otherBytes, mismatches }) {
         <div class="grow">
           <h2>${t(`audit.verified.${tone}`, { n: verified })}</h2>
           ${(tone !== 'good' || otherBytes > 0) && html`<p>${t(`audit.verified.${tone}.hint`, { size: size(otherBytes) })}</p>`}
+          ${late > 0 && html`<p>${t('audit.late', { n: late })}</p>`}
           ${expired > 0 && html`<p>${t('audit.expired', { n: expired })}</p>`}
         </div>
       </div>
