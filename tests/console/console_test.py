@@ -119,7 +119,7 @@ class Requests(unittest.TestCase):
             self.assertEqual(self.status("POST", "/v1/session", mesh.bearer() | foreign), 403, foreign)
         self.assertEqual(self.status("DELETE", "/v1/session", cookie | {"Origin": f"http://{mesh.address()}"}), 200)
 
-    def test_a_session_creates_nothing_that_outlasts_it(self):
+    def test_a_session_creates_no_token_link_or_webhook(self):
         headers = self.log_in() | {"Sec-Fetch-Site": "same-origin"}
         for path in ("/v1/accounts/admin/token", "/v1/session/link", "/v1/webhooks"):
             self.assertEqual(self.status("POST", path, headers), 403, path)
@@ -427,7 +427,7 @@ class Screens(unittest.TestCase):
         mesh.store("items", {"id": "L", "count": 1})
         browser.go("record/shop.items/L")
         browser.run("""const real = fetch;
-                       window.fetch = (path, how) => how.method !== 'POST' ? real(path, how)
+                       window.fetch = (path, how) => !path.startsWith('/v1/operations?') ? real(path, how)
                          : real(path, how).then(() => { window.fetch = real; throw new TypeError(); });""")
         browser.find("button", "Correct").click()
         browser.fill("[name=field-count]", "2\n")

@@ -133,7 +133,8 @@ class Passwords(NodeTest):
     def test_only_a_person_keeps_a_session_alive(self):
         idle_s = 4
         self.start(f"[login]\nidle_ms = {idle_s}000\n")
-        browser.open(self.mesh.link())
+        browser.driver.get(self.mesh.link())
+        browser.find("nav")
         began = time.monotonic()
         while time.monotonic() < began + idle_s:
             ActionChains(browser.driver).send_keys("x").perform()

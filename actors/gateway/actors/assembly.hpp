@@ -30,7 +30,7 @@ struct gateway_settings {
   std::function<result<void>()> before_listening = [] { return result<void>(); };
   /// Also after the certificate was reloaded, and once a day.
   std::function<void(const http_front&)> while_listening = [](const http_front&) {};
-  /// Optional. A worker calls it twice a minute, and the actor when it stops.
+  /// Optional. A worker calls it once an hour, and the actor when it stops.
   std::function<void()> save_state{};
 };
 

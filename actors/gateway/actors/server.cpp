@@ -10,10 +10,12 @@ namespace {
 using daily_atom = caf::atom_constant<caf::atom("daily")>;
 /// The supervisor notices a handler of Asio that hangs only if a message waits.
 using probe_atom = caf::atom_constant<caf::atom("probe")>;
+using save_atom = caf::atom_constant<caf::atom("save")>;
 using close_atom = caf::atom_constant<caf::atom("close")>;
 
 /// For writing the last responses.
 constexpr std::chrono::milliseconds last_writes{500};
+constexpr std::chrono::seconds save_interval{3600};
 
 struct server_state {
   static inline const char* name = "gateway";
@@ -69,16 +71,20 @@ caf::behavior server_behavior(server_actor* self, assembly_ptr parts) {
   parts->api.is_stopping = false;
   state.front.emplace(self->io(), parts->settings.front, front_hooks_of(*parts));
   self->send(self, probe_atom::value);
+  self->delayed_send(self, save_interval, save_atom::value);
   self->set_exit_handler([self](const caf::exit_msg&) { begin_drain(self); });
   return {
       // Only now are the other actors there.
       [self](node::wired_atom, const node::wiring_ptr&) {
         if (self->state.front->bound_port() == 0) start_listening(self);
       },
-      [self](probe_atom) {
+      [self](save_atom) {
         if (const auto& save = self->state.parts->settings.save_state)
           self->state.parts->api.run(workload::page, {}, callback<void>(), save);
-        self->state.after_events();
+        self->state.after_events(); // wakes the worker
+        self->delayed_send(self, save_interval, save_atom::value);
+      },
+      [self](probe_atom) {
         self->delayed_send(self, std::chrono::seconds(30), probe_atom::value);
       },
       [self](daily_atom) {

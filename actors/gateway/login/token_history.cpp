@@ -28,11 +28,10 @@ void token_history::follow(const configs::token_list& tokens, std::int64_t now_m
 }
 
 void token_history::note_use(const configs::token_hash& token, std::int64_t now_ms) {
-  constexpr std::int64_t hour_ms = 3'600'000;
   const std::lock_guard lock(mutex_);
   const auto found = times_.find(token);
   if (found == times_.end()) return;
-  is_unsaved_ |= found->second.last_used_ms.value_or(0) / hour_ms != now_ms / hour_ms;
+  is_unsaved_ = true;
   found->second.last_used_ms = now_ms;
 }
 

@@ -24,7 +24,7 @@ public:
   /// Never waits for the disk.
   void note_use(const configs::token_hash& token, std::int64_t now_ms);
   std::optional<token_times> times_of(const configs::token_hash& token) const;
-  /// Writes the file if a token is new, or was used in a new hour. Errors: storage.
+  /// Writes the file if a token is new or was used. Errors: storage.
   result<void> save();
 
 private:

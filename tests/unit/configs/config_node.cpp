@@ -38,12 +38,12 @@ std::vector<bad_node> bad_files() {
       {"no genesis", replaced(good, "../genesis.toml", "nowhere.toml"),
        ":2: genesis: mesh/n2/nowhere.toml: cannot be read"},
       {"a provider without TLS", good + "[login.oidc]\nclient_id = 'c'\nissuer = 'http://a:80'",
-       "login.oidc.issuer: is"},
+       ":10: login.oidc.issuer: is"},
       {"one account for all users",
        good
            + "[login.oidc]\nclient_id = 'c'\nissuer = 'https://a'\n"
              "rule = [{claim = 'sub', value = '*', account = 'admin'}]",
-       "account: expected one *"},
+       ":11: login.oidc.rule[0].account: expected one *"},
       {"no tokens", replaced(good, "tokens_file = \"tokens\"\n", ""),
        ":6: gateway.tokens_file: is missing"},
       {"an unknown section", good + "[gatway]\n",
