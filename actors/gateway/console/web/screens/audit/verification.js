@@ -1,6 +1,7 @@
 // Has the node compare its audit log with the digests on the chain.
 import { get } from '../../api.js';
-import { number, size, t } from '../../format.js';
+import { number, size, t, time } from '../../format.js';
+import { Warning } from '../../parts/admin.js';
 import { Card, Table, withCode } from '../../parts/basics.js';
 import { Icon } from '../../parts/icons.js';
 import { JobState, useJob } from '../../parts/query.js';
@@ -17,13 +18,14 @@ async function verify({ signal, onProgress }) {
   return {
     verified: sum(pages, 'verified_entries'),
     expired: sum(pages, 'expired_entries'),
+    expiredMs: Math.max(...pages.map((x) => x.expired_through_ms)),
     late: sum(pages, 'late_entries'),
     otherBytes: sum(files, 'size_bytes') - sum(pages, 'verified_bytes'),
     mismatches: pages.flatMap((x) => x.mismatches).filter((x, i, all) => x.file !== all[i - 1]?.file),
   };
 }
 
-function Report({ verified, expired, late, otherBytes, mismatches }) {
+function Report({ verified, expired, expiredMs, late, otherBytes, mismatches }) {
   const tone = mismatches.length ? 'bad' : verified ? 'good' : 'warn';
   return html`
     <section class="verdict ${tone}" role="status">
@@ -32,11 +34,11 @@ function Report({ verified, expired, late, otherBytes, mismatches }) {
         <div class="grow">
           <h2>${t(`audit.verified.${tone}`, { n: verified })}</h2>
           ${(tone !== 'good' || otherBytes > 0) && html`<p>${t(`audit.verified.${tone}.hint`, { size: size(otherBytes) })}</p>`}
-          ${late > 0 && html`<p>${t('audit.late', { n: late })}</p>`}
-          ${expired > 0 && html`<p>${t('audit.expired', { n: expired })}</p>`}
+          ${expired > 0 && html`<p>${t('audit.expired', { n: expired, time: time(expiredMs) })}</p>`}
         </div>
       </div>
     </section>
+    ${late > 0 && html`<${Warning}>${t('audit.late', { n: late })}<//>`}
     ${tone === 'bad' && html`
       <${Card}>
         <${Table} rows=${mismatches} columns=${[
