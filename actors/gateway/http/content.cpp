@@ -41,9 +41,14 @@ int pump(z_stream& stream, int (*step)(z_stream*, int), int flush, std::string_v
 }
 
 void compress_body(response& response) {
+  const auto& type = response.content_type;
+  // The console's files are compressed only once.
+  const int level = type.starts_with("text/javascript") || type.starts_with("text/css")
+                        ? Z_DEFAULT_COMPRESSION
+                        : Z_BEST_SPEED;
   const auto stream = new_stream(deflateEnd);
   TALLYMESH_INVARIANT(
-      deflateInit2(stream.get(), Z_BEST_SPEED, Z_DEFLATED, gzip_window, 8, Z_DEFAULT_STRATEGY)
+      deflateInit2(stream.get(), level, Z_DEFLATED, gzip_window, 8, Z_DEFAULT_STRATEGY)
       == Z_OK);
   const auto packed = [stream](std::string_view part, bool is_last) {
     std::string out;
