@@ -143,6 +143,7 @@ class Audit(unittest.TestCase):
         (scratch / "plans.csv").write_text("id\nsilver\n")
         refused = run("store", scratch / "plans.csv", "--table", "crm.plans", "--node", "coop", "--as", "zhao")
         self.assertIn("role auditor", refused.stderr + refused.stdout)
+        self.assertEqual([x["right"] for x in mesh.get("/v1/tables/crm.plans/access", "coop", "zhao")["rights"] if x["given"]], ["read"])
         anchor = {"file": "20260101T000000000Z.jsonl", "start": 0, "size_bytes": 1, "lines": 1, "sha256": "00" * 32, "keep_days": 1, "activity": []}
         forged = self.request("/v1/operations?wait=finalized", body={"contract": "audit", "action": "anchor", "arguments": anchor}, **mesh.bearer("coop"))
         self.assertIn('"forbidden"', forged)

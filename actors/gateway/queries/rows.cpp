@@ -1,6 +1,7 @@
 // Tables, rows, and the rights on them.
 #include "actors/gateway/queries/row_scan.hpp"
 #include "actors/gateway/queries/selection.hpp"
+#include "contracts/builtin/audit.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/text/json_out.hpp"
@@ -190,8 +191,11 @@ result<access_report> explain_access(const query_context& context, const row_nam
                        &entry.declared,
                        contracts::explain_access(entry, *table, subject, is_author, owners)};
   if (subject.is_admin) report.roles.emplace(contracts::admin_role);
+  const bool is_read_only =
+      !subject.is_admin && subject.has_role(contracts::audit::auditor_role);
   for (auto& each : report.rights)
-    each.given = each.given && report.is_active;
+    each.given = each.given && report.is_active
+                 && (!is_read_only || each.right == "read" || each.right.starts_with("see "));
   return report;
 }
 

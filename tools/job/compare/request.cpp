@@ -114,6 +114,7 @@ result<compared_file> compare_file(const input& task, bool keeps_rows) {
   request.source.set_target(table.declared);
   if (const auto height = number_at(task.request, "height"); height > 0)
     request.height = static_cast<std::uint64_t>(height);
+  request.is_repeated = request.height.has_value();
   for (const auto& each : list_at(task.request, "where"))
     request.where.emplace_back(text_at(each, "field"), text_at(each, "value"));
   client::connection client(table.node.target);

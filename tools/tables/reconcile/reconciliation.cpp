@@ -615,6 +615,7 @@ std::size_t reconcile_result::outdated() const {
 result<reconcile_result> reconcile(client::connection& client,
                                    const reconcile_request& request) {
   TALLYMESH_TRY(auto compared, comparison_job(client, request).perform());
+  if (request.is_repeated) return compared;
   TALLYMESH_CHECK(
       client.report_comparison(compared.table, {compared.chain, compared.differences.size(),
                                                 client::unless_empty(request.name)}));

@@ -21,8 +21,9 @@ struct reconcile_request {
   std::vector<std::pair<std::string, std::string>> where;
   /// Numbers that differ by no more than this are equal.
   std::vector<std::pair<std::string, std::string>> tolerance;
-  bool keeps_rows = false; ///< each difference gets the whole rows of both sides
-  std::string name{};      ///< of the comparison, for the audit log; can be empty
+  bool keeps_rows = false;  ///< each difference gets the whole rows of both sides
+  std::string name{};       ///< of the comparison, for the audit log; can be empty
+  bool is_repeated = false; ///< the audit log has its result already
 };
 
 /// A change on the chain, as histories show it.
