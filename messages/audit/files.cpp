@@ -30,6 +30,26 @@ result<position> position_in(std::string_view cursor) {
   return make_error(errc::malformed, "before must be `next` of the previous page");
 }
 
+/// Adds `earlier` to an entry that continues it, so that a large export does not fill a page.
+bool join_parts(api::audit_entry& later, api::audit_entry& earlier) {
+  const auto request_of = [](const api::audit_entry& entry) {
+    return std::tuple<std::array<std::string_view, 7>, std::vector<std::string>>(
+        {entry.kind, entry.account, entry.address, entry.action, entry.table, entry.selection,
+         entry.outcome},
+        entry.decrypted ? entry.decrypted->fields : std::vector<std::string>());
+  };
+  constexpr std::int64_t max_gap_ms = 60'000; // a stream can last for days
+  if (later.requests > 0 || later.time_ms - earlier.time_ms > max_gap_ms
+      || request_of(later) != request_of(earlier))
+    return false;
+  later.time_ms = earlier.time_ms;
+  later.requests = earlier.requests;
+  later.rows += earlier.rows;
+  if (later.decrypted && earlier.decrypted)
+    std::ranges::move(earlier.decrypted->keys, std::back_inserter(later.decrypted->keys));
+  return true;
+}
+
 class entry_search {
 public:
   entry_search(const filter& wanted, std::size_t limit) : wanted_(wanted), limit_(limit) {
@@ -68,7 +88,8 @@ private:
     if (!entry || !matches(*entry)) return;
     if (wanted_.key) entry->decrypted->keys = {*wanted_.key};
     page_bytes_ += line.size();
-    page.entries.push_back(std::move(*entry));
+    if (wanted_.key || page.entries.empty() || !join_parts(page.entries.back(), *entry))
+      page.entries.push_back(std::move(*entry));
   }
 
   bool matches(const api::audit_entry& entry) const {

@@ -90,7 +90,7 @@ class Audit(unittest.TestCase):
         self.request("/v1/search?q=13855550006")
         entries = self.entries("crm.customers", "--kind", "sql")
         self.assertEqual(keys_in(entries), [row["id"] for row in CUSTOMERS])
-        self.assertEqual(sum(entry["rows"] for entry in entries), 750)
+        self.assertEqual([entry["rows"] for entry in entries], [750])
         self.assertEqual({entry["selection"].split(";")[0] for entry in entries}, {"select phone from crm.customers where phone <> ? and length(id) < ?"})
         self.assertNotRegex(log_text(), "1385555|gold")
 

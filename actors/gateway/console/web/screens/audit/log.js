@@ -7,6 +7,7 @@ import { labelOf, Name, titleOf } from '../../parts/values.js';
 import { html } from '../../ui.js';
 
 const pageEntries = 100;
+const maxKeys = 100;
 
 /** The node reads only a part of its log for each request, so an empty page is not the end. */
 export async function loadEntries({ before, ...filter }, { signal }) {
@@ -30,7 +31,7 @@ export function Outcome({ of, differences, name }) {
 }
 
 function Decrypted({ table, of: { fields, keys } }) {
-  const lines = keys.map((key) => html`<small><${Name}>${key}<//></small>`);
+  const lines = [...keys.slice(0, maxKeys), ...(keys.length > maxKeys ? ['…'] : [])].map((key) => html`<small><${Name}>${key}<//></small>`);
   return html`
     <${Name}>${list(fields.map((name) => labelOf(table, name)))}<//>
     ${keys.length === 1 ? lines : html`<details><summary>${t('rows.count', { n: keys.length })}</summary>${lines}</details>`}`;
