@@ -106,6 +106,7 @@ BOOST_AUTO_TEST_CASE(no_route_shows_the_rows_of_another_province) {
       {"{height}", "1"},
       {"{contract}", "crm"},
       {"{kind}", "sql"},
+      {"{file}", "1"},
       {"{name}", "erp"},
       {"{node}", "hq"},
       {"{account}", "reader"}};
