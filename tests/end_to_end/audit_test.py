@@ -155,7 +155,7 @@ class Audit(unittest.TestCase):
         mesh.tally("export", "crm.customers", *self.at_coop)
         exported, = wait_for(lambda: self.activity("--kind", "export"))
         self.assertEqual([exported[x] for x in ("node", "rows", "decrypted")], ["coop", 750, 750])
-        compared, = [total for total in self.activity() if "result" in total]
+        compared, = wait_for(lambda: [total for total in self.activity() if "result" in total])
         self.assertEqual([compared[x] for x in ("name", "result", "rows", "differences")], ["november", "different", 750, 1])
         self.assertNotIn("key0", mesh.tally("export", "audit.activity"))
 
