@@ -436,6 +436,8 @@ class Screens(unittest.TestCase):
         self.submit()
         self.assertEqual(mesh.get("/v1/tables/shop.items/rows?id=L")["rows"], [])
         browser.find(".empty", "This record was deleted")
+        # The page may have been loading the record's readers and deliveries when it was deleted.
+        self.assertEqual([x for x in browser.problems() if "/rows/L/" not in x or "404" not in x], [])
 
     def test_a_range_selects_rows(self):
         mesh.store("items", *({"id": f"R{i}", "count": i} for i in range(4)))
