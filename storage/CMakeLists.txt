@@ -8,6 +8,7 @@ add_library(tallymesh_storage STATIC
   lmdb/journaled.cpp
   vote_log.cpp
   batch_store.cpp
+  ledger/index_runs.cpp
   ledger/ledger_append.cpp
   ledger/ledger_erase.cpp
   ledger/ledger_log.cpp

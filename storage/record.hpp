@@ -137,10 +137,13 @@ private:
   bytes key_;
   std::size_t size_ = 0, piece_bytes_ = 0;
   bytes_view ends_, pieces_;
-  // The piece that was read last; the next read often needs it again.
-  mutable std::size_t last_index_ = SIZE_MAX;
-  mutable bytes_view last_;
-  mutable std::shared_ptr<const bytes> expanded_;
+  struct checked_piece {
+    std::size_t index = SIZE_MAX;
+    bytes_view plain;
+    std::shared_ptr<const bytes> expanded;
+  };
+  /// Newest first. Reads of an execution alternate between directory, changes and receipts.
+  mutable std::array<checked_piece, 6> recent_;
 };
 
 /// An execution as it is stored: the canonical encoding, and a directory of all receipts and

@@ -3,6 +3,7 @@
 #include "actors/ledger_writer/block_feed.hpp"
 
 #include "actors/runtime/log.hpp"
+#include "contracts/model/table_change.hpp"
 
 namespace tallymesh::ledger_writer {
 
@@ -11,6 +12,9 @@ namespace {
 /// S37.4: each stored head costs a sync.
 constexpr std::chrono::milliseconds head_delay{500};
 using store_head_atom = caf::atom_constant<caf::atom("store_head")>;
+/// A turn delays the next block by some tens of milliseconds.
+constexpr std::size_t merge_turn_entries = 32'000;
+using merge_atom = caf::atom_constant<caf::atom("merge")>;
 
 struct actor_state {
   static inline const char* name = "ledger_writer";
@@ -18,7 +22,7 @@ struct actor_state {
   node::wiring_ptr wired;
   std::vector<storage::ledger_commit> waiting; ///< limited by the executor
   std::vector<std::shared_ptr<block_feed>> feeds;
-  bool flush_due = false, is_head_due = false;
+  bool flush_due = false, is_head_due = false, is_merge_due = false;
 };
 value_map describe(const actor_state& x) {
   value_map out;
@@ -46,6 +50,33 @@ void begin_epoch(self_ptr self) {
     self->send(each, node::epoch_atom::value);
 }
 
+std::vector<storage::index_name> indexes_being_built(const node::context& context) {
+  std::vector<storage::index_name> found;
+  const auto rules = context.in_force.look();
+  for (const auto& [name, entry] : rules->contracts()) {
+    if (!entry.change || entry.change->phase != contracts::change_phase::building) continue;
+    for (const auto& table : entry.declared.tables)
+      if (table.change && table.change->plan.builds_in_runs())
+        for (const auto index : table.change->plan.added)
+          found.push_back({table.full_name, table.change->plan.after->slot(index)});
+  }
+  return found;
+}
+
+void merge_later(self_ptr self) {
+  if (!std::exchange(self->state.is_merge_due, true)) self->send(self, merge_atom::value);
+}
+
+/// Takes turns with the blocks.
+void merge_runs(self_ptr self) {
+  auto& context = *self->state.context;
+  self->state.is_merge_due = false;
+  if (node::value_or_end(
+          context.ledger->merge_runs(indexes_being_built(context), merge_turn_entries),
+          "ledger"))
+    merge_later(self);
+}
+
 void flush(self_ptr self) {
   auto& state = self->state;
   state.flush_due = false;
@@ -54,7 +85,9 @@ void flush(self_ptr self) {
   for (const auto& each : commits)
     if (const auto same = node::check_trusted(*state.context, *epoch, *each.block); !same)
       node::end_process(same.error(), "epoch");
-  if (const auto stored = state.context->ledger->append(commits); !stored)
+  const auto building = indexes_being_built(*state.context);
+  if (!building.empty()) merge_later(self);
+  if (const auto stored = state.context->ledger->append(commits, building); !stored)
     node::end_process(stored.error(), "ledger");
   const auto& wired = *state.wired;
   const auto rules_before = state.context->in_force.look();
@@ -118,7 +151,10 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
   self->state.context = std::move(context);
   node::prepare_for_wiring(self);
   return {
-      [=](node::wired_atom, const node::wiring_ptr& wired) { rewire(self, wired); },
+      [=](node::wired_atom, const node::wiring_ptr& wired) {
+        rewire(self, wired);
+        merge_later(self);
+      },
       [=](const node::commit_ptr& x) {
         auto& state = self->state;
         state.waiting.push_back(std::move(*x));
@@ -127,6 +163,7 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
         self->send(self, node::flush_atom::value); // after the commits in the mailbox
       },
       [=](node::flush_atom) { flush(self); },
+      [=](merge_atom) { merge_runs(self); },
       [=](node::head_atom) {
         if (!std::exchange(self->state.is_head_due, true))
           self->delayed_send(self, head_delay, store_head_atom::value);

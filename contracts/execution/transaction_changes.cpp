@@ -126,7 +126,8 @@ result<void, refusal> transaction::follow_change(const table& table, const bytes
   }
   if (!fits && moved.empty())
     TALLYMESH_CHECK(append_new_entries(change, key, *stored.row, true, moved));
-  TALLYMESH_CHECK(charge(step_entry_gas * moved.size()));
+  const bool is_run = change.phase == change_phase::building && change.plan.builds_in_runs();
+  TALLYMESH_CHECK(charge((is_run ? run_entry_gas : step_entry_gas) * moved.size()));
   auto present = stored;
   TALLYMESH_CHECK(make_present(table, key, present));
   if (present.row != stored.row) return write(table, key, stored, std::move(present.row), {});

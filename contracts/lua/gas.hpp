@@ -33,6 +33,8 @@ constexpr std::uint64_t at_once_gas = 50'000'000;
 constexpr std::uint64_t step_gas = 20'000'000;
 /// An index entry that a step adds or removes. Most of them change a page of their own.
 constexpr std::uint64_t step_entry_gas = 4'000;
+/// One that it adds to a sorted run.
+constexpr std::uint64_t run_entry_gas = 800;
 /// Finding the author of a row that a migration rewrites, in the block that stored it.
 constexpr std::uint64_t authorship_gas = 10'000;
 /// The limit for one run of a table's `migrate`. A row that has kept to it gets more when it is

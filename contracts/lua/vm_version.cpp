@@ -72,7 +72,7 @@ static digest digest_with(std::uint64_t table_number, const vm_limits& limits) {
                                 prices.value,          prices.comparison, prices.signature,
                                 default_operation_gas, activation_gas,    migration_gas,
                                 at_once_gas,           step_gas,          step_entry_gas,
-                                max_migrated_row_gas,  authorship_gas});
+                                max_migrated_row_gas,  authorship_gas,    run_entry_gas});
   const auto bounds = numbers_of(
       {limits.file.source_bytes, limits.file.memory_bytes, limits.file.churn_bytes,
        limits.file.piece_bytes, limits.file.jump_words, limits.file.steps, limits.run_bytes,

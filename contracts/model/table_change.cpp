@@ -9,6 +9,15 @@ std::string_view to_string(change_phase x) {
   return names[static_cast<std::size_t>(x)];
 }
 
+bool table_plan::builds_in_runs() const {
+  return std::ranges::none_of(
+      added, [&](auto index) { // Each delete of a row that is referred to searches the index of
+                               // the reference.
+        return std::ranges::count(after->unique, index) > 0
+               || std::ranges::count(after->references, index, &reference::index) > 0;
+      });
+}
+
 bool table_plan::has_work(change_phase phase) const {
   if (phase == change_phase::finishing) return converts || !dropped.empty();
   if (phase == change_phase::undoing) return !added.empty();

@@ -98,8 +98,12 @@ bytes compressed_view::read(std::size_t offset, std::size_t size) const {
 }
 
 bytes_view compressed_view::piece(std::size_t index, bool keep) const {
-  if (index == last_index_) return last_;
-  last_index_ = SIZE_MAX;
+  const auto found =
+      std::ranges::find(recent_.begin(), recent_.end() - 1, index, &checked_piece::index);
+  std::rotate(recent_.begin(), found, found + 1);
+  auto& [known_index, plain, expanded] = recent_.front();
+  if (known_index == index) return plain;
+  known_index = SIZE_MAX;
   const auto end_of = [&](std::size_t i) {
     return field_reader{ends_.subspan(4 * i)}.integer<std::uint32_t>();
   };
@@ -107,15 +111,15 @@ bytes_view compressed_view::piece(std::size_t index, bool keep) const {
   if (begin > end || end > pieces_.size())
     fail_damaged(kind_, key_, "a piece lies beyond its end");
   const auto plain_bytes = std::min(piece_bytes_, size_ - index * piece_bytes_);
-  last_ = open_record(kind_, piece_key(key_, index), pieces_.subspan(begin, end - begin));
-  if (last_.size() != plain_bytes) {
-    expanded_ = expand_piece(last_, plain_bytes, keep);
-    if (!expanded_ || expanded_->size() != plain_bytes)
+  plain = open_record(kind_, piece_key(key_, index), pieces_.subspan(begin, end - begin));
+  if (plain.size() != plain_bytes) {
+    expanded = expand_piece(plain, plain_bytes, keep);
+    if (!expanded || expanded->size() != plain_bytes)
       fail_damaged(kind_, key_, "a piece cannot be decompressed");
-    last_ = *expanded_;
+    plain = *expanded;
   }
-  last_index_ = index;
-  return last_;
+  known_index = index;
+  return plain;
 }
 
 } // namespace tallymesh::storage

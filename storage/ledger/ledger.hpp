@@ -49,6 +49,11 @@ struct ledger_commit {
   std::vector<mention> mentions = {};
 };
 
+struct index_name {
+  std::string table;
+  std::uint8_t slot = 0;
+};
+
 struct ledger_head {
   block_height height = 0;
   view_number view = 0;
@@ -178,8 +183,14 @@ public:
 
   /// Stores consecutive blocks in one transaction; with a handover it is always synced (S24).
   /// Errors: conflict (a block that does not follow the last one, an operation that was
-  /// executed before), storage.
-  result<void> append(std::span<const ledger_commit> commits);
+  /// executed before), storage. `building`: new indexes, which are hardly read yet. Their
+  /// entries are stored in sorted runs; reads give the same results with and without.
+  result<void> append(std::span<const ledger_commit> commits,
+                      std::span<const index_name> building = {});
+  /// Moves entries from runs into their index. False if nothing is due: the runs of an index in
+  /// `building` wait until there are many. On the thread that appends. Errors: storage.
+  result<bool> merge_runs(std::span<const index_name> building, std::size_t max_entries);
+  result<std::uint64_t> unmerged_entries() const;
 
   /// The last block. For a new mesh this is genesis, with an empty cut.
   result<ledger_head> head() const;

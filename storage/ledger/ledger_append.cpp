@@ -1,6 +1,6 @@
 #include "messages/results/prefetch.hpp"
 #include "storage/ledger/compact_row.hpp"
-#include "storage/ledger/ledger_records.hpp"
+#include "storage/ledger/index_runs.hpp"
 
 #include <algorithm>
 #include <map>
@@ -21,12 +21,20 @@ public:
   void add(const T& value, PutKey put_key) {
     const auto begin = keys_.size();
     put_key(keys_);
-    entry x{0, begin, static_cast<std::uint32_t>(keys_.size() - begin),
+    entry x{{},
+            begin,
+            static_cast<std::uint32_t>(keys_.size() - begin),
             static_cast<std::uint32_t>(values_.size())};
     std::memcpy(&x.prefix, &keys_[begin], std::min<std::size_t>(x.size, sizeof x.prefix));
-    x.prefix = be64toh(x.prefix);
+    for (auto& word : x.prefix)
+      word = be64toh(word);
     entries_.push_back(x);
     values_.push_back(value);
+  }
+
+  std::size_t count(bytes_view prefix) const {
+    return std::ranges::count_if(entries_,
+                                 [&](const entry& x) { return starts_with(key(x), prefix); });
   }
 
   /// Calls `write(key, what, is_last)`. Writes with the same key keep their order.
@@ -40,13 +48,15 @@ public:
 
 private:
   struct entry {
-    std::uint64_t prefix; ///< of the key; it decides most comparisons
+    std::array<std::uint64_t, 3> prefix; ///< of the key; it decides most comparisons
     std::size_t begin;
     std::uint32_t size, value;
   };
   bytes_view key(const entry& x) const { return {&keys_[x.begin], x.size}; }
   bool is_before(const entry& a, const entry& b) const {
-    return a.prefix != b.prefix ? a.prefix < b.prefix : order_of(key(a), key(b)) < 0;
+    for (std::size_t i = 0; i < a.prefix.size(); ++i)
+      if (a.prefix[i] != b.prefix[i]) return a.prefix[i] < b.prefix[i];
+    return order_of(key(a), key(b)) < 0;
   }
 
   bytes keys_;
@@ -71,7 +81,7 @@ public:
       : t_(t), head_(read_head(t, genesis)) {}
 
   void append(const ledger_commit& x, bytes_view packed);
-  void finish();
+  void finish(std::span<const index_name> building);
 
 private:
   void check(const ledger_commit& commit) const;
@@ -81,7 +91,7 @@ private:
   void put_operations();
   void put_version(bytes_view row, change_place place);
   void put_rows();
-  void put_indexes();
+  void put_indexes(std::span<const index_name> building);
   void put_tables();
   void put_changed();
 
@@ -267,20 +277,22 @@ void appender::put_rows() {
   });
 }
 
-void appender::put_indexes() {
-  cursor at(t_, indexes);
-  bytes value;
+void appender::put_indexes(std::span<const index_name> building) {
+  constexpr std::size_t min_run_entries = 256;
+  std::optional<index_writer> writer;
+  const auto begins_run = [&](bytes_view prefix) {
+    const auto is_this = [&](const index_name& each) {
+      const auto known = tables_.find(each.table);
+      return known != tables_.end()
+             && starts_with(prefix, index_start(known->second.number, each.slot, {}));
+    };
+    return std::ranges::any_of(building, is_this) && indexes_.count(prefix) >= min_run_entries;
+  };
   indexes_.visit([&](bytes_view key, const index_write& each, bool is_last) {
     if (!is_last) return;
-    if (each.add) {
-      const auto stored = std::min(each.index_key.size(), max_stored_index_key_bytes);
-      value.clear();
-      put_integer(value, static_cast<std::uint16_t>(stored));
-      put_bytes(value, each.index_key.subspan(stored));
-      at.put(key, value);
-    } else if (at.find(key)) {
-      at.erase();
-    }
+    if (const auto prefix = key.first(index_prefix_bytes); !writer || !writer->covers(key))
+      writer.emplace(t_, prefix, begins_run(prefix));
+    each.add ? writer->add(key, each.index_key) : writer->remove(key);
   });
 }
 
@@ -294,10 +306,10 @@ void appender::put_changed() {
     t_.put(changed, changed_key(number, height), {});
 }
 
-void appender::finish() {
+void appender::finish(std::span<const index_name> building) {
   put_operations();
   put_rows();
-  put_indexes();
+  put_indexes(building);
   put_tables();
   put_changed();
 }
@@ -366,7 +378,8 @@ ledger_head head_of(const sealed_block& x, std::vector<lane_tip> full_cut,
 
 } // namespace ledger_records
 
-result<void> ledger::append(std::span<const ledger_commit> commits) {
+result<void> ledger::append(std::span<const ledger_commit> commits,
+                            std::span<const index_name> building) {
   if (commits.empty()) return {};
   std::vector<bytes> packed;
   packed.reserve(commits.size());
@@ -378,7 +391,7 @@ result<void> ledger::append(std::span<const ledger_commit> commits) {
     appender all(t, genesis_);
     for (std::size_t i = 0; i < commits.size(); ++i)
       all.append(commits[i], packed[i]);
-    all.finish();
+    all.finish(building);
   }));
   return commits.back().handover ? sync() : result<void>();
 }

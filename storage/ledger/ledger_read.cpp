@@ -1,5 +1,5 @@
 #include "storage/ledger/compact_row.hpp"
-#include "storage/ledger/ledger_records.hpp"
+#include "storage/ledger/index_runs.hpp"
 
 #include <algorithm>
 #include <map>
@@ -167,24 +167,6 @@ bytes above(bytes prefix) {
   return prefix;
 }
 
-/// Visits the records from `from` up to `to` (excluded).
-template <class Visit>
-void walk(const transaction& t, database in, const bytes& from, const bytes& to,
-          bool descending, Visit visit) {
-  const auto is_below = [](bytes_view a, bytes_view b) {
-    return std::lexicographical_compare(a.begin(), a.end(), b.begin(), b.end());
-  };
-  cursor at(t, in);
-  if (descending) {
-    for (bool more = at.seek_before(to); more && !is_below(at.key(), from);
-         more = at.previous())
-      if (!visit(at)) return;
-  } else {
-    for (bool more = at.seek(from); more && is_below(at.key(), to); more = at.next())
-      if (!visit(at)) return;
-  }
-}
-
 /// The receipt to which a record in `operations` refers.
 receipt receipt_named(const transaction& t, bytes_view key, bytes_view value) {
   field_reader in{value};
@@ -210,12 +192,35 @@ history_entry read_history(const transaction& t, change_place place) {
   return {place, std::move(change), std::move(receipt), all.time_ms()};
 }
 
-authorship read_authorship(const transaction& t, change_place place) {
-  const auto all = view_execution(t, place.height);
-  const auto found = all.execution_view::change_at(place.index); // erasures keep the author
-  if (found.migration) return found.migration->values;
-  return {all.execution_view::receipt_of(found.position).author, place};
-}
+/// Neighbouring rows were mostly stored together, so it keeps the blocks that it has read last.
+class authorship_reader {
+public:
+  explicit authorship_reader(const transaction& t) : t_(t) {}
+
+  authorship read(change_place place) {
+    constexpr std::size_t max_blocks = 16;
+    auto block = blocks_.find(place.height);
+    if (block == blocks_.end()) {
+      if (blocks_.size() == max_blocks) blocks_.clear();
+      block =
+          blocks_.emplace(place.height, known_block{view_execution(t_, place.height)}).first;
+    }
+    auto& [all, last] = block->second;
+    const auto found = all.execution_view::change_at(place.index); // erasures keep the author
+    if (found.migration) return found.migration->values;
+    if (!last || last->position != found.position)
+      last = all.execution_view::receipt_of(found.position);
+    return {last->author, place};
+  }
+
+private:
+  struct known_block {
+    readable_execution all;
+    std::optional<receipt> last = {};
+  };
+  const transaction& t_;
+  std::map<block_height, known_block> blocks_;
+};
 
 /// Reads the rows of one table as they were after one block.
 class past_reader {
@@ -312,8 +317,8 @@ void walk_rows_of(const transaction& t, std::string_view table, const walk_range
   const auto start = row_key(record->number, {});
   const auto end = range.to.empty() ? above(start) : row_key(record->number, range.to);
   walk(t, ledger_records::rows, row_key(record->number, range.from), end, range.descending,
-       [&](const cursor& at) {
-         return visit(at.key().subspan(start.size()), to_row(*record, at.key(), at.value()));
+       [&](bytes_view key, bytes_view value) {
+         return visit(key.subspan(start.size()), to_row(*record, key, value));
        });
 }
 
@@ -330,14 +335,14 @@ void walk_entries_of(
   auto end = index_start(record->number, index, range.to);
   if (range.to.empty() || range.to.size() > max_stored_index_key_bytes)
     end = above(std::move(end));
-  walk(t, indexes, index_start(record->number, index, range.from), end, range.descending,
-       [&](const cursor& at) {
-         const auto entry = to_index_entry(at.key(), at.value());
-         if (is_below(entry.index_key, range.from)
-             || (!range.to.empty() && !is_below(entry.index_key, range.to)))
-           return true;
-         return visit(entry.index_key, entry.row_key);
-       });
+  walk_index(t, index_start(record->number, index, range.from), end, range.descending,
+             [&](bytes_view key, bytes_view value) {
+               const auto entry = to_index_entry(key, value);
+               if (is_below(entry.index_key, range.from)
+                   || (!range.to.empty() && !is_below(entry.index_key, range.to)))
+                 return true;
+               return visit(entry.index_key, entry.row_key);
+             });
 }
 
 } // namespace
@@ -353,9 +358,9 @@ result<std::unique_ptr<ledger>> ledger::open(const std::filesystem::path& direct
                                              const signing_domain& domain) {
   environment::description about;
   about.store = "ledger";
-  about.databases = {"blocks", "operations", "rows",     "indexes", "tables",
-                     "hidden", "erasing",    "changed",  "epochs",  "usage",
-                     "heads",  "unreadable", "mentions", "versions"};
+  about.databases = {"blocks", "operations", "rows",     "indexes",  "tables",
+                     "hidden", "erasing",    "changed",  "epochs",   "usage",
+                     "heads",  "unreadable", "mentions", "versions", "runs"};
   about.chain = domain.chain;
   TALLYMESH_TRY(auto env, environment::open(directory, std::move(about)));
   std::unique_ptr<ledger> opened(new ledger(std::move(env), domain));
@@ -462,7 +467,8 @@ result<std::vector<receipt>> ledger::receipts(const operation_id& id, std::size_
 }
 
 result<authorship> ledger::authorship_of(change_place place) const {
-  return env_->read([&](const read_transaction& t) { return read_authorship(t, place); });
+  return env_->read(
+      [&](const read_transaction& t) { return authorship_reader(t).read(place); });
 }
 
 result<std::vector<bool>> ledger::executed(const account_id& author,
@@ -575,9 +581,9 @@ result<index_page> ledger::index_scan(std::string_view table, std::uint8_t index
     if (!after.empty() && descending) to = std::min(to, resume_key);
     if (!after.empty() && !descending) from = std::max(from, resume_key);
     std::size_t page_bytes = 0;
-    walk(t, indexes, from, to, descending, [&](const cursor& at) {
-      if (!after.empty() && std::ranges::equal(at.key(), resume_key)) return true;
-      auto entry = to_index_entry(at.key(), at.value());
+    walk_index(t, from, to, descending, [&](bytes_view key, bytes_view value) {
+      if (!after.empty() && std::ranges::equal(key, resume_key)) return true;
+      auto entry = to_index_entry(key, value);
       if (!starts_with(entry.index_key, prefix)) return true;
       if (page.entries.size() == limit || page_bytes > max_bytes) {
         page.next = page.entries.back().place;
@@ -587,7 +593,7 @@ result<index_page> ledger::index_scan(std::string_view table, std::uint8_t index
       entry.row = std::move(*row.row);
       entry.last = row.last;
       entry.created = row.created;
-      put_bytes(entry.place, at.key().subspan(index_prefix_bytes));
+      put_bytes(entry.place, key.subspan(index_prefix_bytes));
       page_bytes += entry.place.size() + entry.row.size();
       page.entries.push_back(std::move(entry));
       return true;
@@ -637,8 +643,8 @@ result<history_page> ledger::table_history(std::string_view table, change_place 
     const auto record = find_table(t, table);
     if (!record) return page;
     std::size_t page_bytes = 0;
-    const auto visit = [&](const cursor& at) {
-      field_reader in{at.key().subspan(sizeof record->number)};
+    const auto visit = [&](bytes_view key, bytes_view) {
+      field_reader in{key.subspan(sizeof record->number)};
       const auto height = in.integer<std::uint64_t>();
       const auto all = view_execution(t, height);
       if (all.time_ms() < since_ms) return false;
@@ -704,12 +710,14 @@ result<void> ledger::add_rows_at(std::string_view table, block_height height, ta
 /// A cursor finds a key near its last one without a search from the root.
 struct ledger_view::memory {
   cursor rows, operations;
+  authorship_reader authors;
   std::map<std::string, std::optional<table_record>, std::less<>> tables{};
   bytes key{}; ///< reused, to save allocations
 };
 
 ledger_view::ledger_view(const read_transaction& at, const ledger_head& genesis)
-    : at_(at), genesis_(genesis), memory_(new memory{{at, rows}, {at, operations}}) {}
+    : at_(at), genesis_(genesis),
+      memory_(new memory{{at, rows}, {at, operations}, authorship_reader(at)}) {}
 
 result<ledger_head> ledger_view::head() const {
   return environment::guarded([&] { return read_head(at_, genesis_); });
@@ -746,7 +754,7 @@ result<bool> ledger_view::executed(const account_id& author, const operation_id&
 }
 
 result<authorship> ledger_view::authorship_of(change_place place) const {
-  return environment::guarded([&] { return read_authorship(at_, place); });
+  return environment::guarded([&] { return memory_->authors.read(place); });
 }
 
 result<std::uint64_t> ledger_view::records(std::string_view table) const {

@@ -15,7 +15,7 @@ namespace tallymesh::storage::ledger_records {
 
 constexpr database blocks = 0, operations = 1, rows = 2, indexes = 3, tables = 4, hidden = 5,
                    erasing = 6, changed = 7, epochs = 8, usage = 9, heads = 10, unreadable = 11,
-                   mentions = 12, versions = 13;
+                   mentions = 12, versions = 13, runs = 14;
 /// The records of a height are neighbours in `blocks`, so that a small block changes few pages.
 enum class block_part : std::uint8_t { execution, finalization, block };
 inline bytes part_key(block_height height, block_part part) {
@@ -69,12 +69,27 @@ bytes version_key(bytes_view row, block_height height);
 
 /// LMDB allows keys of 511 bytes: 3 for table and index, 255 for the row key, and the rest for
 /// the index key. If it is longer, it continues in the value and is not sorted any further.
-constexpr std::size_t index_prefix_bytes = 3;
+constexpr std::size_t max_key_bytes = 511, index_prefix_bytes = 3;
 constexpr std::size_t max_stored_index_key_bytes = limits::max_ordered_index_key_bytes;
 static_assert(index_prefix_bytes + max_stored_index_key_bytes + limits::max_row_key_bytes
-              <= 511);
+              <= max_key_bytes);
 void put_index_start(bytes& out, std::uint16_t table, std::uint8_t index, bytes_view index_key);
 bytes index_start(std::uint16_t table, std::uint8_t index, bytes_view index_key);
+
+/// Calls `visit(key, value)` for the records from `from` up to `to` (excluded), until it
+/// returns false.
+void walk(const transaction& t, database in, bytes_view from, bytes_view to, bool descending,
+          const auto& visit) {
+  cursor at(t, in);
+  if (descending) {
+    for (bool more = at.seek_before(to); more && order_of(at.key(), from) >= 0;
+         more = at.previous())
+      if (!visit(at.key(), at.value())) return;
+  } else {
+    for (bool more = at.seek(from); more && order_of(at.key(), to) < 0; more = at.next())
+      if (!visit(at.key(), at.value())) return;
+  }
+}
 
 /// The blocks that changed a table, in `changed`.
 bytes changed_key(std::uint16_t table, block_height height);

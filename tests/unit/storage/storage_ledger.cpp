@@ -3,6 +3,8 @@
 
 #include "storage_fixture.hpp"
 
+#include <random>
+#include <set>
 #include <thread>
 
 namespace storage_ledger_tests {
@@ -424,6 +426,53 @@ BOOST_AUTO_TEST_CASE(
     BOOST_TEST(history->entries.size() == entries);
     BOOST_TEST((history->next.height == 0) == (entries == 3));
   }
+}
+
+BOOST_AUTO_TEST_CASE(an_index_reads_the_same_before_and_while_its_runs_are_merged) {
+  const temporary_directory home;
+  auto store = open_ledger(home / "ledger");
+  ledger_script script;
+  std::mt19937 random(1);
+  const auto some_key = [&] { return std::to_string(10'000 + random() % 20'000); };
+  const std::vector<index_name> building{{"a.t", 3}, {"a.t", 4}};
+  std::set<std::string> expected;
+  const auto check = [&](const std::string& from, const std::string& to, bool descending) {
+    std::vector<std::string> found;
+    require_ok(store->walk_entries("a.t", 3, {as_bytes(from), as_bytes(to), descending},
+                                   [&](bytes_view key, bytes_view) {
+                                     found.emplace_back(as_text(key));
+                                     return true;
+                                   }));
+    if (descending) std::ranges::reverse(found);
+    BOOST_TEST_REQUIRE(std::equal(found.begin(), found.end(), expected.lower_bound(from),
+                                  to.empty() ? expected.end() : expected.lower_bound(to)));
+  };
+  const auto change_entries = [&](int count) {
+    auto commit = script.next({});
+    for (int i = 0; i < count; ++i) {
+      const auto key = some_key();
+      const bool adds = i % 10 != 0;
+      commit.indexes.push_back({"a.t", 3, raw(key), raw("k"), adds});
+      commit.indexes.push_back({"a.t", 4, raw(some_key()), raw("k"), true});
+      adds ? void(expected.insert(key)) : void(expected.erase(key));
+    }
+    require_ok(store->append({&commit, 1}, building));
+    const auto from = some_key().substr(0, 3);
+    check(from, from + "9", random() % 2 == 0);
+  };
+
+  for (int step = 0; step < 70; ++step) {
+    change_entries(300);
+    BOOST_TEST(*store->merge_runs(building, 1000) == (step >= 64));
+  }
+  store.reset();
+  store = open_ledger(home / "ledger");
+  BOOST_TEST(*store->unmerged_entries() > 0u);
+  check("", "", true);
+  while (*store->merge_runs({}, 3000))
+    change_entries(50);
+  BOOST_TEST(*store->unmerged_entries() == 0u);
+  check("", "", false);
 }
 
 BOOST_AUTO_TEST_CASE(the_changes_of_one_operation_can_be_read) {
