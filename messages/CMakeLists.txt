@@ -17,6 +17,7 @@ add_library(tallymesh_messages STATIC
   protocol/block.cpp
   protocol/epoch.cpp
   protocol/operation.cpp
+  protocol/row_set.cpp
   protocol/signed_item.cpp
   protocol/statement.cpp
   protocol/wire.cpp

@@ -2,6 +2,7 @@
 
 #include "contracts/builtin/erasure.hpp"
 #include "contracts/rows/row.hpp"
+#include "messages/protocol/row_set.hpp"
 #include "storage/record.hpp"
 
 #include <algorithm>
@@ -56,16 +57,23 @@ public:
       if (!has_run) // skipped or deferred
         out_.push_back({subject_of_operation(author_of(operation, batch.lane), operation.id),
                         batch.lane, batch.seq});
-      const bool names_one_row =
+      const auto rows = rows_in(operation);
+      const bool is_plain =
           !is_transaction(operation) && !is_attachment(operation.contract, operation.action);
-      if (names_one_row && has_run && executed->result == outcome::done
-          && executed->changes > 0)
-        continue;
-      add_rows(batch, operation, position, names_one_row);
+      if (is_plain && has_run && has_changed_all(*executed, rows)) continue;
+      add_rows(batch, operation, position, is_plain && rows == 1);
     }
   }
 
 private:
+  /// Storing a row can also change a table of a built-in contract.
+  bool has_changed_all(const receipt& executed, std::size_t rows) const {
+    if (executed.changes < rows || rows == 1) return executed.changes >= rows;
+    const auto own =
+        std::ranges::equal_range(result_.changes, executed.position, {}, &change::position);
+    return std::ranges::adjacent_find(own, std::not_equal_to(), &change::table) == own.end();
+  }
+
   void add_rows(const batch& batch, const operation& operation, std::uint32_t position,
                 bool names_one_row) {
     std::set<std::pair<std::string_view, std::string_view>> changed;
@@ -73,12 +81,11 @@ private:
     for (auto each = std::ranges::lower_bound(changes, position, {}, &change::position);
          each != changes.end() && each->position == position; ++each)
       changed.emplace(each->table, as_text(each->key));
-    for (const auto& step : steps_of(operation)) {
-      const auto row = row_named_by(step, rules_);
-      if (!row || (row->key && changed.contains({row->table, as_text(*row->key)}))) continue;
-      out_.push_back({!row->key       ? subject_of_table(row->table)
-                      : names_one_row ? plain_row_subject(row->table, *row->key)
-                                      : hashed_row_subject(row->table, *row->key),
+    for (const auto& row : rows_named_by(operation, rules_)) {
+      if (row.key && changed.contains({row.table, as_text(*row.key)})) continue;
+      out_.push_back({!row.key        ? subject_of_table(row.table)
+                      : names_one_row ? plain_row_subject(row.table, *row.key)
+                                      : hashed_row_subject(row.table, *row.key),
                       batch.lane, batch.seq});
     }
   }

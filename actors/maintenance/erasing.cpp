@@ -114,13 +114,13 @@ private:
   }
 
   bool names_such_a_row(const batch& batch, const operation& operation) const {
-    return std::ranges::any_of(steps_of(operation), [&](const operation_step& step) {
-      const auto row = contract_executor::row_named_by(step, *rules_);
-      const auto at = row && row->key ? orders_.find({row->table, *row->key}) : orders_.end();
-      return at != orders_.end()
-             && moments_.at(at->second.height).is_before(at->second, batch, operation)
-             && !runs_after(at->second, batch, operation);
-    });
+    return std::ranges::any_of(
+        contract_executor::rows_named_by(operation, *rules_), [&](const auto& row) {
+          const auto at = row.key ? orders_.find({row.table, *row.key}) : orders_.end();
+          return at != orders_.end()
+                 && moments_.at(at->second.height).is_before(at->second, batch, operation)
+                 && !runs_after(at->second, batch, operation);
+        });
   }
 
   /// A deferred operation still needs its arguments. It loses them when it is refused (S33.8).

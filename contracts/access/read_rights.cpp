@@ -99,7 +99,8 @@ bool read_rights::may_read_arguments(const operation& executed, const receipt& r
                                      bool sees_all_changes) const {
   if (result.author == reader.id()) return true;
   // Only then the changes have all that the arguments have.
-  return executed.action == "store" && !map_view(executed.arguments).has("expect")
+  return executed.action == "store" && map_view(executed.arguments).has("row")
+         && !map_view(executed.arguments).has("expect")
          && !map_view(executed.arguments).has("add") && result.result == outcome::done
          && result.changes > 0 && sees_all_changes;
 }

@@ -20,7 +20,7 @@ T* member_as(value_map& map, std::string_view name) {
 
 struct argument_finder {
   std::vector<argument> found;
-  std::size_t step = 0;
+  std::size_t step = 0, set_row = 0;
 
   void add_step(const contract* declared, std::string_view action_name, value_map& arguments) {
     if (declared == nullptr) return;
@@ -47,6 +47,9 @@ struct argument_finder {
     const auto* name = member_as<std::string>(arguments, "table");
     const auto* to = name ? declared.find_table(*name) : nullptr;
     if (to == nullptr || to->encrypted.empty()) return;
+    if (auto* rows = member_as<value_list>(arguments, is_store ? "rows" : "keys"))
+      return add_set(*to, member_as<value_list>(arguments, "fields"), *rows,
+                     member_as<value_list>(arguments, "expect"));
     auto* row = is_store ? member_as<value_map>(arguments, "row") : nullptr;
     const auto* values = is_store ? nullptr : member_as<value_list>(arguments, "key");
     if (row == nullptr && values == nullptr) return;
@@ -56,13 +59,40 @@ struct argument_finder {
     add_fields(*to, *key, "row", row);
   }
 
+  /// `fields`: null for keys.
+  void add_set(const table& to, const value_list* fields, value_list& rows,
+               value_list* conditions) {
+    std::vector<given_field> row;
+    std::vector<const encrypted_field*> columns;
+    for (const auto& name : fields ? std::span(*fields) : std::span<const value>()) {
+      if (!name.as<std::string>()) return;
+      row.push_back({*name.as<std::string>(), {}});
+      columns.push_back(to.find_encrypted(row.back().name));
+    }
+    for (std::size_t i = 0; i < rows.size(); ++i) {
+      auto* values = rows[i].as<value_list>();
+      if (values == nullptr || (fields && values->size() != row.size())) continue;
+      for (std::size_t k = 0; k < row.size(); ++k)
+        row[k].content = (*values)[k];
+      const auto key = fields ? key_of(to, given_row(row)) : key_of(to, *values);
+      if (!key) continue;
+      set_row = i + 1;
+      if (conditions && i < conditions->size())
+        add_fields(to, *key, "expect", (*conditions)[i].as<value_map>());
+      for (std::size_t k = 0; k < row.size(); ++k)
+        if (auto& given = (*values)[k]; columns[k] && !given.is_null())
+          found.push_back({&to, columns[k], *key, &given, "row",
+                           to.fields[columns[k]->number].name, step, set_row, k + 1});
+    }
+  }
+
   void add_fields(const table& to, const bytes& key, std::string_view member,
                   value_map* fields) {
     if (fields == nullptr) return;
     for (const auto& column : to.encrypted) {
       const auto& name = to.fields[column.number].name;
       if (auto* given = member_of(*fields, name); given && !given->is_null())
-        found.push_back({&to, &column, key, given, member, name, step});
+        found.push_back({&to, &column, key, given, member, name, step, set_row});
     }
   }
 };
@@ -97,6 +127,11 @@ const bytes* argument::ciphertext() const {
 }
 
 std::string argument::pointer() const {
+  if (set_column > 0)
+    return "/arguments/rows/" + std::to_string(set_row - 1) + "/"
+           + std::to_string(set_column - 1);
+  if (set_row > 0)
+    return "/arguments/expect/" + std::to_string(set_row - 1) + "/" + std::string(name);
   return (step > 0 ? "/steps/" + std::to_string(step - 1) : "") + "/arguments/"
          + (member.empty() ? "" : std::string(member) + "/") + std::string(name);
 }

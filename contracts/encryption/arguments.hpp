@@ -15,7 +15,8 @@ struct argument {
   value* content;          ///< clear, or a ciphertext; never null
   std::string_view member; ///< "row" or "expect"; empty for a parameter
   std::string_view name;
-  std::size_t step = 0; ///< of a transaction, from 1
+  std::size_t step = 0;                    ///< of a transaction, from 1
+  std::size_t set_row = 0, set_column = 0; ///< in a row set, from 1; no column in "expect"
 
   const field& type() const { return table->fields[column->number]; }
   place place_on(const digest& chain) const {

@@ -85,14 +85,9 @@ template <class T>
 result<subject, refusal> subject_of(const contract& contract, map_view arguments,
                                     std::string_view first) {
   map_view::cursor next(arguments);
-  const auto take = [&](std::string_view name) {
-    if (next.at() == nullptr || next.at()->name != name) return bytes_view();
-    const auto encoded = next.at()->encoded;
-    next.next();
-    return encoded;
-  };
-  const auto added = first == "row" ? take("add") : bytes_view();
-  const auto expected = take("expect"), content = take(first), table = take("table");
+  const auto added = first == "row" ? next.take("add") : bytes_view();
+  const auto expected = next.take("expect"), content = next.take(first),
+             table = next.take("table");
   if (content.empty() || table.empty() || next.at() != nullptr)
     return refuse(outcome::malformed_arguments, "");
   if (!holds<T>(content)) return refuse(outcome::malformed_arguments, first);
@@ -215,14 +210,33 @@ result<void, refusal> add_numbers(transaction& tx, const table& table, bytes_vie
   return {};
 }
 
+result<void, refusal> check_may_store(transaction& tx, const table& table,
+                                      const value_map& owners) {
+  TALLYMESH_CHECK(tx.charge_rights(table.storers));
+  if (may_store(table, acting(tx.facts()), owners)) return {};
+  return refuse(outcome::forbidden, table.name);
+}
+
+/// Others could find hidden values by trying, since `no_change` would mean a correct guess.
+result<transaction::same_values, refusal> rule_for_same_values(transaction& tx,
+                                                               const table& table,
+                                                               given_row row,
+                                                               const value_map& owners) {
+  using enum transaction::same_values;
+  const auto actor = acting(tx.facts());
+  TALLYMESH_CHECK(tx.charge_rights(table.readers));
+  TALLYMESH_CHECK(tx.charge_hiding(table, 1));
+  return may_read(table, actor, owners) && !first_hidden(table, row, actor, owners)
+             ? keep
+             : write_again;
+}
+
 result<value, refusal> store_row(transaction& tx, const contract& contract, map_view given) {
   TALLYMESH_TRY(const auto about, subject_of<value_map>(contract, given, "row"));
   const auto& table = about.where;
   const map_view encoded_row(entries_of(about.content));
   const auto owners = owners_among(table, encoded_row);
-  const auto actor = acting(tx.facts());
-  TALLYMESH_CHECK(tx.charge_rights(table.storers));
-  if (!may_store(table, actor, owners)) return refuse(outcome::forbidden, table.name);
+  TALLYMESH_CHECK(check_may_store(tx, table, owners));
   value decoded; // most rows are used as they are encoded
   if (!about.added.empty() || !table.aliases.empty()) {
     TALLYMESH_TRY(decoded, decode_argument(about.content, "row"));
@@ -241,21 +255,15 @@ result<value, refusal> store_row(transaction& tx, const contract& contract, map_
       return refuse(outcome::wrong_type, table.fields[each.number].name);
   if (!about.expected.empty())
     TALLYMESH_CHECK(check_expected(tx, table, about.expected, row, owners));
-  TALLYMESH_CHECK(tx.charge_rights(table.readers));
-  TALLYMESH_CHECK(tx.charge_hiding(table, 1));
-  // Others could find hidden values by trying, since `no_change` would mean a correct guess.
-  const bool sees_all =
-      may_read(table, actor, owners) && !first_hidden(table, row, actor, owners);
-  using enum transaction::same_values;
-  TALLYMESH_TRY(const auto written, tx.put(table, row, sees_all ? keep : write_again));
+  TALLYMESH_TRY(const auto if_same, rule_for_same_values(tx, table, row, owners));
+  TALLYMESH_TRY(const auto written, tx.put(table, row, if_same));
   // This is an outcome for an operation, but not a refusal for a calling contract.
   if (!written && tx.facts().caller.empty()) return refuse(outcome::no_change, "");
   return value();
 }
 
-result<value, refusal> delete_row(transaction& tx, const contract& contract, map_view given) {
-  TALLYMESH_TRY(const auto about, subject_of<value_list>(contract, given, "key"));
-  const auto& [table, encoded_key, expected, added] = about;
+result<void, refusal> delete_key(transaction& tx, const table& table, bytes_view encoded_key,
+                                 bytes_view expected) {
   TALLYMESH_TRY(const auto decoded_key, decode_argument(encoded_key, "key"));
   const auto& key = *decoded_key.as<value_list>();
   const auto owners = owners_in(table, key);
@@ -263,9 +271,119 @@ result<value, refusal> delete_row(transaction& tx, const contract& contract, map
   if (!may_delete(table, acting(tx.facts()), owners))
     return refuse(outcome::forbidden, table.name);
   if (!expected.empty()) TALLYMESH_CHECK(check_expected(tx, table, expected, key, owners));
-  TALLYMESH_CHECK(tx.remove(table, key));
+  return tx.remove(table, key);
+}
+
+result<value, refusal> delete_row(transaction& tx, const contract& contract, map_view given) {
+  TALLYMESH_TRY(const auto about, subject_of<value_list>(contract, given, "key"));
+  TALLYMESH_CHECK(delete_key(tx, about.where, about.content, about.expected));
   return value();
 }
+
+/// Writes the rows of a set. Names are resolved once, and rights once for each run of rows with
+/// the same owners.
+class set_writer {
+public:
+  set_writer(transaction& tx, const table& table, const row_set& set)
+      : tx_(tx), table_(table), set_(set) {}
+
+  result<value, refusal> run() {
+    TALLYMESH_CHECK(sort_fields());
+    value returned;
+    for (std::size_t i = 0; i < set_.rows.size(); ++i) {
+      const auto step = static_cast<std::uint16_t>(i + 1);
+      const auto before = tx_.mark();
+      tx_.defer_constraints(step);
+      auto done = write(i);
+      if (!set_.is_atomic)
+        if (auto related = tx_.check_deferred(); done) done = std::move(related);
+      if (done) continue;
+      const auto& cause = done.error();
+      if (set_.is_atomic || cause.why == outcome::out_of_gas || cause.why == outcome::block_full
+          || tx_.refusal_by_erasure())
+        return refusal{cause.why, cause.detail, step};
+      tx_.rewind(before);
+      TALLYMESH_CHECK(tx_.charge(prices.operation));
+      add_refused_row(returned, step, to_string(cause.why), cause.detail);
+    }
+    if (tx_.changes() == 0 && returned.is_null()) return refuse(outcome::no_change, "");
+    return returned;
+  }
+
+private:
+  result<void, refusal> sort_fields() {
+    TALLYMESH_CHECK(tx_.charge(prices.visited * set_.fields.size()));
+    std::vector<std::pair<std::string_view, std::size_t>> names;
+    for (const auto name : set_.fields) {
+      const auto* declared =
+          table_.aliases.contains(name) ? table_.find_renamed(name) : table_.find_field(name);
+      if (declared == nullptr) return refuse(outcome::unknown_field, name);
+      names.emplace_back(declared->name, names.size());
+    }
+    std::ranges::sort(names);
+    places_.resize(names.size());
+    for (const auto& [name, column] : names) {
+      places_[column] = row_.size();
+      row_.push_back({name, {}});
+    }
+    return in_order(row_) ? result<void, refusal>()
+                          : refuse(outcome::malformed_arguments, "fields");
+  }
+
+  result<void, refusal> write(std::size_t index) {
+    const auto encoded = set_.rows[index], expected = set_.condition_of(index);
+    if (holds<value_map>(encoded)) return refusal_by_gateway(map_view(entries_of(encoded)));
+    if (set_.fields.empty()) return delete_key(tx_, table_, encoded, expected);
+    auto rest = content_of(encoded);
+    for (const auto place : places_)
+      row_[place].content = given_value::from_encoding(take_value(rest));
+    const given_row row = row_;
+    if (auto owners = owners_of_row(); !if_same_ || owners != owners_) {
+      TALLYMESH_CHECK(check_may_store(tx_, table_, owners));
+      TALLYMESH_TRY(if_same_, rule_for_same_values(tx_, table_, row, owners));
+      owners_ = std::move(owners);
+    }
+    if (!expected.empty()) TALLYMESH_CHECK(check_expected(tx_, table_, expected, row, owners_));
+    TALLYMESH_CHECK(tx_.put(table_, row, *if_same_));
+    return {};
+  }
+
+  /// node_in takes only texts and integers.
+  value_map owners_of_row() const {
+    value_map owners;
+    for (const auto number : std::span(table_.key).first(table_.owner_fields)) {
+      const auto& name = table_.fields[number].name;
+      const auto* owner = find_given(row_, name);
+      if (owner == nullptr) continue;
+      if (const auto* text = owner->as<std::string_view>())
+        put(owners, name, std::string(*text));
+      if (const auto* code = owner->as<std::int64_t>()) put(owners, name, *code);
+    }
+    return owners;
+  }
+
+  /// Only for the reasons that a gateway can have.
+  static refusal refusal_by_gateway(map_view refused) {
+    using enum outcome;
+    const auto text_named = [&](std::string_view name) {
+      const auto found = refused.find(name);
+      return holds<std::string>(found) ? as_text(content_of(found)) : "";
+    };
+    const auto name = text_named("result"), detail = text_named("detail");
+    for (const auto why :
+         {unknown_field, missing_field, wrong_type, out_of_range, key_too_long})
+      if (name == to_string(why)) return refuse(why, detail);
+    return refuse(malformed_arguments, detail);
+  }
+
+  transaction& tx_;
+  const table& table_;
+  const row_set& set_;
+  std::vector<given_field> row_;    ///< sorted by name
+  std::vector<std::size_t> places_; ///< in `row_`, for each field of the set
+  value_map owners_;                ///< of the last row that the author may store
+  std::optional<transaction::same_values> if_same_;
+};
 
 /// For checking the elements and members of a parameter, before that work is done.
 result<void, refusal> charge_nested(transaction& tx, const field& type, const value* argument) {
@@ -309,13 +427,23 @@ result<value, refusal> engine::perform(transaction& tx, std::string_view contrac
   TALLYMESH_CHECK(tx.charge(decoding_gas(encoding, true)));
   if (contract_name != "mesh")
     tx.defer_constraints(); // an activation needs each answer at once
-  auto returned = contract_name.empty() && action_name == transaction_action
+  const auto set = row_set_of(action_name, arguments);
+  auto returned = set ? perform_set(tx, contract_name, *set)
+                  : contract_name.empty() && action_name == transaction_action
                       ? perform_steps(tx, arguments)
                       : perform_step(tx, contract_name, action_name, arguments);
   if (!returned) return returned;
   TALLYMESH_CHECK(tx.check_deferred());
   TALLYMESH_CHECK(tx.charge_result(*returned));
   return returned;
+}
+
+result<value, refusal> engine::perform_set(transaction& tx, std::string_view contract_name,
+                                           const row_set& set) {
+  TALLYMESH_TRY(const auto* entry, enter(tx, contract_name));
+  const auto* table = entry->declared.find_table(set.table);
+  if (table == nullptr) return refuse(outcome::unknown_table, set.table);
+  return set_writer(tx, *table, set).run();
 }
 
 result<value, refusal> engine::perform_steps(transaction& tx, const encoded_map& arguments) {

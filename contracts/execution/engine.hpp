@@ -5,6 +5,7 @@
 
 #include "contracts/execution/transaction.hpp"
 #include "contracts/lua/program.hpp"
+#include "messages/protocol/row_set.hpp"
 
 namespace tallymesh::contracts {
 
@@ -24,7 +25,7 @@ public:
 
   /// Performs an operation on behalf of `tx.facts()`, and returns what a Lua action returned.
   /// If it refuses, the caller must rewind the transaction. With an empty contract and
-  /// transaction_action, it performs all steps.
+  /// transaction_action, it performs all steps. A set returns its refused rows.
   result<value, refusal> perform(transaction& tx, std::string_view contract_name,
                                  std::string_view action_name, const encoded_map& arguments);
   /// The same for an action that a contract calls.
@@ -40,6 +41,8 @@ public:
                                          std::uint64_t& gas_left) override;
 
 private:
+  result<value, refusal> perform_set(transaction& tx, std::string_view contract_name,
+                                     const row_set& set);
   result<value, refusal> perform_steps(transaction& tx, const encoded_map& arguments);
   result<value, refusal> perform_step(transaction& tx, std::string_view contract_name,
                                       std::string_view action_name,

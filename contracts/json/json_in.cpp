@@ -5,6 +5,7 @@
 #include "contracts/rows/row.hpp"
 #include "messages/base/json_keys.hpp"
 #include "messages/encoding/encoding.hpp"
+#include "messages/protocol/row_set.hpp"
 
 #include <algorithm>
 #include <array>
@@ -305,6 +306,11 @@ public:
     return make_error(errc::malformed, "an operation needs \"" + name + "\"");
   }
 
+  bool is_set() const {
+    return out_.action == "store" ? arguments_->contains("rows")
+                                  : out_.action == "delete" && arguments_->contains("keys");
+  }
+
   // After read_arguments.
   value_map& arguments() { return typed_; }
   const contracts::contract& contract() const { return *contract_; }
@@ -314,6 +320,7 @@ public:
     if (contract_ == nullptr)
       return make_refusal(outcome::unknown_contract,
                           "there is no contract " + in_quotes(out_.contract));
+    if (is_set()) return read_set();
     if (out_.action == "store") return read_store();
     if (out_.action == "delete") return read_delete();
     if (out_.action == "erase") return read_erase();
@@ -400,11 +407,11 @@ private:
         table = &member.value();
       else if (name == "expect" && (out_.action == "store" || out_.action == "delete"))
         expect_ = &member.value();
-      else if (name == "add" && out_.action == "store")
+      else if (name == "add" && out_.action == "store" && !is_set())
         add_ = &member.value();
       else if (at != others.end())
         *at->second = &member.value();
-      else
+      else if (!is_set() || (name != "atomic" && name != "independent"))
         return make_refusal(outcome::malformed_arguments,
                             expected() + ", not " + in_quotes(name));
     }
@@ -424,28 +431,32 @@ private:
     return {};
   }
 
-  /// An empty text stays a text, because it must be equal to what is stored.
   result<void> read_expect(const value_map& row) {
-    if (expect_ == nullptr || expect_->is_null()) return {};
+    TALLYMESH_TRY(auto condition, typed_condition(expect_, row));
+    if (!condition.is_null()) put(typed_, "expect", std::move(condition));
+    return {};
+  }
+
+  /// An empty text stays a text, because it must be equal to what is stored.
+  result<value> typed_condition(const json::value* expect, const value_map& row) const {
+    if (expect == nullptr || expect->is_null()) return value();
     TALLYMESH_CHECK(check_right(table_->readers, "use expect, which needs the right to read",
                                 table_->name, &row));
-    if (*expect_ == "absent" || *expect_ == "present") {
-      put(typed_, "expect", std::string(expect_->get_string()));
-      return {};
-    }
-    if (!expect_->is_object())
+    if (const auto* word = expect->if_string();
+        word && (*word == "absent" || *word == "present"))
+      return value(std::string(*word));
+    if (!expect->is_object())
       return make_refusal(
           outcome::malformed_arguments,
           R"("expect" must be an object with old values, "absent" or "present")");
     value_map values;
-    if (const auto typed = typed_fields(*table_, expect_->get_object(), false, values); !typed)
+    if (const auto typed = typed_fields(*table_, expect->get_object(), false, values); !typed)
       return within("expect", typed.error());
     for (const auto& [number, readers] : table_->hidden)
       if (const auto& name = table_->fields[number].name; find(values, name) != nullptr)
         TALLYMESH_CHECK(check_right(readers, "expect a value of the hidden field",
                                     table_->name + "." + name, &row));
-    put(typed_, "expect", std::move(values));
-    return {};
+    return value(std::move(values));
   }
 
   result<void> read_add(const value_map& row) {
@@ -500,6 +511,129 @@ private:
     put(typed_, "row", std::move(row));
     put(typed_, "table", table_->name);
     return {};
+  }
+
+  result<void> read_set() {
+    const bool is_store = out_.action == "store";
+    const json::value *fields = nullptr, *input = nullptr;
+    TALLYMESH_CHECK(is_store ? read_table({{"fields", &fields}, {"rows", &input}})
+                             : read_table({{"keys", &input}}));
+    TALLYMESH_CHECK(check_set_right(nullptr));
+    const auto* rows = input->if_array();
+    if (!rows || rows->empty() || rows->size() > max_set_rows)
+      return make_refusal(outcome::malformed_arguments,
+                          "a set must be an array of 1 to 1000 rows or keys");
+    if (expect_ && !expect_->is_null() && *expect_ != "absent" && *expect_ != "present"
+        && !(expect_->is_array() && expect_->get_array().size() == rows->size()))
+      return make_refusal(
+          outcome::malformed_arguments,
+          R"("expect" must be "absent", "present", or an array with a condition for each row)");
+    TALLYMESH_TRY(const bool is_atomic, read_flag("atomic", true));
+    TALLYMESH_CHECK(read_flag("independent", !is_atomic));
+    TALLYMESH_CHECK(read_columns(fields));
+    put(typed_, "table", table_->name);
+    // A signing client must find all clear values, and would miss those of an invalid row.
+    return read_set_rows(*rows,
+                         is_atomic || (rules_.is_before_signing && !table_->encrypted.empty()));
+  }
+
+  result<void> check_set_right(const value_map* owners) const {
+    return out_.action == "store"
+               ? check_right(table_->storers, "store into", table_->name, owners)
+               : check_right(table_->deleters, "delete from", table_->name, owners);
+  }
+
+  result<bool> read_flag(const char* name, bool otherwise) {
+    const auto* given = arguments_->if_contains(name);
+    if (given && !given->is_bool() && !given->is_null())
+      return make_refusal(outcome::malformed_arguments,
+                          in_quotes(name) + " must be true or false");
+    const bool flag = given && given->is_bool() ? given->get_bool() : otherwise;
+    put(typed_, name, flag);
+    return flag;
+  }
+
+  /// `names`: null for the fields of the key.
+  result<void> read_columns(const json::value* names) {
+    if (names == nullptr) {
+      for (const auto number : table_->key) {
+        key_columns_.push_back(columns_.size());
+        columns_.push_back(&table_->fields[number]);
+      }
+      return {};
+    }
+    if (!names->is_array() || !std::ranges::all_of(names->get_array(), &json::value::is_string))
+      return make_refusal(outcome::malformed_arguments, "\"fields\" must be an array of names");
+    value_list given;
+    for (const auto& name : names->get_array()) {
+      TALLYMESH_TRY(const auto* field, written_field(*table_, name.get_string()));
+      if (std::ranges::count(columns_, field) > 0)
+        return make_refusal(outcome::malformed_arguments, name_of(*field) + " is given twice");
+      columns_.push_back(field);
+      given.emplace_back(std::string(name.get_string()));
+    }
+    for (const auto number : table_->key) {
+      const auto& name = table_->fields[number].name;
+      key_columns_.push_back(std::ranges::find(given, value(name)) - given.begin());
+      if (key_columns_.back() == given.size())
+        return bad_key(refuse(outcome::missing_field, name));
+    }
+    put(typed_, "fields", std::move(given));
+    return {};
+  }
+
+  result<void> read_set_rows(const json::array& input, bool needs_all) {
+    const auto* own_conditions = expect_ ? expect_->if_array() : nullptr;
+    value_list rows(input.size()), conditions(input.size());
+    for (std::size_t i = 0, invalid = 0; i < rows.size(); ++i) {
+      auto& row = rows[i].data.emplace<value_list>();
+      auto condition =
+          read_set_row(input[i], own_conditions ? &(*own_conditions)[i] : expect_, row);
+      // A refusal takes more space than a short row. A missing right must reach the audit log.
+      if (!condition
+          && (needs_all || ++invalid > std::max<std::size_t>(10, rows.size() / 10)
+              || condition.error().code == errc::forbidden))
+        return within("row " + std::to_string(i + 1), condition.error());
+      if (condition) {
+        conditions[i] = std::move(*condition);
+        continue;
+      }
+      const bool names_field =
+          row.size() < columns_.size()
+          && condition.error().name() != to_string(outcome::malformed_arguments);
+      rows[i] = value_map{{"detail", names_field ? columns_[row.size()]->name : table_->name},
+                          {"result", std::string(condition.error().name())}};
+    }
+    put(typed_, out_.action == "store" ? "rows" : "keys", std::move(rows));
+    if (own_conditions) put(typed_, "expect", std::move(conditions));
+    if (expect_ && expect_->is_string())
+      put(typed_, "expect", std::string(expect_->get_string()));
+    return {};
+  }
+
+  /// Returns its condition. After an error, `row` has the values before the wrong one.
+  result<value> read_set_row(const json::value& input, const json::value* expect,
+                             value_list& row) const {
+    if (!input.is_array() || input.get_array().size() != columns_.size())
+      return make_refusal(outcome::malformed_arguments, "expected an array of "
+                                                            + std::to_string(columns_.size())
+                                                            + " values");
+    row.reserve(columns_.size());
+    for (const auto& each : input.get_array()) {
+      value typed;
+      TALLYMESH_CHECK(typed_json(*columns_[row.size()], each, rules_.blank_is_missing, typed));
+      row.push_back(std::move(typed));
+    }
+    boost::container::small_vector<given_field, 8> key;
+    value_map owners;
+    for (const auto column : key_columns_) {
+      if (key.size() < table_->owner_fields) put(owners, columns_[column]->name, row[column]);
+      key.push_back({columns_[column]->name, row[column]});
+    }
+    if (const auto whole = key_of(*table_, given_row(key.data(), key.size())); !whole)
+      return bad_key(whole.error());
+    TALLYMESH_CHECK(check_set_right(&owners));
+    return typed_condition(expect, owners);
   }
 
   result<void> read_delete() {
@@ -595,6 +729,8 @@ private:
   const json::value *expect_ = nullptr, *add_ = nullptr;
   const contracts::contract* contract_ = nullptr;
   const contracts::table* table_ = nullptr;
+  std::vector<const contracts::field*> columns_; ///< of a set
+  std::vector<std::size_t> key_columns_;         ///< in the order of the key
 };
 
 /// Reads the members of one operation. Stops at the first error.
@@ -627,7 +763,7 @@ private:
     const auto id = text ? operation_id::from_hex(std::string_view(*text)) : std::nullopt;
     if (!id)
       return make_error(errc::malformed,
-                        "\"id\" must have 32 hexadecimal characters (16 bytes)");
+                        "\"id\" must have 32 hexadecimal characters, or be a UUID");
     out_.id = *id;
     client_id_ = id;
     return {};
@@ -701,6 +837,9 @@ private:
     if (step.contract == "mesh")
       return make_refusal(outcome::forbidden,
                           "actions of the contract mesh cannot be part of a transaction");
+    if (reader.is_set())
+      return make_refusal(outcome::malformed_arguments,
+                          "a set of rows cannot be a step; give each row a step of its own");
     TALLYMESH_CHECK(read_arguments(reader));
     steps.push_back(make_step(std::move(step.contract), std::move(step.action),
                               std::move(reader.arguments())));
@@ -803,7 +942,8 @@ checked_operation check_members(const reading_rules& rules, const json::object& 
   auto& content = *checked.content;
   if (auto valid = draft(rules, checked).read(members); !valid)
     checked.content = std::move(valid).error();
-  else if (can_be_too_large && encoded_size(content) > limits::max_operation_bytes)
+  else if ((can_be_too_large || is_row_set(content))
+           && encoded_size(content) > limits::max_operation_bytes)
     checked.content = oversized();
   else if (!checked.client_id)
     content.id = make_operation_id(rules.now_ms);

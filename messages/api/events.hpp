@@ -16,10 +16,12 @@ struct change_event {
   std::int64_t time_ms = 0;
   std::optional<api::migration> migration;
   std::optional<earlier_form> before_form, after_form;
+  /// True if the changes of this operation need not be applied together, as in a load
+  std::optional<bool> independent;
 };
 BOOST_DESCRIBE_STRUCT(change_event, (),
                       (table, key, action, before, after, erased, author, operation, time_ms,
-                       migration, before_form, after_form))
+                       migration, before_form, after_form, independent))
 
 /// Remove your copies of this row.
 struct erase_event {

@@ -23,11 +23,15 @@ BOOST_DESCRIBE_STRUCT(step, (), (contract, action, arguments))
 
 /// Has either contract, action and arguments, or steps.
 struct operation {
-  /// Chosen by the client. An operation that is sent again with the same id is executed once
-  std::optional<hex<16>> id;
+  /// Chosen by the client. An operation that is sent again with the same id is executed once.
+  /// 32 hexadecimal characters or a UUID; ids that begin with the time (UUID version 7) are
+  /// fastest
+  std::optional<std::string> id;
   std::optional<std::string> contract, action;
   /// store: table, row and perhaps expect. delete: table, key and perhaps expect. erase: table,
-  /// key and reason. distribute: table, key and to. Other actions: their parameters
+  /// key and reason. distribute: table, key and to. Other actions: their parameters. A set of
+  /// up to 1,000 rows has fields and rows instead of row, or keys instead of key, and perhaps
+  /// atomic and independent
   std::optional<row_fields> arguments;
   /// A transaction: up to 1,000 steps take effect in their order, all of them or none
   std::optional<dynamic<std::vector<step>>> steps;
@@ -57,7 +61,8 @@ struct receipt {
   std::string result;         ///< done, no_change, refused_by_contract, ...
   bool ok = false;            ///< False if it was refused when it was executed
   std::string detail;         ///< The contract's own code, or the field concerned
-  /// The step of a transaction that was refused, from 1
+  /// The step of a transaction, or the row of a set, that was refused, from 1. For a set that
+  /// is not atomic it is the first such row; the result is then rows_refused
   std::optional<std::uint64_t> step;
   std::string description; ///< Of the result, for people
   std::uint64_t changes = 0, gas = 0;

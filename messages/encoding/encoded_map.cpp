@@ -147,6 +147,13 @@ void map_view::cursor::next() {
   rest_ = {in.at, in.end};
 }
 
+bytes_view map_view::cursor::take(std::string_view name) {
+  if (ended_ || item_.name != name) return {};
+  const auto encoded = item_.encoded;
+  next();
+  return encoded;
+}
+
 bytes_view map_view::find(std::string_view name) const {
   for (cursor walk(*this); walk.at() != nullptr; walk.next())
     if (walk.at()->name == name) return walk.at()->encoded;

@@ -93,6 +93,8 @@ public:
     /// Null after the last one.
     const item* at() const { return ended_ ? nullptr : &item_; }
     void next();
+    /// The value of the current entry if it has this name, and then moves on; otherwise empty.
+    bytes_view take(std::string_view name);
 
   private:
     std::uint32_t left_;

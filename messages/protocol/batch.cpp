@@ -1,6 +1,7 @@
 #include "messages/protocol/batch.hpp"
 
 #include "messages/encoding/encoding_archive.hpp"
+#include "messages/protocol/row_set.hpp"
 
 namespace tallymesh {
 
@@ -15,11 +16,13 @@ account_id author_of(const operation& operation, node_index lane) {
 }
 
 batch_header sealed_batch::header() const {
-  std::size_t signatures = 0;
-  for (const auto& each : content.operations)
+  std::size_t signatures = 0, more_rows = 0;
+  for (const auto& each : content.operations) {
     signatures += each.signatures();
+    more_rows += rows_in(each) - 1;
+  }
   return {tip(),     content.parent, full_bytes, content.operations.size(),
-          signed_by, content.epoch,  signatures};
+          signed_by, content.epoch,  signatures, more_rows};
 }
 
 std::size_t id_hash::operator()(const operation_id& id, const account_id& author) const {

@@ -75,6 +75,7 @@ struct batch_header {
   signature signed_by; ///< of the lane's owner; needed as evidence (S18)
   std::uint32_t epoch = 0;
   std::size_t signatures = 0; ///< of authors and origin signatures, which execution may verify
+  std::size_t more_rows = 0;  ///< of sets, after the first of each
   auto operator<=>(const batch_header&) const = default;
 };
 

@@ -6,6 +6,12 @@
 namespace tallymesh {
 
 std::optional<operation_id> operation_id::from_hex(std::string_view text) {
+  if (text.size() == 36 && text[8] == '-' && text[13] == '-' && text[18] == '-'
+      && text[23] == '-') {
+    std::string digits(text);
+    std::erase(digits, '-');
+    return from_hex(digits);
+  }
   const auto raw = tallymesh::from_hex(text);
   operation_id id;
   if (!raw || raw->size() != id.raw.size()) return std::nullopt;

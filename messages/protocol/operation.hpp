@@ -18,6 +18,7 @@ namespace tallymesh {
 struct operation_id {
   std::array<std::uint8_t, 16> raw{};
   std::string hex() const { return to_hex(raw); }
+  /// Also with the hyphens of a UUID.
   static std::optional<operation_id> from_hex(std::string_view text);
   template <class Archive>
   void serialize(Archive& a) {
@@ -69,7 +70,8 @@ struct operation {
   std::string
       action; ///< an action of the contract, or "store", "delete", "erase", "distribute"
   /// store: {"table": text, "row": map}; delete: {"table": text, "key": list of values};
-  /// both can have "expect": a map, "absent" or "present"; a store also "add": a map of numbers
+  /// both can have "expect": a map, "absent" or "present"; a store also "add": a map of
+  /// numbers. For many rows, see row_set.hpp.
   encoded_map arguments;
   std::string author;              ///< an account, without its node
   std::int64_t valid_until_ms = 0; ///< last valid block time, milliseconds since 1970

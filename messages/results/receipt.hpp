@@ -93,7 +93,7 @@ struct receipt {
   effect_counts effects;
   std::vector<event> events;
   std::optional<digest> events_erased; ///< digest of the events, if they were erased
-  std::uint16_t step = 0;       ///< of a transaction: the one that was refused, from 1; 0: none
+  std::uint16_t step = 0;       ///< the first refused step or row of a set, from 1; 0: none
   std::string author_node = {}; ///< the name of author.home; empty if there is no such node
   /// The key of the author's account, if the operation had a valid signature by it.
   std::optional<public_key> author_key = {};

@@ -174,7 +174,7 @@ mesh_test(wrong_clock 120)
 mesh_test(bench 300)
 add_dependencies(tests_end_to_end tally_lab)
 
-foreach(name audit responses)
+foreach(name audit responses sets)
   add_test(NAME end_to_end_${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py $<TARGET_FILE_DIR:tallyd>)
   set_tests_properties(end_to_end_${name} PROPERTIES LABELS end_to_end TIMEOUT 240)
 endforeach()

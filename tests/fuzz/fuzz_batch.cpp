@@ -1,4 +1,5 @@
 // Decoding the body of a batch.
+#include "messages/protocol/row_set.hpp"
 #include "tests/fuzz/fuzz_input.hpp"
 
 #include <numeric>
@@ -11,6 +12,9 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     fuzzing::require_same(encode(batch), {data, size});
     TALLYMESH_INVARIANT(batch.seq > 0 && batch.lane < limits::max_members);
     TALLYMESH_INVARIANT(!batch.operations.empty());
+    for (const auto& each : batch.operations)
+      if (const auto set = row_set_of(each.action, each.arguments))
+        TALLYMESH_INVARIANT(set->rows.size() == rows_in(each));
     // The signed bytes must not depend on the signature.
     auto first = batch.operations.front();
     const auto signed_digest = author_signing_digest({}, 0, first);

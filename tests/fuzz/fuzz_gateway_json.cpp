@@ -4,6 +4,7 @@
 #include "actors/gateway/routes.hpp"
 #include "actors/gateway/routing/router.hpp"
 #include "messages/encoding/encoding.hpp"
+#include "messages/protocol/row_set.hpp"
 
 using namespace tallymesh;
 using namespace tallymesh::gateway;
@@ -44,6 +45,7 @@ void try_operation(std::string_view text) {
   const auto again = decode<operation>(raw);
   TALLYMESH_INVARIANT(again.has_value() && encode(*again) == raw);
   TALLYMESH_INVARIANT(op.author == "a" && steps_of(op).at(0).contract == "c");
+  TALLYMESH_INVARIANT(is_row_set(op) == row_set_of(op.action, op.arguments).has_value());
   // The answer must be valid JSON.
   std::string body;
   text::json_out(body).typed(op.arguments.decoded());

@@ -42,6 +42,18 @@ void write_all(const std::filesystem::path& directory) {
       blocks(directory, "fuzz_block"), values(directory, "fuzz_values"),
       stored(directory, "fuzz_stored"), shell(directory, "fuzz_introspection"),
       statements(directory, "fuzz_statement");
+  auto with_set = random.some_batch();
+  with_set.operations = {{{},
+                          "c",
+                          "store",
+                          value_map{{"atomic", false},
+                                    {"expect", value_list(1)},
+                                    {"fields", value_list(1, "k")},
+                                    {"independent", true},
+                                    {"rows", value_list(1, value_list(1, "a"))},
+                                    {"table", "t"}},
+                          "a"}};
+  batches.add(encode(with_set));
   for (int i = 0; i < 10; ++i) {
     for (std::size_t kind = 0; kind < std::variant_size_v<wire_message>; ++kind)
       wire.add(make_frame(random.some_message(kind)));

@@ -4,6 +4,7 @@ add_library(tallymesh_client STATIC
   http_client.cpp
   loader.cpp
   request_signer.cpp
+  set_builder.cpp
   types.cpp
 )
 add_library(tallymesh::client ALIAS tallymesh_client)

@@ -2,6 +2,7 @@
 
 #include "messages/base/limits.hpp"
 #include "tools/client/request_signer.hpp"
+#include "tools/client/set_builder.hpp"
 
 #include <algorithm>
 #include <charconv>
@@ -16,6 +17,8 @@ constexpr std::size_t max_request_bytes = 2 * 1024 * 1024;
 constexpr std::size_t first_window = 2, large_request_rows = 1000;
 constexpr std::size_t max_window_rows = 16'000, max_window_bytes = 8 * 1024 * 1024;
 constexpr auto quick_answer = std::chrono::seconds(1);
+constexpr std::size_t envelope_bytes = 256; // of an operation around its row
+constexpr std::size_t rows_before_sets = 1000;
 constexpr std::size_t max_first_stored = 100;
 constexpr auto wait_for_receipts = std::chrono::milliseconds(20'000);
 constexpr auto first_pause = std::chrono::milliseconds(50);
@@ -36,6 +39,11 @@ std::size_t take_step(std::string& why) {
       std::from_chars(why.data() + word.size(), why.data() + why.size(), step).ptr;
   why.erase(0, end + 2 - why.data());
   return step;
+}
+
+/// Integers in a result are texts. 0 if it is none.
+std::size_t row_number(const json::value& text) {
+  return text.is_string() ? std::strtoull(text.get_string().c_str(), nullptr, 10) : 0;
 }
 
 /// A node can postpone a large row and take the next, smaller one. This finds such rows in the
@@ -135,18 +143,47 @@ void loader::append_step(std::string& text, const input_row& row) const {
   text.append(R"(,"row":)").append(row.object) += '}';
 }
 
-bool loader::add(std::size_t to, input_row row, const std::function<void()>& while_waiting) {
+loader::pending loader::single(const input_row& row) const {
   pending entry{new_operation_id(), {{row.line, row.is_line}}, {}, row.key_hash};
+  entry.text.reserve(envelope_bytes + row.object.size());
+  entry.text.append(R"({"id":")").append(entry.id).append(R"(",)");
+  append_step(entry.text, row);
+  entry.text += '}';
+  return entry;
+}
+
+/// Neighbours with the same fields become a set.
+loader::chunk loader::make_operations(chunk rows, std::size_t set_rows) const {
+  chunk operations;
+  for (auto next = rows.begin(); next != rows.end();) {
+    set_builder builder;
+    auto end = next;
+    while (std::cmp_less(end - next, set_rows) && end != rows.end() && end->row
+           && !end->row->is_line && builder.add(end->row->object, end->row->expect))
+      ++end;
+    // A refused set is sent again after the rest of its request, which would change the order.
+    if (settings_.window == 1 && end != rows.end()) set_rows = 0;
+    if (end - next < 2 || set_rows == 0) {
+      operations.push_back(next->row ? single(*next->row) : std::move(*next));
+      ++next;
+      continue;
+    }
+    auto& set = operations.emplace_back(pending{new_operation_id()});
+    set.text = builder.operation_text(set.id, table_);
+    for (; next != end; ++next)
+      set.members.push_back(std::move(*next->row));
+  }
+  return operations;
+}
+
+bool loader::add(std::size_t to, input_row row, const std::function<void()>& while_waiting) {
+  pending entry{.rows = {{row.line, row.is_line}}, .key_hash = row.key_hash};
   if (!row.problem.empty()) {
     const std::lock_guard lock(mutex_);
     refuse(entry, 1, std::move(row.problem));
     return !failure_;
   }
-  constexpr std::size_t envelope_bytes = 160;
-  entry.text.reserve(envelope_bytes + row.object.size());
-  entry.text.append(R"({"id":")").append(entry.id).append(R"(",)");
-  append_step(entry.text, row);
-  entry.text += '}';
+  entry.row = std::move(row);
   return enqueue(*lanes_[to], std::move(entry), while_waiting);
 }
 
@@ -184,8 +221,11 @@ bool loader::enqueue(lane& mine, pending entry, const std::function<void()>& whi
       lock.lock();
     }
   };
+  const auto size_bytes =
+      entry.row ? envelope_bytes + entry.row->object.size() + entry.row->expect.size()
+                : entry.text.size();
   if (mine.filling.size() >= settings_.request_rows
-      || mine.filling_bytes + entry.text.size() > max_request_bytes) {
+      || mine.filling_bytes + size_bytes > max_request_bytes) {
     wait_while([&] { return mine.queue.size() >= 2 * mine.window; });
     close(mine);
     changed_.notify_all();
@@ -201,7 +241,7 @@ bool loader::enqueue(lane& mine, pending entry, const std::function<void()>& whi
     wait_while([&] { return open_keys_.contains(entry.key_hash); });
     open_keys_[entry.key_hash] = mine.filling_number;
   }
-  mine.filling_bytes += entry.text.size() + 1;
+  mine.filling_bytes += size_bytes + 1;
   mine.filling.push_back(std::move(entry));
   return !failure_;
 }
@@ -242,15 +282,22 @@ void loader::work(lane& mine) {
     mine.queue.pop_front();
     // Do not count idle time as time without an answer.
     if (mine.busy++ == 0) mine.last_receipt = clock::now();
+    const bool uses_sets =
+        stored_in_a_row_ >= rows_before_sets && !settings_.calls && !mine.gateway.verifier;
+    auto set_rows = uses_sets ? set_rows_ : 0;
     lock.unlock();
     changed_.notify_all();
     std::vector<std::uint64_t> keys;
     const auto count = rows.size();
-    std::size_t size_bytes = 0;
-    for (const auto& each : rows) {
+    for (const auto& each : rows)
       if (each.key_hash != 0) keys.push_back(each.key_hash);
+    // Only single operations are kept in the order of their keys when some are sent again.
+    std::ranges::sort(keys);
+    if (std::ranges::adjacent_find(keys) != keys.end()) set_rows = 0;
+    rows = make_operations(std::move(rows), set_rows);
+    std::size_t size_bytes = 0;
+    for (const auto& each : rows)
       size_bytes += each.text.size();
-    }
     const auto sent_at = clock::now();
     send(mine, node, rows);
     const bool was_quick = clock::now() - sent_at < quick_answer;
@@ -297,8 +344,7 @@ bool loader::send(lane& mine, connection& node, chunk& rows) {
     const auto answer = post(node, rows, is_first);
     if (answer && answer->status == 200) {
       const auto before = rows.size();
-      account(mine, rows, answer->body);
-      if (rows.empty()) return true;
+      if (account(mine, rows, answer->body)) continue;
       if (rows.size() < before) pause = first_pause;
       if (!wait_before_resend(
               mine, pause,
@@ -376,14 +422,57 @@ void loader::count_receipt(const pending& entry, const receipt& executed) {
   }
   std::uint64_t stored = executed.result == "no_change" ? 0 : entry.rows.size();
   if (stored > 1 && !settings_.calls) stored = std::min(stored, executed.effects.stored);
-  summary_.stored += stored;
-  summary_.unchanged += entry.rows.size() - stored;
-  if (stored > 0 && summary_.first_stored.size() < max_first_stored)
-    summary_.first_stored.push_back(entry.id);
+  count_stored(entry.id, stored, entry.rows.size() - stored);
 }
 
-void loader::account(lane& mine, chunk& rows, std::string_view answer) {
-  chunk again;
+void loader::count_stored(const std::string& id, std::uint64_t stored,
+                          std::uint64_t unchanged) {
+  summary_.stored += stored;
+  summary_.unchanged += unchanged;
+  stored_in_a_row_ = unchanged > 0 ? 0 : stored_in_a_row_ + stored;
+  if (stored > 0 && summary_.first_stored.size() < max_first_stored)
+    summary_.first_stored.push_back(id);
+}
+
+/// Refused rows are sent again one by one, which gives each its own explanation. `executed`:
+/// null if the gateway has refused the set.
+void loader::count_set(const pending& set, const receipt* executed, std::string_view code,
+                       chunk& again) {
+  const auto size = set.members.size();
+  const bool has_run = executed && (executed->ok || code == "rows_refused");
+  const auto first_refused = executed ? executed->step.value_or(0) : 0;
+  std::vector<bool> is_open(size, !has_run);
+  if (has_run && first_refused > 0 && executed->returned) {
+    for (const auto& group : text::list_at(executed->returned->json, "refused"))
+      for (const auto& row : text::list_at(group, "rows"))
+        if (const auto number = row_number(row); number > 0 && number <= size)
+          is_open[number - 1] = true;
+  } else if (code == "rows_refused" || (!executed && code == "conflict")) {
+    // Since an earlier attempt, a row was erased or the contract has changed.
+    failure_ = make_error(errc::unavailable,
+                          "it is unknown which rows the operation " + set.id
+                              + " has stored; you can safely store the same file again");
+    return;
+  } else if (executed && executed->events_erased && !has_run) {
+    // Rows of it were erased while it waited, and another attempt would bring them back.
+    for (const auto& row : set.members)
+      refuse(single(row), 1,
+             "it was sent together with a row that has been erased; store it again",
+             executed->result);
+    return;
+  }
+  for (std::size_t i = 0; i < size; ++i)
+    if (is_open[i]) again.push_back(single(set.members[i]));
+  if (code == "too_large" || code == "out_of_gas") set_rows_ = std::min(set_rows_, size / 2);
+  if (!has_run) return;
+  const std::uint64_t finished = std::ranges::count(is_open, false),
+                      stored = std::min(finished, executed->effects.stored);
+  count_stored(set.id, stored, finished - stored);
+  summary_.last_height = std::max(summary_.last_height, executed->height);
+}
+
+bool loader::account(lane& mine, chunk& rows, std::string_view answer) {
+  chunk again, of_sets;
   order_check order;
   std::size_t at = 0;
   const std::lock_guard lock(mutex_);
@@ -408,7 +497,10 @@ void loader::account(lane& mine, chunk& rows, std::string_view answer) {
       again.push_back(std::move(row));
       continue;
     }
-    if (refused && !comes_later(refused->code)) {
+    const bool is_refused = refused && !comes_later(refused->code);
+    if (!rows[at].members.empty() && (executed || is_refused)) {
+      count_set(rows[at], executed, executed ? executed->result : refused->code, of_sets);
+    } else if (is_refused) {
       auto why = refused->detail;
       const auto step = take_step(why);
       refuse(rows[at], step, std::move(why), refused->code);
@@ -420,7 +512,7 @@ void loader::account(lane& mine, chunk& rows, std::string_view answer) {
          : effect == "unchanged" ? summary_.unchanged
                                  : summary_.stored);
     } else if (const auto* skipped = std::get_if<api::skipped_line>(&*parsed)) {
-      ++summary_.unchanged;
+      count_stored(skipped->id, 0, 1);
       summary_.last_height = std::max(summary_.last_height, skipped->height);
     } else if (executed == nullptr) {
       if (refused) mine.postponed_because = refused->detail;
@@ -436,7 +528,10 @@ void loader::account(lane& mine, chunk& rows, std::string_view answer) {
   }
   std::move(rows.begin() + static_cast<std::ptrdiff_t>(at), rows.end(),
             std::back_inserter(again));
-  rows = std::move(again);
+  const bool is_answered = again.empty();
+  rows = std::move(of_sets);
+  std::ranges::move(again, std::back_inserter(rows));
+  return is_answered;
 }
 
 } // namespace tallymesh::client

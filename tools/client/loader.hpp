@@ -60,7 +60,7 @@ struct load_settings {
   /// Concurrent requests for each gateway. 0: two, and up to 16 while large ones are answered
   /// within a second. With 1, a gateway gets the rows in their order.
   std::size_t window = 0;
-  std::size_t request_rows = 1000;                  ///< operations in each request
+  std::size_t request_rows = 1000;                  ///< in each request
   std::chrono::milliseconds give_up_after{120'000}; ///< time without any receipt from a gateway
   /// `table` names an action, and rows are its arguments.
   bool calls = false;
@@ -74,6 +74,8 @@ struct load_settings {
       false; ///< for CSV: empty text means that an optional field is missing
 };
 
+/// After the first 1,000 stored rows, it sends sets of rows (API.md). An unchanged row begins
+/// this count again, because only single rows can be skipped.
 class loader {
 public:
   loader(const std::vector<http_target>& gateways, table_name table, load_settings settings);
@@ -104,6 +106,8 @@ private:
     boost::container::small_vector<row_place, 1> rows; ///< one for each step
     std::string text;                                  ///< the operation's line of the request
     std::uint64_t key_hash = 0;
+    std::optional<input_row> row = {};   ///< of a single row, until it has an id and a text
+    std::vector<input_row> members = {}; ///< of a set
   };
   using chunk = std::vector<pending>;
   struct lane {
@@ -119,6 +123,11 @@ private:
     std::string postponed_because; ///< the last temporary refusal since then
   };
 
+  pending single(const input_row& row) const;
+  chunk make_operations(chunk rows, std::size_t set_rows) const;
+  void count_stored(const std::string& id, std::uint64_t stored, std::uint64_t unchanged);
+  void count_set(const pending& set, const receipt* executed, std::string_view code,
+                 chunk& again);
   void append_step(std::string& text, const input_row& row) const;
   bool enqueue(lane& mine, pending entry, const std::function<void()>& while_waiting);
   void set_window(lane& mine, std::size_t window);
@@ -126,8 +135,8 @@ private:
   void work(lane& mine);
   bool send(lane& mine, connection& node, chunk& rows);
   result<http_response> post(connection& node, const chunk& rows, bool is_first) const;
-  /// Keeps in `rows` what must be sent again.
-  void account(lane& mine, chunk& rows, std::string_view answer);
+  /// Keeps in `rows` what must be sent again. False if that needs a pause.
+  bool account(lane& mine, chunk& rows, std::string_view answer);
   bool wait_before_resend(lane& mine, std::chrono::milliseconds pause, const error& why);
   /// `step`: from 1; 0 if no single row is the cause.
   void refuse(const pending& entry, std::size_t step, std::string why,
@@ -144,6 +153,8 @@ private:
   bool closing_ = false;
   std::optional<error> failure_;
   std::uint64_t chunks_ = 0;
+  std::uint64_t stored_in_a_row_ = 0; ///< rows since the last unchanged one
+  std::size_t set_rows_ = SIZE_MAX;   ///< halved when a set was too large
   /// The keys of the chunks that are not finished, with the number of their chunk.
   std::unordered_map<std::uint64_t, std::uint64_t> open_keys_;
   load_summary summary_;

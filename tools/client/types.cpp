@@ -29,6 +29,26 @@ operation operation::remove(const table_name& table, const row_key& key) {
           {{"table", table.table}, {"key", json::array(key.begin(), key.end())}}};
 }
 
+operation operation::store_rows(const table_name& table, const std::vector<std::string>& fields,
+                                json::array rows, bool is_atomic) {
+  return {table.contract,
+          "store",
+          {{"table", table.table},
+           {"fields", json::array(fields.begin(), fields.end())},
+           {"rows", std::move(rows)},
+           {"atomic", is_atomic}}};
+}
+
+operation operation::remove_rows(const table_name& table, const std::vector<row_key>& keys,
+                                 bool is_atomic) {
+  json::array listed;
+  for (const auto& key : keys)
+    listed.push_back(json::array(key.begin(), key.end()));
+  return {table.contract,
+          "delete",
+          {{"table", table.table}, {"keys", std::move(listed)}, {"atomic", is_atomic}}};
+}
+
 operation operation::transaction(const std::vector<operation>& steps) {
   operation whole;
   for (const auto& step : steps)

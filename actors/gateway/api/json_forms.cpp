@@ -29,6 +29,11 @@ api::receipt published(const receipt& executed, std::string_view lane,
                                counts.distributed},
                    .events_erased = if_set(executed.events_erased.has_value()),
                    .events_left_out = if_set(events_left_out)};
+  if (out.ok && out.step) { // a client that checks only `ok` must not miss this
+    out.ok = false;
+    out.result = "rows_refused";
+    out.description = "some rows of the set were refused; the others have taken effect";
+  }
   for (const auto& emitted : emitted_events(executed.events))
     out.events.push_back({emitted.name, {emitted.fields}});
   if (const auto* returned = result_among(executed.events))
@@ -55,7 +60,8 @@ api::event_data published(chain_event event) {
                                           .time_ms = event.time_ms,
                                           .migration = std::move(changed.migration),
                                           .before_form = std::move(changed.before_form),
-                                          .after_form = std::move(changed.after_form)};
+                                          .after_form = std::move(changed.after_form),
+                                          .independent = if_set(changed.is_independent)};
                },
                [&](const erase_event& erased) -> data {
                  return api::erase_event{.table = erased.table,

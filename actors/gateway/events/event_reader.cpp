@@ -4,6 +4,7 @@
 #include "contracts/builtin/erasure.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/rows/row.hpp"
+#include "messages/protocol/row_set.hpp"
 #include "messages/results/action_result.hpp"
 #include "messages/text/json_out.hpp"
 
@@ -209,6 +210,7 @@ void event_reader::read_change(const change& changed, const receipt& cause) {
   }
   attributed_change event{std::move(*part), place_.height, time_ms_, cause.id,
                           account_name(context_.mesh(), author_of_values(changed, cause))};
+  event.is_independent = cause.detail == independent_rows;
   const auto row_bytes = (event.before ? text::json_size(*event.before) : 0)
                          + (event.after ? text::json_size(*event.after) : 0);
   add(std::move(event), row_bytes);

@@ -21,7 +21,7 @@ struct store_subject {
 
 store_subject subject_of(const query_context& context, const operation& tried) {
   const auto* contract = context.rules->find_contract(tried.contract);
-  if (tried.action != "store" || !contract) return {};
+  if (tried.action != "store" || !contract || is_row_set(tried)) return {};
   const map_view arguments(tried.arguments);
   if (arguments.has("add")) return {}; // its rights are checked only for the fields of `row`
   store_subject subject{contract->find_table(arguments.value_of("table").to_text()),
@@ -40,7 +40,7 @@ public:
 
   /// Later operations see what this one changes.
   result<dry_run_effect> store(const operation& tried) {
-    if (tried.action != "store")
+    if (tried.action != "store" || is_row_set(tried))
       return make_error(errc::unsupported, "only single stores can be tried");
     if (gas_left_ == 0)
       return make_error(errc::too_large, "the dry run needs too much work; send fewer rows");

@@ -119,6 +119,7 @@ struct attributed_change : visible_change {
   operation_id operation;
   std::string author;
   std::string call{}; ///< "contract.action", if it was asked for and the reader may know it
+  bool is_independent = false; ///< of the other changes of its operation; only in events
 };
 struct change_page {
   std::vector<attributed_change> changes; ///< newest first

@@ -25,9 +25,16 @@ struct import_counter : api::import_report {
       if (!submitted.operations[i].has_result()) return i;
       const auto& [id, state, refusal, receipt, events_left_out] = submitted.operations[i];
       lines = numbers[i];
-      if (receipt && receipt->ok())
+      if (receipt && receipt->ok() && receipt->step == 0)
         ++ok;
-      else if (++refused <= max_listed_refusals)
+      else if (++refused > max_listed_refusals)
+        continue;
+      else if (receipt && receipt->ok())
+        refusals.push_back({lines, "rows_refused",
+                            "row " + std::to_string(receipt->step)
+                                + " is the first; /v1/operations/" + receipt->id.hex()
+                                + " names all. The others have taken effect"});
+      else
         refusals.push_back(
             {lines, std::string(receipt ? to_string(receipt->result) : refusal.name()),
              valid_utf8(receipt ? detail_with_step(*receipt) : refusal.context)});

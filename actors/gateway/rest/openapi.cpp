@@ -201,6 +201,8 @@ public:
                     labels.labelled(schema_of(action.params, labels)));
     }
     add_transaction();
+    add_set("store");
+    add_set("delete");
     auto& content = paths_["/v1/operations"]
                         .as_object()["post"]
                         .as_object()["requestBody"]
@@ -225,6 +227,30 @@ private:
     schema["required"] = json::array{"steps"};
     schemas_["transaction"] = std::move(schema);
     operations_.push_back(reference_to("transaction"));
+  }
+
+  /// The types of its values depend on "fields", so all are texts here.
+  void add_set(const std::string& action) {
+    const auto array_of = [](json::value items) {
+      return json::object{{"type", "array"}, {"items", std::move(items)}};
+    };
+    const auto typed = [](const char* type, const char* about) {
+      return json::object{{"type", type}, {"description", about}};
+    };
+    const auto* rows = action == "store" ? "rows" : "keys";
+    json::object properties{
+        {"table", typed("string", "Without its contract")},
+        {rows, array_of(array_of(json::object{{"type", "string"}, {"nullable", true}}))},
+        {"expect", array_of(reference_to("expect"))},
+        {"atomic", typed("boolean", "If false, a refused row does not stop the others")},
+        {"independent", typed("boolean", "Receivers need not apply the rows together")}};
+    json::array required{"table", rows};
+    if (action == "store") {
+      properties["fields"] = array_of(typed("string", "In the order of each row's values"));
+      required.emplace_back("fields");
+    }
+    add_operation("set_to_" + action, action,
+                  {{"type", "object"}, {"properties", properties}, {"required", required}});
   }
 
   void add_store(const contracts::table& x, const std::string& row) {

@@ -4,6 +4,7 @@
 #include "contracts/builtin/membership.hpp"
 #include "contracts/builtin/zero_sum.hpp"
 #include "contracts/execution/erased_rows.hpp"
+#include "messages/protocol/row_set.hpp"
 #include "messages/results/action_result.hpp"
 
 #include <algorithm>
@@ -194,25 +195,30 @@ private:
     const auto bytes_before = tables_.newer.change_bytes();
     const auto written = [&] { return tables_.newer.change_bytes() - bytes_before; };
     perform(operation, answer, granted.gas, deferred_since, [&](std::uint64_t gas) {
-      return !is_limited || gas + quotas::storing_gas(written(), size_bytes) <= granted.gas;
+      return !is_limited
+             || gas + quotas::storing_gas(written(), size_bytes, granted.rows) <= granted.gas;
     });
     // A quorum has asked for a step or an activation, so the last voter does not pay for all of
     // it. Steps pace themselves (S33.7).
     if (operation.contract == "mesh" && operation.action == "advance" && answer.changes > 0) {
-      tables_.scheduler->charge_gas(answer.author, quotas::base_gas, granted.is_reserved);
+      tables_.scheduler->charge_gas(answer.author, quotas::base_gas, granted);
       return true;
     }
+    // Rows of a set that have not run are still looked up and noted, for erasures.
+    const std::uint64_t more_rows = rows_in(operation) - 1;
+    const auto unwritten_rows = more_rows - std::min<std::uint64_t>(more_rows, answer.changes);
     const auto paced_gas =
-        std::min(answer.gas + quotas::storing_gas(written(), size_bytes),
+        std::min(answer.gas + unwritten_rows * contracts::prices.operation
+                     + quotas::storing_gas(written(), size_bytes, granted.rows),
                  operation.contract == "mesh" ? contracts::default_operation_gas : UINT64_MAX);
-    tables_.scheduler->charge_gas(answer.author, paced_gas, granted.is_reserved);
+    tables_.scheduler->charge_gas(answer.author, paced_gas, granted);
     if ((answer.result == outcome::out_of_gas && is_limited)
         || (answer.result == outcome::block_full
             && bytes_before > limits::max_block_change_bytes / 8))
       return false;
     tables_.scheduler->charge_bytes(
-        answer.author,
-        quotas::receipt_bytes + answer.changes * quotas::change_overhead_bytes + written());
+        answer.author, (1 + unwritten_rows) * quotas::receipt_bytes
+                           + answer.changes * quotas::change_overhead_bytes + written());
     return true;
   }
 
@@ -264,7 +270,9 @@ private:
       else
         returned = std::move(*done);
     }
+    if (verdict) verdict = describe_set(operation, returned, answer);
     if (!verdict) {
+      returned = {};
       work.rewind();
       refused(verdict.error(), &work);
     }
@@ -283,18 +291,38 @@ private:
     if (prepare) drop_unused_programs();
   }
 
+  /// Completes the receipt of a set that has run. S33.8: it must not succeed with the refused
+  /// values of an erased row, because only refused operations lose their arguments.
+  result<void, contracts::refusal> describe_set(const operation& operation,
+                                                const value& returned, receipt& answer) const {
+    const auto set = row_set_of(operation.action, operation.arguments);
+    if (!set) return {};
+    if (set->is_independent) answer.detail = independent_rows;
+    const auto refused = refused_rows(returned);
+    if (refused.empty()) return {};
+    answer.step = static_cast<std::uint16_t>(refused.front());
+    for (const auto& row : rows_named_by(operation, *in_force_))
+      if (std::ranges::binary_search(refused, row.step) && is_erased(row))
+        return contracts::refusal{outcome::wrong_state, std::string(set->table),
+                                  static_cast<std::uint16_t>(row.step)};
+    return {};
+  }
+
+  bool is_erased(const named_row& row) const {
+    return row.key
+           && contracts::erased_height(*in_force_, tables_.newer, tables_.below, row.table,
+                                       *row.key)
+                  != 0;
+  }
+
   /// Whether the arguments can have values of a row that was erased. The rows of an action are
   /// known only from its run. `tx`: null if the operation has not run.
   bool concerns_erased_row(const operation& operation, const contracts::transaction* tx) const {
     if (tx != nullptr && tx->refusal_by_erasure()) return true;
+    for (const auto& row : rows_named_by(operation, *in_force_))
+      if (is_erased(row)) return true;
     bool has_call = false;
     for (const auto& step : steps_of(operation)) {
-      const auto row = row_named_by(step, *in_force_);
-      if (row && row->key
-          && contracts::erased_height(*in_force_, tables_.newer, tables_.below, row->table,
-                                      *row->key)
-                 != 0)
-        return true;
       const auto* contract = in_force_->find_contract(step.contract);
       has_call =
           has_call || (contract != nullptr && contract->find_action(step.action) != nullptr);

@@ -1,6 +1,9 @@
 #include "actors/machines/contract_executor/named_row.hpp"
 
 #include "contracts/rows/row.hpp"
+#include "messages/protocol/row_set.hpp"
+
+#include <algorithm>
 
 namespace tallymesh::contract_executor {
 
@@ -28,8 +31,8 @@ static std::optional<bytes> key_in(const contracts::table& table, bytes_view enc
   return key ? std::optional(std::move(*key)) : std::nullopt;
 }
 
-std::optional<named_row> row_named_by(const operation_step& step,
-                                      const contracts::contract_set& rules) {
+static std::optional<named_row> row_named_by(const operation_step& step,
+                                             const contracts::contract_set& rules) {
   const map_view arguments(step.arguments);
   const auto text_named = [&](std::string_view name) {
     const auto found = arguments.find(name);
@@ -47,6 +50,45 @@ std::optional<named_row> row_named_by(const operation_step& step,
   auto name = std::string(step.contract) + "." + text_named("table");
   const auto* table = rules.find_table(name);
   return named_row{std::move(name), table ? key_in(*table, argument) : std::nullopt};
+}
+
+static std::vector<named_row> rows_named_by(const row_set& set, const std::string& name,
+                                            const contracts::table* table) {
+  if (table == nullptr) return {{name, std::nullopt}};
+  std::vector<bool> is_key;
+  for (const auto field : set.fields)
+    is_key.push_back(std::ranges::any_of(
+        table->key, [&](auto number) { return table->fields[number].name == field; }));
+  std::vector<named_row> found;
+  std::vector<contracts::given_field> fields;
+  for (std::size_t i = 0; i < set.rows.size(); ++i) {
+    if (!holds<value_list>(set.rows[i])) continue;
+    if (set.fields.empty()) {
+      if (!set.condition_of(i).empty())
+        found.push_back({name, key_in(*table, set.rows[i]), i + 1});
+      continue;
+    }
+    fields.clear();
+    auto rest = content_of(set.rows[i]);
+    for (std::size_t k = 0; k < set.fields.size(); ++k)
+      if (const auto encoded = take_value(rest); is_key[k])
+        fields.push_back({set.fields[k], contracts::given_value::from_encoding(encoded)});
+    auto key = contracts::key_of(*table, contracts::given_row(fields));
+    found.push_back({name, key ? std::optional(std::move(*key)) : std::nullopt, i + 1});
+  }
+  return found;
+}
+
+std::vector<named_row> rows_named_by(const operation& operation,
+                                     const contracts::contract_set& rules) {
+  if (const auto set = row_set_of(operation.action, operation.arguments)) {
+    const auto name = operation.contract + "." + std::string(set->table);
+    return rows_named_by(*set, name, rules.find_table(name));
+  }
+  std::vector<named_row> found;
+  for (const auto& step : steps_of(operation))
+    if (auto row = row_named_by(step, rules)) found.push_back(std::move(*row));
+  return found;
 }
 
 } // namespace tallymesh::contract_executor

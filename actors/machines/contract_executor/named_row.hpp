@@ -10,10 +10,11 @@ namespace tallymesh::contract_executor {
 struct named_row {
   std::string table;        ///< "contract.table"
   std::optional<bytes> key; ///< none if there is no such table, or the key is invalid in it
+  std::size_t step = 0;     ///< in a set, from 1
 };
-/// The row whose values the step carries: to store them, to expect them, or to attach them.
-std::optional<named_row> row_named_by(const operation_step& step,
-                                      const contracts::contract_set& rules);
+/// The rows whose values it carries: to store them, to expect them, or to attach them.
+std::vector<named_row> rows_named_by(const operation& operation,
+                                     const contracts::contract_set& rules);
 
 bool is_attachment(std::string_view contract, std::string_view action);
 

@@ -87,9 +87,9 @@ bool lane::worth_verifying(const sealed_batch& x) const {
 }
 
 bool lane::has_room_for(const batch_header& x) const {
-  auto weight = weight_of(x.operations, x.signatures), size = x.size_bytes;
+  auto weight = weight_of(x), size = x.size_bytes;
   for (const auto& each : chain) {
-    weight += weight_of(each.operations, each.signatures);
+    weight += weight_of(each);
     size += each.size_bytes;
   }
   if (weight > limits.max_weight || size > limits.max_bytes) return false; // S32.3

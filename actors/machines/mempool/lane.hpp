@@ -16,6 +16,9 @@ signed_item item_of(const batch_header& x);
 constexpr std::size_t weight_of(std::size_t operations, std::size_t signatures) {
   return operations + 4 * signatures;
 }
+inline std::size_t weight_of(const batch_header& x) {
+  return weight_of(x.operations + x.more_rows, x.signatures);
+}
 
 struct lane {
   /// How much `chain` may hold of batches without a certificate (S32).

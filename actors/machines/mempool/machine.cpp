@@ -232,7 +232,7 @@ amount machine::in_own_lane() const {
 std::size_t machine::own_weight() const {
   std::size_t weight = 0;
   for (const auto& each : lanes_[settings_.keys.self].chain)
-    weight += weight_of(each.operations, each.signatures);
+    weight += weight_of(each);
   return weight;
 }
 

@@ -1,6 +1,7 @@
 #include "actors/machines/mempool/submissions.hpp"
 
 #include "actors/machines/mempool/lane.hpp"
+#include "messages/protocol/row_set.hpp"
 
 #include <algorithm>
 
@@ -8,7 +9,7 @@ namespace tallymesh::mempool {
 
 /// Without an origin signature.
 static std::size_t own_weight_of(const operation& x) {
-  return weight_of(1, x.author_signature.has_value());
+  return weight_of(rows_in(x), x.author_signature.has_value());
 }
 
 void admitted::refuse(admission why) {
@@ -52,7 +53,7 @@ bool submissions::carry(std::vector<operation> forwarded, const forwarded_batch_
     size += own_size;
     weight += own_weight_of(each);
     if (each.erased || own_size > limits::max_operation_bytes || size > limit.bytes
-        || weight > limit.weight)
+        || (weight > limit.weight && forwarded.size() > 1)) // a set cannot be split
       return false;
   }
   // Most of the room stays free for this node's own clients. The offer of a key always fits.
@@ -164,7 +165,7 @@ batch_ptr submissions::next_batch(batch empty, std::size_t max_bytes, std::size_
     // Its sender chooses the values, of which a batch can have only so many.
     if (next.op.carried) max_bytes = std::min(max_bytes, limits::max_decoded_values);
     size += entry.size_bytes;
-    weight += weight_of(1, next.op.signatures());
+    weight += weight_of(rows_in(next.op), next.op.signatures());
     for (const auto& each : next.rest)
       weight += own_weight_of(each);
     const bool fits = size <= max_bytes && weight <= max_weight
@@ -173,7 +174,7 @@ batch_ptr submissions::next_batch(batch empty, std::size_t max_bytes, std::size_
     entries.emplace_back(&entry, out.size());
     out.push_back(std::move(next.op));
     std::ranges::move(next.rest, std::back_inserter(out));
-    author.turns_to_skip = next.rest.size();
+    author.turns_to_skip = next.rest.size() + rows_in(out[entries.back().second]) - 1;
     release(entry);
     remove_next();
   }

@@ -1,6 +1,7 @@
 #include "actors/machines/quotas/scheduler.hpp"
 
 #include "contracts/lua/gas.hpp"
+#include "messages/protocol/row_set.hpp"
 
 #include <algorithm>
 
@@ -112,10 +113,11 @@ grant scheduler::grant_for(const account_id& author, const operation& operation)
   const bool reserved = is_reserved(operation, author.home, *mesh_)
                         && (!has_bytes || !node.queues.contains(author.name));
   if (reserved ? !bytes.allows_reserved() : !has_bytes) return {0, reserved};
+  const auto rows = rows_in(operation);
   if (node.usage.backlog.empty() && node.usage.busy_until_us <= clock_us_
       && block_gas_used_ < block_gas)
-    return {contracts::default_operation_gas, reserved};
-  return {account.deferred > 0 ? 0 : base_gas, reserved};
+    return {contracts::default_operation_gas, reserved, rows};
+  return {account.deferred > 0 ? 0 : base_gas * rows, reserved, rows};
 }
 
 void scheduler::enqueue(node_state& node, const account_id& author,
@@ -249,10 +251,10 @@ void scheduler::use_credit(node_state& node, std::uint64_t gas) { // S33.3
                         + static_cast<std::int64_t>(gas * 1'000'000 / rate);
 }
 
-void scheduler::charge_gas(const account_id& author, std::uint64_t gas, bool is_reserved) {
+void scheduler::charge_gas(const account_id& author, std::uint64_t gas, const grant& granted) {
   auto& node = active(author.home);
   account_of(node, author.name).gas += gas;
-  if (!is_reserved) {
+  if (!granted.is_reserved) {
     auto& usage = node.usage;
     if (usage.last_author != author.name) {
       usage.last_author = author.name;
@@ -261,7 +263,7 @@ void scheduler::charge_gas(const account_id& author, std::uint64_t gas, bool is_
     usage.active_ms = time_ms_;
     recent_.insert(author.home);
   }
-  if (gas > base_gas) use_credit(node, gas - base_gas);
+  if (const auto base = base_gas * granted.rows; gas > base) use_credit(node, gas - base);
 }
 
 void scheduler::charge_bytes(const account_id& author, std::uint64_t bytes) { // S34.2

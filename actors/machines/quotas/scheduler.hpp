@@ -12,13 +12,14 @@
 
 namespace tallymesh::quotas {
 
-/// Every operation can use this much gas at once. Windows of lanes bound the sum (S32).
+/// Every operation, and each row of a set, can use this much gas at once. Windows of lanes
+/// bound the sum (S32).
 constexpr std::uint64_t base_gas = 16'000;
 /// S33.2: storing a row takes longer than its gas says. Returns the gas for what an operation
 /// has written beyond the bytes that the window of its lane bounds.
-constexpr std::uint64_t storing_gas(std::uint64_t written_bytes,
-                                    std::uint64_t operation_bytes) {
-  return 12 * (written_bytes - std::min(written_bytes, 2 * operation_bytes + 512));
+constexpr std::uint64_t storing_gas(std::uint64_t written_bytes, std::uint64_t operation_bytes,
+                                    std::size_t rows = 1) {
+  return 12 * (written_bytes - std::min(written_bytes, 2 * operation_bytes + 512 * rows));
 }
 /// When a block has used this much beyond `base_gas`, it starts nothing that needs more.
 constexpr std::uint64_t block_gas = 40'000'000;
@@ -55,6 +56,7 @@ struct deferred_operation {
 struct grant {
   std::uint64_t gas = 0; ///< 0: it must wait
   bool is_reserved = false;
+  std::size_t rows = 1; ///< for which it has `base_gas`
 };
 
 class scheduler {
@@ -90,7 +92,7 @@ public:
   /// Removes what `next` has returned.
   void remove(const deferred_operation& done, std::uint64_t gas);
 
-  void charge_gas(const account_id& author, std::uint64_t gas, bool is_reserved);
+  void charge_gas(const account_id& author, std::uint64_t gas, const grant& granted);
   /// An empty name stands for the node itself.
   void charge_bytes(const account_id& author, std::uint64_t bytes);
 

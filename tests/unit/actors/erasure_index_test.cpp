@@ -19,11 +19,11 @@ BOOST_AUTO_TEST_CASE(a_store_with_an_invalid_key_names_its_table) {
   const auto rules = contracts::contract_set::make(contracts::five_nodes(), {shop}).value();
   const value_map arguments{{"row", value_map{{"id", "no number"}}}, {"table", "items"}};
 
-  const auto named = contract_executor::row_named_by({"shop", "store", arguments}, *rules);
+  const auto named = contract_executor::rows_named_by({{}, "shop", "store", arguments}, *rules);
 
-  BOOST_TEST_REQUIRE(named.has_value());
-  BOOST_TEST(named->table == "shop.items");
-  BOOST_TEST(!named->key.has_value());
+  BOOST_TEST_REQUIRE(named.size() == 1u);
+  BOOST_TEST(named[0].table == "shop.items");
+  BOOST_TEST(!named[0].key.has_value());
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -133,6 +133,22 @@ BOOST_AUTO_TEST_CASE(s32_1_signatures_count_for_the_window) {
   BOOST_TEST(!node.has(batch));
 }
 
+BOOST_AUTO_TEST_CASE(s32_1_each_row_of_a_set_counts_for_the_window) {
+  subject node(4);
+  auto sets = many(0, 9);
+  for (auto& each : sets) {
+    each.action = "delete";
+    each.arguments = value_map{
+        {"atomic", true}, {"independent", true}, {"keys", value_list(1000)}, {"table", "t"}};
+  }
+  const auto batch = seal(keys_of(1), {1, 1, 1, {}, sets});
+  node.hear_batch(batch);
+  BOOST_TEST(!node.has(batch));
+  node.submit(sets);
+  node.wait(100);
+  BOOST_TEST(batched(node, "clerk") == 8u);
+}
+
 BOOST_AUTO_TEST_CASE(s32_1_an_owner_stays_within_the_window) {
   subject node(4);
   auto operations = many(0, 5000);

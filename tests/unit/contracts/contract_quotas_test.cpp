@@ -356,6 +356,21 @@ BOOST_AUTO_TEST_CASE(s33_an_operation_of_an_account_that_its_block_adds_can_be_d
   BOOST_TEST(has_done(block, first));
 }
 
+BOOST_AUTO_TEST_CASE(s33_a_set_of_cheap_rows_does_not_wait_for_credit) {
+  chain mesh;
+  value_list rows;
+  for (std::int64_t id = 0; id < 1000; ++id)
+    rows.emplace_back(value_list{id, "text"});
+  auto ordered = mesh.spins(3);
+  ordered.push_back(mesh.call(7, "store",
+                              {{"atomic", true},
+                               {"fields", value_list{"id", "text"}},
+                               {"independent", false},
+                               {"rows", rows},
+                               {"table", "notes"}}));
+  BOOST_TEST(has_done(mesh.run({{0, ordered}}), ordered.back()));
+}
+
 BOOST_AUTO_TEST_CASE(s33_an_erasure_refuses_the_writes_of_its_row_that_were_ordered_before_it) {
   chain mesh;
   const auto store = [&](std::int64_t id, const std::string& text) {

@@ -458,6 +458,21 @@ BOOST_AUTO_TEST_CASE(of_transactions_with_long_rights_and_nested_parameters) {
                                           {"table", table}})));
     const auto transaction = mesh.make(".transaction", make_row({{"steps", steps}}));
     report(table, check_price(mesh, 0, transaction, table));
+    value_list valid, refused;
+    for (int i = 0; i < 1000; ++i) {
+      valid.emplace_back(value_list{std::to_string(i)});
+      refused.emplace_back(make_row({{"detail", repeated("x", 60) + std::to_string(i)}}));
+    }
+    for (const auto& rows : {valid, refused}) {
+      const auto set = mesh.make("attack.store", make_row({{"atomic", false},
+                                                           {"fields", value_list{"id"}},
+                                                           {"independent", true},
+                                                           {"rows", rows},
+                                                           {"table", table}}));
+      const auto measured = check_price(mesh, 0, set, "set");
+      BOOST_TEST(measured.result.ok());
+      report("set", measured);
+    }
   }
   const auto call = mesh.make("attack.go", make_row({{"l", value_list(10'000, value_map())}}));
   report("records", check_price(mesh, 0, call, "records"));

@@ -57,8 +57,9 @@ bool has_same_result(const api::receipt& claimed, const proofs::operation_facts&
                      const proofs::shown_details& details) {
   const auto& effects = claimed.effects;
   const auto& counts = details.effects;
-  return claimed.result == to_string(facts.result)
-         && claimed.ok == receipt{.result = facts.result}.ok()
+  const bool is_partial = facts.result == outcome::done && details.step > 0;
+  return claimed.result == (is_partial ? "rows_refused" : to_string(facts.result))
+         && claimed.ok == (receipt{.result = facts.result}.ok() && !is_partial)
          && claimed.position == facts.position
          // The node adds what it knows about its clock.
          && (claimed.detail == details.detail || is_refused_for_time(facts.result))

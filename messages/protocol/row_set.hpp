@@ -1,0 +1,44 @@
+// A row set: a store or a delete of many rows of one table, with the names of the fields once.
+// Its arguments are "table", "atomic" and "independent", perhaps "expect", and either "fields"
+// and "rows", or "keys". It cannot be a step. Pure; any thread.
+#pragma once
+
+#include "messages/protocol/operation.hpp"
+
+namespace tallymesh {
+
+constexpr std::size_t max_set_rows = 1000;
+/// The detail in the receipt of a set whose rows do not belong together.
+inline constexpr std::string_view independent_rows = "independent";
+
+/// Refers to the arguments.
+struct row_set {
+  std::string_view table;
+  std::vector<std::string_view> fields; ///< of a store, in the order of its values
+  /// Encoded. A list has the values of a row or a key. A map has "result" and "detail": why the
+  /// gateway has refused this row.
+  std::vector<bytes_view> rows;
+  std::vector<bytes_view> conditions; ///< encoded; none, one for all rows, or one for each
+  bool is_atomic = true, is_independent = false;
+
+  /// Empty if the row has none.
+  bytes_view condition_of(std::size_t row) const;
+};
+
+/// The number of rows; 0 if this is no set. Checks nothing else.
+std::size_t set_size(std::string_view action, const encoded_map& arguments);
+inline bool is_row_set(const operation& x) { return set_size(x.action, x.arguments) > 0; }
+/// For quotas, each row of a set counts as an operation (S32.1, S33.2). At least 1.
+std::size_t rows_in(const operation& operation);
+
+/// Nothing if this is no set, or a malformed one.
+std::optional<row_set> row_set_of(std::string_view action, const encoded_map& arguments);
+
+/// A set that is not atomic returns {"refused": [{"result", "detail", "rows"}]}. `returned` is
+/// null at first. `row`: from 1, ascending.
+void add_refused_row(value& returned, std::size_t row, std::string_view result,
+                     std::string_view detail);
+/// Ascending, from 1.
+std::vector<std::size_t> refused_rows(const value& returned);
+
+} // namespace tallymesh
