@@ -101,6 +101,8 @@ void print(const comparison& measured) {
       {"steal_percent", "CPU stolen by the hypervisor, %"},
       {"peak_memory_mib", "peak memory of a process, MiB"},
       {"wire_bytes", "wire bytes/operation"},
+      {"messages", "messages to peers/operation/node"},
+      {"message_bytes", "  their bytes"},
       {"disk_bytes", "disk bytes/operation/node"},
       {"syncs", "syncs/operation/node"},
       {"client_cpu_us", "client CPU µs/operation"},
@@ -330,11 +332,12 @@ void tallymesh::tally::add_bench(command& program) {
       {"tally bench --against postgres,etcd --runs 5",
        "tally bench single --rate max,25%,50%,75% --svg single.svg",
        "tally bench random --against lmdb", "tally bench network --cases steady,dead,far",
-       "tally bench large --rows 10000000",
+       "tally bench orders --nodes 32 --rate 1,100,max", "tally bench large --rows 10000000",
        "tally bench large --tasks postgres,index --index phone -o json"});
   added.optional_arguments(
       "WORKLOAD", parameters->workloads,
-      "bulk, single, one (these three by default), random, reads, lua, "
+      "bulk, single, one (these three by default), separate, random-ids, random, reads, lua, "
+      "orders, "
       "latest, signed, encrypted, observer, catch-up, leader-kill, sync, large, network");
   added.option("--against", parameters->against,
                "List of postgres, etcd, lmdb, and directories of other builds");

@@ -11,13 +11,23 @@
 
 namespace tallymesh::tally::bench {
 
-enum class request_kind { store, read, settle, signed_store, encrypted_store, observer_store };
+enum class request_kind {
+  store,
+  read,
+  settle,
+  signed_store,
+  encrypted_store,
+  observer_store,
+  order
+};
 
 struct traffic {
   request_kind kind = request_kind::store;
   std::uint64_t clients = 1, request_rows = 1;
   bool avoids_last_node = false; ///< because it will be killed or disturbed
   bool reads_latest = false;
+  bool uses_sets = false; ///< a mesh gets one operation for a request, not for each row
+  bool has_random_ids = false;
 };
 
 class database {
@@ -45,6 +55,8 @@ public:
   /// Signs in advance, because real clients have processors of their own.
   virtual void sign(record_range records) = 0;
   virtual fs::path directory() const = 0;
+  /// Waits until no node has entries of a new index in sorted runs.
+  virtual void wait_for_indexes() = 0;
   virtual bool last_node_leads() = 0;
   virtual void kill_last_node() = 0;
   virtual void restart_killed() = 0;

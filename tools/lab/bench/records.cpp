@@ -52,10 +52,17 @@ void record::append_json(std::string& out) const {
   out.append("\"}");
 }
 
-void append_operation_id(std::string& out, std::uint64_t number) {
+void record::append_values(std::string& out) const {
+  out += '[';
+  for (const auto* text : {id, province, caller, callee})
+    out.append("\"").append(text).append("\",");
+  out.append(seconds).append(",\"").append(place).append("\"]");
+}
+
+void append_operation_id(std::string& out, std::uint64_t number, bool is_random) {
   const std::uint64_t ms = wall_clock_ms();
   const auto unique = scramble(~number);
-  append_hex(out, ms << 16 | scramble(unique) >> 48);
+  append_hex(out, is_random ? scramble(unique) : ms << 16 | scramble(unique) >> 48);
   append_hex(out, unique);
 }
 

@@ -20,6 +20,10 @@ struct record_range {
 struct record {
   explicit record(std::uint64_t number, std::uint64_t among = 0);
   void append_json(std::string& out) const;
+  /// An array, in the order of `field_names`.
+  void append_values(std::string& out) const;
+  static constexpr char field_names[] =
+      R"(["id","province","caller","callee","seconds","place"])";
 
   char id[19]{}, province[3]{}, caller[12]{}, callee[12]{}, seconds[5]{}, place[19]{};
 };
@@ -27,6 +31,7 @@ struct record {
 /// A pseudo-random permutation (SplitMix64).
 std::uint64_t scramble(std::uint64_t x);
 /// Appends 32 hexadecimal digits. Like `new_operation_id`, but without a system call.
-void append_operation_id(std::string& out, std::uint64_t number);
+/// `is_random`: it does not begin with the time.
+void append_operation_id(std::string& out, std::uint64_t number, bool is_random = false);
 
 } // namespace tallymesh::tally::bench

@@ -1,4 +1,5 @@
 // A mesh with default settings. Clients are spread over the gateways of all running nodes.
+#include "messages/protocol/row_set.hpp"
 #include "tools/client/request_signer.hpp"
 #include "tools/common/operations.hpp"
 #include "tools/lab/bench/database.hpp"
@@ -9,6 +10,7 @@
 #include <poll.h>
 #include <sstream>
 #include <sys/socket.h>
+#include <thread>
 #include <unistd.h>
 
 namespace tallymesh::tally::bench {
@@ -39,6 +41,22 @@ return {
   },
 }
 )";
+
+constexpr auto orders_source =
+#include <orders.lua.inc>
+    ;
+
+/// The first node is level 1, the second one level 2, and the others are provinces.
+struct order_step {
+  const char *action, *arguments;
+  std::size_t party; ///< the level, from 0
+};
+constexpr std::size_t order_parties = 3;
+constexpr order_step order_flow[] = {{"start", R"("subject":"SIM cards","quantity":200)", 0},
+                                     {"process", R"("note":"packed")", 1},
+                                     {"receive", R"("note":"arrived")", 2},
+                                     {"answer", R"("note":"handed out","result":"done")", 2},
+                                     {"file", R"("note":"checked")", 0}};
 
 void insert_after(const fs::path& file, const std::string& mark, const std::string& added) {
   auto text = read_text(file);
@@ -71,7 +89,7 @@ class local_mesh : public mesh_database {
 public:
   local_mesh(const fs::path& programs, std::size_t count, request_kind kind,
              const std::optional<faults::line_quality>& line)
-      : programs_(programs) {
+      : programs_(programs), has_orders_(kind == request_kind::order) {
     configure(count, kind);
     if (line) add_lines(*line);
     restart_killed();
@@ -81,45 +99,60 @@ public:
         return status && status->peers_up == status->peers_total && each.http.is_ready();
       });
     if (kind == request_kind::observer_store) add_observer();
+    if (has_orders_) {
+      json::array routes;
+      for (const auto& province : std::span(nodes_).subspan(2))
+        routes.push_back(json::array{province.name, "n1"});
+      call(client::operation::store_rows({"orders", "routes"}, {"province", "platform"},
+                                         routes));
+    }
     if (kind != request_kind::settle) return;
-    call_settlement("define_currency",
-                    {{"currency", "CNY"}, {"decimals", 2}, {"limit", 1'000'000'000}});
-    call_settlement("open_period", {{"period", "2026-11"}});
+    call({"settlement",
+          "define_currency",
+          {{"currency", "CNY"}, {"decimals", 2}, {"limit", 1'000'000'000}}});
+    call({"settlement", "open_period", {{"period", "2026-11"}}});
   }
 
   ~local_mesh() override { disconnect(); }
 
   std::vector<int> connect(const traffic& shape) override {
     disconnect();
-    kind_ = shape.kind;
-    read_query_ = shape.reads_latest ? "?consistency=latest" : "";
+    shape_ = shape;
+    orders_.assign(shape.clients, {});
     std::vector<int> sockets;
-    for (std::size_t i = 0; sockets.size() < shape.clients; ++i) {
+    for (std::size_t i = 0; sockets.size() < shape.clients * sockets_per_client(); ++i) {
       // A signature is valid for one account, and only the first node has it.
-      const auto& to = kind_ == request_kind::signed_store     ? nodes_.front()
-                       : kind_ == request_kind::observer_store ? nodes_.back()
-                                                               : nodes_[i % nodes_.size()];
+      const auto& to = shape_.kind == request_kind::signed_store     ? nodes_.front()
+                       : shape_.kind == request_kind::observer_store ? nodes_.back()
+                       : has_orders_ ? party_of(i / order_parties, i % order_parties)
+                                     : nodes_[i % nodes_.size()];
       if (shape.avoids_last_node && &to == &nodes_.back()) continue;
       sockets.push_back(connect_to(to.http.target().port));
-      connections_.push_back(
-          {sockets.back(),
-           " HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer " + to.http.target().token});
+      connections_.push_back({sockets.back(), headers_for(to)});
     }
     return sockets;
   }
 
   void send(std::size_t client, record_range records) override {
-    auto& to = connections_[client];
+    auto& to = connections_[has_orders_ ? client * order_parties
+                                              + order_flow[orders_[client].step].party
+                                        : client];
     to.expected = records.count;
     body_.clear();
-    if (kind_ == request_kind::read) {
+    if (shape_.kind == request_kind::read) {
       request_.assign("GET /v1/tables/bench.calls/rows/")
           .append(record(records.first).id)
-          .append(read_query_)
+          .append(shape_.reads_latest ? "?consistency=latest" : "")
           .append(to.headers);
     } else {
-      for (auto i = records.first; i < records.end(); ++i) {
-        if (kind_ == request_kind::signed_store)
+      const std::uint64_t rows = shape_.uses_sets ? max_set_rows : 1;
+      to.expected = 0;
+      for (auto i = records.first; i < records.end(); i += rows, ++to.expected) {
+        if (has_orders_)
+          append_order_step(client, i);
+        else if (shape_.uses_sets)
+          append_set({i, std::min(rows, records.end() - i), records.among});
+        else if (shape_.kind == request_kind::signed_store)
           body_ += signed_.at(i - first_signed_);
         else
           append_operation(body_, i, records.among);
@@ -133,17 +166,17 @@ public:
     write_all(to.socket, request_.append("\r\n\r\n").append(body_));
   }
 
-  void receive(std::size_t client, std::vector<std::size_t>& finished) override {
-    auto& link = connections_[client];
+  void receive(std::size_t index, std::vector<std::size_t>& finished) override {
+    auto& link = connections_[index];
     auto& text = link.response += read_some(link.socket);
     if (!is_whole_response(text)) return;
     const auto ok =
-        occurrences(text, kind_ == request_kind::read ? R"("row":{)" : R"("ok":true)");
+        occurrences(text, shape_.kind == request_kind::read ? R"("row":{)" : R"("ok":true)");
     if (!text.starts_with("HTTP/1.1 200") || ok != link.expected)
       fail(std::to_string(ok) + " of " + std::to_string(link.expected)
            + " operations succeeded: " + text.substr(text.rfind('\n', text.size() - 2) + 1));
     text.clear();
-    finished.push_back(client);
+    finished.push_back(index / sockets_per_client());
   }
 
   void wait_for_replicas() override {
@@ -166,14 +199,38 @@ public:
       if (each.pid == 0) continue;
       const auto tables = value_of(each.http.tables());
       for (const auto& table : tables)
-        if (table.table == "bench.calls")
+        if (table.table == (has_orders_ ? "orders.steps" : "bench.calls"))
           lowest = std::min<std::int64_t>(lowest, table.records);
     }
     return lowest;
   }
 
   std::size_t nodes() const override { return nodes_.size(); }
-  usage used() override { return space_.used(); }
+
+  usage used() override {
+    auto totals = space_.used();
+    if (!has_orders_) return totals;
+    space_.run({"sh", "-c",
+                R"("$0" shell --mesh mesh --all --timeout 60s -c links -o json > links.json)",
+                programs_ / "tally"});
+    const auto reports = value_of(parse_json(read_text(space_ / "links.json")));
+    for (const auto& report : reports.as_object())
+      for (const auto& link : list_at(report.value(), "peers")) {
+        totals.messages += number_at(link, "frames_out");
+        totals.message_bytes += number_at(link, "bytes_out");
+      }
+    return totals;
+  }
+
+  void wait_for_indexes() override {
+    for (auto& each : nodes_) {
+      const auto is_merged = [&] {
+        std::this_thread::sleep_for(std::chrono::milliseconds(20)); // polling interval
+        return number_after(metrics_of(each), "\ntallymesh_unmerged_index_entries") == 0;
+      };
+      wait_until("the indexes of " + each.name, is_merged, 3600);
+    }
+  }
 
   void sign(record_range records) override {
     client::request_signer signer(key_);
@@ -250,15 +307,44 @@ private:
     std::size_t expected = 0;
   };
 
+  struct open_order {
+    std::uint64_t number = 0;
+    std::size_t step = 0; ///< the next one
+  };
+
+  static std::string headers_for(const node& to) {
+    return " HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer " + to.http.target().token;
+  }
+
+  static std::string metrics_of(const node& asked) {
+    const int socket = connect_to(asked.http.target().port);
+    write_all(socket, "GET /metrics" + headers_for(asked) + "\r\n\r\n");
+    std::string response;
+    while (!is_whole_response(response))
+      response += read_some(socket);
+    ::close(socket);
+    if (!response.starts_with("HTTP/1.1 200")) fail("/metrics: " + response);
+    return response;
+  }
+
+  std::size_t sockets_per_client() const { return has_orders_ ? order_parties : 1; }
+
+  node& party_of(std::size_t client, std::size_t party) {
+    return nodes_[party < 2 ? party : 2 + client % (nodes_.size() - 2)];
+  }
+
   void configure(std::size_t count, request_kind kind) {
     const bool is_signed = kind == request_kind::signed_store;
     std::ofstream(space_ / "bench.lua")
         << "local is_signed = " << std::boolalpha << is_signed
-        << "\nlocal is_encrypted = " << (kind == request_kind::encrypted_store)
-        << contract_source;
+        << "\nlocal is_encrypted = " << (kind == request_kind::encrypted_store) << "\n"
+        << (has_orders_ ? orders_source : contract_source);
     std::string names = "n0:level1";
     for (std::size_t i = 1; i < count; ++i)
-      names += ",n" + std::to_string(i) + ":level1";
+      names += ",n" + std::to_string(i)
+               + (!has_orders_ ? ":level1"
+                  : i == 1     ? ":level2"
+                               : ":level3");
     space_.run(
         {programs_ / "tally", "init", "mesh", "--nodes", names, "--contract", "bench.lua"});
     if (is_signed)
@@ -304,21 +390,41 @@ private:
     if (const auto started = lines_.start(); !started) fail(started.error().context);
   }
 
-  void call_settlement(std::string_view action, json::object arguments) {
+  void call(const client::operation& request) {
     client::connection writer(nodes_[0].http.target());
-    const auto receipt =
-        value_of(perform(writer, {"settlement", std::string(action), std::move(arguments)}));
+    const auto receipt = value_of(perform(writer, request));
     if (!receipt.ok) fail(receipt.explanation());
   }
 
   void append_operation(std::string& out, std::uint64_t number, std::uint64_t among) const {
-    const bool settles = kind_ == request_kind::settle;
-    append_operation_id(out += R"({"id":")", number);
+    const bool settles = shape_.kind == request_kind::settle;
+    append_operation_id(out += R"({"id":")", number, shape_.has_random_ids);
     out += R"(","contract":"bench","action":)";
     out +=
         settles ? R"("charge","arguments":)" : R"("store","arguments":{"table":"calls","row":)";
     record(number, among).append_json(out);
     out += settles ? "}" : "}}";
+  }
+
+  void append_set(record_range records) {
+    append_operation_id(body_ += R"({"id":")", records.first);
+    body_ += R"(","contract":"bench","action":"store","arguments":{"table":"calls","fields":)";
+    body_.append(record::field_names) += R"(,"rows":)";
+    for (auto i = records.first; i < records.end(); ++i)
+      record(i, records.among).append_values(body_ += i == records.first ? '[' : ',');
+    body_ += "]}}";
+  }
+
+  void append_order_step(std::size_t client, std::uint64_t number) {
+    auto& order = orders_[client];
+    if (order.step == 0) order.number = number;
+    const auto& step = order_flow[order.step];
+    order.step = (order.step + 1) % std::size(order_flow);
+    append_operation_id(body_ += R"({"id":")", number);
+    body_.append(R"(","contract":"orders","action":")").append(step.action);
+    body_.append(R"(","arguments":{"province":")").append(party_of(client, 2).name);
+    body_.append(R"(","order_id":")").append(record(order.number).id).append("\",");
+    body_.append(step.arguments) += "}}";
   }
 
   void disconnect() {
@@ -330,12 +436,13 @@ private:
   faults::lines lines_;
   workspace space_;
   fs::path programs_;
+  const bool has_orders_;
   signing_key key_ = signing_key::generate();
   std::vector<node> nodes_;
   std::vector<connection> connections_;
-  request_kind kind_ = request_kind::store;
-  std::string_view read_query_;
-  std::string request_, body_; ///< kept for their memory
+  traffic shape_;
+  std::vector<open_order> orders_; ///< by client
+  std::string request_, body_;     ///< kept for their memory
   std::vector<std::string> signed_;
   std::uint64_t first_signed_ = 0;
 };

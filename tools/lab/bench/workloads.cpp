@@ -7,10 +7,17 @@
 namespace tallymesh::tally::bench {
 
 const std::vector<workload> workloads = {
-    {.name = "bulk", .kind = request_kind::store, .is_bulk = true},
+    {.name = "bulk", .kind = request_kind::store, .is_bulk = true, .uses_sets = true},
+    {.name = "separate", .kind = request_kind::store, .is_bulk = true, .is_mesh_only = true},
+    {.name = "random-ids", .kind = request_kind::store, .is_bulk = true, .is_mesh_only = true},
+    {.name = "orders", .kind = request_kind::order, .is_mesh_only = true},
     {.name = "single", .kind = request_kind::store},
     {.name = "one", .kind = request_kind::store, .clients = 1},
-    {.name = "random", .kind = request_kind::store, .is_bulk = true, .table_rows = 1'000'000},
+    {.name = "random",
+     .kind = request_kind::store,
+     .is_bulk = true,
+     .uses_sets = true,
+     .table_rows = 1'000'000},
     {.name = "reads", .kind = request_kind::read, .clients = 64, .table_rows = 100'000},
     {.name = "latest",
      .kind = request_kind::read,
@@ -46,9 +53,7 @@ std::uint64_t or_else(std::uint64_t x, std::uint64_t otherwise) {
 }
 
 traffic default_traffic(const std::string& system, bool is_bulk) {
-  if (is_bulk)
-    return {.clients = 16,
-            .request_rows = system == "postgres" || system == "etcd" ? 100u : 1000u};
+  if (is_bulk) return {.clients = 16, .request_rows = system == "etcd" ? 100u : 1000u};
   return {.clients = system == "postgres" ? 64u : system == "etcd" ? 500u : 256u};
 }
 
@@ -97,6 +102,10 @@ figures observe(database& target, double nodes, const std::function<load_result(
               {"steal_percent", (after.steal_s - before.steal_s) * 100 / seconds},
               {"peak_memory_mib", after.peak_memory_bytes / (1 << 20)}};
   if (after.syncs > 0) out["syncs"] = (after.syncs - before.syncs) / count / nodes;
+  if (after.messages > 0) {
+    out["messages"] = (after.messages - before.messages) / count / nodes;
+    out["message_bytes"] = (after.message_bytes - before.message_bytes) / count / nodes;
+  }
   for (const auto& [thread, cpu_s] : after.cpu_s) {
     const auto us = (cpu_s - before.cpu_s[thread]) * 1e6 / count / nodes;
     out["cpu_us"] += us;
@@ -163,6 +172,12 @@ figures measure(const std::string& system, const workload& workload, const setti
   const bool reads = workload.kind == request_kind::read;
   auto filling = default_traffic(system, true),
        shape = default_traffic(system, workload.is_bulk);
+  filling.uses_sets = workload.kind == request_kind::store || reads;
+  shape.uses_sets = workload.uses_sets;
+  shape.has_random_ids = workload.name == "random-ids";
+  // Each client has one order at a time. With too many, no order would reach its last step.
+  if (workload.kind == request_kind::order && rate > 0)
+    shape.clients = std::clamp<std::uint64_t>(2 * rate, 1, shape.clients);
   shape.kind = workload.kind;
   shape.avoids_last_node = workload.name == "catch-up" || workload.name == "leader-kill";
   shape.reads_latest = workload.name == "latest";
@@ -184,6 +199,7 @@ figures measure(const std::string& system, const workload& workload, const setti
     mesh->sign({0, records.end()});
     filling.kind = workload.kind;
   }
+  if (workload.kind == request_kind::order) filling = shape;
   if (table_rows > 0) generator(*target, filling).run("filling the table", {0, table_rows});
   target->wait_for_replicas();
   sync_disk();

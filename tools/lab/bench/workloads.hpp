@@ -18,7 +18,7 @@ struct settings {
 struct workload {
   std::string name;
   request_kind kind;
-  bool is_bulk = false, is_mesh_only = false;
+  bool is_bulk = false, is_mesh_only = false, uses_sets = false;
   std::uint64_t clients = 0, table_rows = 0, operations = 0; ///< defaults
 };
 extern const std::vector<workload> workloads;

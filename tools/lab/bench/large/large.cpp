@@ -208,6 +208,7 @@ private:
       return "the proposal " + state_text(proposal);
     });
     mesh_->wait_for_replicas();
+    mesh_->wait_for_indexes();
     return out;
   }
 
