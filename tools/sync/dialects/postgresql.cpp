@@ -641,11 +641,12 @@ private:
             ? ""
             : "  if pg_partition_root(tg_relid) is distinct from to_regclass("
                   + quoted(source.table.sql_name) + ") then return new; end if;\n";
+    // The query has an IF of its own. Behind an AND, its plan would be started for each row.
     return "#variable_conflict use_variable\ndeclare\n  new_row text;\n  old_row text;\n  "
            "query text;\n  is_moving boolean;\n  entry_number bigint;\nbegin\n"
-           + only_here + "  if tg_op = 'TRUNCATE' and exists ("
-           + foreign_functions_of("tg_relid") + ") then\n    " + insert("'update', null, null")
-           + ";\n    return null;\n  elsif tg_op = 'TRUNCATE' then\n    execute "
+           + only_here + "  if tg_op = 'TRUNCATE' then\n    if exists ("
+           + foreign_functions_of("tg_relid") + ") then\n      "
+           + insert("'update', null, null") + ";\n      return null;\n    end if;\n    execute "
            + quoted(insert("'truncate', null, " + row_json(source, "tally_row")) + " from ")
            + (source.table.is_partitioned ? "" : " || 'only '")
            + " || tg_relid::regclass || ' tally_row';\n    return null;\n  end if;\n  begin\n  "
