@@ -121,6 +121,18 @@ result<void> dialect::load(database::session& session, const std::string& into,
   return insert(session, into, rows);
 }
 
+std::string dialect::has_number(std::span<const std::uint64_t> numbers) const {
+  return "number in (" + join(numbers, [](auto number) { return std::to_string(number); })
+         + ")";
+}
+
+result<void> dialect::update_entries(database::session& session,
+                                     std::span<const std::string> columns,
+                                     std::span<const cell_row> rows) const {
+  return insert(session, outbox + " (" + join(columns, identifier) + ")", rows,
+                on_duplicate(columns.first(1), columns.subspan(1)));
+}
+
 result<void> dialect::insert(database::session& session, const std::string& into,
                              std::span<const cell_row> rows, const std::string& ending) const {
   constexpr std::size_t usual_statement_bytes = 256 * 1024;

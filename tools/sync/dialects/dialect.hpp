@@ -125,6 +125,13 @@ public:
   /// `into`: "table (a, b)". Statements have a bounded size.
   result<void> insert(database::session& session, const std::string& into,
                       std::span<const cell_row> rows, const std::string& ending = {}) const;
+  /// A condition for exactly these entries of the outbox. There is at least one, and none
+  /// twice.
+  virtual std::string has_number(std::span<const std::uint64_t> numbers) const;
+  /// Sets columns of entries that exist. The first column is `number`.
+  virtual result<void> update_entries(database::session& session,
+                                      std::span<const std::string> columns,
+                                      std::span<const cell_row> rows) const;
   /// Lets the application's triggers, defaults and checks find what they name. The statement
   /// itself must name only qualified tables and operators.
   std::string for_application(const std::string& statement) const;

@@ -232,6 +232,36 @@ public:
     return session.copy("copy " + into + " from stdin", lines);
   }
 
+  std::string has_number(std::span<const std::uint64_t> numbers) const override {
+    const auto [first, last] = std::ranges::minmax(numbers);
+    if (last - first >= numbers.size()) return "number = any(" + number_array(numbers) + ")";
+    return "number between " + std::to_string(first) + " and " + std::to_string(last);
+  }
+
+  /// An upsert takes three times as long. A join with the values would depend on statistics,
+  /// which are out of date for a queue.
+  result<void> update_entries(database::session& session, std::span<const std::string> columns,
+                              std::span<const cell_row> rows) const override {
+    constexpr std::size_t rows_at_once = 250; // a subscript reads an array from its start
+    std::map<std::uint64_t, const cell_row*> by_number;
+    for (const auto& row : rows)
+      by_number[std::stoull(row.front().text)] = &row;
+    for (auto next = by_number.begin(); next != by_number.end();) {
+      std::vector<std::uint64_t> numbers;
+      std::vector<const cell_row*> part;
+      for (; next != by_number.end() && part.size() < rows_at_once; ++next) {
+        numbers.push_back(next->first);
+        part.push_back(next->second);
+      }
+      const auto place = "width_bucket(number, " + number_array(numbers) + ")";
+      auto sql = "update " + outbox + " set ";
+      for (std::size_t i = 1; i < columns.size(); ++i)
+        sql += (i > 1 ? ", " : "") + identifier(columns[i]) + " = " + cell_at(part, i, place);
+      TALLYMESH_CHECK(session.execute(sql += " where " + has_number(numbers)));
+    }
+    return {};
+  }
+
   result<local_table> describe(database::session& session, const std::string& name,
                                lookup scope) const override {
     local_table found{name, table(name)};
@@ -574,6 +604,23 @@ public:
   }
 
 private:
+  static std::string number_array(std::span<const std::uint64_t> numbers) {
+    return "'{" + join(numbers, [](auto number) { return std::to_string(number); })
+           + "}'::bigint[]";
+  }
+
+  /// An expression for a column of one of these rows. `place` counts them from 1.
+  std::string cell_at(std::span<const cell_row* const> rows, std::size_t column,
+                      const std::string& place) const {
+    const auto& first = (*rows.front())[column];
+    const auto is_same = [&](const cell_row* row) {
+      return (*row)[column].type == first.type && (*row)[column].text == first.text;
+    };
+    if (std::ranges::all_of(rows, is_same)) return literal(first);
+    return "(array[" + join(rows, [&](const cell_row* row) { return literal((*row)[column]); })
+           + "])[" + place + "]";
+  }
+
   std::string place_in(const std::vector<std::string>& schemas) const {
     return "array_position(array["
            + join(schemas, [&](const auto& schema) { return quoted(schema); })

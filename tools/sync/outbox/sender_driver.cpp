@@ -390,12 +390,12 @@ sender_driver::answer sender_driver::carry_out(const sending::persist& request) 
       rows.push_back(outbox_cells(update, newest));
   }
   const auto store = [&]() -> result<void> {
-    TALLYMESH_CHECK(local_.upsert(outbox, columns, 1, rows));
+    TALLYMESH_CHECK(local_.sql().update_entries(local_.session(), columns, rows));
     for (const auto& [height, numbers] : executed_at) {
       TALLYMESH_CHECK(
           local_.run("update " + outbox + " set status = " + constant(entry_status::done)
                      + ", reason = " + constant(entry_status::done) + ", height = "
-                     + std::to_string(height) + " where number in " + number_list(numbers)));
+                     + std::to_string(height) + " where " + local_.sql().has_number(numbers)));
     }
     TALLYMESH_CHECK(local_.append_to_inbox(request.inbox));
     for (const auto& bound : plan_.tables) // the applier notices this for the others
