@@ -43,3 +43,4 @@ tallymesh_subprogram(sync SOURCES
   commands/screens.cpp
   commands/status.cpp
   LINK tallymesh_sync Threads::Threads)
+tallymesh_allocator(tally_sync)

@@ -521,7 +521,9 @@ result<void> applier_driver::write_mirrors(std::span<const chain_event> events) 
                                    ? typed_key(*bound->declared, list_of(event.key.json))
                                    : typed_row(*bound->declared, after));
     TALLYMESH_TRY(const auto key, row_key_of(*bound->declared, values));
-    newest[bound][key] = {std::move(values), !after.is_null()};
+    const auto [place, is_first] = newest[bound].try_emplace(key);
+    place->second = {std::move(values), !after.is_null(),
+                     is_first ? event.before.json.is_null() : place->second.is_new};
   }
   for (auto& [bound, by_key] : newest) {
     std::vector<mirrored_row> rows;

@@ -38,7 +38,7 @@ result<void> note_rejected(local_database& local, const binding& bound, const mi
 /// Halves the rows until it has found those that the database rejects.
 result<void> store_mirrored(local_database& local, const binding& bound,
                             std::span<const mirrored_row* const> rows,
-                            std::span<const cell_row> cells, bool is_load) {
+                            std::span<const cell_row> cells, bool are_new) {
   if (rows.empty()) return {};
   std::vector<std::string> names;
   for (const auto* shared : bound.columns())
@@ -46,7 +46,7 @@ result<void> store_mirrored(local_database& local, const binding& bound,
   const auto store = [&]() -> result<void> {
     TALLYMESH_CHECK(local.run_all(local.sql().words.enter_application));
     TALLYMESH_CHECK(
-        is_load ? local.sql().load(
+        are_new ? local.sql().load(
             local.session(), bound.table.sql_name + " (" + join(names, identifier) + ")", cells)
                 : local.upsert(bound.table.sql_name, names, bound.declared->key.size(), cells));
     return local.run_all(local.sql().words.leave_application);
@@ -84,7 +84,11 @@ result<void> write_mirror(local_database& local, const binding& bound,
       line.push_back(cell_for(*shared, row.values));
   }
   TALLYMESH_CHECK(delete_mirrored(local, bound, deleted));
-  return store_mirrored(local, bound, stored, cells, is_load);
+  // If the table has one of them after all, both halves are written as upserts.
+  constexpr std::size_t min_copied_rows = 20;
+  const bool are_new =
+      stored.size() >= min_copied_rows && std::ranges::all_of(stored, &mirrored_row::is_new);
+  return store_mirrored(local, bound, stored, cells, is_load || are_new);
 }
 
 result<void> write_history(local_database& local, const plan& planned,

@@ -9,6 +9,7 @@ namespace tallymesh::tally::sync {
 struct mirrored_row {
   value_map values; ///< at least the key
   bool exists = true;
+  bool is_new = false; ///< the table probably lacks it
 };
 
 /// The rows have different keys. `is_load`: none of them is in the table yet.
