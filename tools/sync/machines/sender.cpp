@@ -314,7 +314,8 @@ bool sender::settles_by_dry_run(const unit& entries, std::span<const store_effec
                 : "the chain has this row, and this node cannot compare its encrypted values";
     if (result == changed || result == unchanged)
       guard_overwrite(entries, *change);
-    else if (!change->table->counters.empty() && !moved_keys(entries).contains(change->key))
+    else if (change->overwrites() && !change->table->counters.empty()
+             && !moved_keys(entries).contains(change->key))
       store_whole_counters(entries, *change, result == unknown);
     if (why == nullptr) continue;
     round_.failures.push_back(
