@@ -29,7 +29,9 @@ void world::check_sent(database& db, const unit& entries) {
   const auto& first = *entries.front();
   const bool is_merged = first.operation != operation_id_of(first, db.options.instance);
   if (is_merged && merged_ids_.insert(first.operation).second)
-    note(db.name, "merges transactions from entry", first.number);
+    note(db.name,
+         is_load(entries) ? "merges a load from entry" : "merges transactions from entry",
+         first.number);
   for (const auto* change : entries) {
     const auto& row = db.data.outbox.at(change->number);
     check_order(db, row.stored);
@@ -137,7 +139,7 @@ void world::check_counters(database& db, const unit& entries, const records& bef
 void world::check_outcome(database& db, const outbox_row& row,
                           const sending::entry_update& update) {
   const auto& write = row.write;
-  require(row.status == entry_status::pending || row.status == entry_status::done
+  require(row.status <= entry_status::loading || row.status == entry_status::done
               || !merged_ids_.contains(row.stored.operation),
           "R7.3", db, std::max(write.from, write.to),
           "has a change that fails with other transactions");

@@ -100,6 +100,11 @@ struct entry {
 /// Entries that take effect together, by ascending number.
 using unit = std::vector<entry*>;
 
+/// Whether it is a part of an initial load: rows of one table that no transaction connects.
+inline bool is_load(const unit& entries) {
+  return entries.front()->action == entry_action::load;
+}
+
 /// Calls `visit` with each key of the entry.
 void each_key(const entry& change, const auto& visit) {
   for (const auto* key : {&change.key, &change.old_key})

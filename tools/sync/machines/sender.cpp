@@ -37,6 +37,13 @@ bool needs_dry_run(const entry& change) {
          && (change.action == entry_action::load || change.overwrites());
 }
 
+/// R7.7: the dry run has accepted the row, and would notice it after a restore.
+bool loads_new_row(const unit& entries, std::span<const store_effect> effects) {
+  const auto& change = *entries.front();
+  return is_load(entries) && change.decision == decision::none && !change.overwrites()
+         && effects.size() == 1 && effects.front() == store_effect::created;
+}
+
 entry* first_of_row(const unit& entries, const row_key& key) {
   return *std::ranges::find_if(
       entries, [&](const entry* other) { return other->key == key || other->old_key == key; });
@@ -220,7 +227,7 @@ void sender::choose(const std::vector<unit>& units, obstacles earlier) {
     if (std::ranges::any_of(entries, &entry::is_frozen))
       round_.end.delay = "a contract is frozen";
     if (when == turn::later) continue;
-    if (when >= turn::blocked && entries.front()->action != entry_action::load) {
+    if (when >= turn::blocked && !is_load(entries)) {
       hold(entries, when);
       continue;
     }
@@ -251,8 +258,10 @@ void sender::on(chain_inspected chain) {
 
 void sender::prepare(const chain_inspected& chain) {
   std::span effects(chain.effects);
+  std::vector<bool> may_merge;
   for (auto& operation : std::exchange(round_.outgoing, {})) {
     const auto& entries = operation.entries;
+    bool is_new_load = false;
     if (!operation.is_resent) {
       const auto dry_runs = static_cast<std::size_t>(std::ranges::count_if(
           entries, [](const entry* change) { return needs_dry_run(*change); }));
@@ -278,18 +287,44 @@ void sender::prepare(const chain_inspected& chain) {
         refuse_as_too_large({entries});
         continue;
       }
+      is_new_load = loads_new_row(entries, own_effects);
     }
     if (steps_in(entries) == 0) {
       record({entries, entry_status::done, "no_change"});
       continue;
     }
     if (!operation.is_resent) record({entries, selected_});
+    may_merge.push_back(is_new_load && !unmerged_.contains(entries.front()->number));
     round_.outgoing.push_back(std::move(operation));
   }
+  merge_loads(may_merge);
   flush(); // E1: id and steps are durable before they are sent
   if (round_.outgoing.empty()) return on(receipts_received{});
   round_.now = phase::sending;
   effects_.emplace_back(submit{round_.outgoing});
+}
+
+/// R7.7: only neighbours are merged, so the rows keep their order. `may_merge`: for each
+/// outgoing operation.
+void sender::merge_loads(const std::vector<bool>& may_merge) {
+  constexpr std::size_t max_load_bytes = 224 * 1024, step_overhead_bytes = 64;
+  auto operations = std::exchange(round_.outgoing, {});
+  for (std::size_t next = 0; next < operations.size();) {
+    auto& entries = round_.outgoing.emplace_back(std::move(operations[next])).entries;
+    if (!may_merge[next++]) continue;
+    auto size = bytes_of(entries);
+    for (; next < operations.size() && may_merge[next] && entries.size() < max_load_rows_;
+         ++next) {
+      auto* change = operations[next].entries.front();
+      size += change->size_bytes + step_overhead_bytes;
+      if (change->table != entries.front()->table || size > max_load_bytes) break;
+      entries.push_back(change);
+    }
+    if (entries.size() == 1) continue;
+    const auto id = merged_id_of(entries, options_.instance);
+    for (auto* change : entries)
+      change->operation = id;
+  }
 }
 
 bool sender::settles_by_dry_run(const unit& entries, std::span<const store_effect> effects,
@@ -298,17 +333,17 @@ bool sender::settles_by_dry_run(const unit& entries, std::span<const store_effec
   for (auto* change : entries) {
     if (!needs_dry_run(*change)) continue;
     const auto result = std::exchange(effects, effects.subspan(1)).front();
-    const bool is_load =
+    const bool loads =
         change->action == entry_action::load && change->decision != decision::overwrite;
-    if (is_load && result == unchanged) {
+    if (loads && result == unchanged) {
       record({entries, entry_status::done, "no_change", {}, height});
       return true;
     }
     const bool creates_row = change->action == entry_action::insert || !change->old_key.empty();
     const char* why = nullptr;
-    if ((result == unerased && !creates_row) || (is_load && result == undeleted)) // R4.2
+    if ((result == unerased && !creates_row) || (loads && result == undeleted)) // R4.2
       why = "this row was deleted on the chain";
-    else if (is_load && result == changed && !change->overwrites())
+    else if (loads && result == changed && !change->overwrites())
       why = change->after->opaque.empty()
                 ? "the chain has this row with other values"
                 : "the chain has this row, and this node cannot compare its encrypted values";
@@ -355,7 +390,7 @@ void sender::judge(const unit& entries, const receipt& answer, bool has_gap) {
     record({entries, entry_status::done, answer.reason, {}, answer.height});
   } else if (is_merged(entries, options_.instance)) {
     if (answer.result == postponed) round_.end.delay = answer.detail;
-    unmerge(entries, decided.cause);
+    unmerge(entries, decided.cause, answer.result == too_large);
   } else if (answer.result == postponed || (answer.result == needs_other_row && has_gap)) {
     round_.end.delay = answer.detail;
     send_again(entries);
@@ -424,9 +459,15 @@ void sender::send_again(const unit& entries) {
 }
 
 /// R7.3: the transactions have not used their own ids yet. That of `cause` goes alone next
-/// time.
-void sender::unmerge(const unit& entries, const entry* cause) {
-  unmerged_.insert((cause != nullptr ? cause : entries.front())->number);
+/// time. R7.7: all rows of a load do, because each further cause would take another round.
+void sender::unmerge(const unit& entries, const entry* cause, bool is_too_large) {
+  if (!is_load(entries))
+    unmerged_.insert((cause != nullptr ? cause : entries.front())->number);
+  else if (is_too_large)
+    max_load_rows_ = std::min(max_load_rows_, entries.size() / 2);
+  else
+    for (const auto* change : entries)
+      unmerged_.insert(change->number);
   for (auto* change : entries)
     change->operation.clear();
   record({entries, selected_});

@@ -156,13 +156,14 @@ private:
   void choose(const std::vector<unit>& units, obstacles earlier);
   void hold(const unit& entries, turn when);
   void prepare(const chain_inspected& chain);
+  void merge_loads(const std::vector<bool>& may_merge);
   bool settles_by_dry_run(const unit& entries, std::span<const store_effect> effects,
                           std::uint64_t height);
   void judge(const unit& entries, const receipt& answer, bool has_gap);
   void explain(outcome failure, const std::map<row_key, chain_row>& on_chain);
   void refuse_as_too_large(outcome refusal);
   void send_again(const unit& entries);
-  void unmerge(const unit& entries, const entry* cause);
+  void unmerge(const unit& entries, const entry* cause, bool is_too_large);
   void record(const outcome& decided);
   void give_up(const entry& change);
   void flush();
@@ -172,6 +173,7 @@ private:
   delete_meter deletes_;
   entry_status selected_ = entry_status::loading;
   std::size_t window_;
+  std::size_t max_load_rows_ = max_unit_steps; ///< in one operation
   std::uint64_t finished_ = 0;
   std::set<std::uint64_t> unmerged_; ///< see obstacles
   std::vector<effect> effects_;

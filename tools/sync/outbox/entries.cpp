@@ -264,6 +264,14 @@ std::string operation_text(const std::string& id, const std::vector<const step*>
   return text;
 }
 
+std::string operation_text(const unit& entries) {
+  std::vector<const step*> steps;
+  for (const auto* change : entries)
+    for (const auto& part : change->steps)
+      steps.push_back(&part);
+  return operation_text(entries.front()->operation, steps);
+}
+
 result<void> each_captured(local_database& local, const plan& planned,
                            const std::string& condition,
                            const std::function<void(const entry&)>& visit) {

@@ -31,6 +31,8 @@ inline std::string stored_key(const entry& change) {
 std::string steps_text(const std::vector<step>& steps);
 /// A line for POST /v1/operations.
 std::string operation_text(const std::string& id, const std::vector<const step*>& steps);
+/// The same for entries that have their id and their steps.
+std::string operation_text(const unit& entries);
 
 /// Calls `visit` with number, action and keys of the captured entries that satisfy `condition`.
 result<void> each_captured(local_database& local, const plan& planned,

@@ -128,14 +128,14 @@ sender_driver::answer sender_driver::carry_out(const sending::read_window& reque
     window.entries.back().is_frozen = chain_.is_frozen(row.target);
   }
   if (rows.empty()) return window;
-  TALLYMESH_CHECK(look_behind(window));
+  TALLYMESH_CHECK(look_behind(window, request.status));
   TALLYMESH_CHECK(look_at_deletes(window));
   TALLYMESH_CHECK(find_blockers(window));
   TALLYMESH_CHECK(find_stuck_links(window));
   return window;
 }
 
-result<void> sender_driver::look_behind(sending::window_read& window) {
+result<void> sender_driver::look_behind(sending::window_read& window, entry_status status) {
   std::set<std::string> names;
   for (const auto& change : window.entries)
     if (window.is_cut)
@@ -143,11 +143,15 @@ result<void> sender_driver::look_behind(sending::window_read& window) {
   names.erase("");
   if (names.empty()) return {};
   const std::string group = "coalesce(operation_id, transaction_id)";
+  // A load is long, but each of its operations was formed within one window.
+  const auto later =
+      "select " + group + " as name from " + local_.sql().outbox + " where number > "
+      + std::to_string(window.entries.back().number) + " and "
+      + (status == entry_status::loading ? oldest_with(status, sending::options().max_window)
+                                         : status_in(status));
   TALLYMESH_TRY(const auto found,
-                local_.rows("select distinct " + group + " from " + local_.sql().outbox
-                            + " where " + status_in(entry_status::pending) + " and number > "
-                            + std::to_string(window.entries.back().number) + " and " + group
-                            + " in " + local_.text_list(names)));
+                local_.rows("select distinct name from (" + later + ") later where name in "
+                            + local_.text_list(names)));
   for (const auto& row : found)
     window.unfinished.insert(row[0]);
   return {};
@@ -317,13 +321,8 @@ result<std::vector<api::result_line>> sender_driver::post(std::string lines, std
 
 sender_driver::answer sender_driver::carry_out(const sending::submit& request) {
   std::string lines;
-  for (const auto& operation : request.operations) {
-    std::vector<const step*> steps;
-    for (const auto* change : operation.entries)
-      for (const auto& part : change->steps)
-        steps.push_back(&part);
-    lines += operation_text(operation.entries.front()->operation, steps);
-  }
+  for (const auto& operation : request.operations)
+    lines += operation_text(operation.entries);
   TALLYMESH_TRY(auto responses, post(std::move(lines), request.operations.size(),
                                      {{"wait", "finalized"}, {"timeout_ms", 5000}}));
   sending::receipts_received received;
