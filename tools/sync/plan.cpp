@@ -832,6 +832,19 @@ private:
     if (is_loaded(bound)) set_state(state_key::missed + name, std::to_string(out_.height));
   }
 
+  /// Nodes store ascending keys faster. A table that refers to itself keeps its order, in which
+  /// parents usually come first.
+  std::string load_order(const binding& bound) const {
+    for (const auto& parent : bound.parents)
+      if (std::ranges::count(bound.identities, parent.target, &link::target) > 0) return {};
+    std::vector<std::string> parts;
+    for (const auto& field : bound.rules.key)
+      if (const auto* shared = bound.column_of(field))
+        parts.push_back(sql_.sort_key(shared->column, "tally_row"));
+    std::erase(parts, "");
+    return parts.empty() ? "" : " order by " + join(parts, std::identity());
+  }
+
   /// Copies all new tables in one snapshot, which includes the changes captured before it.
   void plan_initial_load() {
     std::vector<const binding*> left;
@@ -846,7 +859,7 @@ private:
                     + " (local_table, target, action, status, arguments)\nselect " + local
                     + ", " + sql_.text(bound->settings.chain) + ", "
                     + constant(entry_action::load) + ", " + constant(entry_status::loading)
-                    + ", " + bound->rows_as_json(sql_));
+                    + ", " + bound->rows_as_json(sql_) + load_order(*bound));
       all.push_back("delete from " + sql_.outbox + " where " + status_in(entry_status::pending)
                     + " and operation_id is null and local_table = " + local
                     + " and target = " + sql_.text(bound->settings.chain));

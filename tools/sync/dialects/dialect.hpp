@@ -113,6 +113,11 @@ public:
   /// NULL, or t (text), n (number) or x (hexadecimal) followed by the value; "!" if it is too
   /// large.
   virtual std::string tagged_value(const local_column& column) const = 0;
+  /// An expression that sorts a column of `row` about as the chain does. Empty if there is
+  /// none, or if tables are stored in the order of their keys.
+  virtual std::string sort_key(const local_column&, const std::string& /*row*/) const {
+    return {};
+  }
 
   // --- Rows
 

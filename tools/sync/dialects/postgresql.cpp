@@ -215,6 +215,11 @@ public:
     return "json_object(" + name_array(source) + ", array[\n      "
            + join(source.columns, value_of, ",\n      ") + "])::text";
   }
+  /// Not every type has an order, but its text has.
+  std::string sort_key(const local_column& column, const std::string& row) const override {
+    const auto value = row + "." + identifier(column.name);
+    return column.kind == column_kind::number ? value : "concat(" + value + ") collate \"C\"";
+  }
   std::string tagged_value(const local_column& column) const override {
     const bool is_integer =
         column.type == "integer" || column.type == "bigint" || column.type == "smallint";

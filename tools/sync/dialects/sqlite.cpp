@@ -109,6 +109,9 @@ public:
     return "('{' || " + join(source.columns, member, "\n    || ',' || ") + " || '}')";
   }
 
+  std::string sort_key(const local_column& column, const std::string& row) const override {
+    return row + "." + identifier(column.name) + " collate binary";
+  }
   std::string tagged_value(const local_column& column) const override {
     const auto value = identifier(column.name);
     return "case typeof(" + value + ") when 'text' then 't' || " + value
