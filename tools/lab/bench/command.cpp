@@ -112,7 +112,7 @@ void print(const comparison& measured) {
       {"grouped_per_s", "changes/s, 100 in a transaction"},
       {"pgbench_per_s", "pgbench transactions/s; 2 writers, replication 1"},
       {"insert_us", "an insert of the application, µs"},
-      {"capture_load_s", "first load to the chain, s"},
+      {"capture_load_s", "first load to the chain, or first copy, s"},
       {"load_s", "first load of the mirror, or COPY, s"},
       {"load_memory_mib", "  peak memory, MiB"}};
   std::vector<column> columns{

@@ -93,8 +93,11 @@ public:
     constexpr std::uint64_t max_backlog = 10'000;
     const auto first = written_;
     const auto start = now_s();
-    while (now_s() < start + seconds) {
-      wait_until("the rows of " + table_, [&] { return written_ - arrived() < max_backlog; });
+    // The query passes all rows that are not committed yet, so it runs only when needed.
+    for (auto seen = first; now_s() < start + seconds;) {
+      if (written_ - seen >= max_backlog)
+        wait_until("the rows of " + table_,
+                   [&] { return written_ - (seen = arrived()) < max_backlog; });
       write();
     }
     wait_for_all();
@@ -295,9 +298,20 @@ std::pair<figures, figures> measure_sync(const settings& parameters) {
   for (auto* server : {source.get(), target.get()})
     create_calls(server, "replicated");
   first_value(source.get(), "create publication calls for table replicated");
+  replicated.insert(rows);
+  start = now_s();
   first_value(target.get(),
               "create subscription calls connection '" + from + "' publication calls");
-  replicated.insert(rows);
+  // A query of the table would read all rows that are not committed yet.
+  const auto wait_for_state = [&](const std::string& states) {
+    const auto query = "select 1 from pg_subscription_rel where srsubstate in " + states;
+    wait_until(
+        "the first copy", [&] { return !first_value(target.get(), query).empty(); }, 900);
+  };
+  wait_for_state("('f', 's', 'r')"); // copied
+  theirs["capture_load_s"] = now_s() - start;
+  replicated.insert(1); // the subscription becomes ready with the next change
+  wait_for_state("('r')");
   replicated.wait_for_all();
   for (auto* server : {source.get(), target.get()})
     first_value(server, "vacuum analyze replicated");
