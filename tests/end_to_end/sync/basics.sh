@@ -110,6 +110,36 @@ a_table_is_captured() {
   on 0 verify
 }
 
+scenario a_load_merges_new_rows
+a_load_merges_new_rows() {
+  local outcomes="select count(*), count(distinct operation_id) from tally_outbox where status = 'done' and reason = 'done'"
+  create_orders
+  put orders "$(new_order 1100 2)"
+  db "insert into orders $(series 900) select 1901 - i, 1, null, 0 from s; update orders set amount = 1000 where id = '1150'"
+  init 0 --capture orders=trade.orders
+  once 1
+  out_satisfies '.done == 898 and .conflicts == 1 and .refused == 1'
+  db_gives "$outcomes" '898|3' # the refused row divides the first window
+  db_gives "select number from tally_outbox where status <> 'done' order by 1" 100 150
+
+  # As after a kill before the outcomes were stored. The last operation is larger than the first window.
+  db "update tally_outbox set status = 'loading', reason = null, height = null where status = 'done'"
+  delete orders 1900
+  once 1
+  db_gives "$outcomes" '898|3'
+  chain_gives 'select count(*), max(id) from trade.orders' '898|1899'
+}
+
+scenario new_rows_replace_stray_rows_of_a_mirror
+new_rows_replace_stray_rows_of_a_mirror() {
+  init 0 --mirror trade.counters=counters
+  once
+  db 'insert into counters (id, n) values (7, 0)'
+  put counters "$(printf '{"id":%d,"n":1}\n' {1..30})"
+  once
+  db_gives 'select count(*), sum(n) from counters' '30|30'
+}
+
 scenario large_transactions_are_split
 large_transactions_are_split() {
   db 'create table counters (id int primary key, n int)'

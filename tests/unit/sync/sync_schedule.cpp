@@ -101,6 +101,31 @@ BOOST_AUTO_TEST_CASE(nothing_overtakes_a_merged_operation_that_has_no_outcome) {
   BOOST_TEST(sent.front().entries.front()->operation == "merged");
 }
 
+BOOST_AUTO_TEST_CASE(a_load_is_halved_if_too_large_and_goes_row_by_row_if_refused) {
+  using namespace sending;
+  const captured_table table{.counters = {"n"}};
+  auto all = entries_of({"a", "b", "c", "d"});
+  for (auto& change : all) {
+    change.action = entry_action::load;
+    change.table = &table;
+    change.after = row_image{change.key, {}};
+  }
+  sender machine({"000000"}, {});
+  const auto operations_of_round = [&](receipt::outcome result) {
+    machine.handle(round_started{});
+    machine.handle(window_read{all});
+    const auto effects =
+        machine.handle(chain_inspected{std::vector(4, store_effect::created), {}});
+    const auto& sent = std::get<submit>(effects.back()).operations;
+    BOOST_TEST(sent.at(0).entries.at(0)->steps.at(0).expect.to_text() == "absent");
+    machine.handle(receipts_received{std::vector(sent.size(), receipt{result})});
+    return sent.size();
+  };
+  BOOST_TEST(operations_of_round(receipt::outcome::too_large) == 1u);
+  BOOST_TEST(operations_of_round(receipt::outcome::conflict) == 2u);
+  BOOST_TEST(operations_of_round(receipt::outcome::done) == 4u);
+}
+
 BOOST_AUTO_TEST_CASE(a_number_that_is_used_again_after_a_restore_gives_another_merged_id) {
   auto all = entries_of({"Ax", "Bx"});
   const unit merged{&all[0], &all[1]};
