@@ -268,7 +268,7 @@ END
   once
   chain_has calls 'map(.fee)[:2] == ["0.08", "0.07"]'
 
-  db "insert into calls (no, logged) values (3, '2026-11-05 00:30:00.0001$(! is sqlite || echo Z)')"
+  db "insert into calls (no, logged) values (3, '2026-11-05T00:30:00.0001$(! is sqlite || echo Z)')"
   db "insert into calls (no, began) values (4, '$(is postgresql && echo infinity || echo '0000-00-00 00:00:00')')"
   once 1
   out_satisfies '.refused == 1'
