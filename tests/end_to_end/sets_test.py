@@ -48,7 +48,7 @@ def refusals(receipt):
 
 
 def is_on_disk(text):
-    return subprocess.run(["grep", "-rqF", text, mesh.directory / "coop"]).returncode == 0
+    return subprocess.run(["grep", "-rsqF", text, mesh.directory / "coop"]).returncode != 1  # 2: a file is being replaced
 
 
 def store_file(lines, *words):
@@ -95,7 +95,7 @@ class Sets(unittest.TestCase):
         self.assertTrue(store("phone id company", ["Kd7Wq2Zx-2", "d1", 11], table="customers", expect=[{"phone": "Kd7Wq2Zx"}])["ok"])
         self.assertEqual(mesh.get("/v1/tables/shop.customers/rows/11,d1")["row"]["phone"], "Kd7Wq2Zx-2")
         mesh.tally("compare")
-        self.assertFalse(is_on_disk("Kd7Wq2Zx"))
+        wait_for(lambda: not is_on_disk("Kd7Wq2Zx"))
 
     def test_erasing_a_row_reaches_all_its_sets_and_leaves_the_proofs_of_others(self):
         marks = "Qx7Kp2Vw9Zr4", "Hm3Tn8Yb5Lc1", "Jd6Fg0Su4We8"

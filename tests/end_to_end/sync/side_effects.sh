@@ -366,6 +366,15 @@ a_transaction_waits_as_a_whole() {
   db_gives 'select quantity from items order by id' 2 99 3
 }
 
+scenario the_rows_of_a_load_do_not_wait_for_each_other
+the_rows_of_a_load_do_not_wait_for_each_other() {
+  create_items 'check (quantity < 100)'
+  share_items 3
+  expect 0 "$tally" call trade store --json '{"table":"items","independent":true,"fields":["id","quantity"],"rows":[[1,2],[2,100]]}'
+  once 1
+  db_gives 'select quantity from items order by id' 2 1 1
+}
+
 # --- Deletes of rows that others refer to
 
 # The chain deletes three items. A note refers to the first, and a link to the second.

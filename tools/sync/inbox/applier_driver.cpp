@@ -504,6 +504,7 @@ applier_driver::local_changes(std::span<const chain_event> events) {
     if (!change) continue;
     change->is_own = change->action != change_action::erase
                      && local_operations.contains(change->transaction);
+    if (event.independent) change->transaction = event.operation + " " + event.id; // R2.6
     changes.push_back(std::move(*change));
   }
   return changes;

@@ -151,6 +151,60 @@ void write_members(text::json_out& out, const step& change) {
   out.end_object();
 }
 
+/// Whether there are several, which all delete from one table or store the same fields in it.
+bool fit_into_set(const std::vector<const step*>& steps) {
+  constexpr auto name = &value_map::value_type::first;
+  const auto fits = [&](const step* each) {
+    const auto& first = *steps.front();
+    if (each->action != first.action || each->target != first.target || !each->add.empty())
+      return false;
+    const auto* row = each->arguments.as<value_map>();
+    return each->action == entry_action::remove
+           || (each->action == entry_action::store && row != nullptr
+               && std::ranges::equal(*row, *first.arguments.as<value_map>(), {}, name, name));
+  };
+  return steps.size() > 1 && std::ranges::all_of(steps, fits);
+}
+
+void write_rows(text::json_out& out, const std::vector<const step*>& steps) {
+  if (steps.front()->action == entry_action::remove) {
+    out.key("keys").begin_array();
+    for (const auto* each : steps)
+      out.typed(each->arguments);
+  } else {
+    out.key("fields").begin_array();
+    for (const auto& field : *steps.front()->arguments.as<value_map>())
+      out.typed(value(field.first));
+    out.end_array().key("rows").begin_array();
+    for (const auto* each : steps) {
+      out.begin_array();
+      for (const auto& field : *each->arguments.as<value_map>())
+        out.typed(field.second);
+      out.end_array();
+    }
+  }
+  out.end_array();
+}
+
+std::string set_text(const std::string& id, const std::vector<const step*>& steps,
+                     bool is_independent) {
+  const auto& first = *steps.front();
+  const auto dot = first.target.find('.');
+  std::string text;
+  text::json_out out(text);
+  out.begin_object().field("id", id).field("contract", first.target.substr(0, dot));
+  out.field("action", name_of(first.action)).key("arguments").begin_object();
+  out.field("table", first.target.substr(dot + 1))
+      .key("independent")
+      .typed(value(is_independent));
+  write_rows(out, steps);
+  out.key("expect").begin_array();
+  for (const auto* each : steps)
+    out.typed(each->expect);
+  out.end_array().end_object().end_object().end_line();
+  return text;
+}
+
 /// Entries whose outcome the block `at` does not have, as two conditions that indexes can
 /// serve.
 std::array<std::string, 2> unsent_after(std::uint64_t at) {
@@ -269,7 +323,9 @@ std::string operation_text(const unit& entries) {
   for (const auto* change : entries)
     for (const auto& part : change->steps)
       steps.push_back(&part);
-  return operation_text(entries.front()->operation, steps);
+  const auto& id = entries.front()->operation;
+  return fit_into_set(steps) ? set_text(id, steps, is_load(entries))
+                             : operation_text(id, steps);
 }
 
 result<void> each_captured(local_database& local, const plan& planned,
