@@ -31,8 +31,13 @@ std::size_t set_size(std::string_view action, const encoded_map& arguments) {
   constexpr std::size_t min_arguments = 4;
   const map_view given(arguments);
   if (given.size() < min_arguments || name_of_rows(action).empty()) return 0;
-  const auto rows = given.find(name_of_rows(action));
-  return is_short_list(rows) ? length_of(rows) : 0;
+  // map_view::find would also search for the end of the rows.
+  for (auto rest = arguments.encoding().subspan(4); !rest.empty(); take_value(rest)) {
+    const auto name = rest.subspan(4, read_little_endian<std::uint32_t>(rest.data()));
+    rest = rest.subspan(4 + name.size());
+    if (as_text(name) == name_of_rows(action)) return is_short_list(rest) ? length_of(rest) : 0;
+  }
+  return 0;
 }
 
 std::size_t rows_in(const operation& operation) {
