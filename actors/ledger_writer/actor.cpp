@@ -50,18 +50,31 @@ void begin_epoch(self_ptr self) {
     self->send(each, node::epoch_atom::value);
 }
 
-std::vector<storage::index_name> indexes_being_built(const node::context& context) {
-  std::vector<storage::index_name> found;
-  const auto rules = context.in_force.look();
-  for (const auto& [name, entry] : rules->contracts()) {
-    if (!entry.change || entry.change->phase != contracts::change_phase::building) continue;
-    for (const auto& table : entry.declared.tables)
-      if (table.change && table.change->plan.builds_in_runs())
-        for (const auto index : table.change->plan.added)
-          found.push_back({table.full_name, table.change->plan.after->slot(index)});
+/// The indexes of versions that are not in force, after the last stored block.
+struct changing_indexes {
+  std::vector<storage::index_name> building, dropped;
+
+  explicit changing_indexes(const node::context& context) {
+    const auto rules = context.in_force.look();
+    for (const auto& [name, entry] : rules->contracts())
+      if (entry.change)
+        for (const auto& table : entry.declared.tables)
+          if (table.change) add(table.full_name, table.change->phase, table.change->plan);
   }
-  return found;
-}
+
+  void add(const std::string& table, contracts::change_phase phase,
+           const contracts::table_plan& plan) {
+    using contracts::change_phase;
+    for (const auto index : plan.dropped)
+      if (phase == change_phase::finishing)
+        dropped.push_back({table, plan.before->slot(index)});
+    for (const auto index : plan.added)
+      if (phase == change_phase::undoing)
+        dropped.push_back({table, plan.after->slot(index)});
+      else if (phase == change_phase::building && plan.builds_in_runs())
+        building.push_back({table, plan.after->slot(index)});
+  }
+};
 
 void merge_later(self_ptr self) {
   if (!std::exchange(self->state.is_merge_due, true)) self->send(self, merge_atom::value);
@@ -72,7 +85,7 @@ void merge_runs(self_ptr self) {
   auto& context = *self->state.context;
   self->state.is_merge_due = false;
   if (node::value_or_end(
-          context.ledger->merge_runs(indexes_being_built(context), merge_turn_entries),
+          context.ledger->merge_runs(changing_indexes(context).building, merge_turn_entries),
           "ledger"))
     merge_later(self);
 }
@@ -85,9 +98,9 @@ void flush(self_ptr self) {
   for (const auto& each : commits)
     if (const auto same = node::check_trusted(*state.context, *epoch, *each.block); !same)
       node::end_process(same.error(), "epoch");
-  const auto building = indexes_being_built(*state.context);
+  const auto [building, dropped] = changing_indexes(*state.context);
   if (!building.empty()) merge_later(self);
-  if (const auto stored = state.context->ledger->append(commits, building); !stored)
+  if (const auto stored = state.context->ledger->append(commits, building, dropped); !stored)
     node::end_process(stored.error(), "ledger");
   const auto& wired = *state.wired;
   const auto rules_before = state.context->in_force.look();

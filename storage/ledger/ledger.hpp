@@ -185,8 +185,11 @@ public:
   /// Errors: conflict (a block that does not follow the last one, an operation that was
   /// executed before), storage. `building`: new indexes, which are hardly read yet. Their
   /// entries are stored in sorted runs; reads give the same results with and without.
+  /// `dropped`: indexes that nobody reads any more, as of before these blocks. They lose some
+  /// entries in advance.
   result<void> append(std::span<const ledger_commit> commits,
-                      std::span<const index_name> building = {});
+                      std::span<const index_name> building = {},
+                      std::span<const index_name> dropped = {});
   /// Moves entries from runs into their index. False if nothing is due: the runs of an index in
   /// `building` wait until there are many. On the thread that appends. Errors: storage.
   result<bool> merge_runs(std::span<const index_name> building, std::size_t max_entries);

@@ -314,6 +314,21 @@ void appender::finish(std::span<const index_name> building) {
   put_changed();
 }
 
+/// In key order. Steps remove the entries in the order of their rows, which changes a page for
+/// each one that is still there.
+void shrink_indexes(write_transaction& t, std::span<const index_name> dropped) {
+  std::size_t entries_left = 16'000;
+  for (const auto& each : dropped) {
+    const auto table = find_table(t, each.table);
+    if (!table) continue;
+    const auto prefix = index_start(table->number, each.slot, {});
+    cursor at(t, indexes);
+    for (bool more = at.seek(prefix); more && entries_left > 0 && starts_with(at.key(), prefix);
+         more = at.next(), --entries_left)
+      at.erase();
+  }
+}
+
 } // namespace
 
 namespace ledger_records {
@@ -379,7 +394,8 @@ ledger_head head_of(const sealed_block& x, std::vector<lane_tip> full_cut,
 } // namespace ledger_records
 
 result<void> ledger::append(std::span<const ledger_commit> commits,
-                            std::span<const index_name> building) {
+                            std::span<const index_name> building,
+                            std::span<const index_name> dropped) {
   if (commits.empty()) return {};
   std::vector<bytes> packed;
   packed.reserve(commits.size());
@@ -388,6 +404,7 @@ result<void> ledger::append(std::span<const ledger_commit> commits,
     packed.push_back(pack(*each.result));
   }
   TALLYMESH_CHECK(env_->write([&](write_transaction& t) {
+    shrink_indexes(t, dropped);
     appender all(t, genesis_);
     for (std::size_t i = 0; i < commits.size(); ++i)
       all.append(commits[i], packed[i]);

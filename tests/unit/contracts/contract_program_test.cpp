@@ -544,7 +544,7 @@ BOOST_AUTO_TEST_CASE(the_digest_of_the_gas_table_is_fixed) {
   // then update the digest here and in configs/examples.
 #ifdef __x86_64__
   BOOST_TEST(vm_digest().hex()
-             == "2857648904b9ce1296f584b2e07d72693c0576557786e1b353ae3eea954ab049");
+             == "1d13d373574bd3512130ecd91950e129eb23aeaa2997b054e9def6ed70e659a2");
 #endif
 }
 

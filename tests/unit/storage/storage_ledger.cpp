@@ -473,6 +473,11 @@ BOOST_AUTO_TEST_CASE(an_index_reads_the_same_before_and_while_its_runs_are_merge
     change_entries(50);
   BOOST_TEST(*store->unmerged_entries() == 0u);
   check("", "", false);
+
+  const auto empty = script.next({});
+  require_ok(store->append({&empty, 1}, {}, std::vector<index_name>{{"a.t", 2}, {"a.t", 4}}));
+  check("", "", false);
+  BOOST_TEST(store->index_scan("a.t", 4, {}, {}, 1).value().entries.empty());
 }
 
 BOOST_AUTO_TEST_CASE(the_changes_of_one_operation_can_be_read) {
