@@ -31,7 +31,7 @@ struct vm_gas_table {
   std::uint64_t moved_bytes_a_gas = 4; ///< memory allocated, resized and freed
   /// The longest string, once the run has used one with a zero byte. Lua compares such strings
   /// in pieces, which is slower.
-  std::uint64_t zero_bytes_a_gas = 8;
+  std::uint64_t zero_bytes_a_gas = 2;
   std::uint64_t kept_bytes_a_gas =
       32; ///< the saved Lua state, which is restored after each run
 

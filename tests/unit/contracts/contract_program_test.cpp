@@ -544,7 +544,7 @@ BOOST_AUTO_TEST_CASE(the_digest_of_the_gas_table_is_fixed) {
   // then update the digest here and in configs/examples.
 #ifdef __x86_64__
   BOOST_TEST(vm_digest().hex()
-             == "1d13d373574bd3512130ecd91950e129eb23aeaa2997b054e9def6ed70e659a2");
+             == "028d835afbd6e16aa5dcc20601bfe8a5d58208251aee34e247a0666e29f512ef");
 #endif
 }
 
