@@ -470,7 +470,9 @@ BOOST_AUTO_TEST_CASE(of_transactions_with_long_rights_and_nested_parameters) {
                                                            {"rows", rows},
                                                            {"table", table}}));
       const auto measured = check_price(mesh, 0, set, "set");
-      BOOST_TEST(measured.result.ok());
+      // Each row has another owner, so it pays for all rights again.
+      const bool is_expensive = rows == valid && table == std::string_view("rows");
+      BOOST_TEST(to_string(measured.result.result) == (is_expensive ? "out_of_gas" : "done"));
       report("set", measured);
     }
   }
