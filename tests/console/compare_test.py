@@ -121,6 +121,7 @@ class Clerk(unittest.TestCase):
         self.assertEqual(browser.problems(), [])
 
     def log_in(self, node, account):
+        self.click("button", "其他登录方式")
         browser.fill("[name=token]", mesh.token(node, account))
         self.click("button", "登录")
         browser.find(".drop input:enabled")
