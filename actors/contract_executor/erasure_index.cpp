@@ -69,8 +69,10 @@ private:
   /// Storing a row can also change a table of a built-in contract.
   bool has_changed_all(const receipt& executed, std::size_t rows) const {
     if (executed.changes < rows || rows == 1) return executed.changes >= rows;
-    const auto own =
-        std::ranges::equal_range(result_.changes, executed.position, {}, &change::position);
+    const auto& all = result_.changes;
+    const std::span own(
+        std::ranges::lower_bound(all, executed.position, {}, &change::position),
+        std::ranges::upper_bound(all, executed.position, {}, &change::position));
     return std::ranges::adjacent_find(own, std::not_equal_to(), &change::table) == own.end();
   }
 
