@@ -436,16 +436,19 @@ BOOST_AUTO_TEST_CASE(an_index_reads_the_same_before_and_while_its_runs_are_merge
   const auto some_key = [&] { return std::to_string(10'000 + random() % 20'000); };
   const std::vector<index_name> building{{"a.t", 3}, {"a.t", 4}};
   std::set<std::string> expected;
-  const auto check = [&](const std::string& from, const std::string& to, bool descending) {
+  const auto check_range = [&](const std::string& first_key, const std::string& end_key,
+                               bool descending) {
     std::vector<std::string> found;
-    require_ok(store->walk_entries("a.t", 3, {as_bytes(from), as_bytes(to), descending},
+    require_ok(store->walk_entries("a.t", 3,
+                                   {as_bytes(first_key), as_bytes(end_key), descending},
                                    [&](bytes_view key, bytes_view) {
                                      found.emplace_back(as_text(key));
                                      return true;
                                    }));
     if (descending) std::ranges::reverse(found);
-    BOOST_TEST_REQUIRE(std::equal(found.begin(), found.end(), expected.lower_bound(from),
-                                  to.empty() ? expected.end() : expected.lower_bound(to)));
+    BOOST_TEST_REQUIRE(
+        std::equal(found.begin(), found.end(), expected.lower_bound(first_key),
+                   end_key.empty() ? expected.end() : expected.lower_bound(end_key)));
   };
   const auto change_entries = [&](int count) {
     auto commit = script.next({});
@@ -457,8 +460,8 @@ BOOST_AUTO_TEST_CASE(an_index_reads_the_same_before_and_while_its_runs_are_merge
       adds ? void(expected.insert(key)) : void(expected.erase(key));
     }
     require_ok(store->append({&commit, 1}, building));
-    const auto from = some_key().substr(0, 3);
-    check(from, from + "9", random() % 2 == 0);
+    const auto first_key = some_key().substr(0, 3);
+    check_range(first_key, first_key + "9", random() % 2 == 0);
   };
 
   for (int step = 0; step < 70; ++step) {
@@ -468,15 +471,15 @@ BOOST_AUTO_TEST_CASE(an_index_reads_the_same_before_and_while_its_runs_are_merge
   store.reset();
   store = open_ledger(home / "ledger");
   BOOST_TEST(*store->unmerged_entries() > 0u);
-  check("", "", true);
+  check_range("", "", true);
   while (*store->merge_runs({}, 3000))
     change_entries(50);
   BOOST_TEST(*store->unmerged_entries() == 0u);
-  check("", "", false);
+  check_range("", "", false);
 
   const auto empty = script.next({});
   require_ok(store->append({&empty, 1}, {}, std::vector<index_name>{{"a.t", 2}, {"a.t", 4}}));
-  check("", "", false);
+  check_range("", "", false);
   BOOST_TEST(store->index_scan("a.t", 4, {}, {}, 1).value().entries.empty());
 }
 
