@@ -13,9 +13,10 @@ namespace tallymesh::contracts {
 
 std::string_view to_string(activation_fault x) {
   static constexpr std::string_view names[] = {
-      "not_parsed",       "other_contract",     "built_in",         "cannot_run",
-      "closed_rows",      "contradicts_others", "table_has_rows",   "row_does_not_fit",
-      "key_would_change", "too_much_work",      "migration_failed", "encryption_changed"};
+      "not_parsed",        "other_contract",     "built_in",         "cannot_run",
+      "closed_rows",       "contradicts_others", "table_has_rows",   "row_does_not_fit",
+      "key_would_change",  "too_much_work",      "migration_failed", "encryption_changed",
+      "needs_two_versions"};
   return names[static_cast<std::size_t>(x)];
 }
 
@@ -64,6 +65,41 @@ std::vector<std::uint8_t> all_indexes(const table& table) {
   std::vector<std::uint8_t> all(table.indexes.size());
   std::iota(all.begin(), all.end(), 0);
   return all;
+}
+
+/// Whether `after` has a `unique` or a reference that `before` lacks. Names decide, because a
+/// table's migration gives all indexes new slots.
+bool adds_relation(const table& before, const table& after) {
+  const auto relations = [&](const table& declared) {
+    std::set<std::vector<std::string>> all;
+    const auto add = [&](const std::string& parent, const field_numbers& fields) {
+      std::vector names{parent};
+      for (const auto number : fields) {
+        const auto* present = after.find_renamed(declared.fields[number].name);
+        names.push_back(present != nullptr ? present->name : "");
+      }
+      all.insert(std::move(names));
+    };
+    for (const auto index : declared.unique)
+      add("", declared.indexes[index]);
+    for (const auto& reference : declared.references)
+      add(reference.table, reference.fields);
+    return all;
+  };
+  return !std::ranges::includes(relations(before), relations(after));
+}
+
+/// A version with `migrate` cannot wait for rows. If it could add such a constraint, any writer
+/// could defeat the vote with one duplicate.
+fault check_relations(const contract& before, const contract& after) {
+  if (!after.has_migrate) return std::nullopt;
+  for (const auto& next : after.tables)
+    if (const auto* old = before.find_table(next.name); old && adds_relation(*old, next))
+      return refused(activation_fault::needs_two_versions,
+                     "a version with migrate cannot add unique or references to "
+                         + next.full_name
+                         + "; migrate first, and add them in the next version");
+  return std::nullopt;
 }
 
 /// The gas for copying all contracts into a new set, which checks every grantee.
@@ -116,6 +152,7 @@ private:
     if (auto failed_precondition =
             encryption::upgrade_failed_precondition(before, next.declared))
       return refused(activation_fault::encryption_changed, std::move(*failed_precondition));
+    if (auto why = check_relations(before, next.declared)) return why;
     assign_slots(before, next.declared);
     auto rules = tx_.rules().with(std::move(next));
     if (!rules) return refused(activation_fault::contradicts_others, rules.error().context);

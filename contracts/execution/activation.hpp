@@ -21,6 +21,7 @@ enum class activation_fault : std::uint8_t {
   too_much_work,      ///< `table` has too many rows for a version with `migrate`
   migration_failed,   ///< `cause`
   encryption_changed, ///< it encrypts, decrypts or narrows a field or a parameter
+  needs_two_versions, ///< it has `migrate`, and adds `unique` or a reference to a table
 };
 std::string_view to_string(activation_fault x);
 

@@ -507,6 +507,20 @@ BOOST_AUTO_TEST_CASE(rows_stored_after_the_verdicts_delay_a_version_but_do_not_d
   BOOST_TEST(state(proposal) == "accepted in_force");
 }
 
+BOOST_AUTO_TEST_CASE(a_version_that_cannot_wait_for_duplicates_cannot_add_unique) {
+  const auto outcome_of = [&](int number, const std::string& migrate) {
+    auto source = shop(number, "amount = int64");
+    source.insert(source.find("read ="), "unique = { {'amount'} }, ");
+    const auto proposal = propose(source.insert(source.find("tables ="), migrate));
+    all_good(proposal);
+    all_approve(proposal);
+    return state(proposal);
+  };
+  BOOST_TEST(outcome_of(2, "migrate = function() end, ") == "refused needs_two_versions");
+  BOOST_TEST(outcome_of(2, "") == "accepted in_force");
+  BOOST_TEST(outcome_of(3, "migrate = function() end, ") == "accepted in_force");
+}
+
 BOOST_AUTO_TEST_CASE(a_refusal_does_not_name_rows_that_not_everyone_may_read) {
   const auto closed = propose(shop(2, "amount = int64", "hq"));
   all_good(closed);

@@ -146,6 +146,7 @@ std::string outcome_text(const json::value& proposal) {
       {"key_would_change", "the key would change in"},
       {"too_much_work", "too many rows to migrate:"},
       {"migration_failed", "the migration failed:"},
+      {"needs_two_versions", "a version with migrate cannot add unique or references"},
       {"encryption_changed",
        "it encrypts, decrypts or narrows an existing field or parameter"}};
   auto text = text_at(proposal, "outcome");
