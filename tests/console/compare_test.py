@@ -311,6 +311,14 @@ class Comparing(Clerk):
         browser.find(".difference", "（元）：不是数字")
         self.check_screen()
 
+    def test_a_summary_before_the_rows_is_not_compared(self):
+        store_returns("summary", "S1")
+        self.choose(write_workbook("summary.xlsx", {
+            "汇总": sheet_row("客户", "金额", "状态") + sheet_row("summary", "10.00", "new"),
+            "明细": sheet_row("退货单号", "客户", "金额") + sheet_row("S1", "summary", "10.00")}))
+        self.pick("table", "trade.returns")
+        wait_for(lambda: self.picked("sheet") == ["明细"])
+
     def test_a_packed_file_has_its_footers_left_out_and_its_totals_compared(self):
         store_returns("footer", "F1", "F2")
         text = "退货单号|客户|金额\nF1|footer|¥10.00\nF2|footer|¥12.00\n合计||¥22.00\n审核人：李娜\n"

@@ -341,6 +341,13 @@ BOOST_AUTO_TEST_CASE(a_cover_and_a_sheet_without_the_headings_are_skipped) {
   BOOST_TEST(read(with_first(row({"a", "b"})), with_key) == "1:id|a|b|");
 }
 
+BOOST_AUTO_TEST_CASE(a_sheet_with_only_the_headings_is_skipped_if_another_has_rows) {
+  auto held = book_with(row({"id", "a"}));
+  held["xl/sheet2.xml"] = "<worksheet>" + row({"id", "a"}) + row({"x", "y"}) + "</worksheet>";
+  held["xl/workbook.xml"] = workbook("<sheet name='a' r:id='1'/><sheet name='b' r:id='2'/>");
+  BOOST_TEST(read(held, {"", 0, {"id", "a"}, {"id"}}) == "1:id|a|\n2:x|y|");
+}
+
 BOOST_AUTO_TEST_CASE(the_header_is_found_below_titles_or_chosen) {
   const auto table = row({"", "id", "a", "", "b", "c"}) + row({"", "x", "y", "", "z", "w"});
   const auto titled = book_with(row({"Orders"}) + row({"Month", "11"}) + row({}) + table);

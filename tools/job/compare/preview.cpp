@@ -42,16 +42,24 @@ json::array sheet_names() {
   return names;
 }
 
+/// The sheet that has the rows of this table, as `tally store` would choose it. Empty if there
+/// is none.
+std::string sheet_for(row_source source, const contracts::table& declared) {
+  source.set_target(declared);
+  const auto reader = row_reader::open(source);
+  return reader ? reader->sheet_name() : "";
+}
+
 /// Adds the form of the file and its first rows to `out`.
-result<std::vector<column_sample>> read_sample(const json::value& request, json::object& out) {
-  TALLYMESH_TRY(auto reader, row_reader::open(source_of(request)));
+result<std::vector<column_sample>> read_sample(const row_source& source, std::size_t max_rows,
+                                               json::object& out) {
+  TALLYMESH_TRY(auto reader, row_reader::open(source));
   if (!reader.has_columns())
     return error{errc::unsupported, "expected a table, not JSON", "not_a_table"};
   std::vector<column_sample> columns;
   for (const auto& name : reader.columns())
     columns.push_back({{name, {}}, {}});
   json::array first;
-  const auto max_rows = member(request, "table") ? scanned_rows : shown_rows;
   for (std::size_t count = 0; count < max_rows; ++count) {
     TALLYMESH_TRY(const bool more, reader.next_cells());
     if (!more) break;
@@ -216,13 +224,19 @@ json::array rules_for(const json::value& request, const chosen_table& table,
 
 result<json::value> preview(const input& task) {
   json::object out{{"sheets", sheet_names()}};
-  const auto columns = read_sample(task.request, out);
+  std::optional<chosen_table> table;
+  if (member(task.request, "table") != nullptr) {
+    TALLYMESH_TRY(table, table_of(task));
+  }
+  auto source = source_of(task.request);
+  if (table && source.sheet.empty() && out["sheets"].as_array().size() > 1)
+    source.sheet = sheet_for(source, table->declared);
+  const auto columns = read_sample(source, table ? scanned_rows : shown_rows, out);
   if (!columns) { // another sheet may help, so the browser still needs their names
     const auto failure = with_code(columns.error());
     out["fault"] = {{"code", failure.name()}, {"detail", valid_utf8(failure.context)}};
-  } else if (member(task.request, "table") != nullptr) {
-    TALLYMESH_TRY(const auto table, table_of(task));
-    out["rules"] = rules_for(task.request, table, *columns);
+  } else if (table) {
+    out["rules"] = rules_for(task.request, *table, *columns);
   }
   return json::value(std::move(out));
 }

@@ -87,28 +87,32 @@ result<void> table_reader::state::open(const std::string& file) {
   return name_columns(std::move(header), below);
 }
 
-/// Skips sheets that lack the headings, and summaries, which lack the key. If none has the
-/// headings, skips covers: short sheets of at most two columns before a wider one.
+/// Skips sheets that lack the headings, summaries, which lack the key, and templates, which
+/// lack rows. If none has the headings, skips covers: short sheets of at most two columns
+/// before a wider one.
 result<sheet_entry> table_reader::state::choose_sheet() const {
   constexpr std::size_t max_sheets = 16, max_cover_width = 2;
   auto visible = book.sheets();
   std::erase_if(visible, [](const auto& each) { return each.is_hidden || each.part.empty(); });
   if (!sheet.name.empty() || visible.size() < 2) return book.find_sheet(sheet.name);
   visible.resize(std::min(visible.size(), max_sheets));
-  std::vector<std::size_t> matches, key_matches, widths;
+  std::vector<std::size_t> matches, widths;
+  std::vector<std::pair<std::size_t, bool>> ranks;
   for (const auto& each : visible) {
     auto first = first_rows(each.part, 0);
     if (!first && matches.empty()) return first.error();
     if (!first) first = std::vector<sheet_row>();
     matches.push_back(known_headings(*first, sheet.headings));
-    key_matches.push_back(known_headings(*first, sheet.key_headings));
+    const bool has_rows =
+        !first->empty() && known_headings({first->back()}, sheet.headings) < matches.back();
+    ranks.emplace_back(known_headings(*first, sheet.key_headings), has_rows);
     const bool is_long = first->size() == inspected_rows;
     widths.push_back(std::min(is_long ? SIZE_MAX : table_width(*first), max_cover_width + 1));
   }
   const auto most = std::ranges::max(matches);
   std::optional<std::size_t> best;
   for (std::size_t i = 0; i < visible.size(); ++i)
-    if (2 * matches[i] > most && (!best || key_matches[i] > key_matches[*best])) best = i;
+    if (2 * matches[i] > most && (!best || ranks[i] > ranks[*best])) best = i;
   if (best) return visible[*best];
   return visible[static_cast<std::size_t>(std::ranges::max_element(widths) - widths.begin())];
 }

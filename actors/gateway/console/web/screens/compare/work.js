@@ -60,10 +60,12 @@ function inspect(changes) {
   update({ ...changes, checked: false });
   start('preview', async (job) => {
     if (!own.content) await load(own);
-    const preview = changes.rules ? own.preview : await job('preview', {});
+    let preview = changes.rules ? own.preview : await job('preview', {});
     if (preview.fault) return { preview };
     const table = own.table ?? guessTable(own.tables, preview.columns);
     if (!table) return { preview };
+    if (!changes.rules && preview.sheets.length > 1) preview = await job('preview', { table: table.table, rules: [] }); // its sheet can be another one
+    if (preview.fault) return { preview };
     const kept = JSON.stringify(preview.columns) === JSON.stringify(own.preview?.columns) && own.rules;
     const saved = !kept && savedFor(preview.columns).find((x) => x.table === table.table)?.rules;
     const { rules, ...tried } = await job('preview', { table: table.table, rules: kept || saved || undefined });
