@@ -165,7 +165,8 @@ result<void, refusal> check_expected(transaction& tx, const table& table, bytes_
   TALLYMESH_TRY(auto expected, decode_argument(expect, "expect"));
   const auto* word = expected.as<std::string>();
   auto* fields = word != nullptr ? &no_fields : expected.as<value_map>();
-  if (fields == nullptr || (word != nullptr && *word != "absent" && *word != "present"))
+  if (fields == nullptr
+      || (word != nullptr && *word != "absent" && *word != "present" && *word != "new"))
     return refuse(outcome::malformed_arguments, "expect");
   TALLYMESH_CHECK(replace_aliases(tx, table, *fields));
   TALLYMESH_CHECK(check_may_see(tx, table, *fields, owners));
@@ -173,7 +174,9 @@ result<void, refusal> check_expected(transaction& tx, const table& table, bytes_
   TALLYMESH_TRY(const auto encoded, key_of(table, key));
   TALLYMESH_TRY(const auto present, tx.held(table, encoded));
   const bool must_exist = word == nullptr || *word == "present";
-  if (present.row.has_value() != must_exist) return refuse(outcome::conflict, table.name);
+  const bool is_reused = word != nullptr && *word == "new" && present.last_change.height != 0;
+  if (present.row.has_value() != must_exist || is_reused)
+    return refuse(outcome::conflict, table.name);
   if (values.empty()) return {};
   TALLYMESH_TRY(const auto row, tx.decoded(*present.row));
   for (const auto& [name, each] : values)

@@ -443,12 +443,12 @@ private:
     TALLYMESH_CHECK(check_right(table_->readers, "use expect, which needs the right to read",
                                 table_->name, &row));
     if (const auto* word = expect->if_string();
-        word && (*word == "absent" || *word == "present"))
+        word && (*word == "absent" || *word == "present" || *word == "new"))
       return value(std::string(*word));
     if (!expect->is_object())
       return make_refusal(
           outcome::malformed_arguments,
-          R"("expect" must be an object with old values, "absent" or "present")");
+          R"("expect" must be an object with old values, "absent", "present" or "new")");
     value_map values;
     if (const auto typed = typed_fields(*table_, expect->get_object(), false, values); !typed)
       return within("expect", typed.error());
@@ -524,10 +524,11 @@ private:
       return make_refusal(outcome::malformed_arguments,
                           "a set must be an array of 1 to 1000 rows or keys");
     if (expect_ && !expect_->is_null() && *expect_ != "absent" && *expect_ != "present"
+        && *expect_ != "new"
         && !(expect_->is_array() && expect_->get_array().size() == rows->size()))
       return make_refusal(
           outcome::malformed_arguments,
-          R"("expect" must be "absent", "present", or an array with a condition for each row)");
+          R"("expect" must be "absent", "present", "new", or an array with a condition for each row)");
     TALLYMESH_TRY(const bool is_atomic, read_flag("atomic", true));
     TALLYMESH_CHECK(read_flag("independent", !is_atomic));
     TALLYMESH_CHECK(read_columns(fields));

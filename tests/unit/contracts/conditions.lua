@@ -50,6 +50,8 @@ return {
       t.refused("unknown_field", "delete", { table = "heads", key = {"a"}, expect = { nota = "x" } })
       t.refused("malformed_arguments", "delete", { table = "heads", key = {"a"}, expect = "there" })
       t.delete("heads", "a", { note = "x", price = 2 })
+      t.refused("conflict", "store", store("heads", { id = "a" }, "new").arguments)
+      t.store("heads", { id = "b", price = 1 }, "new")
     end,
 
     ["a condition needs the right to read what it names"] = function(t)
