@@ -88,6 +88,18 @@ block_ptr open_block_record(const record_kind& kind, bytes_view key, block_recor
   return std::move(*opened);
 }
 
+bool has_first_values(const change& x) { return x.previous.height == 0 && x.after; }
+
+static void pack_part(encoding_writer& out, const receipt& part) { out(part); }
+
+static void pack_part(encoding_writer& out, const change& part) {
+  if (!has_first_values(part)) return void(out(part));
+  thread_local change shortened; // keeps its buffers
+  shortened = part;
+  shortened.after.emplace();
+  out(shortened);
+}
+
 bytes pack(const execution& execution) {
   constexpr std::size_t usual_receipt_bytes = 160, usual_change_bytes = 320;
   encoding_writer out, directory;
@@ -101,7 +113,7 @@ bytes pack(const execution& execution) {
       prefetch_after(parts, i);
       directory.length(out.size());
       directory(parts[i].position - i); // mostly the same, so it compresses well
-      out(parts[i]);
+      pack_part(out, parts[i]);
     }
     directory.length(out.size());
     directory(std::uint32_t{0});

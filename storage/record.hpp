@@ -146,6 +146,10 @@ private:
   mutable std::array<checked_piece, 6> recent_;
 };
 
+/// Whether it is the first change of its key, and not erased. Its `after` is packed as an empty
+/// row, because the table or the second change has these values.
+bool has_first_values(const change& x);
+
 /// An execution as it is stored: the canonical encoding, and a directory of all receipts and
 /// changes, so that one can be read without the others (README.md).
 bytes pack(const execution& execution);
@@ -158,6 +162,7 @@ public:
   /// Fails with damaged.
   execution_view(block_height height, bytes_view value);
   bytes encoded() const;
+  std::size_t encoded_bytes() const;
   std::int64_t time_ms() const { return time_ms_; }
   std::uint32_t count(part_kind kind) const { return counts_[static_cast<int>(kind)]; }
   /// The position of the operation to which a part belongs.
@@ -174,7 +179,6 @@ private:
     std::uint32_t offset, end, position;
   };
   place place_of(part_kind kind, std::uint32_t index) const;
-  std::size_t encoded_bytes() const;
   bytes part(part_kind kind, std::uint32_t index) const;
 
   block_height height_;

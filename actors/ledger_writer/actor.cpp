@@ -12,8 +12,8 @@ namespace {
 /// S37.4: each stored head costs a sync.
 constexpr std::chrono::milliseconds head_delay{500};
 using store_head_atom = caf::atom_constant<caf::atom("store_head")>;
-/// A turn delays the next block by some tens of milliseconds.
-constexpr std::size_t merge_turn_entries = 32'000;
+/// A turn delays the next block by about 20 ms.
+constexpr std::size_t merge_turn_entries = 12'000;
 using merge_atom = caf::atom_constant<caf::atom("merge")>;
 
 struct actor_state {
@@ -80,20 +80,11 @@ void merge_later(self_ptr self) {
   if (!std::exchange(self->state.is_merge_due, true)) self->send(self, merge_atom::value);
 }
 
-/// Takes turns with the blocks.
-void merge_runs(self_ptr self) {
-  auto& context = *self->state.context;
-  self->state.is_merge_due = false;
-  if (node::value_or_end(
-          context.ledger->merge_runs(changing_indexes(context).building, merge_turn_entries),
-          "ledger"))
-    merge_later(self);
-}
-
 void flush(self_ptr self) {
   auto& state = self->state;
   state.flush_due = false;
   const auto commits = std::exchange(state.waiting, {});
+  if (commits.empty()) return;
   const auto epoch = state.context->epoch();
   for (const auto& each : commits)
     if (const auto same = node::check_trusted(*state.context, *epoch, *each.block); !same)
@@ -139,6 +130,17 @@ void flush(self_ptr self) {
   if (commits.back().handover) begin_epoch(self);
   if (commits.back().handover || state.context->in_force.look() != rules_before)
     self->send(caf::actor_cast<caf::actor>(wired.supervisor), node::members_atom::value);
+}
+
+/// Takes turns with the blocks. Those that have arrived during the last turn are first.
+void merge_runs(self_ptr self) {
+  auto& context = *self->state.context;
+  flush(self);
+  self->state.is_merge_due = false;
+  if (node::value_or_end(
+          context.ledger->merge_runs(changing_indexes(context).building, merge_turn_entries),
+          "ledger"))
+    merge_later(self);
 }
 
 void store_head(actor_state& state) {

@@ -226,9 +226,9 @@ void appender::put_operations() {
   });
 }
 
-void write_row(bytes& out, const row_write& x, unsigned change_count) {
+void write_row(bytes& out, const row_write& x, change_place second, unsigned change_count) {
   out.clear();
-  for (const auto& place : {x.place, x.row_change->created}) {
+  for (const auto& place : {x.place, x.row_change->created, second}) {
     put_varint(out, place.height);
     put_varint(out, place.index);
   }
@@ -254,19 +254,21 @@ void appender::put_rows() {
   const bool some_hidden = t_.entries(hidden) > 0;
   cursor at(t_, rows);
   bytes content, value;
-  unsigned count = 0;   // of the current row
+  row_links links; // of the current row
+  auto& count = links.change_count;
   bool is_first = true; // of its writes
   rows_.visit([&](bytes_view key, const row_write& write, bool is_last) {
     if (write.row_change->previous.height == 0) {
-      count = 0;
+      links = {};
     } else {
-      if (is_first) count = at.find(key) ? change_count_of(key, at.value()) : 0;
+      if (is_first) links = at.find(key) ? to_row_links(key, at.value()) : row_links();
+      if (links.second.height == 0) links.second = write.place;
       count = (count + 1) % version_interval;
       if (count == 0u) put_version(key, write.place);
     }
     is_first = is_last;
     if (!is_last) return;
-    write_row(content, write, count);
+    write_row(content, write, links.second, count);
     value.clear();
     put_sealed(value, row_kind, key, content);
     at.put(key, value);
@@ -317,7 +319,7 @@ void appender::finish(std::span<const index_name> building) {
 /// In key order. Steps remove the entries in the order of their rows, which changes a page for
 /// each one that is still there.
 void shrink_indexes(write_transaction& t, std::span<const index_name> dropped) {
-  std::size_t entries_left = 16'000;
+  std::size_t entries_left = 6'000;
   for (const auto& each : dropped) {
     const auto table = find_table(t, each.table);
     if (!table) continue;

@@ -93,6 +93,7 @@ public:
   }
   block_height height() const { return execution_.height; }
   std::size_t loaded_bytes() const { return loaded_bytes_; }
+  change packed_change(std::uint32_t index) const { return packed_->change_at(index); }
   void touched() { changed_ = true; }
   /// Erasing does not change the digest. If it is different, the record is damaged, and nothing
   /// is written.
@@ -110,15 +111,17 @@ private:
     const auto key = height_key(height);
     const auto value = t_.get(blocks, part_key(height, block_part::execution));
     if (!value) fail_damaged(execution_kind, key, "a change names it and it is not there");
-    const auto encoded = execution_view(height, *value).encoded();
-    loaded_bytes_ += encoded.size();
-    execution_ = decode_record<execution>(execution_kind, key, encoded);
+    execution_ = unpack(t_, height, packed_.emplace(height, *value));
+    loaded_bytes_ += packed_->encoded_bytes();
+    for (const auto& each : execution_.changes)
+      if (has_first_values(each)) loaded_bytes_ += each.after->size();
     if (execution_.height != height)
       fail_damaged(execution_kind, key, "it is of another height");
   }
 
   const transaction& t_;
   packed_executions& out_;
+  std::optional<execution_view> packed_;
   execution execution_;
   std::size_t loaded_bytes_ = 0;
   bool changed_ = false;
@@ -153,7 +156,8 @@ change_place erase_change(execution_editor& now, const history_cursor& row, chan
   if (!is_within(place.height, found, row.through)) return found.previous;
   auto& origin = receipt_of(block, found.position); // events can contain the same data
   const bool rows_went = erase_rows(found), events_went = erase_events(origin);
-  if (rows_went || events_went) {
+  // First values look erased once the second change is, but unused pages can still have them.
+  if (rows_went || events_went || has_first_values(now.packed_change(place.index))) {
     now.touched();
     page.changed = true;
   }
@@ -244,6 +248,7 @@ void put_erasure_records(write_transaction& t, const ledger_commit& commit) {
 
 change readable_execution::change_at(std::uint32_t index) const {
   auto stored = execution_view::change_at(index);
+  first_values_.complete({&stored, 1});
   if (t_.entries(unreadable) > 0 && is_unreadable(t_, block_, stored)) erase_rows(stored);
   return stored;
 }

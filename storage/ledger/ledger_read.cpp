@@ -27,26 +27,79 @@ std::optional<table_record> find_table(const transaction& t, std::string_view na
   return to_table(as_bytes(name), *value);
 }
 
-stored_row to_row(const table_record& table, bytes_view key, bytes_view value) {
+row_links to_row_links(bytes_view key, bytes_view value) {
   field_reader in{open_record(row_kind, key, value)};
-  stored_row x;
-  for (auto* place : {&x.last, &x.created}) {
+  row_links x;
+  for (auto* place : {&x.last, &x.created, &x.second}) {
     place->height = in.varint();
     place->index = static_cast<std::uint32_t>(in.varint());
   }
-  const auto form = static_cast<row_form>(in.integer<std::uint8_t>() % (1U << row_form_bits));
-  if (form == row_form::encoded) x.row.emplace(in.rest);
-  if (form == row_form::compact) x.row = expand_row(in.rest, table.names);
-  if (!in.ok || (form != row_form::none && !x.row))
+  const auto form_and_count = in.integer<std::uint8_t>();
+  if (!in.ok) fail_damaged(row_kind, key, "too short");
+  x.form = static_cast<row_form>(form_and_count % (1U << row_form_bits));
+  x.change_count = form_and_count >> row_form_bits;
+  x.content = in.rest;
+  return x;
+}
+
+static stored_row to_row(const table_record& table, bytes_view key, const row_links& links) {
+  stored_row x{{}, links.last, links.created};
+  if (links.form == row_form::encoded) x.row.emplace(links.content);
+  if (links.form == row_form::compact) x.row = expand_row(links.content, table.names);
+  if (links.form != row_form::none && !x.row)
     fail_damaged(row_kind, key, "its form is not one of a row");
   return x;
 }
 
-unsigned change_count_of(bytes_view key, bytes_view value) {
-  field_reader in{open_record(row_kind, key, value)};
-  for (int i = 0; i < 4; ++i) // two places
-    in.varint();
-  return in.integer<std::uint8_t>() >> row_form_bits;
+stored_row to_row(const table_record& table, bytes_view key, bytes_view value) {
+  return to_row(table, key, to_row_links(key, value));
+}
+
+void first_values_reader::complete(std::span<change> packed) {
+  std::map<change_place, change*> replaced; // in this order, each piece is decompressed once
+  for (auto& each : packed)
+    if (has_first_values(each))
+      if (const auto second = complete_from_table(each); second.height != 0)
+        replaced[second] = &each;
+  for (const auto& [second, first] : replaced)
+    complete_from_second(*first, second);
+}
+
+change_place first_values_reader::complete_from_table(change& packed) {
+  if (packed.table != table_name_) {
+    table_ = find_table(t_, packed.table).value_or(table_record());
+    table_name_ = packed.table;
+  }
+  const auto key = row_key(table_.number, packed.key);
+  const auto value = t_.get(rows, key);
+  if (!value) fail_damaged(row_kind, key, "a change refers to it, but it does not exist");
+  const auto links = to_row_links(key, *value);
+  if (links.second.height == 0) packed.after = to_row(table_, key, links).row;
+  if (!packed.after) fail_damaged(row_kind, key, "its first values are missing");
+  return links.second;
+}
+
+void first_values_reader::complete_from_second(change& packed, change_place place) {
+  if (!execution_ || height_ != place.height) {
+    const auto value = t_.get(blocks, part_key(place.height, block_part::execution));
+    if (!value)
+      fail_damaged(execution_kind, height_key(place.height),
+                   "a row names it, but it does not exist");
+    execution_.emplace(place.height, *value);
+    height_ = place.height;
+  }
+  auto second = execution_->change_at(place.index);
+  if (second.key != packed.key || (!second.before && !second.before_erased))
+    fail_damaged(execution_kind, height_key(place.height),
+                 "it lacks the first values of a row");
+  packed.after = std::move(second.before);
+  packed.after_erased = second.before_erased;
+}
+
+execution unpack(const transaction& t, block_height height, const execution_view& packed) {
+  auto whole = decode_record<execution>(execution_kind, height_key(height), packed.encoded());
+  first_values_reader(t).complete(whole.changes);
+  return whole;
 }
 
 stored_block to_block(bytes_view key, bytes_view value) {
@@ -294,8 +347,7 @@ stored_block whole_block(const transaction& t, block_height height) {
 
 execution whole_execution(const transaction& t, block_height height) {
   const auto key = height_key(height);
-  auto found = decode_record<tallymesh::execution>(execution_kind, key,
-                                                   view_execution(t, height).encoded());
+  auto found = unpack(t, height, view_execution(t, height));
   if (execution_digest(found) != read_block(t, height).execution)
     fail_damaged(execution_kind, key, "it does not match its digest");
   remove_unreadable(t, found);

@@ -63,7 +63,15 @@ enum class row_form : std::uint8_t { none, encoded, compact };
 /// change that completes an interval is noted in `versions`.
 constexpr unsigned row_form_bits = 2, version_interval = 16;
 stored_row to_row(const table_record& table, bytes_view key, bytes_view value);
-unsigned change_count_of(bytes_view key, bytes_view value);
+/// What the record of a row says about its history.
+struct row_links {
+  change_place last, created;
+  change_place second; ///< the second change of its key; height 0 if there is none
+  unsigned change_count = 0;
+  row_form form = row_form::none;
+  bytes_view content;
+};
+row_links to_row_links(bytes_view key, bytes_view value);
 /// `row`: a key of `rows`.
 bytes version_key(bytes_view row, block_height height);
 
@@ -101,6 +109,26 @@ std::vector<digest> new_subtrees(const transaction& t, block_height height,
 /// Writes what erasing needs to know of a block.
 void put_erasure_records(write_transaction& t, const ledger_commit& commit);
 
+/// Completes packed changes (has_first_values). Fails with damaged.
+class first_values_reader {
+public:
+  explicit first_values_reader(const transaction& t) : t_(t) {}
+  void complete(std::span<change> packed);
+
+private:
+  /// Returns the place of the second change instead, if there is one.
+  change_place complete_from_table(change& packed);
+  void complete_from_second(change& packed, change_place place);
+
+  const transaction& t_;
+  std::string table_name_; ///< the last one that was needed; the same for the execution
+  table_record table_;
+  block_height height_ = 0;
+  std::optional<execution_view> execution_;
+};
+/// A whole execution, also with the content that was ordered to be erased.
+execution unpack(const transaction& t, block_height height, const execution_view& packed);
+
 /// An execution without the content that was ordered to be erased, even if it is still stored.
 class readable_execution : public execution_view {
 public:
@@ -114,6 +142,7 @@ private:
   receipt readable(receipt stored) const;
   const transaction& t_;
   block_height block_;
+  mutable first_values_reader first_values_{t_};
 };
 /// The same for a whole execution.
 void remove_unreadable(const transaction& t, execution& stored);

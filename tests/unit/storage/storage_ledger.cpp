@@ -74,6 +74,23 @@ BOOST_AUTO_TEST_CASE(blocks_executions_rows_and_receipts_are_there_after_reopeni
   BOOST_TEST(is_error(store->receipt(operation_number(99), {"alice", 0}), errc::not_found));
 }
 
+BOOST_AUTO_TEST_CASE(the_first_values_of_rows_are_not_packed_and_outlast_later_changes) {
+  const temporary_directory home;
+  const auto store = open_ledger(home / "ledger");
+  ledger_script script;
+  const std::vector<ledger_commit> blocks{
+      script.next({{"a.t", "k", "kept"}, {"a.t", "l", "replaced"}, {"a.u", "l", "deleted"}}),
+      script.next({{"a.t", "l", "second"}, {"a.t", "l", "third"}, {"a.u", "l", {}}}),
+      script.next({{"a.t", "l", "fourth"}, {"a.u", "l", "again"}})};
+  const auto& first = *blocks.front().result;
+  BOOST_TEST(execution_view(1, pack(first)).change_at(0).after->size() == 0u);
+  for (const auto& each : blocks) {
+    require_ok(store->append({&each, 1}));
+    BOOST_TEST((encode(store->execution_of(1).value()) == encode(first)));
+    BOOST_TEST((store->row_at("a.u", raw("l"), 1)->row == raw("deleted")));
+  }
+}
+
 BOOST_AUTO_TEST_CASE(only_what_follows_the_head_is_appended) {
   const temporary_directory home;
   const auto store = open_ledger(home / "ledger");
