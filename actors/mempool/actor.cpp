@@ -152,7 +152,7 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context,
             state.clients.emplace(++state.last_ticket,
                                   actor_state::client{x->answer, x->operations.size()});
             node::apply(self, operations_submitted{state.last_ticket, std::move(x->operations),
-                                                   x->is_interrupted});
+                                                   x->is_ordered});
           },
           [=](cut_wanted& x) { node::apply(self, std::move(x)); },
           [=](batches_wanted& x) { node::apply(self, std::move(x)); },

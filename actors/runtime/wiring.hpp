@@ -68,7 +68,7 @@ using tokens_atom = caf::atom_constant<caf::atom("tokens")>;
 struct submission {
   std::vector<operation> operations;
   std::function<void(const std::vector<mempool::admission>&)> answer;
-  std::shared_ptr<bool> is_interrupted{}; ///< see mempool::operations_submitted
+  bool is_ordered = false; ///< see mempool::operations_submitted
 };
 using submission_ptr = std::shared_ptr<submission>; ///< the mempool takes the operations out
 using commit_ptr = std::shared_ptr<storage::ledger_commit>; ///< the receiver moves from it

@@ -59,8 +59,7 @@ void send_outgoing(submissions_actor* self) {
   if (group.clients.empty()) return;
   auto sent = std::make_shared<node::submission>();
   sent->operations = std::move(group.operations);
-  if (const auto& sequence = group.clients.front()->sequence)
-    sent->is_interrupted = {sequence, &sequence->is_interrupted_in_mempool};
+  sent->is_ordered = group.clients.front()->is_ordered;
   sent->answer = [address = self->address(),
                   clients = std::move(group.clients)](const std::vector<admission>& verdicts) {
     if (const auto handle = caf::actor_cast<caf::actor>(address))
@@ -75,8 +74,7 @@ void forward_to_mempool(submissions_actor* self, const waiting_client_ptr& clien
                         std::vector<operation> operations) {
   constexpr std::size_t max_group_operations = 256;
   auto& group = self->state.outgoing;
-  // Alone, and at once: a restarted mempool must not get the rest of a sequence.
-  if (client->sequence) {
+  if (client->is_ordered) { // alone, so that a refusal concerns no other client
     send_outgoing(self);
     group = {{client}, std::move(operations)};
     return send_outgoing(self);

@@ -167,8 +167,7 @@ void node_api::hand_over(const requester& caller, const waiting_client_ptr& clie
   client->checked_height = head->height;
   client->until = wait.until;
   client->deadline = std::chrono::steady_clock::now() + wait.timeout;
-  client->timeout = wait.timeout;
-  client->sequence = wait.sequence;
+  client->is_ordered = wait.is_ordered;
   client->find_executed(node.ledger, false, [&](std::size_t index, const receipt& executed) {
     client->keep(index, executed, limits.submissions.event_bytes);
   });

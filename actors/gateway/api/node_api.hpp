@@ -24,8 +24,7 @@ struct api_limits {
   std::chrono::milliseconds max_staleness{60'000}; ///< S36.3
   submission_limits submissions{};
   subscription_limits subscriptions{};
-  /// What one import submits at once, and what it can have in flight.
-  std::size_t import_slice_operations = 2000, import_window_operations = 16'000;
+  std::size_t import_slice_operations = 2000; ///< what an import submits at once
 };
 
 /// How the interface reaches the gateway's actors. A message for one that is down is dropped,
@@ -91,9 +90,6 @@ public:
   hashed_tables hashed;
   api_counters counters;
   load_history load;
-  /// Operations that imports submit ahead of their receipts. Most of the room stays free for
-  /// other requests.
-  fair_quota import_places{limits.submissions.waiting_operations / 3};
   std::atomic<bool> is_stopping = false; ///< new requests are refused, and none may wait
 
   // --- operations

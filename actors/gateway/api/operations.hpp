@@ -11,20 +11,10 @@ namespace tallymesh::gateway {
 
 enum class wait_for : std::uint8_t { accepted, finalized };
 
-/// Shared by submissions that are in flight together and must keep their order. If one of their
-/// operations fails for a temporary reason, all later ones are refused as overloaded. Each
-/// member belongs to one actor.
-struct submission_sequence {
-  bool is_interrupted = false;            ///< of `submissions`
-  bool is_interrupted_in_mempool = false; ///< of the mempool, whose answers come too late
-  /// Of `submissions`. The timeout starts again when an earlier submission is complete.
-  std::chrono::steady_clock::time_point deadline{};
-};
-
 struct wait_options {
   wait_for until = wait_for::finalized;
   std::chrono::milliseconds timeout{30'000};
-  std::shared_ptr<submission_sequence> sequence{}; ///< optional; needs wait_for::finalized
+  bool is_ordered = false; ///< see mempool::operations_submitted
 };
 
 enum class operation_state : std::uint8_t {

@@ -134,11 +134,8 @@ void submissions::enter(const waiting_client_ptr& client) {
     client->open += client->is_open(i) ? 1 : 0;
   if (client->open == 0 || (client->is_lookup && client->until == wait_for::accepted))
     return finish(client);
-  if ((client->sequence && client->sequence->is_interrupted)
-      || !places_.take(client->places, client->account, client->open)) {
-    if (client->sequence) client->sequence->is_interrupted = true;
+  if (!places_.take(client->places, client->account, client->open))
     return client->done(make_error(errc::overloaded, "too many operations are waiting"));
-  }
   waiting_operations_ += client->open;
   client->listed = client->open;
   client->is_waiting = true;
@@ -244,19 +241,8 @@ void submissions::read_skipped_blocks() {
 }
 
 void submissions::expire(time_point now, bool is_stopping) {
-  while (!by_deadline_.empty() && by_deadline_.begin()->first <= now) {
-    const auto& client = by_deadline_.begin()->second;
-    if (client->sequence && client->sequence->deadline > now)
-      postpone_first(client->sequence->deadline);
-    else
-      finish(client, is_stopping);
-  }
-}
-
-void submissions::postpone_first(time_point deadline) {
-  auto entry = by_deadline_.extract(by_deadline_.begin());
-  entry.key() = entry.mapped()->deadline = deadline;
-  by_deadline_.insert(std::move(entry));
+  while (!by_deadline_.empty() && by_deadline_.begin()->first <= now)
+    finish(by_deadline_.begin()->second, is_stopping);
 }
 
 std::optional<submissions::time_point> submissions::next_deadline() const {
@@ -291,12 +277,6 @@ void submissions::finish(waiting_client_ptr client, bool is_stopping) {
       recent_.add(*client, i); // the client may ask for it before the mempool has stored it
     else if (!is_stopping && !recent_.find(*client, i))
       return client->done(make_error(errc::not_found, "no such operation"));
-  }
-  if (const auto& sequence = client->sequence) {
-    if (std::ranges::all_of(statuses, &operation_status::has_result))
-      sequence->deadline = std::chrono::steady_clock::now() + client->timeout;
-    else
-      sequence->is_interrupted = true;
   }
   client->result.is_stopping = is_stopping;
   client->done(std::move(client->result));

@@ -28,8 +28,7 @@ struct waiting_client {
   wait_for until = wait_for::accepted;
   std::chrono::steady_clock::time_point created = std::chrono::steady_clock::now();
   std::chrono::steady_clock::time_point deadline;
-  std::chrono::milliseconds timeout{0};
-  std::shared_ptr<submission_sequence> sequence; ///< can be null
+  bool is_ordered = false;
   bool is_lookup = false; ///< asks for one operation, and does not submit it
 
   submission_result result;
@@ -117,7 +116,6 @@ private:
   void refuse_reused_ids(waiting_client& client) const;
   void forward(const waiting_client_ptr& client);
   void settle(waiting_client& client, std::size_t index, const receipt& executed);
-  void postpone_first(time_point deadline);
   void leave(const waiting_client_ptr& client);
   void finish(waiting_client_ptr client, bool is_stopping = false);
   void read_skipped_blocks();

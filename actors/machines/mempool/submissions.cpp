@@ -25,12 +25,11 @@ void submissions::submit(operations_submitted x, const amount& in_lane, quota_tr
   auto& request = unanswered_[x.ticket];
   request.answer.ticket = x.ticket;
   request.answer.verdicts.reserve(x.operations.size());
-  request.is_interrupted = x.is_interrupted;
+  bool is_interrupted = false;
   for (auto& each : x.operations) {
-    const auto verdict = x.is_interrupted && *x.is_interrupted
-                             ? admission::overloaded
-                             : admit(each, request, in_lane, limits, now_ms);
-    if (x.is_interrupted && is_temporary(verdict)) *x.is_interrupted = true;
+    const auto verdict =
+        is_interrupted ? admission::overloaded : admit(each, request, in_lane, limits, now_ms);
+    is_interrupted = x.is_ordered && is_temporary(verdict);
     request.answer.verdicts.push_back(verdict);
   }
   unanswered_operations_ += x.operations.size();
@@ -244,7 +243,6 @@ void submissions::refuse_queued(admission why) {
   }
   queued_ = {};
   for (auto& [ticket, each] : unanswered_) {
-    if (each.is_interrupted) *each.is_interrupted = true;
     each.answer.refuse(why);
     answers_.push_back(std::move(each.answer));
   }

@@ -16,9 +16,8 @@ namespace tallymesh::mempool {
 struct operations_submitted {
   std::uint64_t ticket = 0; ///< returned in `admitted`
   std::vector<operation> operations;
-  /// Shared by submissions that must keep their order; only the mempool uses it. It is set at
-  /// the first temporary refusal, and all later operations are then refused as `overloaded`.
-  std::shared_ptr<bool> is_interrupted{};
+  /// After a temporary refusal, all later ones are refused as `overloaded`.
+  bool is_ordered = false;
 };
 /// Follows when all accepted operations are in stored batches.
 struct admitted {
@@ -123,7 +122,6 @@ private:
   struct unanswered {
     admitted answer;
     std::size_t open = 0; ///< operations that are in no batch yet
-    std::shared_ptr<bool> is_interrupted;
   };
 
   admission admit(operation& operation, unanswered& request, const amount& in_lane,

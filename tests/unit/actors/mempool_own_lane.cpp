@@ -88,20 +88,16 @@ BOOST_AUTO_TEST_CASE(repeated_submissions_of_a_waiting_operation_are_limited) {
   BOOST_TEST(node.verdicts(node.submit({operation_of(2)}))[0] == admission::overloaded);
 }
 
-BOOST_AUTO_TEST_CASE(no_operation_of_a_sequence_passes_one_that_was_refused) {
-  subject node(4, 0, [](settings& x) { x.queue_operations = 2; });
-  const auto is_interrupted = std::make_shared<bool>(false);
-  const auto submit = [&](std::vector<operation> operations) {
-    return node.handle(
-        operations_submitted{++node.tickets, std::move(operations), is_interrupted});
-  };
-  submit({operation_of(1), operation_of(2)});
-  const auto effects = node.wait(node.chosen.batch_delay_ms);
-  BOOST_TEST((all<admitted>(effects).at(0).verdicts
-              == std::vector{admission::accepted, admission::overloaded}));
-  node.handle(cut_finalized{{broadcasts<batch_message>(effects).at(0).batch->tip()}});
-  BOOST_TEST(node.verdicts(submit({operation_of(3)})).at(0) == admission::overloaded);
-  BOOST_TEST(all<admitted>(node.submit({operation_of(3)})).empty(), "the queue has room");
+BOOST_AUTO_TEST_CASE(no_ordered_operation_passes_one_that_was_refused) {
+  using enum admission;
+  for (const bool is_ordered : {false, true}) {
+    subject node(4, 0, [](settings& x) { x.queue_bytes = 4000; });
+    node.handle(operations_submitted{
+        ++node.tickets, {operation_of(1), operation_of(2, 3900), operation_of(3)}, is_ordered});
+    const auto effects = node.wait(node.chosen.batch_delay_ms);
+    BOOST_TEST((all<admitted>(effects).at(0).verdicts
+                == std::vector{accepted, overloaded, is_ordered ? overloaded : accepted}));
+  }
 }
 
 /// Batches after a fork are never executed, so no operation may be accepted for them.

@@ -291,11 +291,9 @@ BOOST_AUTO_TEST_CASE(one_id_on_two_lines_of_a_request_is_refused_the_second_time
   BOOST_TEST(at.node.pending_count() == 1u);
 }
 
-/// Slices of two lines, and three of them in flight.
 api_limits small_imports() {
   api_limits limits;
   limits.import_slice_operations = 2;
-  limits.import_window_operations = 6;
   return limits;
 }
 
@@ -317,10 +315,11 @@ std::string execute_names(test_gateway& at) {
   return names;
 }
 
-BOOST_AUTO_TEST_CASE(an_import_keeps_a_window_of_lines_in_flight) {
+BOOST_AUTO_TEST_CASE(an_import_submits_a_slice_when_the_one_before_is_final) {
   test_gateway at(small_imports());
   const auto answer = import_names(at, 8, "\nnonsense\n\n");
-  BOOST_TEST(execute_names(at) == "123456");
+  for (const auto* slice : {"12", "34", "56"})
+    BOOST_TEST(execute_names(at) == slice);
   BOOST_TEST(!answer.arrived());
   BOOST_TEST(execute_names(at) == "78");
   BOOST_TEST(answer.json().at("lines").to_number<int>() == 11);
@@ -328,46 +327,11 @@ BOOST_AUTO_TEST_CASE(an_import_keeps_a_window_of_lines_in_flight) {
   BOOST_TEST(answer.json().at("refusals").at(0).at("line").to_number<int>() == 10);
 }
 
-BOOST_AUTO_TEST_CASE(imports_share_the_room_for_further_slices) {
-  auto limits = small_imports();
-  limits.submissions.waiting_operations = 16; // an account can be two operations ahead
-  test_gateway at(limits);
-  import_names(at, 6);
-  import_names(at, 6);
-  BOOST_TEST(execute_names(at) == "123412");
-}
-
-BOOST_AUTO_TEST_CASE(an_import_repeats_a_slice_that_found_no_room_before_later_ones) {
-  test_gateway at(small_imports());
-  int submissions = 0;
-  at.node.on_submit = [&] {
-    at.node.mempool = ++submissions == 1 ? test_node::mempool_answer::overloaded
-                                         : test_node::mempool_answer::accepted;
-  };
-  const auto answer = import_names(at, 8);
-  BOOST_TEST(execute_names(at) == "12");
-  BOOST_TEST(execute_names(at) == "34");
-  BOOST_TEST(execute_names(at) == "5678");
-  BOOST_TEST(answer.json().at("ok").to_number<int>() == 8);
-}
-
-BOOST_AUTO_TEST_CASE(an_import_ends_at_a_slice_that_is_refused_twice) {
+BOOST_AUTO_TEST_CASE(an_import_ends_at_a_slice_that_finds_no_room) {
   test_gateway at(small_imports());
   at.node.on_submit = [&] { at.node.mempool = test_node::mempool_answer::overloaded; };
   const auto answer = import_names(at, 8);
   BOOST_TEST(execute_names(at) == "12");
-  BOOST_TEST(answer.get().status == 503u);
-  BOOST_TEST(answer.json().at("lines").to_number<int>() == 2);
-}
-
-BOOST_AUTO_TEST_CASE(the_timeout_of_a_slice_starts_again_when_an_earlier_one_is_final) {
-  test_gateway at(small_imports());
-  const auto answer = import_names(at, 4);
-  at.node.pending.resize(2);
-  at.executed(at.node.make_block());
-  at.expire(*at.next_deadline());
-  BOOST_TEST(!answer.arrived());
-  at.expire(*at.next_deadline());
   BOOST_TEST(answer.get().status == 503u);
   BOOST_TEST(answer.json().at("lines").to_number<int>() == 2);
 }

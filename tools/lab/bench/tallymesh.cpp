@@ -262,7 +262,7 @@ public:
   faults::lines& network() override { return lines_; }
 
   std::uint64_t import_rows(record_range records, double seconds) override {
-    constexpr std::uint64_t chunk_rows = 500;
+    constexpr std::uint64_t chunk_rows = 1000;
     const auto end_s = now_s() + seconds;
     const int socket = connect({}).front();
     // Rows that wait in this buffer at the end make the import longer than `seconds`.
@@ -275,11 +275,10 @@ public:
     while (sent < records.count && now_s() < end_s) {
       check_interrupt();
       body_.clear();
-      for (const auto end = std::min(sent + chunk_rows, records.count); sent < end; ++sent) {
-        append_operation(body_, records.first + sent, records.among);
-        body_ += '\n';
-      }
-      write_all(socket, http_chunk(body_));
+      const auto rows = std::min(chunk_rows, records.count - sent);
+      append_set({records.first + sent, rows, records.among});
+      write_all(socket, http_chunk(body_ += '\n'));
+      sent += rows;
     }
     write_all(socket, http_chunk(""));
     std::string response;
@@ -289,7 +288,8 @@ public:
       return is_whole_response(response);
     };
     wait_until("the end of the import", has_response, 900);
-    if (!response.starts_with("HTTP/1.1 200") || number_after(response, R"("ok":)") != sent)
+    if (!response.starts_with("HTTP/1.1 200")
+        || number_after(response, R"("ok":)") != (sent + chunk_rows - 1) / chunk_rows)
       fail("an import of " + std::to_string(sent)
            + " rows failed: " + response.substr(0, 1000));
     return sent;
