@@ -27,6 +27,7 @@ add_library(tallymesh_sync STATIC
   outbox/entries.cpp
   outbox/maintenance.cpp
   outbox/sender_driver.cpp
+  outbox/snapshot_load.cpp
   plan.cpp
   settings.cpp
 )

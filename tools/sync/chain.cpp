@@ -1,6 +1,7 @@
 #include "tools/sync/chain.hpp"
 
 #include "tools/client/declaration.hpp"
+#include "tools/client/request_signer.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -48,6 +49,25 @@ void chain_view::note_frozen(const std::string& target) { frozen_.insert(contrac
 std::string chain_view::identity() const {
   return joined({self.chain, std::to_string(self.recoveries.size()), self.account, self.tier,
                  self.admin ? "admin" : "", joined(self.roles)});
+}
+
+result<std::vector<api::result_line>> submit_lines(client::connection& node, std::string lines,
+                                                   std::size_t count,
+                                                   const client::parameters& query) {
+  if (const auto signer = node.target().signer) {
+    TALLYMESH_TRY(lines, signer->sign(node, lines));
+  }
+  TALLYMESH_TRY(const auto response,
+                node.submit_lines(std::move(lines), query, std::chrono::seconds(30)));
+  if (response.status != 200) return client::error_in(response, node.target());
+  std::vector<api::result_line> responses;
+  for (std::string_view rest = response.body; !rest.empty();) {
+    const auto end = std::min(rest.find('\n'), rest.size() - 1) + 1;
+    TALLYMESH_TRY(responses.emplace_back(), api::parse<api::result_line>(rest.substr(0, end)));
+    rest.remove_prefix(end);
+  }
+  if (responses.size() == count) return responses;
+  return make_error(errc::malformed, node.target().url() + " has not answered each operation");
 }
 
 result<std::uint64_t> head_height(client::connection& node, bool is_latest) {

@@ -35,6 +35,11 @@ private:
   contract_ptr draft_;
 };
 
+/// One attempt with `count` operations, which are signed if the account has a key.
+result<std::vector<api::result_line>> submit_lines(client::connection& node, std::string lines,
+                                                   std::size_t count,
+                                                   const client::parameters& query);
+
 /// `is_latest`: a quorum confirms it.
 result<std::uint64_t> head_height(client::connection& node, bool is_latest);
 

@@ -26,12 +26,13 @@ inline const std::string chain = "chain", ///< the mesh
     backfill = "backfill:",   ///< followed by ":" and a field; "pending", or its last entry
     fill = "fill:",           ///< the same; the column is still to get the values of the chain
     unmatched = "unmatched:", ///< its initial load can have rows that the chain has (R7.5)
-    position = "position",    ///< the id of the last event that is applied
-    height = "height",        ///< of the mirrors
+    unread = "unread:", ///< reserved_entries; it is still to be loaded from a snapshot (R7.8)
+    position = "position",         ///< the id of the last event that is applied
+    height = "height",             ///< of the mirrors
     local_height = "local_height", ///< of the other tables; it can be lower after a load
     deletes_sent = "deletes_sent", deletes_applied = "deletes_applied", ///< delete_meter
     mirror = "mirror:", created = "created:", ///< its table on the chain, if we have created it
-    captured = "captured:",                   ///< the same, once its rows are in the outbox
+    captured = "captured:",                   ///< the same, once its rows have entries
     table = "table:",                         ///< its SQL name
     column = "column:",           ///< followed by ":" and a column; has the column's field
     receives = "receives:",       ///< the height from which it gets changes

@@ -6,6 +6,7 @@
 #include "tools/client/declaration.hpp"
 #include "tools/sync/created_tables.hpp"
 #include "tools/sync/dialects/cascades.hpp"
+#include "tools/sync/outbox/snapshot_load.hpp"
 
 #include <algorithm>
 #include <sstream>
@@ -70,9 +71,10 @@ statements forget_table(local_database& local, const sync_state& state,
                         const std::string& table) {
   using namespace state_key;
   statements all;
-  for (const auto* prefix : {&mirror, &captured, &state_key::table, &receives, &snapshot,
-                             &missed, &fingerprint, &restored, &suspected, &comparing, &skipped,
-                             &differs, &accepted, &compared_ms, &loaded, &catalog, &unmatched})
+  for (const auto* prefix :
+       {&mirror, &captured, &state_key::table, &receives, &snapshot, &missed, &fingerprint,
+        &restored, &suspected, &comparing, &skipped, &differs, &accepted, &compared_ms, &loaded,
+        &catalog, &unmatched, &unread})
     if (state.contains(*prefix + table))
       all.push_back(local.state_statement(*prefix + table, ""));
   for (const auto& prefix : {backfill + table + ":", fill + table + ":"})
@@ -832,20 +834,22 @@ private:
     if (is_loaded(bound)) set_state(state_key::missed + name, std::to_string(out_.height));
   }
 
-  /// Nodes store ascending keys faster. A table that refers to itself keeps its order, in which
-  /// parents usually come first.
-  std::string load_order(const binding& bound) const {
-    for (const auto& parent : bound.parents)
-      if (std::ranges::count(bound.identities, parent.target, &link::target) > 0) return {};
-    std::vector<std::string> parts;
-    for (const auto& field : bound.rules.key)
-      if (const auto* shared = bound.column_of(field))
-        parts.push_back(sql_.sort_key(shared->column, "tally_row"));
-    std::erase(parts, "");
-    return parts.empty() ? "" : " order by " + join(parts, std::identity());
+  /// Gives each row an entry in the outbox, or only reserves one (R7.8).
+  std::string load_statement(const binding& bound) const {
+    if (!sql_.words.next_number.empty() && can_load_from_snapshot(bound))
+      return "insert into " + sql_.state + "\nselect "
+             + sql_.text(state_key::unread + bound.settings.local)
+             + ", concat_ws(' ', count(*), min(number), max(number)) from (select "
+             + sql_.words.next_number + " as number from " + bound.table.sql_name
+             + ") reserved having count(*) > 0";
+    return "insert into " + sql_.outbox
+           + " (local_table, target, action, status, arguments)\nselect "
+           + sql_.text(bound.settings.local) + ", " + sql_.text(bound.settings.chain) + ", "
+           + constant(entry_action::load) + ", " + constant(entry_status::loading) + ", "
+           + bound.rows_as_json(sql_) + load_order(sql_, bound);
   }
 
-  /// Copies all new tables in one snapshot, which includes the changes captured before it.
+  /// All new tables start from one snapshot, which includes the changes captured before it.
   void plan_initial_load() {
     std::vector<const binding*> left;
     for (const auto& bound : out_.tables)
@@ -855,11 +859,8 @@ private:
     auto all = sql_.words.begin_load;
     for (const auto* bound : parents_first(left)) {
       const auto local = sql_.text(bound->settings.local);
-      all.push_back("insert into " + sql_.outbox
-                    + " (local_table, target, action, status, arguments)\nselect " + local
-                    + ", " + sql_.text(bound->settings.chain) + ", "
-                    + constant(entry_action::load) + ", " + constant(entry_status::loading)
-                    + ", " + bound->rows_as_json(sql_) + load_order(*bound));
+      all.push_back(local_.state_statement(state_key::unread + bound->settings.local, ""));
+      all.push_back(load_statement(*bound));
       all.push_back("delete from " + sql_.outbox + " where " + status_in(entry_status::pending)
                     + " and operation_id is null and local_table = " + local
                     + " and target = " + sql_.text(bound->settings.chain));
@@ -870,7 +871,7 @@ private:
                                            bound->settings.chain));
     }
     all.push_back("commit");
-    out_.set_up.push_back({"put the rows of " + names + " into the outbox", all, {}, true});
+    out_.set_up.push_back({"begin the initial load of " + names, all, {}, true});
   }
 
   result<void> plan_former_tables() {
@@ -983,6 +984,7 @@ const binding* plan::receiver_of(std::string_view chain) const {
 
 bool plan::is_loaded(const sync_state& state) const {
   return set_up.empty() && state.below(state_key::snapshot).empty()
+         && state.below(state_key::unread).empty()
          && (std::ranges::none_of(tables, &binding::receives)
              || state.text(state_key::loaded_for) == load_version);
 }
@@ -1000,6 +1002,16 @@ bool refers_to(const binding& child, const binding& parent) {
   return std::ranges::any_of(child.parents, [&](const link& reference) {
     return std::ranges::count(parent.identities, reference.target, &link::target) > 0;
   });
+}
+
+std::string load_order(const dialect& sql, const binding& bound) {
+  if (refers_to(bound, bound)) return {};
+  std::vector<std::string> parts;
+  for (const auto& field : bound.rules.key)
+    if (const auto* shared = bound.column_of(field))
+      parts.push_back(sql.sort_key(shared->column, "tally_row"));
+  std::erase(parts, "");
+  return parts.empty() ? "" : " order by " + join(parts, std::identity());
 }
 
 /// A table has fewer ancestors than its children, and as many as the tables of its cycle.

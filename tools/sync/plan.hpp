@@ -62,6 +62,10 @@ result<plan> make_plan(const settings& file, local_database& local, chain_view& 
 
 bool refers_to(const binding& child, const binding& parent);
 
+/// Follows binding::rows_as_json. Nodes store ascending keys faster. A table that refers to
+/// itself keeps its order, in which parents usually come first.
+std::string load_order(const dialect& sql, const binding& bound);
+
 /// Tables that refer to each other come one after the other.
 std::vector<const binding*> parents_first(std::vector<const binding*> tables);
 

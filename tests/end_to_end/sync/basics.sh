@@ -75,7 +75,7 @@ a_table_is_captured() {
   on 0 check
   ! grep 'create' "$scratch/out" || fail 'the script has left more than the initial load to the process'
   once 1
-  out_satisfies '.done == 4 and .conflicts == 2' '.entries | map(.chain_row.amount) | sort == [null, "2.00"]'
+  out_satisfies ".done == $(is postgresql && echo 1 || echo 4) and .conflicts == 2" '.entries | map(.chain_row.amount) | sort == [null, "2.00"]'
   on 0 discard --all
   once 1
   on 0 verify --accept
@@ -116,7 +116,7 @@ a_load_merges_new_rows() {
   create_orders
   put orders "$(new_order 1100 2)"
   db "insert into orders $(series 900) select 1901 - i, 1, null, 0 from s; update orders set amount = 1000 where id = '1150'"
-  init 0 --capture orders=trade.orders
+  init 0 "$(is postgresql && echo --both-ways || echo --capture)" orders=trade.orders # not from a snapshot
   once 1
   out_satisfies '.done == 898 and .conflicts == 1 and .refused == 1'
   db_gives "$outcomes" '898|3' # the refused row divides the first window
@@ -128,6 +128,44 @@ a_load_merges_new_rows() {
   once 1
   db_gives "$outcomes" '898|3'
   chain_gives 'select count(*), max(id) from trade.orders' '898|1899'
+}
+
+scenario a_load_from_a_snapshot_needs_the_outbox_only_for_refused_rows postgresql
+a_load_from_a_snapshot_needs_the_outbox_only_for_refused_rows() {
+  create_items
+  create_children parts cascade
+  fill_items 2010
+  db 'insert into parts values (1, 1), (2, 2005)'
+  put items '{"id":2005}'
+  delete items 2005
+  init 0 --capture parts=trade.parts --capture items=trade.items
+  once 1
+  out_satisfies '.done == 1 and .conflicts == 1 and .waiting == 1'
+  chain_gives 'select count(*) from trade.items' 2009
+  chain_gives 'select id from trade.parts' 1
+}
+
+scenario changes_follow_a_load_from_a_snapshot_that_was_interrupted postgresql
+changes_follow_a_load_from_a_snapshot_that_was_interrupted() {
+  create_orders
+  db "insert into orders $(series 1010) select 1000 + i, 1, null, 0 from s; insert into orders values ('bad', 1000, null, 0)"
+  init 0 --capture orders=trade.orders
+  on 0 check --sql
+  as_administrator "${database}_script" < "$scratch/out" > /dev/null
+  db "alter table tally_outbox add constraint interrupt check (action <> 'load')" # when the second set is refused
+  once_any
+  chain_gives 'select count(*), max(id) from trade.orders' '1000|2000'
+  state_is '.pending == 1011' || fail 'the status does not count the load'
+  on 2 remove
+  db 'alter table tally_outbox drop constraint interrupt'
+  db "update orders set amount = 2 where id in ('1001', '2001'); delete from orders where id in ('1002', '2002')"
+  db "update orders set id = 'm' || id where id in ('1003', '2003'); insert into orders values ('1002', 5), ('new', 7)"
+  db "update orders set amount = amount + 10 where id in ('1001', '2001', 'new')"
+  db "delete from orders where id = 'bad'"
+  once 1
+  out_satisfies '.refused == 1 and .waiting == 1 and .conflicts == 0'
+  both_give 'select count(*), sum(amount) from orders' '1010|1052.00'
+  both_give "select id from orders where id like '%003' order by id" m1003 m2003
 }
 
 scenario new_rows_replace_stray_rows_of_a_mirror

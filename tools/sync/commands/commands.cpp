@@ -490,7 +490,7 @@ result<void> confirm_removal(const settings& file, local_database& local,
   const auto copies =
       local.number("select count(*) from " + local.sql().undo); // an earlier format has none
   const auto copy_count = copies ? *copies : 0;
-  if (has_changes)
+  if (has_changes || !state.below(state_key::unread).empty())
     return make_error(
         errc::refused,
         "the outbox has changes that are not on the chain; see `tally sync status " + file.path

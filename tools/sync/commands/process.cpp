@@ -9,6 +9,7 @@
 #include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
 #include "tools/sync/outbox/sender_driver.hpp"
+#include "tools/sync/outbox/snapshot_load.hpp"
 
 #include <atomic>
 #include <csignal>
@@ -106,6 +107,7 @@ public:
     sender_.emplace(file_, plan_, local_, chain_, state);
     report_state(process_state::loading);
     TALLYMESH_CHECK(match_initial_loads(plan_, local_, chain_));
+    TALLYMESH_CHECK(in_other_session([&] { return send_snapshots(state); }));
     TALLYMESH_CHECK(send_initial_load());
     return in_other_session([&] { return load_tables(state); });
   }
@@ -242,6 +244,32 @@ private:
     if (!declared || *declared == nullptr) return row->get_object().clear();
     for (const auto& encrypted : (*declared)->encrypted)
       row->get_object().erase((*declared)->fields[encrypted.number].name);
+  }
+
+  /// R7.8
+  result<void> send_snapshots(const sync_state& state) {
+    const auto unread = state.below(state_key::unread);
+    if (unread.empty() || !plan_.can_send) return {};
+    std::vector<const binding*> tables;
+    for (const auto& bound : plan_.tables)
+      if (unread.contains(bound.settings.local)) tables.push_back(&bound);
+    TALLYMESH_TRY(auto reader, open_watched(file_));
+    for (const auto* bound : parents_first(tables)) {
+      const auto& name = bound->settings.local;
+      const auto total = reserved_entries::from_text(unread.at(name)).rows;
+      progress bar("sending " + name, total);
+      const auto report = [&](std::uint64_t rows) {
+        bar.update(std::min(rows, total));
+        report_if_due(process_state::loading);
+        return !is_stopping;
+      };
+      TALLYMESH_TRY(const auto stored,
+                    load_from_snapshot(file_, plan_, *bound, reader, report));
+      bar.finish();
+      if (stored > 0)
+        log_line("the chain has " + counted(stored, "row", "rows") + " of " + name);
+    }
+    return {};
   }
 
   result<void> send_initial_load() {

@@ -2,6 +2,7 @@
 
 #include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
+#include "tools/sync/outbox/snapshot_load.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -85,6 +86,8 @@ result<status> read_status(local_database& local, const plan* planned, bool with
     now.missing_columns = planned->missing_columns;
   }
   TALLYMESH_CHECK(read_outbox(local, with_finished, now));
+  for (const auto& [table, reserved] : state.below(state_key::unread))
+    now.outbox[entry_status::loading] += reserved_entries::from_text(reserved).rows;
   TALLYMESH_CHECK(read_inbox(local, now));
   TALLYMESH_TRY(now.copies,
                 with_finished ? local.number("select count(*) from " + local.sql().undo) : 0);

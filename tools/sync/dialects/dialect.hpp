@@ -50,10 +50,11 @@ struct phrases {
   std::string lock_for_update, lock_for_delete, lock_parent;
   std::string overriding; ///< lets an INSERT set a column that numbers itself
   statements begin_snapshot,
-      begin_load;               ///< a transaction that only reads, or copies, one state
-  statements begin_applying;    ///< follows `begin`
-  statements act_as_replica;    ///< switches triggers and foreign keys off
-  statements skip_foreign_keys; ///< until the next `begin_applying`
+      begin_load;            ///< a transaction that only reads, or copies, one state
+  std::string next_number;   ///< reserves an entry of the outbox; empty if that is not possible
+  statements begin_applying; ///< follows `begin`
+  statements act_as_replica; ///< switches triggers and foreign keys off
+  statements skip_foreign_keys;                    ///< until the next `begin_applying`
   statements enter_application, leave_application; ///< see dialect::for_application
   statements check_constraints;                    ///< now, not at the commit
   std::string captured_here; ///< selects the new entries that this transaction has captured

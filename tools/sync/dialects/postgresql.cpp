@@ -172,6 +172,8 @@ public:
     words.check_constraints = {for_application("set constraints all immediate")};
     for (auto* name : {&outbox, &inbox, &undo, &history, &state})
       *name = table(*name);
+    words.next_number = "nextval((select pg_get_serial_sequence("
+                        + postgresql_sql::quoted(outbox) + ", 'number')::regclass))";
   }
 
   std::string table(std::string_view name) const override {

@@ -300,7 +300,9 @@ std::string steps_text(const std::vector<step>& steps) {
   return text;
 }
 
-std::string operation_text(const std::string& id, const std::vector<const step*>& steps) {
+std::string operation_text(const std::string& id, const std::vector<const step*>& steps,
+                           bool is_load) {
+  if (fit_into_set(steps)) return set_text(id, steps, is_load);
   std::string text;
   text::json_out out(text);
   out.begin_object().field("id", id);
@@ -323,9 +325,7 @@ std::string operation_text(const unit& entries) {
   for (const auto* change : entries)
     for (const auto& part : change->steps)
       steps.push_back(&part);
-  const auto& id = entries.front()->operation;
-  return fit_into_set(steps) ? set_text(id, steps, is_load(entries))
-                             : operation_text(id, steps);
+  return operation_text(entries.front()->operation, steps, is_load(entries));
 }
 
 result<void> each_captured(local_database& local, const plan& planned,

@@ -29,8 +29,9 @@ inline std::string stored_key(const entry& change) {
 }
 /// A JSON array; empty without steps.
 std::string steps_text(const std::vector<step>& steps);
-/// A line for POST /v1/operations.
-std::string operation_text(const std::string& id, const std::vector<const step*>& steps);
+/// A line for POST /v1/operations. `is_load`: receivers may apply its rows one by one.
+std::string operation_text(const std::string& id, const std::vector<const step*>& steps,
+                           bool is_load = false);
 /// The same for entries that have their id and their steps.
 std::string operation_text(const unit& entries);
 

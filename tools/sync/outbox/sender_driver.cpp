@@ -2,7 +2,6 @@
 
 #include "messages/base/clock.hpp"
 #include "tools/client/declaration.hpp"
-#include "tools/client/request_signer.hpp"
 #include "tools/sync/outbox/entries.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
 
@@ -240,8 +239,8 @@ sender_driver::answer sender_driver::carry_out(const sending::inspect_chain& req
         for (const auto& [key, store] : part)
           lines += operation_text(client::new_operation_id(), {&store});
         TALLYMESH_TRY(const auto responses,
-                      post(std::move(lines), part.size(),
-                           {{"dry_run", "true"}, {"consistency", "latest"}}));
+                      submit_lines(chain_.node, std::move(lines), part.size(),
+                                   {{"dry_run", "true"}, {"consistency", "latest"}}));
         for (const auto& response : responses) {
           const auto* tried = std::get_if<api::tried_line>(&response);
 
@@ -300,31 +299,13 @@ result<chain_row> sender_driver::newest_row(const row_key& key,
   return row;
 }
 
-result<std::vector<api::result_line>> sender_driver::post(std::string lines, std::size_t count,
-                                                          const client::parameters& query) {
-  auto& node = chain_.node;
-  if (const auto signer = node.target().signer) {
-    TALLYMESH_TRY(lines, signer->sign(node, lines));
-  }
-  TALLYMESH_TRY(const auto response,
-                node.submit_lines(std::move(lines), query, std::chrono::seconds(30)));
-  if (response.status != 200) return client::error_in(response, node.target());
-  std::vector<api::result_line> responses;
-  for (std::string_view rest = response.body; !rest.empty();) {
-    const auto end = std::min(rest.find('\n'), rest.size() - 1) + 1;
-    TALLYMESH_TRY(responses.emplace_back(), api::parse<api::result_line>(rest.substr(0, end)));
-    rest.remove_prefix(end);
-  }
-  if (responses.size() == count) return responses;
-  return make_error(errc::malformed, node.target().url() + " has not answered each operation");
-}
-
 sender_driver::answer sender_driver::carry_out(const sending::submit& request) {
   std::string lines;
   for (const auto& operation : request.operations)
     lines += operation_text(operation.entries);
-  TALLYMESH_TRY(auto responses, post(std::move(lines), request.operations.size(),
-                                     {{"wait", "finalized"}, {"timeout_ms", 5000}}));
+  TALLYMESH_TRY(auto responses,
+                submit_lines(chain_.node, std::move(lines), request.operations.size(),
+                             {{"wait", "finalized"}, {"timeout_ms", 5000}}));
   sending::receipts_received received;
   for (std::size_t i = 0; i < responses.size(); ++i) {
     TALLYMESH_TRY(received.receipts.emplace_back(),

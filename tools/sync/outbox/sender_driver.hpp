@@ -34,8 +34,6 @@ private:
   result<sending::store_effect> effect_by_reading(const row_key& key, const step& store,
                                                   const std::set<row_key>& being_erased);
   result<chain_row> newest_row(const row_key& key, const std::set<row_key>& being_erased);
-  result<std::vector<api::result_line>> post(std::string lines, std::size_t count,
-                                             const client::parameters& query);
   result<sending::receipt> receipt_in(api::result_line response,
                                       const sending::submit::operation& sent);
 

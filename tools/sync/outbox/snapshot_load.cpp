@@ -1,0 +1,302 @@
+#include "tools/sync/outbox/snapshot_load.hpp"
+
+#include "tools/sync/outbox/entries.hpp"
+
+#include <deque>
+#include <future>
+#include <sstream>
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+constexpr std::size_t max_set_entries = 1000, max_set_bytes = 224 * 1024, sets_in_flight = 8;
+
+struct loaded_row {
+  std::string json;
+  std::optional<step> store; ///< none: it is not to be sent
+  bool is_on_chain = false;
+};
+
+struct loaded_set {
+  std::vector<loaded_row> rows;
+  bool lacks_answer = false;
+};
+
+/// Leaves only the stores of rows that the chain never had.
+result<void> keep_new_rows(client::connection& node, const binding& bound,
+                           std::vector<loaded_row>& rows) {
+  std::string lines;
+  std::vector<loaded_row*> tried;
+  for (auto& row : rows) {
+    if (!row.store) continue;
+    auto store =
+        *row.store; // an earlier attempt has not sent the fields that were shared since
+    std::erase_if(*store.arguments.as<value_map>(),
+                  [&](const auto& field) { return bound.backfills.contains(field.first); });
+    lines += operation_text(client::new_operation_id(), {&store});
+    tried.push_back(&row);
+  }
+  if (tried.empty()) return {};
+  TALLYMESH_TRY(const auto answers,
+                submit_lines(node, std::move(lines), tried.size(),
+                             {{"dry_run", "true"}, {"consistency", "latest"}}));
+  for (std::size_t i = 0; i < tried.size(); ++i) {
+    const auto* answer = std::get_if<api::tried_line>(&answers[i]);
+    tried[i]->is_on_chain = answer != nullptr && answer->effect == "unchanged";
+    if (answer == nullptr || answer->effect != "new") tried[i]->store.reset();
+  }
+  return {};
+}
+
+/// With its condition, the set does no harm if it is executed after the outbox has got its
+/// rows.
+loaded_set send_set(client::connection& node, const binding& bound,
+                    std::vector<loaded_row> rows, bool needs_dry_run) {
+  if (needs_dry_run && !keep_new_rows(node, bound, rows)) return {std::move(rows), true};
+  std::vector<const step*> steps;
+  for (auto& row : rows) {
+    if (!row.store) continue;
+    row.store->expect = "new";
+    steps.push_back(&*row.store);
+  }
+  if (steps.empty()) return {std::move(rows)};
+  const auto sent = submit_lines(node, operation_text(client::new_operation_id(), steps, true),
+                                 1, {{"wait", "finalized"}, {"timeout_ms", 20'000}});
+  if (!sent) return {std::move(rows), true};
+  const auto* receipt = std::get_if<api::receipt>(&sent->front());
+  for (auto& row : rows)
+    if (row.store) row.is_on_chain = receipt != nullptr && receipt->ok;
+  return {std::move(rows),
+          !receipt && !std::holds_alternative<api::refused_line>(sent->front())};
+}
+
+/// Reads a table as it was when its entries were reserved, by undoing the pending changes. So
+/// these follow the load exactly, however often it is interrupted.
+class original_rows {
+public:
+  using visitor = std::function<result<void>(std::string row_json, row_image image)>;
+
+  original_rows(const binding& bound, local_database& local) : bound_(bound), local_(local) {}
+
+  /// Within a transaction.
+  result<void> read(const visitor& visit) {
+    const auto& sql = local_.sql();
+    const auto pending = " from " + sql.outbox + " where " + status_in(entry_status::pending)
+                         + " and operation_id is null and decision is null and not "
+                         + is_in("action", entry_action::load, entry_action::backfill)
+                         + " and local_table = " + sql.text(bound_.settings.local)
+                         + " and target = " + sql.text(bound_.settings.chain)
+                         + " order by number";
+    const auto count_change = [&](text_row& row) -> result<void> {
+      if (!row[0].empty()) ++copies_[bound_.read(row[0]).key.hex];
+      if (!row[1].empty()) --copies_[bound_.read(row[1]).key.hex];
+      return {};
+    };
+    const auto visit_unchanged = [&](text_row& row) -> result<void> {
+      auto image = bound_.read(row[0]);
+      const auto changed = copies_.find(image.key.hex);
+      if (changed == copies_.end()) return visit(std::move(row[0]), std::move(image));
+      ++changed->second;
+      return {};
+    };
+    const auto visit_first_old_row = [&](text_row& row) -> result<void> {
+      auto image = bound_.read(row[0]);
+      const auto changed = copies_.extract(image.key.hex);
+      if (changed.empty() || changed.mapped() <= 0) return {};
+      return visit(std::move(row[0]), std::move(image));
+    };
+    TALLYMESH_CHECK(each_row("select expect, arguments" + pending, count_change));
+    copies_.erase(""); // keys that cannot be read
+    TALLYMESH_CHECK(each_row("select " + bound_.rows_as_json(sql) + load_order(sql, bound_),
+                             visit_unchanged));
+    return each_row("select expect" + pending, visit_first_old_row);
+  }
+
+private:
+  /// With a cursor, so that `visit` can use the session.
+  result<void> each_row(const std::string& query,
+                        const std::function<result<void>(text_row&)>& visit) {
+    TALLYMESH_CHECK(local_.run("declare tally_rows no scroll cursor for " + query));
+    for (;;) {
+      TALLYMESH_TRY(auto page, local_.rows("fetch 250 from tally_rows"));
+      if (page.empty()) return local_.run_all({"close tally_rows"});
+      for (auto& row : page) {
+        TALLYMESH_CHECK(visit(row));
+      }
+    }
+  }
+
+  const binding& bound_;
+  local_database& local_;
+  /// For each key that has changed: how many rows had it at first.
+  std::map<std::string, std::int64_t> copies_;
+};
+
+/// Gives each row to the chain, or else to the outbox.
+class load_writer {
+public:
+  load_writer(const settings& file, const binding& bound, local_database& local)
+      : file_(file), bound_(bound), local_(local) {}
+
+  result<void> start(const plan& planned, const sync_state& state) {
+    const auto& sql = local_.sql();
+    numbers_ =
+        reserved_entries::from_text(state.text(state_key::unread + bound_.settings.local));
+    TALLYMESH_TRY(const auto others,
+                  local_.rows("select number from " + sql.outbox + " where number between "
+                              + std::to_string(numbers_.first) + " and "
+                              + std::to_string(numbers_.last)));
+    for (const auto& row : others)
+      taken_.insert(number_in(row[0]));
+    sends_ = can_load_from_snapshot(bound_);
+    for (const auto& parent : planned.tables) { // R7.2
+      using enum entry_status;
+      if (!refers_to(bound_, parent)) continue;
+      TALLYMESH_TRY(const bool waits,
+                    local_.has(sql.outbox + " where "
+                               + status_in(loading, waiting, refused, conflict)
+                               + " and local_table = " + sql.text(parent.settings.local)));
+      sends_ = sends_ && !waits && !state.contains(state_key::unread + parent.settings.local);
+    }
+    if (!sends_) return {};
+    TALLYMESH_TRY(nodes_.front(), connect_gateway(file_));
+    const auto page = nodes_.front()->changes(bound_.settings.chain,
+                                              {{"limit", 1}, {"consistency", "latest"}});
+    needs_dry_run_ = !page || !page->changes.empty() || page->next;
+    return {};
+  }
+
+  result<void> add(std::string row_json, row_image image) {
+    if (open_.size() == max_set_entries || open_bytes_ + row_json.size() > max_set_bytes) {
+      TALLYMESH_CHECK(close_set());
+    }
+    open_bytes_ += row_json.size();
+    auto& row = open_.emplace_back(loaded_row{std::move(row_json), {}});
+    // After an interruption, values that the account cannot read could not be recognised.
+    if (image.problem.empty() && image.opaque.empty())
+      row.store = {entry_action::store, bound_.rules.chain, std::move(image.values)};
+    return {};
+  }
+
+  /// Returns how many rows the chain has now.
+  result<std::uint64_t> finish() {
+    TALLYMESH_CHECK(close_set());
+    while (!in_flight_.empty()) {
+      TALLYMESH_CHECK(finish_oldest());
+    }
+    return stored_;
+  }
+
+private:
+  result<void> close_set() {
+    if (in_flight_.size() == sets_in_flight) {
+      TALLYMESH_CHECK(finish_oldest());
+    }
+    open_bytes_ = 0;
+    if (!sends_) return append_to_outbox(std::exchange(open_, {}));
+    auto& node = nodes_[sent_sets_++ % sets_in_flight];
+    if (!node) {
+      TALLYMESH_TRY(node, connect_gateway(file_));
+    }
+    in_flight_.push_back(std::async(std::launch::async, send_set, std::ref(*node),
+                                    std::cref(bound_), std::exchange(open_, {}),
+                                    needs_dry_run_));
+    return {};
+  }
+
+  result<void> finish_oldest() {
+    auto [rows, lacks_answer] = in_flight_.front().get();
+    in_flight_.pop_front();
+    // The snapshot holds up the database's maintenance, so it does not wait for the mesh.
+    if (lacks_answer) sends_ = false;
+    stored_ += std::erase_if(rows, [](const loaded_row& row) { return row.is_on_chain; });
+    if (rows.empty()) return {};
+    needs_dry_run_ = true; // so that one bad row does not take its set along
+    return append_to_outbox(std::move(rows));
+  }
+
+  /// There are more rows than numbers only if changes have bypassed the capture.
+  result<void> append_to_outbox(std::vector<loaded_row> rows) {
+    std::vector<cell_row> numbered, others;
+    for (auto& row : rows) {
+      while (taken_.contains(numbers_.first))
+        ++numbers_.first;
+      const bool has_number = numbers_.first <= numbers_.last;
+      auto& cells = (has_number ? numbered : others).emplace_back();
+      cells = {text_or_null(bound_.settings.local), text_or_null(bound_.settings.chain),
+               text_or_null(name_of(entry_action::load)),
+               text_or_null(name_of(entry_status::loading)), text_or_null(std::move(row.json))};
+      if (has_number) cells.push_back(number_cell(numbers_.first++));
+    }
+    const auto& sql = local_.sql();
+    const auto into = sql.outbox + " (local_table, target, action, status, arguments";
+    TALLYMESH_CHECK(sql.load(local_.session(), into + ", number)", numbered));
+    return sql.insert(local_.session(), into + ")", others);
+  }
+
+  const settings& file_;
+  const binding& bound_;
+  local_database& local_;
+  reserved_entries numbers_; ///< `first` is the next one
+  std::set<std::uint64_t> taken_;
+  bool sends_ = false, needs_dry_run_ = true;
+  std::uint64_t sent_sets_ = 0, stored_ = 0;
+  std::array<std::optional<client::connection>, sets_in_flight> nodes_;
+  std::vector<loaded_row> open_;
+  std::size_t open_bytes_ = 0;
+  std::deque<std::future<loaded_set>> in_flight_; ///< their threads use `nodes_`
+};
+
+/// All queries of the application would wait behind an ALTER TABLE that waits for the load.
+result<void> yield_to_locks(const binding& bound, local_database& local) {
+  TALLYMESH_TRY(const bool is_in_the_way,
+                local.has("pg_locks where case when not granted and locktype = 'relation' then "
+                          "pg_backend_pid() = any(pg_blocking_pids(pid)) end"));
+  if (!is_in_the_way) return {};
+  return make_error(errc::expired, "a statement needs a lock on " + bound.settings.local
+                                       + "; the load continues after it");
+}
+
+} // namespace
+
+reserved_entries reserved_entries::from_text(const std::string& text) {
+  reserved_entries read;
+  std::istringstream(text) >> read.rows >> read.first >> read.last;
+  return read;
+}
+
+bool can_load_from_snapshot(const binding& bound) {
+  return !bound.settings.receives() && bound.rules.may_read && !bound.rules.is_keyless
+         && bound.rules.on_conflict != conflict_rule::local && !refers_to(bound, bound);
+}
+
+result<std::uint64_t> load_from_snapshot(const settings& file, const plan& planned,
+                                         const binding& bound, local_database& local,
+                                         const std::function<bool(std::uint64_t)>& report) {
+  load_writer writer(file, bound, local);
+  std::uint64_t read = 0, stored = 0;
+  const auto write = [&](std::string row_json, row_image image) -> result<void> {
+    if (!report(++read)) return make_error(errc::expired, "the load was stopped");
+    if (read % max_set_entries == 0) {
+      TALLYMESH_CHECK(yield_to_locks(bound, local));
+    }
+    return writer.add(std::move(row_json), std::move(image));
+  };
+  const auto load = [&]() -> result<void> {
+    // Before the snapshot, which would see no rows after a TRUNCATE or a rewrite of the table.
+    TALLYMESH_CHECK(local.run("lock table " + bound.table.sql_name + " in access share mode"));
+    TALLYMESH_TRY(const auto state, local.state());
+    const auto unread = state_key::unread + bound.settings.local;
+    if (!state.contains(unread)) return {};
+    TALLYMESH_CHECK(local.set_state(unread, "")); // a second process would wait here
+    TALLYMESH_CHECK(writer.start(planned, state));
+    TALLYMESH_CHECK(original_rows(bound, local).read(write));
+    TALLYMESH_TRY(stored, writer.finish());
+    return {};
+  };
+  TALLYMESH_CHECK(local.transaction(load, local.sql().words.begin_load));
+  return stored;
+}
+
+} // namespace tallymesh::tally::sync

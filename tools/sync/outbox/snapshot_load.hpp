@@ -1,0 +1,29 @@
+// R7.8: the initial load of a table from a snapshot of the database. Only rows that the chain
+// does not take at once go to the outbox. One thread, which starts others for its requests.
+#pragma once
+
+#include "tools/sync/plan.hpp"
+
+namespace tallymesh::tally::sync {
+
+/// The entries that a table has reserved in the outbox (state_key::unread).
+struct reserved_entries {
+  std::uint64_t rows = 0;
+  std::uint64_t first = 0, last = 0; ///< numbers; other entries can be among them
+
+  static reserved_entries from_text(const std::string& text);
+};
+
+/// Whether the rows need no entries once the chain has them, and no order among themselves.
+bool can_load_from_snapshot(const binding& bound);
+
+/// Loads a table that has state_key::unread, and removes this. Its parents must be loaded
+/// before, and no pending entry may be sent meanwhile. `report` gets the number of rows that
+/// were read, and returns false to stop. Returns how many the chain has now.
+/// Errors: those of the database; expired, if it was stopped or holds up the application. It
+/// can then be repeated.
+result<std::uint64_t> load_from_snapshot(const settings& file, const plan& planned,
+                                         const binding& bound, local_database& local,
+                                         const std::function<bool(std::uint64_t)>& report);
+
+} // namespace tallymesh::tally::sync
