@@ -18,6 +18,7 @@ namespace {
 struct options : settings {
   std::vector<std::string> workloads;
   std::string against, rates = "max", svg, cases;
+  bool skips_pgbench = false;
   std::string tasks = all_large_tasks, indexed_field = "province";
   std::uint64_t runs = 1;
 };
@@ -79,7 +80,7 @@ comparison compare(const options& parameters, const workload& workload, const st
 comparison compare_sync(const options& parameters) {
   comparison out{"sync", "", {{"tallymesh"}, {"postgres"}}};
   for (std::uint64_t run = 0; run < parameters.runs; ++run) {
-    auto [own, theirs] = measure_sync(parameters);
+    auto [own, theirs] = measure_sync(parameters, !parameters.skips_pgbench);
     out.systems[0].runs.push_back(std::move(own));
     out.systems[1].runs.push_back(std::move(theirs));
   }
@@ -358,6 +359,8 @@ void tallymesh::tally::add_bench(command& program) {
                "Rows in a bulk request; 0: by system", 0, 10'000);
   added.option("--delay-ms", parameters->delay_ms,
                "One-way delay between nodes; 0: 20 with network, otherwise none", 0, 300);
+  added.flag("--no-pgbench", parameters->skips_pgbench,
+             "With sync: leave out its longest part");
   added.option("--cases", parameters->cases, "With network: list of cases (default: all)");
   added.option("--tasks", parameters->tasks, "With large: what to do under steady writes");
   added.option("--index", parameters->indexed_field,

@@ -240,7 +240,7 @@ void share_bank(workspace& space, const bank& sides, const fs::path& tally,
 
 } // namespace
 
-std::pair<figures, figures> measure_sync(const settings& parameters) {
+std::pair<figures, figures> measure_sync(const settings& parameters, bool runs_pgbench) {
   const auto rows = parameters.table_rows > 0 ? parameters.table_rows : 1'000'000;
   const auto mesh = start_mesh(parameters.programs, parameters.nodes, request_kind::store);
   workspace servers(SIGQUIT, true), capturing, mirroring;
@@ -318,6 +318,7 @@ std::pair<figures, figures> measure_sync(const settings& parameters) {
   replicated.measure(parameters, theirs);
   first_value(target.get(), "drop subscription calls");
   replicated.measure_insert(theirs);
+  if (!runs_pgbench) return {ours, theirs};
 
   std::cerr << "measuring pgbench\n";
   mirroring.stop(mirror);
