@@ -6,7 +6,6 @@
 #include "tools/client/declaration.hpp"
 #include "tools/sync/created_tables.hpp"
 #include "tools/sync/dialects/cascades.hpp"
-#include "tools/sync/outbox/snapshot_load.hpp"
 
 #include <algorithm>
 #include <sstream>
@@ -1002,6 +1001,11 @@ bool refers_to(const binding& child, const binding& parent) {
   return std::ranges::any_of(child.parents, [&](const link& reference) {
     return std::ranges::count(parent.identities, reference.target, &link::target) > 0;
   });
+}
+
+bool can_load_from_snapshot(const binding& bound) {
+  return !bound.settings.receives() && bound.rules.may_read && !bound.rules.is_keyless
+         && bound.rules.on_conflict != conflict_rule::local && !refers_to(bound, bound);
 }
 
 std::string load_order(const dialect& sql, const binding& bound) {

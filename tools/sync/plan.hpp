@@ -62,6 +62,9 @@ result<plan> make_plan(const settings& file, local_database& local, chain_view& 
 
 bool refers_to(const binding& child, const binding& parent);
 
+/// Whether the rows need no entries once the chain has them, and no order among themselves.
+bool can_load_from_snapshot(const binding& bound);
+
 /// Follows binding::rows_as_json. Nodes store ascending keys faster. A table that refers to
 /// itself keeps its order, in which parents usually come first.
 std::string load_order(const dialect& sql, const binding& bound);

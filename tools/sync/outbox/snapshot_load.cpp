@@ -266,11 +266,6 @@ reserved_entries reserved_entries::from_text(const std::string& text) {
   return read;
 }
 
-bool can_load_from_snapshot(const binding& bound) {
-  return !bound.settings.receives() && bound.rules.may_read && !bound.rules.is_keyless
-         && bound.rules.on_conflict != conflict_rule::local && !refers_to(bound, bound);
-}
-
 result<std::uint64_t> load_from_snapshot(const settings& file, const plan& planned,
                                          const binding& bound, local_database& local,
                                          const std::function<bool(std::uint64_t)>& report) {

@@ -14,9 +14,6 @@ struct reserved_entries {
   static reserved_entries from_text(const std::string& text);
 };
 
-/// Whether the rows need no entries once the chain has them, and no order among themselves.
-bool can_load_from_snapshot(const binding& bound);
-
 /// Loads a table that has state_key::unread, and removes this. Its parents must be loaded
 /// before, and no pending entry may be sent meanwhile. `report` gets the number of rows that
 /// were read, and returns false to stop. Returns how many the chain has now.
