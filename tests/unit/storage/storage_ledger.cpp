@@ -494,8 +494,10 @@ BOOST_AUTO_TEST_CASE(an_index_reads_the_same_before_and_while_its_runs_are_merge
   BOOST_TEST(*store->unmerged_entries() == 0u);
   check_range("", "", false);
 
-  const auto empty = script.next({});
-  require_ok(store->append({&empty, 1}, {}, std::vector<index_name>{{"a.t", 2}, {"a.t", 4}}));
+  for (int part = 0; part < 3; ++part) { // each append removes 6,000 entries
+    const auto empty = script.next({});
+    require_ok(store->append({&empty, 1}, {}, std::vector<index_name>{{"a.t", 2}, {"a.t", 4}}));
+  }
   check_range("", "", false);
   BOOST_TEST(store->index_scan("a.t", 4, {}, {}, 1).value().entries.empty());
 }
@@ -736,7 +738,10 @@ BOOST_AUTO_TEST_CASE(a_flipped_byte_in_a_finalization_is_found_and_named) {
 BOOST_AUTO_TEST_CASE(a_flipped_byte_in_an_execution_is_found_and_named) {
   // the change's encoding begins with its table and key; the row's record does not hold these
   const damaged_ledger x(
-      [](const auto& commit) { return text_of(encode(commit.result->changes[0])); }, 30);
+      [](const auto& commit) {
+        return text_of(encode(commit.result->changes[0])).substr(0, 40);
+      },
+      30);
   const auto whole = x.store->execution_of(1);
   BOOST_TEST(is_error(whole, errc::damaged));
   BOOST_TEST(fails_with(whole, "ledger: the execution record of height 1"));
@@ -753,9 +758,9 @@ BOOST_AUTO_TEST_CASE(a_flipped_byte_in_a_receipt_is_found_and_named) {
 }
 
 BOOST_AUTO_TEST_CASE(a_flipped_byte_in_a_row_is_found_and_named) {
-  // a row's record: two places (1, 0), then 1 for its form, then the row
+  // a row's record: the places (1, 0), (1, 0) and (0, 0), then 1 for its form, then the row
   const damaged_ledger x(
-      [](const auto&) { return std::string("\1\0\1\0\1value of the damaged row", 29); }, 8);
+      [](const auto&) { return std::string("\1\0\1\0\0\0\1value of the damaged row", 31); }, 8);
   const auto got = x.store->row("a.t", raw("a key to find"));
   BOOST_TEST(is_error(got, errc::damaged));
   BOOST_TEST(fails_with(got, "ledger: the row record of key"));
