@@ -271,7 +271,7 @@ public:
     write_all(socket, "POST /v1/import" + connections_[0].headers
                           + "\r\nContent-Type: application/x-ndjson"
                             "\r\nTransfer-Encoding: chunked\r\n\r\n");
-    std::uint64_t sent = 0;
+    std::uint64_t sent = 0, sets = 0;
     while (sent < records.count && now_s() < end_s) {
       check_interrupt();
       body_.clear();
@@ -279,6 +279,7 @@ public:
       append_set({records.first + sent, rows, records.among});
       write_all(socket, http_chunk(body_ += '\n'));
       sent += rows;
+      ++sets;
     }
     write_all(socket, http_chunk(""));
     std::string response;
@@ -288,8 +289,7 @@ public:
       return is_whole_response(response);
     };
     wait_until("the end of the import", has_response, 900);
-    if (!response.starts_with("HTTP/1.1 200")
-        || number_after(response, R"("ok":)") != (sent + chunk_rows - 1) / chunk_rows)
+    if (!response.starts_with("HTTP/1.1 200") || number_after(response, R"("ok":)") != sets)
       fail("an import of " + std::to_string(sent)
            + " rows failed: " + response.substr(0, 1000));
     return sent;

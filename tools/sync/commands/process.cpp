@@ -2,6 +2,7 @@
 
 #include "messages/base/clock.hpp"
 #include "tools/sync/commands/origin.hpp"
+#include "tools/sync/commands/screens.hpp"
 #include "tools/sync/inbox/applier_driver.hpp"
 #include "tools/sync/inbox/comparison.hpp"
 #include "tools/sync/inbox/keyless.hpp"
