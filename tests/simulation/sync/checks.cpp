@@ -177,7 +177,9 @@ void world::check_executed(database& db, const unit& entries, const records& bef
     }
     require(executed_.insert(serial).second, "once", db, std::max(from, to),
             "has a change that took effect twice");
-    paths.try_emplace((old ? old : now)->serial, from, to).first->second.second = to;
+    auto& path = paths.try_emplace((old ? old : now)->serial, from, from).first->second;
+    // A move between two entries is not sent if an erasure has purged it (R4.2).
+    path = {path.second == from ? path.first : from, to};
     if (from != to && row.stored.action != entry_action::load) created.insert(to);
     if (now || confirmed_.contains(serial) || !before.contains(from)) continue;
     require(row.stored.action != entry_action::truncate, "R4.3", db, from,

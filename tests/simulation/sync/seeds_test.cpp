@@ -83,6 +83,11 @@ BOOST_AUTO_TEST_CASE(no_seed_violates_a_rule) {
     BOOST_TEST(reached[situation] >= seeds / 100, situation << ": only " << reached[situation]);
 }
 
+BOOST_AUTO_TEST_CASE(a_purged_move_does_not_count_as_sent) {
+  counters reached;
+  BOOST_TEST(run_seed(6276, reached) == "");
+}
+
 BOOST_AUTO_TEST_CASE(a_seed_decides_the_whole_run) {
   BOOST_TEST((trace_of(1) == trace_of(1)));
   BOOST_TEST((trace_of(1) != trace_of(2)));
