@@ -11,7 +11,7 @@
 namespace tallymesh::objects {
 
 struct location {
-  std::string url{}; ///< a directory, or s3://BUCKET/PREFIX; the rest is only for buckets
+  std::string url{};      ///< a directory, or s3://BUCKET/PREFIX; the rest is only for buckets
   std::string endpoint{}; ///< such as https://s3.example.net:9000; empty: Amazon S3
   std::string region = "us-east-1";
   /// One line ACCESS_KEY:SECRET_KEY. It is read for each request, so the keys can change.
@@ -27,8 +27,8 @@ class object_store {
 public:
   virtual ~object_store() = default;
 
-  /// Creates or replaces the object. Atomic, and durable when it returns. After a crash, no part
-  /// of `content` stays beyond the next `prepare`.
+  /// Creates or replaces the object. Atomic, and durable when it returns. After a crash, no
+  /// part of `content` stays beyond the next `prepare`.
   virtual result<void> put(const std::string& name, bytes_view content) = 0;
   /// Errors: also not_found, too_large.
   virtual result<bytes> get(const std::string& name, std::size_t max_bytes) = 0;
@@ -40,8 +40,8 @@ public:
   /// The sorted names that begin with `prefix`.
   virtual result<std::vector<std::string>> list(const std::string& prefix) = 0;
   /// For the only writer, before it writes: creates the directory, and removes interrupted
-  /// writes. Errors: also bad_config, if there is no such bucket, or if it keeps old versions of
-  /// objects, so that nothing could be erased.
+  /// writes. Errors: also bad_config, if there is no such bucket, or if it keeps old versions
+  /// of objects, so that nothing could be erased.
   virtual result<void> prepare() = 0;
   /// Current and later requests to a bucket fail within about a second. For shutting down.
   virtual void cancel() {}
