@@ -86,22 +86,7 @@ struct s3_transfer {
   CURL* handle;
   const s3_request& request;
   const std::atomic<bool>& is_cancelled;
-  std::size_t sent_bytes = 0;
   s3_response response{};
-
-  static std::size_t on_read(char* buffer, std::size_t, std::size_t size, void* state) {
-    auto& self = *static_cast<s3_transfer*>(state);
-    const auto count = as_text(self.request.content).copy(buffer, size, self.sent_bytes);
-    self.sent_bytes += count;
-    return count;
-  }
-
-  /// libcurl sends a request again if the server has closed an idle connection.
-  static int on_seek(void* state, curl_off_t offset, int origin) {
-    if (offset != 0 || origin != SEEK_SET) return CURL_SEEKFUNC_FAIL;
-    static_cast<s3_transfer*>(state)->sent_bytes = 0;
-    return CURL_SEEKFUNC_OK;
-  }
 
   static std::size_t on_write(char* data, std::size_t, std::size_t size, void* state) {
     auto& self = *static_cast<s3_transfer*>(state);
@@ -125,20 +110,20 @@ struct s3_transfer {
     const curl_headers headers(curl_slist_append(nullptr, checksum.c_str()),
                                curl_slist_free_all);
     curl_easy_setopt(handle, CURLOPT_HTTPHEADER, headers.get());
-    curl_easy_setopt(handle, CURLOPT_READFUNCTION, on_read);
-    curl_easy_setopt(handle, CURLOPT_SEEKFUNCTION, on_seek);
     curl_easy_setopt(handle, CURLOPT_WRITEFUNCTION, on_write);
     curl_easy_setopt(handle, CURLOPT_XFERINFOFUNCTION, on_progress);
     curl_easy_setopt(handle, CURLOPT_NOPROGRESS, 0L);
-    for (const auto option :
-         {CURLOPT_READDATA, CURLOPT_SEEKDATA, CURLOPT_WRITEDATA, CURLOPT_XFERINFODATA})
+    for (const auto option : {CURLOPT_WRITEDATA, CURLOPT_XFERINFODATA})
       curl_easy_setopt(handle, option, this);
     if (!request.range.empty()) curl_easy_setopt(handle, CURLOPT_RANGE, request.range.c_str());
     if (request.method == s3_request::verb::remove)
       curl_easy_setopt(handle, CURLOPT_CUSTOMREQUEST, "DELETE");
     if (request.method == s3_request::verb::put) {
-      curl_easy_setopt(handle, CURLOPT_UPLOAD, 1L);
-      curl_easy_setopt(handle, CURLOPT_INFILESIZE_LARGE,
+      curl_slist_append(headers.get(), "Content-Type: application/octet-stream");
+      curl_easy_setopt(handle, CURLOPT_CUSTOMREQUEST, "PUT");
+      curl_easy_setopt(handle, CURLOPT_POSTFIELDS,
+                       request.content.empty() ? "" : as_text(request.content).data());
+      curl_easy_setopt(handle, CURLOPT_POSTFIELDSIZE_LARGE,
                        static_cast<curl_off_t>(request.content.size()));
     }
     const auto code = is_cancelled ? CURLE_ABORTED_BY_CALLBACK : curl_easy_perform(handle);

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <atomic>
 #include <fcntl.h>
+#include <set>
 #include <sys/stat.h>
 
 namespace tallymesh::objects {
@@ -149,10 +150,14 @@ public:
   result<void> prepare() override {
     TALLYMESH_CHECK(create_durably(root_));
     TALLYMESH_TRY(const auto files, files_below(root_));
-    for (const auto& path : files)
-      if (path.filename().string().starts_with(temporary_prefix)) {
+    std::set<fs::path> synced;
+    for (const auto& path : files) {
+      if (path.filename().string().starts_with(temporary_prefix))
         TALLYMESH_CHECK(remove_durably(path));
-      }
+      // An interrupted `put` can be visible, but not durable yet.
+      if (synced.insert(path.parent_path()).second)
+        TALLYMESH_CHECK(sync_directory(path.parent_path()));
+    }
     return {};
   }
 
