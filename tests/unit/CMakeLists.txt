@@ -5,6 +5,7 @@ tallymesh_test(unit_messages LABEL unit SANITIZE TIMEOUT_S 300 LINK tallymesh_me
   SOURCES messages/messages_encoding.cpp messages/messages_hostile.cpp messages/messages_proofs.cpp
     messages/messages_vocabulary.cpp)
 tallymesh_test(unit_text LABEL unit SANITIZE LINK tallymesh_text SOURCES messages/xml_test.cpp)
+tallymesh_test(unit_objects LABEL unit SANITIZE LINK tallymesh_objects SOURCES messages/object_store_test.cpp)
 tallymesh_test(unit_introspection LABEL unit SANITIZE LINK tallymesh_messages
   SOURCES messages/introspection_messages.cpp)
 tallymesh_test(unit_node LABEL unit LINK tallymesh_node SOURCES actors/node_evidence_log.cpp actors/node_mesh_clock.cpp
