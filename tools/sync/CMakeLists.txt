@@ -34,14 +34,21 @@ add_library(tallymesh_sync STATIC
 tallymesh_target(tallymesh_sync)
 target_link_libraries(tallymesh_sync PUBLIC tallymesh_tables tallymesh_sync_dialects)
 
+# The target of files.
+add_library(tallymesh_sync_files STATIC
+  files/data_file.cpp files/exporter.cpp files/leased_store.cpp files/schema.cpp files/table_writer.cpp)
+tallymesh_target(tallymesh_sync_files)
+target_link_libraries(tallymesh_sync_files PUBLIC tallymesh_sync tallymesh_objects PRIVATE ZLIB::ZLIB)
+
 tallymesh_subprogram(sync SOURCES
   commands/adoption.cpp
   commands/commands.cpp
   commands/common.cpp
+  commands/file_target.cpp
   commands/main.cpp
   commands/origin.cpp
   commands/process.cpp
   commands/screens.cpp
   commands/status.cpp
-  LINK tallymesh_sync Threads::Threads)
+  LINK tallymesh_sync_files Threads::Threads)
 tallymesh_allocator(tally_sync)

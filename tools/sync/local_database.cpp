@@ -56,6 +56,10 @@ std::map<std::string, std::string> sync_state::below(const std::string& prefix) 
 }
 
 result<local_database> local_database::open(const settings& file) {
+  if (file.files)
+    return make_error(errc::bad_config,
+                      file.path
+                          + " names no database; for files, use check, run, status or remove");
   TALLYMESH_TRY(const auto password, database::password_in(file.password_file));
   local_database opened;
   TALLYMESH_TRY(opened.session_, database::open_session(file.connection, password));

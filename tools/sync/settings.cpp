@@ -79,6 +79,37 @@ table_settings read_table(section& entries, const std::vector<table_settings>& e
   return out;
 }
 
+files_settings read_files(const section& root) {
+  for (const auto* key : {"database", "table", "adopted", "joined"})
+    if (root.has(key)) root.fail(key, "is for a database; give [files] a file of its own");
+  auto entries = root.table("files", {"url", "endpoint", "region", "credentials_file",
+                                      "ca_file", "tables", "flush_seconds", "file_bytes"});
+  files_settings out;
+  auto& location = out.location;
+  entries.text("url", location.url, presence::required, 4096);
+  if (location.url.find("://") == std::string::npos) {
+    std::filesystem::path directory;
+    entries.path("url", directory, presence::required);
+    std::error_code ignored; // an empty path is refused later
+    location.url = std::filesystem::absolute(directory, ignored);
+  }
+  entries.text("endpoint", location.endpoint, presence::optional);
+  entries.text("region", location.region, presence::optional);
+  entries.path("credentials_file", location.credentials_file, presence::optional);
+  entries.path("ca_file", location.ca_file, presence::optional);
+  entries.number("flush_seconds", out.flush_seconds, 1, 86'400);
+  entries.number("file_bytes", out.file_bytes, 1024, files_settings::max_file_bytes);
+  entries.texts("tables", out.tables, max_synced_tables);
+  if (out.tables.empty()) entries.fail("tables", "expected a list such as [\"trade.orders\"]");
+  for (const auto& table : out.tables) {
+    if (const auto name = table_name::from_text(table); !name)
+      entries.fail("tables", name.error().context);
+    if (std::ranges::count(out.tables, table) > 1)
+      entries.fail("tables", table + " is listed twice");
+  }
+  return out;
+}
+
 /// Nothing for an empty text.
 std::string toml_line(std::string_view key, std::string_view text,
                       std::string_view comment = {}) {
@@ -95,13 +126,25 @@ std::string toml_list(std::string_view key, const std::vector<std::string>& text
   return std::string(key) + " = [" + joined(quoted) + "] # " + std::string(comment) + "\n";
 }
 
+std::string files_section(const files_settings& target) {
+  const auto& location = target.location;
+  return "\n[files]\n" + toml_line("url", location.url)
+         + toml_line("endpoint", location.endpoint)
+         + toml_line("region", location.is_bucket() ? location.region : "")
+         + toml_line("credentials_file", location.credentials_file.string())
+         + toml_line("ca_file", location.ca_file.string())
+         + toml_list("tables", target.tables, "each gets a folder")
+         + "flush_seconds = " + std::to_string(target.flush_seconds) + " # between two writes\n"
+         + "file_bytes = " + std::to_string(target.file_bytes) + " # before compression\n";
+}
+
 } // namespace
 
 result<settings> parse_settings(std::string_view text, const std::string& path) {
   TALLYMESH_TRY(const auto document, configs::parse_toml(text, path));
   configs::reading state{path, {}};
   section root(state, document, "", 1,
-               {"name", "adopted", "joined", "mesh", "database", "table"});
+               {"name", "adopted", "joined", "mesh", "database", "table", "files"});
   settings out{path};
   out.text = text;
   root.name("name", out.name, true);
@@ -110,6 +153,11 @@ result<settings> parse_settings(std::string_view text, const std::string& path) 
   read_mesh(root.table("mesh", {"directory", "node", "account", "url", "token_file", "ca_file",
                                 "key_file"}),
             out);
+  if (root.has("files")) {
+    out.files = read_files(root);
+    if (state.failure) return *state.failure;
+    return out;
+  }
   auto database = root.table("database", {"connection", "password_file", "atomic",
                                           "max_deletes", "keep_days", "verify_hours",
                                           "serial_step", "serial_offset", "local_tables"});
@@ -144,7 +192,8 @@ result<settings> load_settings(const std::string& path) {
 
 std::string to_toml(const settings& file) {
   const auto& mesh = file.mesh;
-  auto text = "# Keeps a database in step with the chain. See `tally sync --help`.\n"
+  auto text = std::string("# Keeps ") + (file.files ? "files" : "a database")
+              + " in step with the chain. See `tally sync --help`.\n"
               + toml_line("name", file.name, "in metrics and in `why`");
   if (!file.adopted.empty())
     text += toml_list("adopted", file.adopted,
@@ -157,8 +206,9 @@ std::string to_toml(const settings& file) {
     text += toml_line("directory", mesh.mesh) + toml_line("node", mesh.node)
             + toml_line("account", file.token_file.empty() ? mesh.account : "");
   text += toml_line("url", mesh.url) + toml_line("token_file", file.token_file.string())
-          + toml_line("ca_file", mesh.ca) + toml_line("key_file", mesh.key_file)
-          + "\n[database]\n" + toml_line("connection", file.connection)
+          + toml_line("ca_file", mesh.ca) + toml_line("key_file", mesh.key_file);
+  if (file.files) return text + files_section(*file.files);
+  text += "\n[database]\n" + toml_line("connection", file.connection)
           + toml_line("password_file", file.password_file.string())
           + "max_deletes = " + std::to_string(file.max_deletes)
           + " # more within ten minutes wait for a person\nkeep_days = "

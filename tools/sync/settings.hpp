@@ -1,6 +1,7 @@
 // The file of a synchronisation, which DATA.md describes. Value types; any thread.
 #pragma once
 
+#include "messages/objects/object_store.hpp"
 #include "tools/common/mesh.hpp"
 #include "tools/sync/dialects/catalog.hpp"
 #include "tools/sync/machines/rows.hpp"
@@ -27,6 +28,16 @@ struct table_settings {
   bool receives() const { return way != direction::capture; }
 };
 
+/// A target of files for analysis.
+struct files_settings {
+  static constexpr std::size_t max_file_bytes = 256 << 20;
+
+  objects::location location;
+  std::vector<std::string> tables; ///< "contract.table"
+  std::uint32_t flush_seconds = 60;
+  std::size_t file_bytes = 32 << 20; ///< before compression; then the next file begins
+};
+
 struct settings {
   std::string path; ///< for messages
   std::string name; ///< in reports to the gateway
@@ -42,7 +53,8 @@ struct settings {
   std::vector<std::string> adopted, joined;
   std::vector<std::string> local_tables; ///< they are not shared, so no status names them
   std::vector<table_settings> tables;
-  std::string text; ///< as it was read
+  std::optional<files_settings> files; ///< instead of a database and its tables
+  std::string text;                    ///< as it was read
 };
 
 /// Errors: bad_config, with file and line.

@@ -1,6 +1,7 @@
 #include "tools/sync/commands/commands.hpp"
 
 #include "tools/sync/commands/adoption.hpp"
+#include "tools/sync/commands/file_target.hpp"
 #include "tools/sync/commands/origin.hpp"
 #include "tools/sync/commands/process.hpp"
 #include "tools/sync/commands/screens.hpp"
@@ -45,6 +46,10 @@ result<std::vector<std::uint64_t>> numbers_in(const std::vector<std::string>& te
 }
 
 outcome check(const settings& file, const invocation& args, bool as_sql) {
+  if (file.files && as_sql)
+    return make_error(errc::bad_config, "--sql is for a database; `run` writes the SQL for "
+                                        "files into the folder of each table");
+  if (file.files) return check_files(file, args);
   TALLYMESH_TRY(auto both, examined::open(file));
   const auto& planned = both.planned;
   if (!as_sql) {
@@ -208,6 +213,12 @@ process_view view_from_gateway(const settings& file, client::connection& node) {
 /// Looks at the catalog itself, so it is right also while no process runs. `now`: what a
 /// process that has just finished has found.
 outcome show_status(const settings& file, std::optional<status> now, const invocation& args) {
+  if (file.files) {
+    TALLYMESH_TRY(auto node, connect_gateway(file));
+    auto view = view_from_gateway(file, node);
+    if (now) view = {process_state::finished, {}, view.head};
+    return show_files_status(file, chain_view(std::move(node)), view, args);
+  }
   TALLYMESH_TRY(auto both, examined::connect(file));
   auto view = view_from_gateway(file, both.chain.node);
   // Such as a row that the application keeps locked.
@@ -508,6 +519,7 @@ result<void> confirm_removal(const settings& file, local_database& local,
 }
 
 outcome remove(const settings& file, const remove_options& options, const invocation& args) {
+  if (file.files) return remove_files(file, options.is_confirmed || options.is_forced, args);
   TALLYMESH_TRY(auto local, local_database::open(file));
   TALLYMESH_CHECK(lock_database(local));
   TALLYMESH_CHECK(confirm_removal(file, local, options, args));
@@ -534,7 +546,8 @@ void add_remove(command& parent) {
   const auto options = std::make_shared<remove_options>();
   auto& added = add_with_file(parent, "remove",
                               "Remove the triggers and the tables tally_* from the "
-                              "database.\nYour own tables and the chain stay as they are.",
+                              "database.\nYour own tables and the chain stay as they are. With "
+                              "a target of files, it deletes those.",
                               {"tally sync remove sync.toml --mirrors"},
                               [options](const settings& file, const invocation& args) {
                                 return remove(file, *options, args);
@@ -554,11 +567,12 @@ void tallymesh::tally::add_sync(command& program) {
       "sync",
       "Keep a database of your own in step with the chain.\nFor PostgreSQL, "
       "MariaDB, MySQL and SQLite. "
-      "Applications need only SQL.",
+      "Applications need only SQL. It also writes files for Spark, Trino and DuckDB.",
       {"tally sync adopt --db postgresql://tally@db/shop",
        "tally sync join shop --db mysql://tally@db/shop", "tally sync run sync.toml"});
   sync::add_adoption(parent);
   sync::add_init(parent);
+  sync::add_files(parent);
   sync::add_check(parent);
   sync::add_run(parent);
   sync::add_status(parent);

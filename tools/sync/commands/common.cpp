@@ -11,7 +11,7 @@ command& add_with_file(command& parent, std::string name, std::string descriptio
                        std::function<outcome(const settings&, const invocation&)> work) {
   const auto path = std::make_shared<std::string>();
   auto& added = parent.add(std::move(name), std::move(description), std::move(examples));
-  added.argument("FILE", *path, "The file that adopt, join or init has written");
+  added.argument("FILE", *path, "The file that adopt, join, init or files has written");
   added.on_run([path, work = std::move(work)](const invocation& args) {
     const auto file = load_settings(*path);
     const auto done = file ? work(*file, args) : file.error();

@@ -3,6 +3,7 @@
 #include "messages/base/clock.hpp"
 #include "tools/sync/commands/origin.hpp"
 #include "tools/sync/commands/screens.hpp"
+#include "tools/sync/files/exporter.hpp"
 #include "tools/sync/inbox/applier_driver.hpp"
 #include "tools/sync/inbox/comparison.hpp"
 #include "tools/sync/inbox/keyless.hpp"
@@ -487,6 +488,15 @@ result<void> with_synchronisation(const settings& file,
   return done;
 }
 
+result<void> write_files(const settings& file, bool is_once, std::function<void()> on_started) {
+  return files::export_changes(
+      file, {.is_once = is_once,
+             .is_stopping = [] { return is_stopping.load(); },
+             .has_file_changed = [&] { return changed_file(file).has_value(); },
+             .on_started = std::move(on_started),
+             .log = log_line});
+}
+
 } // namespace
 
 /// The lock of a process that has just ended can last a moment longer.
@@ -508,12 +518,17 @@ result<void> run_continuously(settings file) {
   for (std::chrono::milliseconds pause = 50ms; !is_stopping;) {
     if (auto changed = changed_file(file)) file = std::move(*changed);
     const auto started = steady::now();
-    const auto done = with_synchronisation(file, [&](synchronisation& running) -> result<void> {
-      TALLYMESH_CHECK(running.start(false));
+    const auto on_started = [&] {
       has_started = true;
       last_failure.clear();
+    };
+    const auto work = [&](synchronisation& running) -> result<void> {
+      TALLYMESH_CHECK(running.start(false));
+      on_started();
       return running.run();
-    });
+    };
+    const auto done =
+        file.files ? write_files(file, false, on_started) : with_synchronisation(file, work);
     if (done || is_stopping) break;
     const auto& [code, text, reason] = done.error();
     if (!has_started && (code == errc::bad_config || code == errc::not_found)) return done;
@@ -534,15 +549,18 @@ result<status> run_once(settings file) {
   status last;
   for (int attempt = 1;; ++attempt) {
     if (auto changed = changed_file(file)) file = std::move(*changed);
-    const auto done = with_synchronisation(file, [&](synchronisation& running) -> result<void> {
+    const auto work = [&](synchronisation& running) -> result<void> {
       TALLYMESH_CHECK(running.start(true));
       TALLYMESH_TRY(last, running.run_until_level());
       return {};
-    });
+    };
+    const auto done =
+        file.files ? write_files(file, true, [] {}) : with_synchronisation(file, work);
     if (done) return last;
     const bool passes =
         done.error().code == errc::expired || done.error().code == errc::overloaded;
     if (!passes || is_stopping || attempt == max_attempts) return done.error();
+    if (file.files) log_line(done.error().context);
   }
 }
 

@@ -1,0 +1,178 @@
+#include "tools/sync/commands/file_target.hpp"
+
+#include "tools/sync/files/exporter.hpp"
+
+#include <iostream>
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+/// Changes nothing.
+result<void> examine_file_target(const settings& file) {
+  TALLYMESH_TRY(const auto store, files::open_store(file));
+  if (file.files->location.is_bucket()) TALLYMESH_CHECK(store->prepare());
+  TALLYMESH_TRY(const auto names, store->list(""));
+  TALLYMESH_TRY(auto node, connect_gateway(file));
+  chain_view chain(std::move(node));
+  TALLYMESH_CHECK(head_height(chain.node, true));
+  TALLYMESH_CHECK(chain.refresh());
+  return files::check_target(file, chain, *store, names);
+}
+
+void print_file_target(const settings& file, const invocation& args) {
+  const auto& target = *file.files;
+  if (args.json())
+    return print_json(
+        json::object{{"url", target.location.url}, {"tables", json_list(target.tables)}});
+  std::cout << printable("the changes of " + joined(target.tables) + " go to "
+                         + target.location.url)
+            << "\nnext: tally sync run " << printable(file.path) << '\n';
+}
+
+struct file_target_options : file_options {
+  files_settings target;
+  std::string credentials_file, ca_file;
+};
+
+outcome init_files(file_target_options options, const invocation& args) {
+  auto& file = options.file;
+  if (std::filesystem::exists(file.path))
+    return make_error(errc::conflict, file.path + " exists; edit it, or remove it first");
+  if (options.target.tables.empty())
+    return make_error(errc::bad_config,
+                      "name at least one table, such as --table trade.orders");
+  auto& location = options.target.location;
+  if (location.url.find("://") == std::string::npos)
+    location.url = absolute_or_empty(location.url);
+  location.credentials_file = absolute_or_empty(options.credentials_file);
+  location.ca_file = absolute_or_empty(options.ca_file);
+  file.files = options.target;
+  TALLYMESH_CHECK(options.complete());
+  TALLYMESH_CHECK(examine_file_target(file));
+  TALLYMESH_TRY(const auto written, write_file(file));
+  if (!args.json()) std::cout << "wrote " << printable(file.path) << '\n';
+  print_file_target(written, args);
+  return exit_code::ok;
+}
+
+/// Only what `run` writes. Each manifest follows its files, so an interrupted removal can be
+/// repeated.
+std::vector<std::string> written_objects(const std::vector<std::string>& names) {
+  std::vector<std::string> written;
+  for (const auto& table : files::tables_among(names)) {
+    const auto folder = table + "/";
+    const auto declarations = files::declarations_of({}, table, "");
+    for (const auto& name : names)
+      if (name.starts_with(folder)
+          && (files::parse_data_file_name(name.substr(folder.size()))
+              || declarations.contains(name.substr(folder.size()))))
+        written.push_back(name);
+    written.push_back(folder + files::manifest_name);
+  }
+  return written;
+}
+
+} // namespace
+
+void add_files(command& parent) {
+  const auto options = std::make_shared<file_target_options>();
+  auto& location = options->target.location;
+  auto& added = parent.add(
+      "files",
+      "Set up files for Spark, Trino or DuckDB, in a directory or an S3 bucket.\n`run` then "
+      "writes each change of these tables once, partitioned by day.",
+      {"tally sync files lake.toml --to /srv/lake --table trade.orders",
+       "tally sync files lake.toml --to s3://lake/mesh --endpoint https://s3.example.net "
+       "--credentials-file s3.keys --table trade.orders"});
+  added.argument("FILE", options->file.path, "The file of settings to write");
+  added.required_option("--to", location.url, "A directory, or s3://BUCKET/PREFIX");
+  added.option("--table", options->target.tables, "CONTRACT.TABLE; can be repeated");
+  added.option("--endpoint", location.endpoint, "URL of the S3 server (default: Amazon S3)");
+  added.option("--region", location.region, "Region of the bucket");
+  added.option("--credentials-file", options->credentials_file,
+               "File with one line ACCESS_KEY:SECRET_KEY");
+  added.option("--endpoint-ca", options->ca_file,
+               "Certificate authority of the S3 server, in PEM (default: those of the system)");
+  options->file.mesh.declare(added, true);
+  added.on_run([options](const invocation& args) {
+    const auto done = init_files(*options, args);
+    return done ? *done : report(done.error());
+  });
+}
+
+outcome check_files(const settings& file, const invocation& args) {
+  if (const auto checked = examine_file_target(file); !checked) {
+    const auto code = report(checked.error());
+    return checked.error().code == errc::bad_config ? exit_code::differs : code;
+  }
+  print_file_target(file, args);
+  return exit_code::ok;
+}
+
+outcome show_files_status(const settings& file, chain_view chain, process_view process,
+                          const invocation& args) {
+  TALLYMESH_TRY(const auto store, files::open_store(file));
+  json::array tables;
+  std::vector<std::vector<cell>> rows;
+  for (const auto& table : file.files->tables) {
+    const auto stored = files::read_manifest(*store, table);
+    if (!stored) {
+      process = {process_state::failing, stored.error().context, process.head};
+      break;
+    }
+    if (process.head) {
+      TALLYMESH_TRY(const auto contract, chain.contract_of(table));
+      if (files::schema_of(contract, table, chain.self).declared == nullptr)
+        process = {process_state::failing, files::unreadable_problem(table, chain.self),
+                   process.head};
+    }
+    const auto manifest = stored->value_or(files::manifest());
+    tables.push_back(json::object{{"table", table},
+                                  {"height", manifest.height},
+                                  {"changes", manifest.changes},
+                                  {"files", manifest.files}});
+    rows.push_back({table, std::to_string(manifest.height), grouped(manifest.changes),
+                    grouped(manifest.files)});
+  }
+  if (args.json()) {
+    print_json(json::object{{"name", file.name},
+                            {"state", name_of(process.state)},
+                            {"problem", process.problem},
+                            {"head", process.head ? json::value(*process.head) : json::value()},
+                            {"tables", tables}});
+  } else {
+    std::cout << file.name << ": " << name_of(process.state)
+              << (process.head ? "; the chain is at height " + std::to_string(*process.head)
+                               : "")
+              << '\n';
+    if (!process.problem.empty())
+      std::cout << painted(colour::red, printable(process.problem)) << '\n';
+    if (!rows.empty())
+      print_table(std::cout, {{"table"}, {"height", true}, {"changes", true}, {"files", true}},
+                  rows);
+  }
+  return process.state == process_state::failing ? exit_code::differs : exit_code::ok;
+}
+
+outcome remove_files(const settings& file, bool is_confirmed, const invocation& args) {
+  files::leased_store store;
+  TALLYMESH_CHECK(store.acquire(file));
+  TALLYMESH_TRY(const auto names, store.reader().list(""));
+  const auto written = written_objects(names);
+  const auto summary =
+      counted(written.size(), "file", "files") + " in " + file.files->location.url;
+  TALLYMESH_CHECK(
+      require_confirmation("this deletes " + summary, is_confirmed || written.empty(), args));
+  for (const auto& name : written) {
+    TALLYMESH_CHECK(store.remove(name));
+  }
+  if (auto node = connect_gateway(file)) std::ignore = node->remove_sync(file.name);
+  if (args.json())
+    print_json(json::object{{"files", written.size()}});
+  else
+    std::cout << "deleted " << printable(summary) << '\n';
+  return exit_code::ok;
+}
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,45 @@
+// The format of a data file: JSON Lines in gzip, with one change in each line. A line has the
+// key, then its place and author, then `_change`, then the other values. So an erasure finds a
+// line by its beginning, and cuts off its end. Pure; any thread.
+#pragma once
+
+#include "tools/sync/chain.hpp"
+#include "tools/sync/files/schema.hpp"
+
+namespace tallymesh::tally::sync::files {
+
+struct event_place {
+  std::uint64_t height = 0, number = 0;
+
+  /// Reads the beginning of an event's id: "75-1".
+  static event_place from_id(std::string_view id);
+  auto operator<=>(const event_place&) const = default;
+};
+
+/// In UTC: "2026-11-05".
+std::string day_of(std::int64_t time_ms);
+/// "block_day=2026-11-05/000000000075-0000001.json.gz"
+std::string data_file_name(std::string_view day, event_place first);
+
+struct data_file {
+  std::string day;
+  event_place first;
+};
+/// Nothing if `data_file_name` does not make this name.
+std::optional<data_file> parse_data_file_name(std::string_view name);
+
+/// How the lines of this row begin. `key` has a value for each field of the key.
+std::string key_prefix(const table_schema& schema, const json::array& key);
+/// With its line end.
+std::string line_of(const table_schema& schema, const chain_event& change);
+
+/// By `key_prefix`, the last erasure of a row.
+using erased_keys = std::map<std::string, event_place, std::less<>>;
+/// Removes the values of the changes before these erasures. Errors: damaged.
+result<std::string> without_erased(std::string_view lines, const erased_keys& erased);
+
+bytes gzip(std::string_view text);
+/// Errors: damaged, also if the text is longer than `max_bytes`.
+result<std::string> gunzip(bytes_view compressed, std::size_t max_bytes);
+
+} // namespace tallymesh::tally::sync::files

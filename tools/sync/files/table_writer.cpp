@@ -1,0 +1,215 @@
+#include "tools/sync/files/table_writer.hpp"
+
+namespace tallymesh::tally::sync::files {
+
+namespace {
+
+constexpr std::size_t max_manifest_bytes = 1 << 20;
+/// The last line of a file can end beyond its size.
+constexpr std::size_t max_read_bytes = 2 * files_settings::max_file_bytes;
+
+} // namespace
+
+result<std::optional<manifest>> read_manifest(objects::object_store& store,
+                                              const std::string& table) {
+  const auto name = table + "/" + manifest_name;
+  const auto content = store.get(name, max_manifest_bytes);
+  if (!content && content.error().code == errc::not_found) return std::optional<manifest>();
+  if (!content) return content.error();
+  auto parsed = api::parse<manifest>(as_text(*content));
+  if (parsed && parsed->format == manifest().format) return std::optional(std::move(*parsed));
+  return make_error(errc::bad_config, name
+                                          + " is damaged or from a later release; delete it to "
+                                            "have the table written again");
+}
+
+std::string table_writer::path_of(event_place file) const {
+  return table_ + "/" + data_file_name(files_.at(file), file);
+}
+
+/// F4. A new column needs no reload, because engines read it as NULL in older lines.
+std::string table_writer::reason_to_reload(const manifest& stored) const {
+  if (stored.visibility != schema_.visibility)
+    return "the account's rights have changed, or the mesh was recovered";
+  for (const auto& old : stored.columns)
+    if (std::ranges::count(schema_.columns, old) == 0)
+      return "the column " + old.name + " has changed";
+  const auto committed =
+      std::distance(files_.begin(), files_.upper_bound(event_place::from_id(stored.cursor)));
+  return std::cmp_equal(committed, stored.files) ? "" : "files were removed or added";
+}
+
+result<std::string> table_writer::open(const client::session& session,
+                                       const std::vector<std::string>& names) {
+  const auto folder = table_ + "/";
+  for (const std::string_view name : names)
+    if (name.starts_with(folder))
+      if (const auto file = parse_data_file_name(name.substr(folder.size())))
+        files_[file->first] = file->day;
+  TALLYMESH_TRY(const auto stored, read_manifest(store_.reader(), table_));
+  const auto reason = stored ? reason_to_reload(*stored) : "";
+  if (stored) committed_json_ = api::to_json(*stored);
+  if (stored && reason.empty()) next_ = *stored;
+  next_.chain = session.chain;
+  next_.account = session.account;
+  next_.visibility = schema_.visibility;
+  next_.columns = schema_.columns;
+  TALLYMESH_CHECK(write_manifest(next_));
+  while (files_.size() > next_.files) { // F2: the newest first, so that no gap appears
+    const auto last = files_.rbegin()->first;
+    TALLYMESH_CHECK(store_.remove(path_of(last)));
+    files_.erase(last);
+  }
+  if (is_readable()) TALLYMESH_CHECK(write_declarations());
+  return reason;
+}
+
+result<void> table_writer::write_manifest(const manifest& content) {
+  auto text = api::to_json(content);
+  if (text == committed_json_) return {};
+  TALLYMESH_CHECK(store_.put(table_ + "/" + manifest_name, as_bytes(text + "\n")));
+  committed_json_ = std::move(text);
+  return {};
+}
+
+result<void> table_writer::write_declarations() {
+  for (const auto& [name, sql] :
+       declarations_of(schema_.columns, table_, target_.location.url)) {
+    const auto stored = store_.reader().get(table_ + "/" + name, sql.size());
+    if (stored && as_text(*stored) == sql) continue;
+    TALLYMESH_CHECK(store_.put(table_ + "/" + name, as_bytes(sql)));
+  }
+  return {};
+}
+
+void table_writer::add(const chain_event& event) {
+  const auto at = event_place::from_id(event.id);
+  const auto& key = list_of(event.key.json);
+  // Another key is from a removed table that had the same name.
+  if (at <= event_place::from_id(next_.cursor) || key.size() != schema_.declared->key.size())
+    return;
+  if (event.kind == "change") {
+    changes_.push_back({at, day_of(event.time_ms), line_of(schema_, event)});
+    buffered_bytes_ += sizeof(buffered_change) + changes_.back().line.capacity();
+  } else if (event.kind == "erase") {
+    constexpr std::size_t overhead_bytes = 256;
+    const auto prefix = key_prefix(schema_, key);
+    erased_[prefix] = at;
+    unlocated_.push_back(client::texts_of(event.key.json));
+    buffered_bytes_ += overhead_bytes + 2 * prefix.size();
+  }
+}
+
+void table_writer::advance(const client::event_page& page) {
+  if (event_place::from_id(page.next) < event_place::from_id(next_.cursor)) return;
+  next_.cursor = page.next;
+  next_.height = std::max(next_.height, page.height);
+}
+
+void table_writer::mark_files(std::uint64_t first_height, std::uint64_t last_height) {
+  auto file = files_.lower_bound({first_height, 0});
+  if (file != files_.begin()) --file; // the block can begin in it
+  for (; file != files_.end() && file->first.height <= last_height; ++file)
+    files_to_erase_in_.insert(file->first);
+}
+
+/// F3
+result<void> table_writer::locate_erasures(client::connection& node) {
+  for (const auto& key : std::exchange(unlocated_, {})) {
+    std::optional<std::string> before;
+    while (files_to_erase_in_.size() < files_.size()) {
+      TALLYMESH_CHECK(store_.keep_alive());
+      const auto page = node.history(table_, key, {{"limit", 1000}, {"before", before}});
+      if (!page && !is_absent_or_forbidden(page.error())) return page.error();
+      if (!page) {
+        mark_files(0, UINT64_MAX);
+        break;
+      }
+      for (const auto& change : page->changes)
+        mark_files(change.height, change.height);
+      before = page->next;
+      if (!before) break;
+    }
+  }
+  return {};
+}
+
+result<std::string> table_writer::read_lines(event_place file) {
+  TALLYMESH_CHECK(store_.keep_alive());
+  const auto content = store_.reader().get(path_of(file), max_read_bytes);
+  if (!content && content.error().code != errc::not_found
+      && content.error().code != errc::too_large)
+    return content.error();
+  if (!content) return make_error(errc::damaged, content.error().context);
+  auto lines = gunzip(*content, max_read_bytes);
+  if (!lines) return make_error(errc::damaged, path_of(file) + " is damaged");
+  return lines;
+}
+
+result<void> table_writer::write_lines(event_place file, std::string_view lines) {
+  files_to_erase_in_.erase(file);
+  if (erased_.empty()) return store_.put(path_of(file), gzip(lines));
+  TALLYMESH_TRY(const auto kept, without_erased(lines, erased_));
+  return store_.put(path_of(file), gzip(kept));
+}
+
+/// F2
+result<std::string> table_writer::read_committed_lines(event_place last_file) {
+  TALLYMESH_TRY(auto lines, read_lines(last_file));
+  std::size_t end = 0;
+  for (std::uint64_t i = 0; i < next_.changes_in_last_file; ++i) {
+    end = lines.find('\n', end) + 1;
+    if (end == 0) return make_error(errc::damaged, path_of(last_file) + " has lost changes");
+  }
+  lines.resize(end);
+  return lines;
+}
+
+/// F1. The last file is written even if it gets no line, because it can have uncommitted ones.
+result<void> table_writer::append_changes() {
+  if (changes_.empty()) return {};
+  const auto last_file = [&] { return files_.rbegin()->first; };
+  std::string lines;
+  if (!files_.empty()) {
+    TALLYMESH_TRY(lines, read_committed_lines(last_file()));
+  }
+  for (; !changes_.empty(); changes_.pop_front()) {
+    const auto& change = changes_.front();
+    if (files_.empty() || files_.rbegin()->second != change.day
+        || lines.size() >= target_.file_bytes) {
+      if (!files_.empty()) TALLYMESH_CHECK(write_lines(last_file(), lines));
+      files_[change.place] = change.day;
+      lines.clear();
+      next_.changes_in_last_file = 0;
+    }
+    lines += change.line;
+    ++next_.changes_in_last_file;
+    ++next_.changes;
+  }
+  next_.files = files_.size();
+  return write_lines(last_file(), lines);
+}
+
+result<void> table_writer::erase_in_files() {
+  for (const auto file : std::exchange(files_to_erase_in_, {})) {
+    TALLYMESH_TRY(const auto lines, read_lines(file));
+    TALLYMESH_TRY(const auto kept, without_erased(lines, erased_));
+    if (kept != lines) TALLYMESH_CHECK(store_.put(path_of(file), gzip(kept)));
+  }
+  erased_.clear();
+  return {};
+}
+
+result<void> table_writer::commit() {
+  TALLYMESH_INVARIANT(unlocated_.empty());
+  buffered_bytes_ = 0;
+  auto written = append_changes();
+  if (written) written = erase_in_files();
+  if (written) return write_manifest(next_);
+  if (written.error().code != errc::damaged) return written;
+  TALLYMESH_CHECK(write_manifest(
+      {next_.format, next_.chain, next_.account, next_.visibility, next_.columns})); // F4
+  return make_error(errc::expired, "writing " + table_ + " again: " + written.error().context);
+}
+
+} // namespace tallymesh::tally::sync::files
