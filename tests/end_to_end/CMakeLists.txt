@@ -109,6 +109,15 @@ foreach(database postgresql mariadb sqlite)
 endforeach()
 long_test_size(kills 10 100)
 sync_test(kills kills ${kills})
+foreach(scenario directory bucket spark duckdb)
+  add_test(NAME end_to_end_sync_files_${scenario} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/sync/files
+    $<TARGET_FILE_DIR:tallyd> ${CMAKE_CURRENT_SOURCE_DIR}/sync/files.lua ${scenario} $<TARGET_FILE:count_syncs>)
+  set_tests_properties(end_to_end_sync_files_${scenario} PROPERTIES LABELS end_to_end TIMEOUT ${long_timeout_s}
+    SKIP_RETURN_CODE 77)
+endforeach()
+mesh_test(buckets ${long_timeout_s} $<TARGET_FILE:unit_objects>)
+set_tests_properties(end_to_end_buckets PROPERTIES SKIP_RETURN_CODE 77)
+add_dependencies(tests_end_to_end unit_objects tallymesh_faults_preload)
 mesh_test(discrepancies 300)
 mesh_test(mixed 300 6000) # operations; 200000 by hand
 mesh_test(erasure 240)

@@ -1,5 +1,8 @@
 // Preloaded into nodes by the test `idle`. Each sync adds a byte to the file $COUNT_SYNCS.PID.
 // Writes with O_DSYNC are not counted; the test sees them as written bytes.
+// With $KILL_AT_SYNC, the process is killed before the sync with that number, counted from 1.
+#include <atomic>
+#include <csignal>
 #include <cstdlib>
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -10,6 +13,9 @@
 namespace {
 
 void count() {
+  static const char* const fatal = std::getenv("KILL_AT_SYNC");
+  static std::atomic<int> syncs = 0;
+  if (fatal != nullptr && std::to_string(++syncs) == fatal) std::raise(SIGKILL);
   static const int file = [] {
     const char* name = std::getenv("COUNT_SYNCS");
     if (name == nullptr) return -1;
