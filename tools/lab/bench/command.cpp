@@ -339,7 +339,8 @@ void tallymesh::tally::add_bench(command& program) {
       "WORKLOAD", parameters->workloads,
       "bulk, single, one (these three by default), separate, random-ids, random, reads, lua, "
       "orders, "
-      "latest, signed, encrypted, observer, catch-up, leader-kill, sync, large, network");
+      "latest, signed, encrypted, observer, catch-up, catch-up-erased, leader-kill, sync, "
+      "large, network");
   added.option("--against", parameters->against,
                "List of postgres, etcd, lmdb, and directories of other builds");
   added.option("--programs", parameters->programs,

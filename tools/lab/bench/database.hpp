@@ -57,6 +57,8 @@ public:
   virtual fs::path directory() const = 0;
   /// Waits until no node has entries of a new index in sorted runs.
   virtual void wait_for_indexes() = 0;
+  /// Returns when no running node has its history.
+  virtual void erase(std::uint64_t record_number) = 0;
   virtual bool last_node_leads() = 0;
   virtual void kill_last_node() = 0;
   virtual void restart_killed() = 0;

@@ -29,7 +29,7 @@ return {
   contract = "bench", version = 1, signed = is_signed,
   tables = {
     calls = { key = { "id" }, fields = call(stored_number), index = { {"province"} },
-              read = everyone, store = everyone },
+              read = everyone, store = everyone, erase = everyone },
   },
   actions = {
     charge = { may = everyone, params = call(number), run = function(ctx, p)
@@ -230,6 +230,24 @@ public:
       };
       wait_until("the indexes of " + each.name, is_merged, 3600);
     }
+  }
+
+  void erase(std::uint64_t record_number) override {
+    call({"bench",
+          "erase",
+          {{"table", "calls"},
+           {"key", json::array{std::string(record(record_number).id)}},
+           {"reason", "benchmark"}}});
+    const auto running = std::ssize(nodes_) - std::ranges::count(nodes_, 0, &node::pid);
+    wait_until(
+        "the erasure",
+        [&] {
+          return std::ranges::any_of(value_of(nodes_[0].http.tables()), [&](const auto& table) {
+            return table.table == "erasure.attestations"
+                   && std::cmp_equal(table.records, running);
+          });
+        },
+        900);
   }
 
   void sign(record_range records) override {

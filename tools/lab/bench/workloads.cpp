@@ -43,6 +43,11 @@ const std::vector<workload> workloads = {
      .is_bulk = true,
      .is_mesh_only = true,
      .operations = 1'000'000},
+    {.name = "catch-up-erased",
+     .kind = request_kind::store,
+     .is_bulk = true,
+     .is_mesh_only = true,
+     .operations = 1'000'000},
     {.name = "leader-kill", .kind = request_kind::store, .is_mesh_only = true, .clients = 16},
 };
 
@@ -130,9 +135,10 @@ figures kill_leader(mesh_database& mesh, generator& load,
   return out;
 }
 
-figures catch_up(mesh_database& mesh, const traffic& shape, record_range records) {
+figures catch_up(mesh_database& mesh, const traffic& shape, record_range records, bool erases) {
   mesh.kill_last_node();
   generator(mesh, shape).run("storing without one node", records);
+  if (erases) mesh.erase(records.first);
   mesh.wait_for_replicas();
   return observe(mesh, 1, [&] {
     mesh.restart_killed();
@@ -179,7 +185,9 @@ figures measure(const std::string& system, const workload& workload, const setti
   if (workload.kind == request_kind::order && rate > 0)
     shape.clients = std::clamp<std::uint64_t>(2 * rate, 1, shape.clients);
   shape.kind = workload.kind;
-  shape.avoids_last_node = workload.name == "catch-up" || workload.name == "leader-kill";
+  const bool catches_up = workload.name.starts_with("catch-up"),
+             erases = workload.name.ends_with("-erased");
+  shape.avoids_last_node = catches_up || workload.name == "leader-kill";
   shape.reads_latest = workload.name == "latest";
   if (workload.is_bulk)
     shape.request_rows = or_else(parameters.request_rows, shape.request_rows);
@@ -210,10 +218,10 @@ figures measure(const std::string& system, const workload& workload, const setti
   const auto nodes = reads ? 1 : target->nodes();
   const auto work = [&] { return load.run(workload.name, records, seconds, rate); };
   auto out = workload.name == "leader-kill" ? kill_leader(*mesh, load, work)
-             : workload.name == "catch-up"  ? catch_up(*mesh, shape, records)
+             : catches_up                   ? catch_up(*mesh, shape, records, erases)
                                             : observe(*target, nodes, work);
   const std::uint64_t rows = reads ? table_rows : records.first + out["operations"];
-  check_rows(system, *target, rows);
+  check_rows(system, *target, erases ? rows - 1 : rows);
   out.insert({{"rows", rows},
               {"nodes", target->nodes()},
               {"clients", shape.clients},
