@@ -6,6 +6,7 @@ add_library(tallymesh_machines STATIC
   machines/consensus/pace.cpp
   machines/consensus/reads.cpp
   machines/contract_executor/execution_fetch.cpp
+  machines/contract_executor/fetch_window.cpp
   machines/contract_executor/machine.cpp
   machines/contract_executor/named_row.cpp
   machines/mempool/courier.cpp

@@ -170,13 +170,22 @@ fetched_execution answer_of(const fetch_execution& question, const digest& execu
 
 // --- serving_queue
 
+void serving_queue::ask(node_index peer, const fetch_execution& request) {
+  auto& requests = asked_[peer];
+  requests[request.height] = request;
+  // The peer has got the lowest one from others, or asks again.
+  if (requests.size() > max_fetched_heights) requests.erase(requests.begin());
+}
+
 std::optional<std::pair<node_index, fetch_execution>> serving_queue::next(std::int64_t now_us) {
   if (asked_.empty() || time_.wait_us(now_us) > 0) return std::nullopt;
   auto at = asked_.upper_bound(served_);
   if (at == asked_.end()) at = asked_.begin();
   served_ = at->first;
-  const std::pair<node_index, fetch_execution> turn(*at);
-  asked_.erase(at);
+  auto& requests = at->second;
+  const std::pair turn(served_, requests.begin()->second);
+  requests.erase(requests.begin());
+  if (requests.empty()) asked_.erase(at);
   return turn;
 }
 

@@ -4,7 +4,7 @@
 // node first tells how much it has erased, and the one with the least is asked first. If it
 // lacks anything, f others are asked as well, and their results are merged. What all of them
 // lack was erased by an honest node. Peers that sent wrong data or no answer are asked last, at
-// later heights too. Pure; owned by the executor actor, one height at a time.
+// later heights too. Pure; owned by fetch_window, one height at a time.
 #pragma once
 
 #include "messages/base/token_bucket.hpp"
@@ -19,6 +19,8 @@ namespace tallymesh::contract_executor {
 
 /// With this offset, only digest and length are requested.
 constexpr std::uint64_t digest_only = UINT64_MAX;
+/// A node fetches so many results at the same time.
+constexpr std::size_t max_fetched_heights = 32;
 
 struct question {
   std::optional<node_index> to; ///< none: all peers
@@ -83,14 +85,15 @@ fetched_execution answer_of(const fetch_execution& question, const digest& execu
                             std::uint32_t erased, bytes_view encoded);
 
 /// Requests of peers. An answer can require reading hundreds of megabytes on the thread that
-/// executes blocks. So only the last request of each peer is kept, peers take turns, and all
-/// answers together get a fifth of the time. Peers repeat requests that are not answered.
+/// executes blocks. So only the last request of each peer for each of its heights is kept,
+/// peers take turns, and all answers together get a fifth of the time. Peers repeat requests
+/// that are not answered.
 class serving_queue {
 public:
   /// Time budget for each second, and the most that can be saved up or overdrawn.
   static constexpr std::int64_t us_a_second = 200'000, max_us = 500'000;
 
-  void ask(node_index peer, const fetch_execution& request) { asked_[peer] = request; }
+  void ask(node_index peer, const fetch_execution& request);
   void forget(node_index peer) { asked_.erase(peer); }
   /// The next request; none if there is no request or no time.
   std::optional<std::pair<node_index, fetch_execution>> next(std::int64_t now_us);
@@ -100,7 +103,7 @@ public:
   std::optional<std::int64_t> wait_us(std::int64_t now_us);
 
 private:
-  std::map<node_index, fetch_execution> asked_;
+  std::map<node_index, std::map<block_height, fetch_execution>> asked_;
   node_index served_ = 0;                  ///< the last peer that was answered
   token_bucket time_{max_us, us_a_second}; ///< one token for each microsecond
 };

@@ -1,5 +1,5 @@
 // Fetching executions from peers: which digest is accepted, and which peer sends the bytes.
-#include "actors/machines/contract_executor/execution_fetch.hpp"
+#include "actors/machines/contract_executor/fetch_window.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "messages/results/action_result.hpp"
 
@@ -417,6 +417,42 @@ BOOST_AUTO_TEST_CASE(a_fetched_execution_must_keep_the_sum_of_balances) {
   BOOST_TEST_REQUIRE(!wrong.has_value());
   BOOST_TEST((wrong.error().code == errc::conflict));
   BOOST_TEST(wrong.error().context.find("CNY") != std::string::npos);
+}
+
+BOOST_AUTO_TEST_CASE(results_are_fetched_in_advance_also_with_a_lying_peer) {
+  constexpr block_height last = 200;
+  for (unsigned seed = 0; seed < 4; ++seed) {
+    std::mt19937 random(seed);
+    const auto result_at = [](block_height at, const char* row) {
+      auto made = make_execution(row, at == 100 ? 300'000 : 10);
+      made.height = at;
+      return made;
+    };
+    fetch_window window(2);
+    auto questions = window.begin(1, last);
+    int round_trips = 0;
+    for (block_height next = 1; next <= last; ++round_trips) {
+      BOOST_TEST_REQUIRE(round_trips < (seed == 0 ? 25 : 200));
+      std::map<node_index, serving_queue> queues;
+      for (const auto& each : questions.empty() ? window.retry() : std::exchange(questions, {}))
+        for (node_index node = 1; node <= 3; ++node)
+          if (each.to.value_or(node) == node) queues[node].ask(0, each.request);
+      for (auto& [node, queue] : queues)
+        while (const auto asked = queue.next(0)) {
+          const auto lie = node == 1 && seed > 0 ? random() % 5 : 0;
+          const auto told = result_at(asked->second.height, lie == 1 ? "b" : "a");
+          auto reply = peer{lie == 2 ? with_rows_erased(told) : told, {}}.answer(asked->second);
+          if (lie == 3) reply.total_bytes = 1 << 30;
+          if (lie != 4)
+            std::ranges::copy(window.take(node, reply), std::back_inserter(questions));
+        }
+      while (const auto found = window.found()) {
+        BOOST_TEST_REQUIRE((encode(*found) == encode(result_at(next, "a"))));
+        if (++next <= last)
+          std::ranges::copy(window.begin(next, last), std::back_inserter(questions));
+      }
+    }
+  }
 }
 
 // --- requests of peers
