@@ -120,6 +120,28 @@ void read_log(section section, log_config& out) {
   section.path("file", out.file, presence::optional);
 }
 
+void read_archive(section section, archive_config& out) {
+  auto& place = out.place;
+  section.number("live_days", out.live_days, 0, 36'500);
+  section.number("segment_bytes", out.segment_bytes, 4096, 256 * mebibyte);
+  section.text("url", place.url, presence::optional, 4096);
+  if (place.is_bucket()) {
+    section.text("endpoint", place.endpoint, presence::optional);
+    section.text("region", place.region, presence::optional);
+    section.path("credentials_file", place.credentials_file, presence::required);
+    section.path("ca_file", place.ca_file, presence::optional);
+    return;
+  }
+  if (place.url.find("://") != std::string::npos)
+    section.fail("url", "expected a directory or s3://BUCKET/PREFIX");
+  for (const auto* key : {"endpoint", "region", "credentials_file", "ca_file"})
+    if (section.has(key))
+      section.fail(key, "is only for a bucket; set url to s3://BUCKET/PREFIX");
+  std::filesystem::path directory;
+  section.path("url", directory, presence::optional);
+  place.url = directory.string();
+}
+
 void read_audit(section section, audit_config& out) {
   section.number("keep_days", out.keep_days, 1, 36'500);
   read_duration(section, "anchor_interval_ms", out.anchor_interval, 100, 86'400'000);
@@ -203,7 +225,7 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   section root(state, document, "", 1,
                {"node", "number", "genesis", "data_directory", "link_key_file", "vote_key_file",
                 "link", "gateway", "mempool", "consensus", "log", "erasure", "operator", "xml",
-                "login", "audit"});
+                "login", "audit", "archive"});
   auto link = root.table("link", {"listen", "peer_timeout_ms", "queue_bytes"});
   auto gateway = root.table("gateway", {"listen", "tls_certificate", "tls_key",
                                         "client_certificates", "tokens_file", "max_connections",
@@ -213,6 +235,8 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   auto consensus = root.table("consensus", {"delta_ms"});
   auto log = root.table("log", {"level", "format", "file"});
   auto erasure = root.table("erasure", {"rewrite_interval_ms"});
+  auto archive = root.table("archive", {"url", "endpoint", "region", "credentials_file",
+                                        "ca_file", "live_days", "segment_bytes"});
   auto audit = root.table(
       "audit", {"keep_days", "anchor_interval_ms", "account_bytes_per_day", "syslog"});
 
@@ -229,6 +253,7 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   read_duration(consensus, "delta_ms", out.consensus.delta, 10, 60'000);
   read_log(log, out.log);
   read_duration(erasure, "rewrite_interval_ms", out.erasure.rewrite_interval, 0, 2'592'000'000);
+  read_archive(archive, out.archive);
   read_audit(audit, out.audit);
   read_operators(root, out);
   out.xml = read_xml(root, read);
@@ -449,6 +474,15 @@ std::vector<config_value> values_of(const node_config& config) {
   add("log.format", name_in(log_formats, config.log.format));
   add("log.file", config.log.file.empty() ? "standard error" : config.log.file.string());
   add("erasure.rewrite_interval_ms", number(config.erasure.rewrite_interval.count()));
+  const auto& place = config.archive.place;
+  add("archive.url",
+      place.url.empty() ? (config.data_directory / "archive").string() : place.url);
+  add("archive.endpoint", place.endpoint);
+  add("archive.region", place.region);
+  add("archive.credentials_file", place.credentials_file.string());
+  add("archive.ca_file", place.ca_file.string());
+  add("archive.live_days", number(config.archive.live_days));
+  add("archive.segment_bytes", number(config.archive.segment_bytes));
   add("audit.keep_days", number(config.audit.keep_days));
   add("audit.anchor_interval_ms", number(config.audit.anchor_interval.count()));
   add("audit.account_bytes_per_day", number(config.audit.account_bytes_per_day));

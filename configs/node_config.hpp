@@ -9,6 +9,7 @@
 #include "configs/network.hpp"
 #include "configs/xml_config.hpp"
 #include "messages/introspection/introspection.hpp"
+#include "messages/objects/object_store.hpp"
 
 #include <chrono>
 
@@ -68,6 +69,12 @@ struct erasure_config {
   milliseconds rewrite_interval{1000}; ///< from the end of one rewrite to the next one
 };
 
+struct archive_config {
+  objects::location place; ///< without a URL: `archive` in the data directory
+  std::int64_t live_days = 30;
+  std::size_t segment_bytes = 64 * 1024 * 1024;
+};
+
 /// Someone who can inspect this node with `tally shell`.
 struct node_operator {
   std::string name;
@@ -91,6 +98,7 @@ struct node_config {
   consensus_config consensus;
   log_config log;
   erasure_config erasure;
+  archive_config archive;
   audit_config audit;
   std::vector<node_operator> operators;
   std::vector<xml_config> xml;

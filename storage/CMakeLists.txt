@@ -6,10 +6,15 @@ add_library(tallymesh_storage STATIC
   lmdb/rewrite.cpp
   lmdb/journal.cpp
   lmdb/journaled.cpp
+  archive/archive.cpp
+  archive/archiver.cpp
+  archive/segment.cpp
+  archive/segment_draft.cpp
   vote_log.cpp
   batch_store.cpp
   ledger/index_runs.cpp
   ledger/ledger_append.cpp
+  ledger/ledger_authors.cpp
   ledger/ledger_erase.cpp
   ledger/ledger_log.cpp
   ledger/ledger_read.cpp
@@ -20,4 +25,4 @@ add_library(tallymesh_storage STATIC
 tallymesh_target(tallymesh_storage)
 target_link_libraries(tallymesh_storage
   PUBLIC tallymesh_messages
-  PRIVATE lmdb::lmdb PkgConfig::xxhash PkgConfig::lz4 cereal::cereal Threads::Threads)
+  PRIVATE tallymesh_objects lmdb::lmdb PkgConfig::sodium PkgConfig::xxhash PkgConfig::lz4 cereal::cereal Threads::Threads)

@@ -1,6 +1,8 @@
 #include "storage/batch_store.hpp"
 
 #include "messages/base/little_endian.hpp"
+#include "storage/archive/archive.hpp"
+#include "storage/ledger/ledger.hpp"
 #include "storage/lmdb/journaled.hpp"
 
 #include <algorithm>
@@ -124,18 +126,20 @@ batch_ptr undecoded(bytes_view key, bytes_view value) {
 } // namespace
 
 batch_store::batch_store(std::unique_ptr<environment> env,
-                         const std::filesystem::path& directory)
-    : env_(std::move(env)), records_(std::make_unique<journaled>(*env_, directory)) {}
+                         const std::filesystem::path& directory, const ledger* chain)
+    : chain_(chain), env_(std::move(env)),
+      records_(std::make_unique<journaled>(*env_, directory)) {}
 batch_store::~batch_store() = default;
 
 result<std::unique_ptr<batch_store>> batch_store::open(const std::filesystem::path& directory,
-                                                       const signing_domain& domain) {
+                                                       const signing_domain& domain,
+                                                       const ledger* chain) {
   environment::description about;
   about.store = "batch_store";
   about.databases = {"batches", "journal", "forks"};
   about.chain = domain.chain;
   TALLYMESH_TRY(auto env, environment::open(directory, std::move(about)));
-  return std::unique_ptr<batch_store>(new batch_store(std::move(env), directory));
+  return std::unique_ptr<batch_store>(new batch_store(std::move(env), directory, chain));
 }
 
 result<void> batch_store::put(std::span<const batch_ptr> added) {
@@ -207,24 +211,80 @@ batch_ptr batch_store::take_recent(const lane_tip& tip) const {
 }
 
 result<bool> batch_store::contains(const lane_tip& tip) const {
-  return records_->read(
-      [&](const journaled::snapshot& now) { return now.get(key_of(tip)).has_value(); });
+  TALLYMESH_TRY(const bool is_live, records_->read([&](const journaled::snapshot& now) {
+    return now.get(key_of(tip)).has_value();
+  }));
+  if (is_live || chain_ == nullptr) return is_live;
+  return chain_->env_->read([&](const read_transaction& t) {
+    return segment_with(t, tip.lane, tip.seq).has_value();
+  });
 }
 
-/// Writes wait for reads, so batches are decoded from a copy.
-static std::optional<bytes> copy_of(const journaled& source, const bytes& key) {
-  auto found = source.read([&](const journaled::snapshot& now) {
+std::optional<std::pair<bytes, bytes>>
+batch_store::archived_at(const batch_place& place) const {
+  std::optional<std::pair<bytes, bytes>> found;
+  if (chain_ == nullptr || is_in_ledger_view) return found;
+  or_fail(archive_read(*chain_->archive_).run(*chain_->env_, [&](const read_transaction& t) {
+    const auto entry = segment_with(t, place.first, place.second);
+    if (!entry) return;
+    field_reader in{archive_read::find(t, *entry, archived_batch_key(place.first, place.second))
+                        .value_or(bytes_view())};
+    lane_tip tip{place.first, place.second, {}};
+    in.array(tip.batch.raw);
+    found = {key_of(tip), to_bytes(in.rest)};
+  }));
+  return found;
+}
+
+/// Writes wait for reads, so batches are decoded from a copy. The archive comes second, because
+/// a batch enters it before it leaves the store.
+std::optional<bytes> batch_store::copy_of(const lane_tip& tip) const {
+  const auto key = key_of(tip);
+  auto live = or_fail(records_->read([&](const journaled::snapshot& now) {
     const auto value = now.get(key);
     return value ? std::optional(to_bytes(*value)) : std::nullopt;
-  });
-  if (!found) throw failure{found.error()};
-  return std::move(*found);
+  }));
+  if (live) return live;
+  auto archived = archived_at({tip.lane, tip.seq});
+  if (!archived || archived->first != key) return std::nullopt;
+  return std::move(archived->second);
+}
+
+void batch_store::walk_live(
+    node_index lane, std::uint64_t after_seq, std::uint64_t last_seq,
+    const std::function<bool(const lane_tip&, bytes_view value)>& visit) const {
+  if (after_seq >= last_seq) return;
+  or_fail(env_->read([&](const read_transaction& t) {
+    cursor at(t, batches);
+    for (bool more = at.seek(key_of(batch_place(lane, after_seq + 1))); more; more = at.next())
+      if (const auto tip = tip_of(at.key());
+          tip.lane != lane || tip.seq > last_seq || !visit(tip, at.value()))
+        return;
+  }));
+}
+
+digest batch_store::parent_of(const lane_tip& tip, bytes_view value) {
+  return to_stored(key_of(tip), value).parent;
+}
+
+void batch_store::prune(std::span<const copied_batch> archived) {
+  const std::lock_guard one_at_a_time(writing_);
+  or_fail(records_->commit([&](write_transaction& t) {
+    for (const auto& [tip, checksum] : archived) {
+      const auto key = key_of(tip), place = key_of(batch_place(tip.lane, tip.seq));
+      if (const auto now = t.get(batches, key); now && checksum_of(*now) == checksum)
+        t.erase(batches, key);
+      if (!t.get(forks, place) || has_prefix(t, place)) continue;
+      t.erase(forks, place);
+      t.note_erased(); // no later erasure finds the batch that was not ordered
+    }
+  }));
 }
 
 result<batch_ptr> batch_store::get(const lane_tip& tip) const {
   return environment::guarded([&] {
     const auto key = key_of(tip);
-    const auto value = copy_of(*records_, key);
+    const auto value = copy_of(tip);
     if (!value) fail_missing(tip);
     return open_stored(key, *value);
   });
@@ -238,7 +298,7 @@ batch_store::descend(const lane_tip& newest, std::uint64_t after_seq, std::size_
     std::size_t taken = 0;
     for (auto tip = newest; tip.seq > after_seq || found.empty();) {
       const auto key = key_of(tip);
-      const auto value = copy_of(*records_, key);
+      const auto value = copy_of(tip);
       if (!value && found.empty()) fail_missing(tip);
       if (!value || (!found.empty() && found.size() >= max_count)) break;
       auto next = selection == contents::sealed ? undecoded(key, *value) : take_recent(tip);
@@ -253,12 +313,6 @@ batch_store::descend(const lane_tip& newest, std::uint64_t after_seq, std::size_
 }
 
 namespace {
-
-std::uint64_t seq_in(std::span<const lane_tip> cut, node_index lane) {
-  const auto at =
-      std::find_if(cut.begin(), cut.end(), [&](const auto& x) { return x.lane == lane; });
-  return at == cut.end() ? 0 : at->seq;
-}
 
 using picker = std::function<bool(const batch&, const operation&)>;
 
@@ -303,10 +357,12 @@ result<std::size_t> batch_store::erase(std::span<const batch_place> places, cons
   std::map<bytes, bytes> edited;
   std::size_t done = 0;
   for (std::size_t taken = 0; done < places.size() && taken <= max_bytes; ++done) {
-    TALLYMESH_TRY(const auto stored, records_->read([&](const journaled::snapshot& now) {
+    TALLYMESH_TRY(auto stored, records_->read([&](const journaled::snapshot& now) {
       return batches_at(now, key_of(places[done]));
     }));
     TALLYMESH_CHECK(environment::guarded([&] {
+      if (const auto archived = archived_at(places[done]))
+        stored.emplace(archived->first, bytes_view(archived->second)); // unless it is live
       for (const auto& [key, value] : stored) {
         const auto whole = open_stored(key, value);
         taken += whole->body.size();

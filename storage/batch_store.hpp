@@ -15,15 +15,18 @@ namespace tallymesh::storage {
 
 class environment;
 class journaled;
+class ledger;
 
 /// A lane and a seq. It has several batches if the lane has forked.
 using batch_place = std::pair<node_index, std::uint64_t>;
 
 class batch_store {
 public:
-  /// Errors: damaged, unsupported, conflict, storage.
+  /// Old batches are in the archive of `chain`, which must outlive the store; their reads can
+  /// fail with is_archived. Errors: damaged, unsupported, conflict, storage.
   static result<std::unique_ptr<batch_store>> open(const std::filesystem::path& directory,
-                                                   const signing_domain& domain);
+                                                   const signing_domain& domain,
+                                                   const ledger* chain = nullptr);
   ~batch_store();
 
   /// Atomic and synced. Batches that are stored already are skipped.
@@ -32,6 +35,7 @@ public:
   /// S25: removes void batches and stores their successors; atomic and synced.
   result<void> replace(std::span<const lane_tip> removed, std::span<const batch_ptr> added);
 
+  /// True for any batch at a place that is archived.
   result<bool> contains(const lane_tip& tip) const;
   /// Errors: not_found, damaged, storage.
   result<batch_ptr> get(const lane_tip& tip) const;
@@ -66,10 +70,30 @@ public:
   std::size_t used_bytes() const;
 
 private:
-  batch_store(std::unique_ptr<environment> env, const std::filesystem::path& directory);
+  // These throw, as all internal functions of this folder.
+  friend class archiver;
+  friend class segment_draft;
+  struct copied_batch {
+    lane_tip tip;
+    std::uint64_t checksum = 0; ///< of its value
+  };
+  /// Until `visit` returns false. Without the batches in the journal.
+  void walk_live(node_index lane, std::uint64_t after_seq, std::uint64_t last_seq,
+                 const std::function<bool(const lane_tip&, bytes_view value)>& visit) const;
+  /// Also checks the value.
+  static digest parent_of(const lane_tip& tip, bytes_view value);
+  /// Deletes those that have not changed since they were copied.
+  void prune(std::span<const copied_batch> archived);
+  /// Key and value.
+  std::optional<std::pair<bytes, bytes>> archived_at(const batch_place& place) const;
+  std::optional<bytes> copy_of(const lane_tip& tip) const;
+
+  batch_store(std::unique_ptr<environment> env, const std::filesystem::path& directory,
+              const ledger* chain);
   result<void> empty_journal() const;
   batch_ptr take_recent(const lane_tip& tip) const;
 
+  const ledger* const chain_;
   std::unique_ptr<environment> env_;
   std::unique_ptr<journaled> records_;
   /// New batches until `descend` has returned them, so that the executor need not decode them

@@ -51,6 +51,8 @@ std::string height_name(bytes_view key) {
 
 std::string hex_name(bytes_view key) { return "key " + to_hex(key); }
 
+std::uint64_t checksum_of(bytes_view value) { return XXH3_64bits(value.data(), value.size()); }
+
 void put_sealed(bytes& out, const record_kind& kind, bytes_view key, bytes_view content) {
   put_integer(out, checksum(kind, key, content));
   put_bytes(out, content);
@@ -100,7 +102,7 @@ static void pack_part(encoding_writer& out, const change& part) {
   out(shortened);
 }
 
-bytes pack(const execution& execution) {
+bytes pack(const execution& execution, first_values form) {
   constexpr std::size_t usual_receipt_bytes = 160, usual_change_bytes = 320;
   encoding_writer out, directory;
   out.reserve(execution.receipts.size() * usual_receipt_bytes
@@ -113,7 +115,10 @@ bytes pack(const execution& execution) {
       prefetch_after(parts, i);
       directory.length(out.size());
       directory(parts[i].position - i); // mostly the same, so it compresses well
-      pack_part(out, parts[i]);
+      if (form == first_values::included)
+        out(parts[i]);
+      else
+        pack_part(out, parts[i]);
     }
     directory.length(out.size());
     directory(std::uint32_t{0});

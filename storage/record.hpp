@@ -83,6 +83,8 @@ std::string hex_name(bytes_view key);
 
 constexpr std::size_t checksum_bytes = 8;
 
+/// To find out whether a value has changed.
+std::uint64_t checksum_of(bytes_view value);
 /// Checksum, then `content`.
 bytes seal_record(const record_kind& kind, bytes_view key, bytes_view content);
 void put_sealed(bytes& out, const record_kind& kind, bytes_view key, bytes_view content);
@@ -146,13 +148,15 @@ private:
   mutable std::array<checked_piece, 6> recent_;
 };
 
-/// Whether it is the first change of its key, and not erased. Its `after` is packed as an empty
-/// row, because the table or the second change has these values.
+/// Whether it is the first change of its key, and not erased.
 bool has_first_values(const change& x);
+/// In the ledger, its `after` is packed as an empty row, because the table or the second change
+/// has these values. Segments include them.
+enum class first_values { omitted, included };
 
 /// An execution as it is stored: the canonical encoding, and a directory of all receipts and
 /// changes, so that one can be read without the others (README.md).
-bytes pack(const execution& execution);
+bytes pack(const execution& execution, first_values form = first_values::omitted);
 
 enum class part_kind : std::uint8_t { receipt = 0, change = 1 };
 

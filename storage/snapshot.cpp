@@ -1,5 +1,6 @@
 #include "storage/snapshot.hpp"
 
+#include "storage/archive/archive.hpp"
 #include "storage/batch_store.hpp"
 #include "storage/ledger/ledger.hpp"
 #include "storage/lmdb/journal.hpp"
@@ -40,14 +41,10 @@ private:
   result<bytes> part_ = bytes();
 };
 
-void pass_on_failure(const result<void>& done) {
-  if (!done) throw failure{done.error()};
-}
-
 void pass_dump(store_dump& dump, const char* name, const snapshot_reader& read) {
   dump_buffer buffer(dump);
   std::istream content(&buffer);
-  pass_on_failure(read(name, content));
+  or_fail(read(name, content));
   if (!buffer.last_part()) throw failure{buffer.last_part().error()};
   TALLYMESH_INVARIANT(dump.is_done());
 }
@@ -68,10 +65,14 @@ std::string read_journal(const fs::path& from) {
   return content;
 }
 
-block_height pass_ledger(const fs::path& directory, const snapshot_reader& read) {
+block_height pass_ledger(const fs::path& directory, const snapshot_reader& read,
+                         std::vector<segment>& catalogue) {
   const data_file_lock no_rebuild(directory, LOCK_SH);
   store_dump dump(directory);
   pass_dump(dump, ledger_dump, read);
+  dump.walk("segments", [&](bytes_view key, bytes_view value) {
+    catalogue.push_back(to_segment(key, value));
+  });
   const auto last_block = dump.last_key("blocks");
   return field_reader{last_block}.integer<block_height>();
 }
@@ -80,17 +81,36 @@ block_height pass_ledger(const fs::path& directory, const snapshot_reader& read)
 void pass_batches(const fs::path& directory, const snapshot_reader& read) {
   const data_file_lock no_rebuild(directory, LOCK_SH); // it also wipes the journal
   std::istringstream entries(read_journal(directory / "journal"));
-  pass_on_failure(read("batches/journal", entries));
+  or_fail(read("batches/journal", entries));
   store_dump dump(directory);
   pass_dump(dump, batches_dump, read);
 }
 
+void pass_segment(archive& source, const segment& entry, const snapshot_reader& read) {
+  auto object = environment::guarded([&] {
+    const auto stored = source.download(entry);
+    decrypt_segment(entry, stored); // a backup must not look complete if it is damaged
+    return std::string(as_text(stored));
+  });
+  if (!object)
+    fail(object.error().code, object.error().context + "; --without-archive backs up the rest");
+  std::istringstream content(std::move(*object));
+  or_fail(read(fs::path("archive") / entry.name, content));
+}
+
 } // namespace
 
-result<block_height> take_snapshot(const fs::path& from, const snapshot_reader& read) {
+result<block_height> take_snapshot(const fs::path& from, const snapshot_reader& read,
+                                   const std::optional<objects::location>& archive_at) {
   return environment::guarded([&] {
-    const auto height = pass_ledger(from / "ledger", read);
+    archive old(from / "ledger", archive_at.value_or(objects::location()));
+    const auto no_moves = old.lock(LOCK_SH);
+    std::vector<segment> catalogue;
+    const auto height = pass_ledger(from / "ledger", read, catalogue);
     pass_batches(from / "batches", read);
+    if (!archive_at) return height;
+    for (const auto& entry : catalogue)
+      pass_segment(old, entry, read);
     return height;
   });
 }
@@ -117,7 +137,7 @@ result<block_height> check_snapshot(const fs::path& directory, const signing_dom
     if (fs::exists(file) && fs::is_empty(file)) journal("batch_store", file).create();
   }));
   TALLYMESH_TRY(auto chain, ledger::open(directory / "ledger", domain));
-  TALLYMESH_TRY(auto store, batch_store::open(directory / "batches", domain));
+  TALLYMESH_TRY(auto store, batch_store::open(directory / "batches", domain, chain.get()));
   TALLYMESH_TRY(const auto head, chain->head());
   TALLYMESH_CHECK(store->headers_after(head.full_cut));
   for (const auto& tip : head.full_cut) {

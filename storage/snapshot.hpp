@@ -1,9 +1,10 @@
-// Copies the ledger and the batch store of a node, which may be running, and creates stores
+// Copies ledger, batch store and archive of a node, which may be running, and creates stores
 // from such copies (README.md, "Snapshots"). For `tally backup create` and `tally backup
 // restore`; never call it in a process that has these stores open. Any thread.
 #pragma once
 
 #include "messages/base/result.hpp"
+#include "messages/objects/object_store.hpp"
 #include "messages/protocol/signed_item.hpp"
 
 #include <filesystem>
@@ -12,15 +13,19 @@
 
 namespace tallymesh::storage {
 
+/// A file in the data directory: when its last backup began, in milliseconds since 1970.
+inline constexpr const char* last_backup_name = "last_backup";
+
 /// Reads `content` to its end, or fails. It may be slow: no transaction is open meanwhile.
 using snapshot_reader =
     std::function<result<void>(const std::filesystem::path& name, std::istream& content)>;
 
 /// Calls `read` for each file of a snapshot of the data directory `from`. Returns the height of
-/// its ledger. After an error, discard all that was read. Errors: storage, damaged, and those
-/// of `read`.
-result<block_height> take_snapshot(const std::filesystem::path& from,
-                                   const snapshot_reader& read);
+/// its ledger. `archive_at`: as for the ledger; none: leave out the segments. After an error,
+/// discard all that was read. Errors: storage, damaged, and those of `read`.
+result<block_height>
+take_snapshot(const std::filesystem::path& from, const snapshot_reader& read,
+              const std::optional<objects::location>& archive_at = objects::location());
 
 /// Passes the content of a file to its argument, piece by piece.
 using snapshot_source =

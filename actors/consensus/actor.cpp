@@ -7,9 +7,6 @@ namespace tallymesh::consensus {
 
 namespace {
 
-constexpr std::size_t range_blocks = 256;
-constexpr std::size_t range_bytes = 1024 * 1024;
-
 struct actor_state : node::machine_state<machine, effect, persist> {
   static inline const char* name = "consensus";
   std::optional<block_height> caught_up_height; ///< see try_end_bootstrap
@@ -54,9 +51,10 @@ recovered load(const node::context& context, const node::epoch_state& epoch) {
 
 void serve(self_ptr self, const serve_range& x) {
   const auto& state = self->state;
-  auto range = state.context->ledger->range(x.from, range_blocks, range_bytes);
+  auto range =
+      state.context->ledger->range(x.from, node::served_blocks, node::served_block_bytes);
   if (range) return state.peers.send(self, x.to, std::move(*range));
-  if (range.error().code != errc::not_found) node::end_process(range.error(), "consensus");
+  node::serve_from_archive(self, x.to, fetch_range{x.from}, range.error());
 }
 
 /// S16.4. The disk probably lacks batches, too, so the mempool must follow S16.6.

@@ -2,12 +2,13 @@
 
 #include "actors/contract_executor/erased_blocks.hpp"
 #include "actors/contract_executor/erasure_index.hpp"
-#include "actors/contract_executor/execution_server.hpp"
+#include "actors/contract_executor/execution_reader.hpp"
 #include "actors/runtime/messaging/peer_handles.hpp"
 #include "actors/runtime/tables/ledger_tables.hpp"
 #include "contracts/builtin/zero_sum.hpp"
 #include "contracts/execution/rules_in_force.hpp"
 
+#include "actors/machines/contract_executor/fetch_window.hpp"
 #include "actors/runtime/log.hpp"
 #include <algorithm>
 #include <numeric>
@@ -70,11 +71,12 @@ struct actor_state {
   block_height stored = 0;
   bool fetched_unstored = false; ///< the last block was fetched and is not stored yet
   bool hides_rows = false;       ///< of some rows only the digest is known
-  std::optional<execution_fetch> fetch;
+  std::optional<fetch_window> fetch;
   std::optional<node_index> only_witness; ///< whose answer is enough for `fetch` (S30.5)
   std::uint64_t fetch_steps = 0;          ///< grows with each useful answer
   node::peer_handles peers;
-  execution_server server;
+  serving_queue requests;
+  execution_reader reader;
   bool serves_later = false; ///< serve_atom is on its way
 };
 value_map describe(const actor_state& x) {
@@ -145,8 +147,10 @@ void begin_epoch(actor_state& state) {
 block_height ordering_height(const actor_state& state, const lane_tip& tip,
                              block_height lowest) {
   const auto has_batch = [&](block_height height) {
-    const auto cut =
-        node::value_or_end(state.context->ledger->block(height), "ledger").full_cut;
+    auto block = state.context->ledger->block(height);
+    // No block with a deferred operation is archived.
+    if (!block && storage::is_archived(block.error())) return false;
+    const auto cut = node::value_or_end(std::move(block), "ledger").full_cut;
     return tip.lane < cut.size() && cut[tip.lane].seq >= tip.seq;
   };
   auto highest = lowest;
@@ -296,7 +300,8 @@ void begin_fetch(self_ptr self, block_height height) {
   spdlog::debug("height {}: arguments were erased; fetching the result from peers", height);
   if (const auto only = only_witness_of(state, height); only != state.only_witness)
     choose_witnesses(state, only);
-  ask(self, state.fetch->begin(height));
+  ask(self, state.fetch->begin(height, state.hides_rows ? state.height + state.waiting.size()
+                                                        : height));
   ask_later(self);
 }
 
@@ -329,11 +334,14 @@ bool execute_next(self_ptr self) {
   const auto& next = state.waiting.front();
   const auto batches = gather(state, next);
   if (can_execute(state, batches) && !scheduler_of(state).has_erased()) {
+    state.fetch->clear();
     execute(self, batches);
     self->counts()->step();
     return true;
   }
-  if (state.stored == state.height) begin_fetch(self, state.height + 1);
+  if (state.stored != state.height) return false;
+  begin_fetch(self, state.height + 1);
+  if (auto found = state.fetch->found()) take_over(self, std::move(*found));
   return false;
 }
 
@@ -363,22 +371,29 @@ void learn_stored(self_ptr self, block_height height) {
 /// One request at a time, so that blocks which arrive meanwhile are executed first.
 void serve(self_ptr self) {
   auto& state = self->state;
-  if (const auto answer = state.server.next(*state.context->ledger, state.stored))
-    state.peers.send(self, answer->first, answer->second);
-  const auto wait_us = state.server.wait_us();
+  const auto clock_us = [] { return node::now().monotonic_ms * 1000; };
+  if (const auto next = state.requests.next(clock_us())) {
+    const auto began_us = node::processor_us();
+    const auto& [peer, request] = *next;
+    if (auto answer = state.reader.read(*state.context->ledger, request))
+      state.peers.send(self, peer, std::move(*answer));
+    else
+      node::serve_from_archive(self, peer, request, answer.error());
+    state.requests.spent(node::processor_us() - began_us, clock_us());
+  }
+  const auto wait_us = state.requests.wait_us(clock_us());
   if (!wait_us || std::exchange(state.serves_later, true)) return;
   self->delayed_send(self, std::chrono::microseconds(*wait_us), serve_atom::value);
 }
 
 void take_answer(self_ptr self, node_index sender, const fetched_execution& x) {
   auto& state = self->state;
-  if (!state.fetch->under_way() || x.height != state.fetch->height()
-      || !state.epoch->newest.find(sender) || sender != state.only_witness.value_or(sender))
+  if (!state.epoch->newest.find(sender) || sender != state.only_witness.value_or(sender))
     return;
   const auto questions = state.fetch->take(sender, x);
-  if (!questions.empty()) {
+  ask(self, questions);
+  if (!questions.empty() && x.height == state.fetch->height()) {
     ++state.fetch_steps;
-    ask(self, questions);
     ask_later(self);
   }
   if (auto found = state.fetch->found()) {
@@ -392,7 +407,7 @@ void take_frame(self_ptr self, node_index sender, const shared_frame& frame) {
   auto& state = self->state;
   if (!state.wired) return;
   // Do not decode answers that were not requested.
-  if (!state.fetch->under_way() && !frame->empty() && frame->front() == an_answer) return;
+  if (!state.fetch->expects_answers() && !frame->empty() && frame->front() == an_answer) return;
   state.peers.dispatch(self, sender, frame);
 }
 
@@ -425,7 +440,7 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
       },
       [=](const fetch_execution& request, node::epoch_number) {
         if (const auto peer = self->state.peers.current_peer(self)) {
-          self->state.server.add(*peer, request);
+          self->state.requests.ask(*peer, request);
           serve(self);
         }
       },
@@ -433,12 +448,15 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
         if (const auto peer = self->state.peers.current_peer(self))
           take_answer(self, *peer, answer);
       },
+      [=](node::archive_answer& answer) {
+        self->state.peers.send(self, answer.peer, std::move(answer.content));
+      },
       [=](up_atom, node_index peer, const caf::actor& handle) {
         self->state.peers.up(peer, handle);
       },
       [=](down_atom, node_index peer) {
         self->state.peers.down(peer);
-        self->state.server.forget(peer);
+        self->state.requests.forget(peer);
       },
       [=](retry_atom, block_height height, std::uint64_t step) { retry(self, height, step); },
       [=](serve_atom) {

@@ -133,7 +133,7 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
 
       {"GET", "/v1/blocks", {"from", "limit"}, readers, metadata, page, get_blocks,
        "listBlocks", "Blocks by ascending height; by default the newest"},
-      {"GET", "/v1/blocks/{height}", {}, readers, metadata, quick, get_block,
+      {"GET", "/v1/blocks/{height}", {}, readers, metadata, page, get_block,
        "getBlock", "One block"},
       {"GET", "/v1/epochs", {"after", "limit"}, readers, metadata, page, get_epochs,
        "listEpochs", "The proofs that lead from genesis to the present voters"},

@@ -164,6 +164,7 @@ void receive(self_ptr self, std::uint64_t serial, const shared_frame& frame) {
 caf::behavior behaviour(self_ptr self, node::context_ptr context) {
   self->state.context = std::move(context);
   node::prepare_for_wiring(self);
+  storage::allow_archive_reads();
   return {
       [=](node::wired_atom, const node::wiring_ptr& wired) { self->state.wired = wired; },
       [=](operator_up_atom, std::uint64_t serial, const public_key& key,

@@ -4,8 +4,6 @@
 #include "actors/runtime/inspection/inspected.hpp"
 
 #include <fstream>
-#include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 namespace tallymesh::introspector {
@@ -56,29 +54,6 @@ process_report process_facts() {
   std::error_code failed;
   const fs::directory_iterator open("/proc/self/fd", failed);
   out.descriptors = failed ? 0 : std::distance(begin(open), end(open));
-  return out;
-}
-
-/// Disk space that a store uses. Its file is sparse, so the file's length says nothing.
-std::int64_t size_of(const fs::path& directory) {
-  constexpr std::int64_t bytes_in_block = 512;
-  struct stat file {};
-  return ::stat((directory / "data.mdb").c_str(), &file) == 0 ? file.st_blocks * bytes_in_block
-                                                              : 0;
-}
-
-disk_report disk_facts(const node::context& context) {
-  disk_report out;
-  const auto& directory = context.config.data_directory;
-  struct statvfs room {};
-  if (::statvfs(directory.c_str(), &room) == 0) {
-    out.free_bytes = room.f_bavail * room.f_frsize;
-    out.total_bytes = room.f_blocks * room.f_frsize;
-  }
-  out.directory = directory.string();
-  out.ledger_bytes = size_of(directory / "ledger");
-  out.batches_bytes = size_of(directory / "batches");
-  out.votes_bytes = size_of(directory / "votes");
   return out;
 }
 
@@ -240,7 +215,8 @@ result<ledger_report> ledger(const node::context& context) {
   out.execution = head->execution.hex();
   out.time_ms = head->time_ms;
   out.now_ms = node::now().wall_ms;
-  out.disk = disk_facts(context);
+  out.disk = context.disk.get();
+  out.archive = context.archive.get();
   for (const auto& tip : head->full_cut) {
     auto& each = out.cut.emplace_back();
     each.node = tip.lane;

@@ -28,6 +28,7 @@ constexpr std::size_t looked_at_once = 256;
 
 /// Pause before the maintenance actor checks again whether the node has caught up.
 constexpr std::int64_t behind_retry_ms = 200;
+constexpr std::int64_t archive_retry_ms = 1000;
 
 struct actor_state {
   static inline const char* name = "maintenance";
@@ -74,6 +75,8 @@ std::optional<receipt> fate_of(const node::context& context, const operation_id&
   if (!executed) node::end_process(executed.error(), "ledger");
   if (!executed->front()) return std::nullopt;
   auto found = context.ledger->receipt(id, self);
+  // It is sent again, and skipped, until the archive answers.
+  if (!found && storage::is_archived(found.error())) return std::nullopt;
   if (!found) node::end_process(found.error(), "ledger");
   return std::move(*found);
 }
@@ -136,8 +139,8 @@ void continue_unfinished(self_ptr self) {
   look_soon(self);
 }
 
-void rest(self_ptr self, std::uint32_t duty, std::int64_t began_ms) {
-  const std::chrono::milliseconds pause(node::now().monotonic_ms - began_ms + 1);
+void rest(self_ptr self, std::uint32_t duty, std::int64_t began_ms, std::int64_t more_ms = 1) {
+  const std::chrono::milliseconds pause(node::now().monotonic_ms - began_ms + more_ms);
   self->state.resting[duty] = true;
   self->delayed_send(self, pause, rested_atom::value, duty);
 }
@@ -171,6 +174,11 @@ void look(self_ptr self) {
     if (!submits && !state.duties[i].has_local_work) continue;
     const auto duty_began_ms = node::now().monotonic_ms;
     const auto owed = state.duties[i].look(context, submits ? looked_at_once : 0);
+    if (!owed && storage::is_archived(owed.error())) {
+      state.due[i] = true;
+      rest(self, static_cast<std::uint32_t>(i), duty_began_ms, archive_retry_ms);
+      continue;
+    }
     if (state.duties[i].rests) rest(self, static_cast<std::uint32_t>(i), duty_began_ms);
     if (!owed) node::end_process(owed.error(), state.duties[i].name);
     submit(self, state.machine->take(
@@ -219,6 +227,7 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
   state.due.assign(state.duties.size(), true);
   state.resting.assign(state.duties.size(), false);
   node::prepare_for_wiring(self);
+  storage::allow_archive_reads();
   return {
       [=](node::wired_atom, const node::wiring_ptr& wired) {
         self->state.wired = wired;

@@ -7,6 +7,7 @@
 #include "messages/results/consistency.hpp"
 
 #include <algorithm>
+#include <set>
 
 namespace tallymesh::maintenance {
 
@@ -17,6 +18,9 @@ namespace reconciliation = contracts::reconciliation;
 /// Of one read transaction, and their number between two rests.
 constexpr std::size_t part_bytes = 128 * 1024, parts_per_turn = 32;
 constexpr std::size_t max_unsigned_orders = 4; ///< of one node, in one search
+
+constexpr std::int64_t max_hashing_ms = 250; ///< of a turn, which can wait for the archive
+constexpr std::int64_t postponed_order_ms = 10'000;
 
 bytes raw(bytes_view x) { return {x.begin(), x.end()}; }
 
@@ -92,7 +96,19 @@ private:
 class certifier {
 public:
   result<std::vector<owed>> look(const node::context& context, std::size_t limit) {
-    // Work that has begun is finished, even if its order has expired meanwhile.
+    if (retry_at_ms_ <= node::now().monotonic_ms) {
+      retry_at_ms_.reset();
+      postponed_.clear();
+    }
+    // Work that has begun is finished, even if its order has expired meanwhile. Not so with the
+    // archive, where it can take a request for each row.
+    TALLYMESH_TRY(const auto archived, context.ledger->archived_through());
+    std::erase_if(begun_, [&](const auto& each) {
+      const auto ordered_ms = context.ledger->time_of(each.second.order_height);
+      const auto head = context.ledger->head();
+      return each.second.height < archived && ordered_ms && head
+             && *ordered_ms + reconciliation::max_order_ms < head->time_ms;
+    });
     std::vector<order> open;
     for (const auto& [id, begun] : begun_)
       open.push_back({.id = id, .node = begun.node});
@@ -100,10 +116,18 @@ public:
     for (const auto& node : rules->mesh().nodes)
       TALLYMESH_CHECK(add_unsigned_orders(context, *rules, node.name, open));
     TALLYMESH_CHECK(forget_statements(context, *rules));
-    std::erase_if(open, [&](const order& each) { return statements_.contains(each.id); });
+    std::erase_if(open, [&](const order& each) {
+      return statements_.contains(each.id) || postponed_.contains(each.id);
+    });
     if (!open.empty()) {
       const auto& next = turns_.next(open, [](const order& each) { return each.node; });
-      TALLYMESH_CHECK(continue_with(context, begun_.try_emplace(next.id, next).first->second));
+      const auto done = continue_with(context, begun_.try_emplace(next.id, next).first->second);
+      if (!done && !storage::is_archived(done.error())) return done.error();
+      if (!done) { // It must not hold up other orders.
+        begun_.erase(next.id);
+        postponed_.insert(next.id);
+        if (!retry_at_ms_) retry_at_ms_ = node::now().monotonic_ms + postponed_order_ms;
+      }
     }
     is_unfinished_ = open.size() > 1 || !begun_.empty();
     std::vector<owed> all;
@@ -112,6 +136,10 @@ public:
     return all;
   }
   bool is_unfinished() const { return is_unfinished_; }
+  /// Not a time that has passed, because the duty does not run while the node catches up.
+  std::optional<std::int64_t> resume_at_ms() const {
+    return retry_at_ms_ > node::now().monotonic_ms ? retry_at_ms_ : std::nullopt;
+  }
 
 private:
   struct order {
@@ -195,14 +223,16 @@ private:
                       {},
                       contracts::text_in(row, "prefix"),
                       contracts::keys_with(key_prefix ? *key_prefix->as<bytes>() : bytes())});
-      if (++found == max_unsigned_orders) break;
+      if (++found == max_unsigned_orders + postponed_.size()) break;
     }
     return {};
   }
 
   result<void> continue_with(const node::context& context, order& next_order) {
     const bool covers_all = next_order.table == reconciliation::all_tables;
-    for (std::size_t i = 0; i < parts_per_turn && !next_order.sum.done; ++i) {
+    const auto end_ms = node::now().monotonic_ms + max_hashing_ms;
+    for (std::size_t i = 0;
+         i < parts_per_turn && !next_order.sum.done && node::now().monotonic_ms < end_ms; ++i) {
       context.certified_bytes += part_bytes;
       if (covers_all) {
         TALLYMESH_TRY(next_order.sum.done,
@@ -256,6 +286,8 @@ private:
   /// By node. All its older orders are signed or too old.
   std::map<std::string, std::int64_t> from_ms_;
   turns turns_;
+  std::set<std::string> postponed_;         ///< orders that the archive has failed
+  std::optional<std::int64_t> retry_at_ms_; ///< of these; monotonic
   bool is_unfinished_ = false;
   std::map<std::string, order> begun_;                 ///< their digests are being computed
   std::map<std::string, signed_statement> statements_; ///< signed, and not on the chain yet
@@ -270,6 +302,7 @@ duty certifying() {
           .look = [state](const node::context& context,
                           std::size_t limit) { return state->look(context, limit); },
           .is_unfinished = [state] { return state->is_unfinished(); },
+          .resume_at_ms = [state] { return state->resume_at_ms(); },
           .rests = true};
 }
 

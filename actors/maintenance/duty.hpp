@@ -15,7 +15,8 @@ struct duty {
   std::string name;                ///< for the log
   std::vector<std::string> tables; ///< "contract.table"; `look` is called when one has changed
   /// Returns up to `limit` operations that are due, the most urgent first. Must return the same
-  /// ones until they are on the chain. An error ends the process.
+  /// ones until they are on the chain. An error ends the process; after one of the archive, it
+  /// is called again.
   std::function<result<std::vector<owed>>(const node::context&, std::size_t limit)> look;
   /// For long work, of which each `look` does a part: true if `look` must be called again.
   /// Between the parts, the maintenance actor rests and looks at other duties.

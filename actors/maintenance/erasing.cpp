@@ -6,6 +6,7 @@
 #include "messages/results/erasure_place.hpp"
 
 #include "actors/runtime/log.hpp"
+#include "storage/archive/archiver.hpp"
 #include <algorithm>
 #include <map>
 #include <set>
@@ -31,6 +32,7 @@ constexpr int max_rounds_before_rewrite = 3;
 /// A rewrite that no confirmation needs waits this many times as long as the last one took.
 constexpr std::int64_t idle_factor = 20;
 constexpr std::int64_t backup_retry_ms = 250, space_retry_ms = 5000, postponed_retry_ms = 1000;
+constexpr std::int64_t archive_poll_ms = 500;
 
 using own_id = std::pair<account_id, operation_id>;
 
@@ -129,11 +131,10 @@ private:
     const auto [first, end] = deferred_.equal_range({ordered_in.lane, ordered_in.seq});
     for (auto each = first; each != end; ++each)
       if (each->second.contains(&operation - ordered_in.operations.data())) return true;
-    const auto done = ledger_.receipt(operation.id, author_of(operation, ordered_in.lane));
-    if (!done && done.error().code != errc::not_found)
-      node::end_process(done.error(), "ledger");
-    return done
-           && std::tie(done->height, done->position) > std::tie(order.height, order.position);
+    const auto author = author_of(operation, ordered_in.lane);
+    const auto height = node::value_or_end(ledger_.height_of(operation.id, author), "ledger");
+    if (height != order.height) return height > order.height;
+    return moments_.at(height).positions.at({author, operation.id}) > order.position;
   }
 
   const contracts::contract_set_ptr rules_;
@@ -463,7 +464,9 @@ public:
       order.request = chain::order_of(order.row);
       TALLYMESH_TRY(const auto mine, has_attested(order, self_));
       if (!mine) {
-        TALLYMESH_TRY(const bool must_wait, deferred_.remain_of(order.request));
+        const auto remain = deferred_.remain_of(order.request);
+        if (!remain && !storage::is_archived(remain.error())) return remain.error();
+        const bool must_wait = !remain || *remain;
         if (must_wait || was_postponed) postponed_.insert(key);
         if (must_wait) continue;
         TALLYMESH_TRY(auto attestation, attestation_of(order));
@@ -555,6 +558,7 @@ public:
   block_height cleared_through() const { return cleared_through_; }
   /// When `work` must be called again; none if the files are clean.
   std::optional<std::int64_t> resume_at_ms() const {
+    if (awaits_archive_) return monotonic_ms() + archive_poll_ms;
     if (files_left_ == 0) return std::nullopt;
     return is_awaited_ || covered_ ? resume_at_ms_ : std::max(resume_at_ms_, idle_until_ms_);
   }
@@ -565,10 +569,16 @@ public:
   /// Works for one turn. Without `may_begin`, it only continues.
   result<void> work(const node::context& context, bool may_begin) {
     if (!covered_) {
+      // The archive comes first, because the ledger's file has the keys of replaced segments.
+      TALLYMESH_TRY(const auto from_stores, context.ledger->erased_through());
+      TALLYMESH_TRY(auto erased_through,
+                    storage::archiver::erased_from_archive(*context.ledger, *context.batches));
+      erased_through = std::max(erased_through, cleared_through_);
       files_left_ = context.ledger->holds_erased() + context.batches->holds_erased();
-      TALLYMESH_TRY(const auto erased_through, context.ledger->erased_through());
       if (files_left_ == 0) cleared_through_ = erased_through;
-      if (files_left_ == 0 || !may_begin || monotonic_ms() < resume_at_ms()) return {};
+      awaits_archive_ = erased_through == cleared_through_ && erased_through < from_stores;
+      if (files_left_ == 0 || awaits_archive_ || !may_begin || monotonic_ms() < resume_at_ms())
+        return {};
       covered_ = erased_through;
       began_ms_ = monotonic_ms();
       stores_ = {store::batches, store::ledger};
@@ -588,6 +598,7 @@ public:
     out.is_rewriting = rewrite_ != nullptr;
     out.copied_percent = progress_.copied_percent;
     out.awaits_backup = progress_.now == stage::awaits_backup;
+    out.awaits_archive = awaits_archive_;
     out.lack_of_space = lack_of_space_;
   }
 
@@ -626,6 +637,8 @@ private:
     resume_at_ms_ = monotonic_ms() + context.config.erasure.rewrite_interval.count();
     idle_until_ms_ = monotonic_ms() + idle_factor * (monotonic_ms() - began_ms_);
     files_left_ = context.ledger->holds_erased() + context.batches->holds_erased();
+    TALLYMESH_TRY(const auto from_stores, context.ledger->erased_through());
+    awaits_archive_ = files_left_ == 0 && cleared_through_ < from_stores;
     return {};
   }
 
@@ -648,7 +661,7 @@ private:
   storage::rewrite_progress progress_;
   int files_left_ = 0;
   std::string lack_of_space_;
-  bool is_awaited_ = true;
+  bool is_awaited_ = true, awaits_archive_ = false;
   std::int64_t began_ms_ = 0, resume_at_ms_ = 0, idle_until_ms_ = 0; ///< monotonic
 };
 
@@ -666,11 +679,14 @@ public:
       return std::vector<owed>{};
     }
     resume_at_ms_.reset();
-    if (round_ || began_ms >= next_round_ms_) TALLYMESH_CHECK(erase_for_a_turn(context));
+    const auto erased = began_ms >= next_round_ms_ ? erase_for_a_turn(context) : result<void>();
+    if (!erased && !storage::is_archived(erased.error())) return erased.error();
+    if (!erased) next_round_ms_ = monotonic_ms() + archive_poll_ms;
     introspection::erasure_report report;
     TALLYMESH_TRY(const auto rows, context.ledger->rows_to_erase());
     report.rows = static_cast<std::int64_t>(rows);
-    const bool may_rewrite = !round_ && (rows == 0 || rounds_ >= max_rounds_before_rewrite);
+    const bool may_rewrite =
+        round_ ? !erased && rounds_ > 0 : rows == 0 || rounds_ >= max_rounds_before_rewrite;
     const auto cleared_before = cleaner_.cleared_through();
     TALLYMESH_TRY(const auto uncleared, next_orders(context, cleared_before));
     cleaner_.set_awaited(!uncleared.empty() || !postponed_.empty());
@@ -684,8 +700,8 @@ public:
     const auto resume_by = [&](std::int64_t at_ms) {
       resume_at_ms_ = std::max(std::min(resume_at_ms_.value_or(at_ms), at_ms), rest_until_ms_);
     };
-    if (round_ || (limit > 0 && due.empty() && is_searching(context))) resume_by(0);
-    if (rows > 0 || began_ms < next_round_ms_) resume_by(next_round_ms_);
+    if (limit > 0 && due.empty() && is_searching(context)) resume_by(0);
+    if (round_ || rows > 0 || began_ms < next_round_ms_) resume_by(next_round_ms_);
     if (limit > 0 && !postponed_.empty()) resume_by(began_ms + postponed_retry_ms);
     if (const auto at_ms = cleaner_.resume_at_ms();
         at_ms && (may_rewrite || cleaner_.has_begun()))

@@ -6,8 +6,6 @@ namespace tallymesh::mempool {
 
 namespace {
 
-constexpr std::size_t served_batches = 64; ///< in one answer to fetch_batches
-
 struct actor_state : node::machine_state<machine, effect, persist> {
   static inline const char* name = "mempool";
   std::shared_ptr<lasting_state> lasting;
@@ -66,10 +64,10 @@ recovered load(const actor_state& state, const settings& configuration) {
 void serve(self_ptr self, const serve_batches& x) {
   const auto& state = self->state;
   auto found = state.context->batches->descend(x.request.tip, x.request.after_seq,
-                                               limits::max_served_bytes, served_batches,
+                                               limits::max_served_bytes, node::served_batches,
                                                storage::batch_store::contents::sealed);
   if (found) return state.peers.send(self, x.to, fetched_batches{std::move(*found)});
-  if (found.error().code != errc::not_found) node::end_process(found.error(), "batch store");
+  node::serve_from_archive(self, x.to, x.request, found.error());
 }
 
 /// S15: stores all waiting batches in one commit, then carries out the other effects.

@@ -2,11 +2,14 @@
 add_library(tallymesh_node STATIC
   supervision.cpp
   supervisor.cpp
+  ../archive/archiver.cpp
+  ../archive/server.cpp
   ../consensus/actor.cpp
   ../contract_executor/actor.cpp
   ../contract_executor/erased_blocks.cpp
   ../contract_executor/erasure_index.cpp
-  ../contract_executor/execution_server.cpp
+  ../contract_executor/execution_reader.cpp
+  ../disk_monitor/actor.cpp
   ../introspector/actions.cpp
   ../introspector/actor.cpp
   ../introspector/answers.cpp

@@ -1,7 +1,9 @@
 #include "actors/node/supervisor.hpp"
 
+#include "actors/archive/actors.hpp"
 #include "actors/consensus/actor.hpp"
 #include "actors/contract_executor/actor.hpp"
+#include "actors/disk_monitor/actor.hpp"
 #include "actors/gateway/actors/child_specs.hpp"
 #include "actors/introspector/actor.hpp"
 #include "actors/ledger_writer/actor.hpp"
@@ -103,6 +105,21 @@ std::vector<child_spec> all_child_specs(self_ptr self,
                  .follows_blocks = true,
                  .spawn = with(maintenance::spawn_maintenance),
                  .patience = long_job_patience},
+                {.name = "archiver",
+                 .family = "archiver",
+                 .is_optional = true,
+                 .spawn = with(archiving::spawn_archiver),
+                 .patience = long_job_patience},
+                {.name = "archive_server",
+                 .family = "archive_server",
+                 .is_optional = true,
+                 .spawn = with(archiving::spawn_archive_server),
+                 .patience = long_job_patience},
+                {.name = "disk_monitor",
+                 .family = "disk_monitor",
+                 .is_optional = true,
+                 .spawn = with(disk_monitor::spawn_disk_monitor),
+                 .patience = long_job_patience},
                 // Peer links would wait for ever for the answer of a resolver that has ended.
                 {.name = "resolver",
                  .family = "peer links",
@@ -121,9 +138,9 @@ std::deque<std::string> stop_order(const std::vector<child_spec>& gateway_specs)
   std::deque<std::string> names;
   for (const auto& each : gateway_specs)
     names.push_back(each.name);
-  names.insert(names.end(),
-               {"maintenance", "introspector", "peer_links", "resolver", "switchboard",
-                "ledger_writer", "contract_executor", "consensus", "mempool"});
+  names.insert(names.end(), {"maintenance", "archiver", "archive_server", "disk_monitor",
+                             "introspector", "peer_links", "resolver", "switchboard",
+                             "ledger_writer", "contract_executor", "consensus", "mempool"});
   return names;
 }
 
@@ -198,6 +215,7 @@ caf::behavior behaviour(self_ptr self, context_ptr context, const link_factory& 
   list_self(self);
   const auto gateway_specs = gateway::child_specs(state.context, process.job_program);
   self->set_exit_handler([self, names = stop_order(gateway_specs)](const caf::exit_msg&) {
+    self->state.context->ledger->close_archive();
     self->state.children->stop(names);
   });
   state.children.emplace(self, state.context->children,

@@ -157,6 +157,36 @@ std::optional<std::chrono::milliseconds> context::stale_for() const {
   return age;
 }
 
+static void add_disk_gauges(std::vector<named_counter>& out,
+                            const introspection::disk_report& disk,
+                            const introspection::archive_report& archive) {
+  const auto add = [&](const char* name, std::int64_t amount, const char* help,
+                       std::string labels = {}) {
+    out.push_back({name, help, true, static_cast<std::uint64_t>(amount), std::move(labels)});
+  };
+  for (const auto& [store, used] : {std::pair("ledger", disk.ledger_bytes),
+                                    {"batches", disk.batches_bytes},
+                                    {"votes", disk.votes_bytes},
+                                    {"archive", disk.archive_bytes},
+                                    {"audit", disk.audit_bytes}})
+    add("store_bytes", used, "Space that a store uses in the data directory.",
+        fmt::format(R"(store="{}")", store));
+  add("disk_bytes", disk.total_bytes.value_or(0), "Size of the data directory's file system.");
+  add("disk_free_bytes", disk.free_bytes.value_or(0), "Its free space.");
+  add("disk_growth_bytes_per_day", disk.bytes_per_day.value_or(0),
+      "Growth of the stores, over up to a week.");
+  add("disk_days_left", disk.days_until(0), "Days until the disk is full; at most 3650.");
+  add("disk_days_left_for_erasure", disk.days_until_no_rewrite(),
+      "Days until it may lack room for an erasure; at most 3650.");
+  add("last_backup_seconds", disk.last_backup_ms.value_or(0) / 1000,
+      "When the last backup began, in seconds since 1970; 0: never.");
+  add("archive_height", archive.height, "Height of the last archived block.");
+  add("archive_bytes", archive.size_bytes, "Size of all segments, wherever they are.");
+  add("archive_damaged_segments", archive.damaged, "Segments that are damaged or missing.");
+  add("archive_failing", archive.problem.empty() ? 0 : 1,
+      "1 if the archive cannot be read or written.");
+}
+
 node_status context::status() const {
   const auto current = epoch();
   const auto& nodes = current->nodes;
@@ -236,6 +266,7 @@ node_status context::status() const {
       {"actors_hung", "Actors that have work, but make no progress.", true,
        count_actors(&child::is_hung)},
   };
+  add_disk_gauges(status.counters, disk.get(), archive.get());
   return status;
 }
 
@@ -275,9 +306,11 @@ result<context_ptr> open_context(configs::node_config config) {
   const auto& mesh = config.mesh;
   const auto domain = mesh.domain();
   TALLYMESH_TRY(const bool is_bootstrapping, must_bootstrap(config));
-  auto ledger = storage::ledger::open(config.data_directory / "ledger", domain);
+  auto ledger =
+      storage::ledger::open(config.data_directory / "ledger", domain, config.archive.place);
   if (!ledger) return ledger.error();
-  auto batches = storage::batch_store::open(config.data_directory / "batches", domain);
+  auto batches =
+      storage::batch_store::open(config.data_directory / "batches", domain, ledger->get());
   if (!batches) return batches.error();
   const auto head = (*ledger)->head();
   if (!head) return head.error();

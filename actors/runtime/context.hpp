@@ -8,6 +8,7 @@
 #include "actors/machines/mempool/machine.hpp"
 #include "actors/runtime/children.hpp"
 #include "actors/runtime/epochs.hpp"
+#include "actors/runtime/messaging/archive_requests.hpp"
 #include "actors/runtime/status/evidence_log.hpp"
 #include "actors/runtime/status/expiries.hpp"
 #include "actors/runtime/status/guarded.hpp"
@@ -143,6 +144,9 @@ struct context {
   guarded<std::vector<introspection::encrypted_field_report>>
       data_keys{};                                   ///< maintenance actor
   guarded<introspection::erasure_report> erasures{}; ///< maintenance actor
+  guarded<introspection::archive_report> archive{};  ///< archiver
+  archive_requests archive_queue{};                  ///< core actors
+  guarded<introspection::disk_report> disk{};        ///< disk monitor
   usage_registry usage{};                            ///< ledger writer
   std::atomic<bool> is_bootstrapping = false;        ///< consensus; see bootstrap.hpp
   /// peer links

@@ -63,6 +63,21 @@ using members_atom = caf::atom_constant<caf::atom("members")>;
 /// From the gateway to the maintenance actor: (tokens_atom): the tokens file has changed.
 using tokens_atom = caf::atom_constant<caf::atom("tokens")>;
 
+/// To `archive_server`: (archive_atom): context::archive_queue has requests.
+using archive_atom = caf::atom_constant<caf::atom("archive")>;
+
+/// For a core actor that could not read what a peer has requested. If the archive has it, the
+/// actor gets an archive_answer later.
+template <class Self>
+void serve_from_archive(Self* self, node_index peer, archive_request request,
+                        const error& failed) {
+  if (failed.code == errc::not_found) return;
+  if (!storage::is_archived(failed)) end_process(failed, self->name());
+  auto& state = self->state;
+  if (state.context->archive_queue.add(peer, request))
+    caf::anon_send(state.context->children.find("archive_server"), archive_atom::value);
+}
+
 /// Operations for the mempool. `answer` is called once, on the mempool's thread; it must be
 /// fast.
 struct submission {
@@ -139,6 +154,7 @@ private:
 
 CAF_ALLOW_UNSAFE_MESSAGE_TYPE(tallymesh::node::wiring_ptr)
 CAF_ALLOW_UNSAFE_MESSAGE_TYPE(tallymesh::node::submission_ptr)
+CAF_ALLOW_UNSAFE_MESSAGE_TYPE(tallymesh::node::archive_answer)
 CAF_ALLOW_UNSAFE_MESSAGE_TYPE(tallymesh::node::commit_ptr)
 CAF_ALLOW_UNSAFE_MESSAGE_TYPE(tallymesh::node::execution_ptr)
 CAF_ALLOW_UNSAFE_MESSAGE_TYPE(tallymesh::node::config_ptr)

@@ -37,6 +37,41 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has actors that hang or are switched off"
           description: Run `why` in `tally shell`.
+      - alert: TallymeshDiskFillsUp
+        expr: tallymesh_disk_days_left < 30 or tallymesh_disk_free_bytes < tallymesh_disk_bytes / 5
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is 80 % full, or will be full within 30 days"
+          description: See "Plan the disk" in OPERATIONS.md.
+      - alert: TallymeshDiskAlmostFull
+        expr: tallymesh_disk_days_left < 7 or tallymesh_disk_free_bytes < tallymesh_disk_bytes / 20
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is 95 % full, or will be full within a week"
+          description: The node stops then. See "Plan the disk" in OPERATIONS.md.
+      - alert: TallymeshDiskTightForErasure
+        expr: tallymesh_disk_days_left_for_erasure < 30 and tallymesh_erasure_files == 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} may lack room for an erasure within 30 days"
+          description: See "Plan the disk" in OPERATIONS.md.
+      - alert: TallymeshBackupOld
+        expr: time() - tallymesh_last_backup_seconds > 7 * 86400
+        for: 1d
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has no backup of the last week"
+          description: Run `tally backup create`.
+      - alert: TallymeshArchiveFails
+        expr: tallymesh_archive_failing + tallymesh_archive_damaged_segments > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The archive of {{ $labels.instance }} cannot be used, or is damaged"
+          description: Run `tally shell -c why`.
       - alert: TallymeshErasureLacksSpace
         expr: tallymesh_erasure_lacks_space > 0
         for: 1m

@@ -190,11 +190,13 @@ struct erasure_report {
   std::int64_t rows = 0;  ///< whose history is still stored
   std::int64_t files = 0; ///< that contain erased data in their free pages
   bool is_rewriting = false, awaits_backup = false;
+  bool awaits_archive = false;     ///< segments must be written anew
   std::int64_t copied_percent = 0; ///< of the file that is being rewritten
   std::string lack_of_space;       ///< why it cannot be rewritten; empty if it can
 };
 BOOST_DESCRIBE_STRUCT(erasure_report, (),
-                      (rows, files, is_rewriting, awaits_backup, copied_percent, lack_of_space))
+                      (rows, files, is_rewriting, awaits_backup, awaits_archive, copied_percent,
+                       lack_of_space))
 
 struct account_usage_report {
   std::string account;
@@ -355,12 +357,39 @@ BOOST_DESCRIBE_STRUCT(mempool_report, (),
 
 struct disk_report {
   std::string directory;
-  std::optional<std::int64_t> free_bytes, total_bytes;
-  std::int64_t ledger_bytes = 0, batches_bytes = 0, votes_bytes = 0;
+  std::optional<std::int64_t> free_bytes, total_bytes; ///< without what is reserved for root
+  std::int64_t ledger_bytes = 0, batches_bytes = 0, votes_bytes = 0, archive_bytes = 0,
+               audit_bytes = 0;              ///< in the directory
+  std::optional<std::int64_t> bytes_per_day; ///< see health::disk_trend
+  std::optional<std::int64_t> last_backup_ms;
+
+  static constexpr std::int64_t max_days = 3650;
+  /// Until only so much is free. `max_days` if that is later or unknown.
+  std::int64_t days_until(std::int64_t left_bytes) const {
+    if (!free_bytes) return max_days;
+    if (*free_bytes <= left_bytes) return 0;
+    return bytes_per_day > 0 ? std::min((*free_bytes - left_bytes) / *bytes_per_day, max_days)
+                             : max_days;
+  }
+  /// What an erasure needs at most: a copy of the larger store.
+  std::int64_t rewrite_bytes() const { return std::max(ledger_bytes, batches_bytes); }
+  /// All growth can be that of this store, and then counts twice.
+  std::int64_t days_until_no_rewrite() const {
+    const auto days = days_until(rewrite_bytes());
+    return days == max_days ? days : days / 2;
+  }
 };
 BOOST_DESCRIBE_STRUCT(disk_report, (),
                       (directory, free_bytes, total_bytes, ledger_bytes, batches_bytes,
-                       votes_bytes))
+                       votes_bytes, archive_bytes, audit_bytes, bytes_per_day, last_backup_ms))
+
+/// See storage::archive_status.
+struct archive_report {
+  std::int64_t height = 0, segments = 0, size_bytes = 0, damaged = 0;
+  std::string first_damaged, problem;
+};
+BOOST_DESCRIBE_STRUCT(archive_report, (),
+                      (height, segments, size_bytes, damaged, first_damaged, problem))
 
 struct lane_tip_report {
   std::int64_t node = 0, batch = 0;
@@ -379,11 +408,13 @@ struct ledger_report {
   std::int64_t height = 0, view = 0, time_ms = 0, now_ms = 0;
   std::string block, execution;
   disk_report disk;
+  archive_report archive;
   std::vector<lane_tip_report> cut;
   std::vector<table_report> tables;
 };
 BOOST_DESCRIBE_STRUCT(ledger_report, (),
-                      (height, view, time_ms, now_ms, block, execution, disk, cut, tables))
+                      (height, view, time_ms, now_ms, block, execution, disk, archive, cut,
+                       tables))
 
 struct row_report {
   bytes key, digest;

@@ -3,6 +3,7 @@
 // snapshot. An append can have to wait for all current reads, so reads should be short.
 #pragma once
 
+#include "messages/objects/object_store.hpp"
 #include "messages/proofs/signed_head.hpp"
 #include "messages/protocol/epoch.hpp"
 #include "messages/results/receipt.hpp"
@@ -15,8 +16,15 @@
 
 namespace tallymesh::storage {
 
+class archive;
 class environment;
 class read_transaction;
+
+/// From now on, this thread's reads of old blocks, executions and batches wait for the archive.
+/// On other threads they fail at once, so that a slow bucket cannot hold up agreement.
+void allow_archive_reads();
+/// Whether a read has failed because it needs the archive. The code is unavailable.
+bool is_archived(const error& failed);
 
 /// Changes by operations up to this one are erased.
 struct erase_bound {
@@ -148,7 +156,8 @@ struct table_sum_at {
   bool done = false;
 };
 
-/// One snapshot of the ledger, for several reads by one thread. Errors as in `ledger`.
+/// One snapshot of the ledger, for several reads by one thread. It never reads the archive.
+/// Errors as in `ledger`.
 class ledger_view {
 public:
   result<ledger_head> head() const;
@@ -176,9 +185,11 @@ private:
 
 class ledger {
 public:
-  /// Errors: damaged, unsupported, conflict (another chain, or in use), storage.
+  /// `archive_at`: see archive/README.md. Errors: damaged, unsupported, conflict (another
+  /// chain, or in use), storage, bad_config.
   static result<std::unique_ptr<ledger>> open(const std::filesystem::path& directory,
-                                              const signing_domain& domain);
+                                              const signing_domain& domain,
+                                              const objects::location& archive_at = {});
   ~ledger();
 
   /// Stores consecutive blocks in one transaction; with a handover it is always synced (S24).
@@ -197,9 +208,16 @@ public:
 
   /// The last block. For a new mesh this is genesis, with an empty cut.
   result<ledger_head> head() const;
-  /// Errors of all reads below: not_found, damaged, storage.
+  /// Errors of all reads below: not_found, damaged, storage, and see is_archived.
   result<stored_block> block(block_height height) const;
   result<tallymesh::execution> execution_of(block_height height) const;
+
+  /// The last block that is in the archive; 0 if there is none.
+  result<block_height> archived_through() const;
+  /// For the shutdown: requests to a bucket fail from now on.
+  void close_archive();
+  /// The time of a block, in milliseconds since 1970. Never reads the archive.
+  result<std::int64_t> time_of(block_height height) const;
 
   /// Number of executed operations in a block.
   result<std::uint32_t> operations_of(block_height height) const;
@@ -220,13 +238,16 @@ public:
 
   /// Each account has its own ids.
   result<tallymesh::receipt> receipt(const operation_id& id, const account_id& author) const;
+  /// The height of that receipt; 0 if there is none. Never reads the archive.
+  result<block_height> height_of(const operation_id& id, const account_id& author) const;
   /// Of all accounts that have used this id, sorted by home node and name.
   result<std::vector<tallymesh::receipt>> receipts(const operation_id& id,
                                                    std::size_t limit) const;
   /// For each id, whether an operation of this author with it was executed.
   result<std::vector<bool>> executed(const account_id& author,
                                      std::span<const operation_id> ids) const;
-  /// That of the change's operation, or the one that a migration has kept.
+  /// That of the change's operation, or the one that a migration has kept. Never reads the
+  /// archive.
   result<authorship> authorship_of(change_place place) const;
 
   result<stored_row> row(std::string_view table, bytes_view key) const;
@@ -270,9 +291,9 @@ public:
                                      std::int64_t since_ms, std::size_t limit,
                                      std::size_t max_bytes) const;
 
-  /// For several reads of one snapshot. `use` must read only through the view. While it runs,
-  /// an append that must grow the map waits, and then all new readers wait too: `use` may take
-  /// seconds, not minutes.
+  /// For several reads of one snapshot. `use` must read only through the view, and finds no
+  /// archived batches. While it runs, an append that must grow the map waits, and then all new
+  /// readers wait too: `use` may take seconds, not minutes.
   result<void> look(const std::function<void(const ledger_view&)>& use) const;
 
   // --- the log (S37): README.md
@@ -316,14 +337,17 @@ public:
 
   result<std::vector<table_count>> tables() const;
   /// Adds the next rows, of about `max_bytes`, to the digest of a table as it was after the
-  /// block at `height`. Start with an empty `sum`, and call it until `sum.done`. Only rows
+  /// block at `height`. Start with an empty `total`, and call it until `total.done`. Only rows
   /// `within` an ascending range.
-  result<void> add_rows_at(std::string_view table, block_height height, table_sum_at& sum,
+  result<void> add_rows_at(std::string_view table, block_height height, table_sum_at& total,
                            std::size_t max_bytes, const walk_range& within = {}) const;
 
 private:
+  friend class archiver;
+  friend class batch_store;
   ledger(std::unique_ptr<environment> env, const signing_domain& domain);
   std::unique_ptr<environment> env_;
+  std::unique_ptr<archive> archive_;
   ledger_head genesis_;
 };
 

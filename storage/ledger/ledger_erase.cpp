@@ -1,5 +1,6 @@
 // Erasing rows from the history: see README.md, "Erasing".
 #include "messages/results/action_result.hpp"
+#include "storage/archive/archive.hpp"
 #include "storage/ledger/ledger_records.hpp"
 
 #include <algorithm>
@@ -92,7 +93,9 @@ public:
     return execution_;
   }
   block_height height() const { return execution_.height; }
-  std::size_t loaded_bytes() const { return loaded_bytes_; }
+  bool has_loaded(std::size_t max_bytes) const {
+    return loaded_bytes_ > max_bytes || archive_read::is_full(t_);
+  }
   change packed_change(std::uint32_t index) const { return packed_->change_at(index); }
   void touched() { changed_ = true; }
   /// Erasing does not change the digest. If it is different, the record is damaged, and nothing
@@ -100,16 +103,18 @@ public:
   void finish() {
     if (!std::exchange(changed_, false)) return;
     const auto key = height_key(execution_.height);
-    const auto block = t_.get(blocks, part_key(execution_.height, block_part::block));
+    const auto block = find_block_record(t_, execution_.height, block_part::block);
     if (!block || to_block(key, *block).execution != execution_digest(execution_))
       fail_damaged(execution_kind, key, "it does not match its digest");
-    out_[execution_.height] = pack(execution_);
+    out_[execution_.height] =
+        pack(execution_, execution_.height > archived_height(t_) ? first_values::omitted
+                                                                 : first_values::included);
   }
 
 private:
   void load(block_height height) {
     const auto key = height_key(height);
-    const auto value = t_.get(blocks, part_key(height, block_part::execution));
+    const auto value = find_block_record(t_, height, block_part::execution);
     if (!value) fail_damaged(execution_kind, key, "a change names it and it is not there");
     execution_ = unpack(t_, height, packed_.emplace(height, *value));
     loaded_bytes_ += packed_->encoded_bytes();
@@ -175,7 +180,7 @@ erased_page erase_changes(const transaction& t, std::span<const history_cursor> 
   execution_editor now(t, edited);
   while (!pending.empty()) {
     const auto [place, row] = *pending.begin();
-    if (place.height != now.height() && now.loaded_bytes() > max_bytes) break;
+    if (place.height != now.height() && now.has_loaded(max_bytes)) break;
     pending.erase(pending.begin());
     const auto previous = erase_change(now, *row, place, page);
     if (previous.height != 0) pending.emplace(previous, row);
@@ -214,7 +219,7 @@ std::vector<bytes> conceal_results(const transaction& t,
   std::vector<bytes> done;
   execution_editor now(t, edited);
   for (auto& [place, key] : pending) {
-    if (place.first != now.height() && now.loaded_bytes() > max_bytes) break;
+    if (place.first != now.height() && now.has_loaded(max_bytes)) break;
     if (conceal_result(receipt_of(now.at(place.first), place.second).events)) now.touched();
     done.push_back(std::move(key));
   }
@@ -297,9 +302,11 @@ void remove_unreadable(const transaction& t, execution& stored) {
 result<erased_page> ledger::erase_histories(std::span<const history_cursor> histories,
                                             std::size_t max_bytes) {
   // Nothing else changes stored executions, so appends need not wait for most of the work.
+  // An archived one becomes live again, until the archiver has written its segment anew.
   packed_executions edited;
   std::vector<bytes> concealed;
-  TALLYMESH_TRY(auto page, env_->read([&](const read_transaction& t) {
+  TALLYMESH_TRY(auto page, archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
+    edited.clear();
     concealed = conceal_results(t, histories, max_bytes, edited);
     if (concealed.empty()) return erase_changes(t, histories, max_bytes, edited);
     return erased_page{{}, !edited.empty(), {histories.begin(), histories.end()}};
@@ -324,6 +331,8 @@ result<void> ledger::set_erased_through(block_height height,
                                         std::span<const history_cursor> erased) {
   return env_->write([&](write_transaction& t) {
     t.put(erasing, as_bytes(through_key), height_key(height));
+    // Unused pages can have first values that their segment never had.
+    if (!erased.empty() && archived_height(t) > 0) t.note_erased();
     for (const auto& each : erased) {
       const auto key = unreadable_key(each.table, each.key);
       const auto through = find_unreadable(t, key);

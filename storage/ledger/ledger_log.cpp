@@ -1,5 +1,6 @@
 // The tree over all execution digests, and its newest head: see README.md, "The log".
 #include "messages/proofs/merkle.hpp"
+#include "storage/archive/archive.hpp"
 #include "storage/ledger/ledger_records.hpp"
 
 #include <bit>
@@ -16,7 +17,7 @@ constexpr record_kind signed_head_kind{"ledger", "head", hex_name};
 /// Of a subtree with 2^n leaves. The leaf `end` - 1 is the block at the height `end`.
 digest stored_subtree(const transaction& t, std::uint64_t first, std::uint64_t end) {
   const auto key = height_key(end);
-  const auto value = t.get(blocks, part_key(end, block_part::block));
+  const auto value = find_block_record(t, end, block_part::block);
   if (!value) fail(errc::not_found, "ledger: the log does not reach " + height_name(key));
   const auto record =
       decode_record<block_record>(block_kind, key, open_record(block_kind, key, *value));
@@ -44,13 +45,14 @@ std::vector<digest> ledger_records::new_subtrees(const transaction& t, block_hei
 
 result<digest> ledger::log_root(block_height height) const {
   TALLYMESH_INVARIANT(height > 0);
-  return env_->read([&](const read_transaction& t) { return log_subtree(t, 0, height); });
+  return archive_read(*archive_).run(
+      *env_, [&](const read_transaction& t) { return log_subtree(t, 0, height); });
 }
 
 result<std::vector<digest>> ledger::log_path(block_height height,
                                              block_height head_height) const {
   TALLYMESH_INVARIANT(height > 0 && height <= head_height);
-  return env_->read([&](const read_transaction& t) {
+  return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
     const proofs::known_leaf leaf{height - 1};
     return proofs::inclusion_path({&leaf, 1}, head_height,
                                   std::bind_front(log_subtree, std::cref(t)));

@@ -1,3 +1,4 @@
+#include "storage/archive/archive.hpp"
 #include "storage/ledger/compact_row.hpp"
 #include "storage/ledger/index_runs.hpp"
 
@@ -9,6 +10,21 @@ namespace tallymesh::storage {
 using namespace ledger_records;
 
 namespace ledger_records {
+
+std::optional<bytes_view> find_block_record(const transaction& t, block_height height,
+                                            block_part part) {
+  const auto key = part_key(height, part);
+  for (const auto in : {blocks, kept})
+    if (const auto value = t.get(in, key)) return value;
+  const auto entry = segment_at(t, height);
+  return entry ? archive_read::find(t, *entry, archived_block_key(key)) : std::nullopt;
+}
+
+bytes_view block_record_at(const transaction& t, block_height height, block_part part) {
+  if (const auto value = find_block_record(t, height, part)) return *value;
+  fail(errc::not_found,
+       "ledger: there is no block of height " + std::to_string(height) + " here");
+}
 
 table_record to_table(bytes_view name, bytes_view value) {
   field_reader in{open_record(table_kind, name, value)};
@@ -58,7 +74,7 @@ stored_row to_row(const table_record& table, bytes_view key, bytes_view value) {
 void first_values_reader::complete(std::span<change> packed) {
   std::map<change_place, change*> replaced; // in this order, each piece is decompressed once
   for (auto& each : packed)
-    if (has_first_values(each))
+    if (has_first_values(each) && each.after->size() == 0)
       if (const auto second = complete_from_table(each); second.height != 0)
         replaced[second] = &each;
   for (const auto& [second, first] : replaced)
@@ -81,7 +97,7 @@ change_place first_values_reader::complete_from_table(change& packed) {
 
 void first_values_reader::complete_from_second(change& packed, change_place place) {
   if (!execution_ || height_ != place.height) {
-    const auto value = t_.get(blocks, part_key(place.height, block_part::execution));
+    const auto value = find_block_record(t_, place.height, block_part::execution);
     if (!value)
       fail_damaged(execution_kind, height_key(place.height),
                    "a row names it, but it does not exist");
@@ -100,6 +116,15 @@ execution unpack(const transaction& t, block_height height, const execution_view
   auto whole = decode_record<execution>(execution_kind, height_key(height), packed.encoded());
   first_values_reader(t).complete(whole.changes);
   return whole;
+}
+
+execution stored_execution(const transaction& t, block_height height) {
+  const auto key = height_key(height);
+  const auto expected = to_block(key, block_record_at(t, height, block_part::block)).execution;
+  auto found = unpack(t, height, {height, block_record_at(t, height, block_part::execution)});
+  if (execution_digest(found) != expected)
+    fail_damaged(execution_kind, key, "it does not match its digest");
+  return found;
 }
 
 stored_block to_block(bytes_view key, bytes_view value) {
@@ -124,30 +149,20 @@ ledger_head read_head(const transaction& t, const ledger_head& genesis) {
 
 namespace {
 
-[[noreturn]] void fail_no_height(block_height height) {
-  fail(errc::not_found,
-       "ledger: there is no block of height " + std::to_string(height) + " here");
-}
-
 stored_block read_block(const transaction& t, block_height height) {
-  const auto key = height_key(height);
-  const auto value = t.get(blocks, part_key(height, block_part::block));
-  if (!value) fail_no_height(height);
-  return to_block(key, *value);
+  return to_block(height_key(height), block_record_at(t, height, block_part::block));
 }
 
 std::optional<certificate> read_finalization(const transaction& t, block_height height) {
   const auto key = height_key(height);
-  const auto value = t.get(blocks, part_key(height, block_part::finalization));
+  const auto value = find_block_record(t, height, block_part::finalization);
   if (!value) return std::nullopt;
   return decode_record<certificate>(finalization_kind, key,
                                     open_record(finalization_kind, key, *value));
 }
 
 readable_execution view_execution(const transaction& t, block_height height) {
-  const auto value = t.get(blocks, part_key(height, block_part::execution));
-  if (!value) fail_no_height(height);
-  return {t, height, *value};
+  return {t, height, block_record_at(t, height, block_part::execution)};
 }
 
 constexpr block_height no_height = UINT64_MAX;
@@ -170,11 +185,11 @@ block_height end_of_range(const transaction& t, block_height from, std::size_t m
   auto end = no_height;
   std::size_t taken = 0;
   for (auto height = from; height <= closing; ++height) {
-    const auto record = t.get(blocks, part_key(height, block_part::block));
+    const auto record = find_block_record(t, height, block_part::block);
     if (!record) break;
     taken += record->size();
     if (end != no_height && (taken > max_bytes || height - from >= max_blocks)) break;
-    if (height == closing || t.get(blocks, part_key(height, block_part::finalization)))
+    if (height == closing || find_block_record(t, height, block_part::finalization))
       end = height;
   }
   if (end == no_height)
@@ -245,35 +260,8 @@ history_entry read_history(const transaction& t, change_place place) {
   return {place, std::move(change), std::move(receipt), all.time_ms()};
 }
 
-/// Neighbouring rows were mostly stored together, so it keeps the blocks that it has read last.
-class authorship_reader {
-public:
-  explicit authorship_reader(const transaction& t) : t_(t) {}
-
-  authorship read(change_place place) {
-    constexpr std::size_t max_blocks = 16;
-    auto block = blocks_.find(place.height);
-    if (block == blocks_.end()) {
-      if (blocks_.size() == max_blocks) blocks_.clear();
-      block =
-          blocks_.emplace(place.height, known_block{view_execution(t_, place.height)}).first;
-    }
-    auto& [all, last] = block->second;
-    const auto found = all.execution_view::change_at(place.index); // erasures keep the author
-    if (found.migration) return found.migration->values;
-    if (!last || last->position != found.position)
-      last = all.execution_view::receipt_of(found.position);
-    return {last->author, place};
-  }
-
-private:
-  struct known_block {
-    readable_execution all;
-    std::optional<receipt> last = {};
-  };
-  const transaction& t_;
-  std::map<block_height, known_block> blocks_;
-};
+/// Skipping a change takes about as long as reading so much.
+constexpr std::size_t bytes_of_step = 400;
 
 /// Reads the rows of one table as they were after one block.
 class past_reader {
@@ -281,30 +269,48 @@ public:
   past_reader(const transaction& t, std::string_view table, block_height height)
       : t_(t), table_(table), height_(height) {}
 
+  /// A row that was deleted at that time has no `created`.
   stored_row row(bytes_view key, stored_row now) {
     if (now.last.height <= height_) return now;
-    auto then = newest_change(key, now.last);
-    if (!then) return {};
-    return {std::move(then->second.after), then->first, then->second.created};
+    auto next = next_change(key, now.last);
+    const bool existed = next.before || next.before_erased;
+    return {std::move(next.before), next.previous, existed ? next.created : change_place()};
   }
 
   /// The digest remains if the row was erased.
   std::optional<digest> digest_of(bytes_view key, const stored_row& now) {
-    if (now.last.height <= height_ && now.row) return row_digest(*now.row);
-    const auto then = newest_change(key, now.last);
-    if (!then) return std::nullopt;
-    return then->second.after ? row_digest(*then->second.after) : then->second.after_erased;
+    if (now.last.height > height_) {
+      const auto next = next_change(key, now.last);
+      return next.before ? row_digest(*next.before) : next.before_erased;
+    }
+    if (now.row) return row_digest(*now.row);
+    if (!t_.get(hidden, whole_key(key))) return std::nullopt;
+    return change_of(key, now.last).after_erased;
   }
 
-  std::size_t steps = 0; ///< later changes that were read
+  change change_of(bytes_view key, change_place place) const {
+    const auto damaged = [&](std::string_view why) {
+      fail_damaged(execution_kind, height_key(place.height), why);
+    };
+    const auto all = view_execution(t_, place.height);
+    if (place.index >= all.count(part_kind::change)) damaged("it lacks a change");
+    auto found = all.change_at(place.index);
+    if (!std::ranges::equal(found.key, key))
+      damaged("the history of a row leads to another row");
+    if (!(found.previous < place)) damaged("a change that follows itself");
+    return found;
+  }
+
+  /// Whether a page of this size must end.
+  bool exceeds(std::size_t page_bytes, std::size_t max_bytes) const {
+    return page_bytes + steps_ * bytes_of_step > max_bytes || archive_read::is_full(t_);
+  }
 
 private:
   /// The first change after the block that `versions` has. At most `version_interval` changes
   /// lie between it and the block, and the same holds for `last` if there is none.
   change_place start_of_search(bytes_view key, change_place last) {
-    if (last.height <= height_) return last;
-    if (!number_) number_ = find_table(t_, table_).value().number;
-    const auto wanted = version_key(row_key(*number_, key), height_ + 1);
+    const auto wanted = version_key(whole_key(key), height_ + 1);
     const auto row = bytes_view(wanted).first(wanted.size() - sizeof height_);
     cursor at(t_, versions);
     if (!at.seek(wanted) || !starts_with(at.key(), row)) return last;
@@ -312,32 +318,27 @@ private:
             static_cast<std::uint32_t>(field_reader{at.value()}.varint())};
   }
 
-  std::optional<std::pair<change_place, change>> newest_change(bytes_view key,
-                                                               change_place last) {
-    for (auto place = start_of_search(key, last); place.height != 0; ++steps) {
-      const auto damaged = [&](std::string_view why) {
-        fail_damaged(execution_kind, height_key(place.height), why);
-      };
-      const auto all = view_execution(t_, place.height);
-      if (place.index >= all.count(part_kind::change)) damaged("it lacks a change");
-      auto found = all.change_at(place.index);
-      if (!std::ranges::equal(found.key, key))
-        damaged("the history of a row leads to another row");
-      if (place.height <= height_) return std::pair(place, std::move(found));
-      if (!(found.previous < place)) damaged("a change that follows itself");
+  /// The first change after the block. The one before it can be years older, and archived.
+  change next_change(bytes_view key, change_place last) {
+    for (auto place = start_of_search(key, last);;) {
+      ++steps_;
+      auto found = change_of(key, place);
+      if (found.previous.height <= height_) return found;
       place = found.previous;
     }
-    return std::nullopt;
+  }
+
+  bytes whole_key(bytes_view key) {
+    if (!number_) number_ = find_table(t_, table_).value().number;
+    return row_key(*number_, key);
   }
 
   const transaction& t_;
   const std::string_view table_;
   const block_height height_;
   std::optional<std::uint16_t> number_; ///< of the table
+  std::size_t steps_ = 0;               ///< later changes that were read
 };
-
-/// Skipping a change takes about as long as reading so much.
-constexpr std::size_t bytes_of_step = 400;
 
 stored_block whole_block(const transaction& t, block_height height) {
   auto x = read_block(t, height);
@@ -346,10 +347,7 @@ stored_block whole_block(const transaction& t, block_height height) {
 }
 
 execution whole_execution(const transaction& t, block_height height) {
-  const auto key = height_key(height);
-  auto found = unpack(t, height, view_execution(t, height));
-  if (execution_digest(found) != read_block(t, height).execution)
-    fail_damaged(execution_kind, key, "it does not match its digest");
+  auto found = stored_execution(t, height);
   remove_unreadable(t, found);
   return found;
 }
@@ -407,15 +405,20 @@ ledger::ledger(std::unique_ptr<environment> env, const signing_domain& domain)
 ledger::~ledger() = default;
 
 result<std::unique_ptr<ledger>> ledger::open(const std::filesystem::path& directory,
-                                             const signing_domain& domain) {
+                                             const signing_domain& domain,
+                                             const objects::location& archive_at) {
   environment::description about;
   about.store = "ledger";
-  about.databases = {"blocks", "operations", "rows",     "indexes",  "tables",
-                     "hidden", "erasing",    "changed",  "epochs",   "usage",
-                     "heads",  "unreadable", "mentions", "versions", "runs"};
+  about.databases = {"blocks",   "operations", "rows",     "indexes",  "tables",
+                     "hidden",   "erasing",    "changed",  "epochs",   "usage",
+                     "heads",    "unreadable", "mentions", "versions", "runs",
+                     "segments", "discarded",  "kept",     "authors"};
   about.chain = domain.chain;
   TALLYMESH_TRY(auto env, environment::open(directory, std::move(about)));
   std::unique_ptr<ledger> opened(new ledger(std::move(env), domain));
+  TALLYMESH_TRY(opened->archive_, environment::guarded([&] {
+                  return std::make_unique<archive>(directory, archive_at);
+                }));
   TALLYMESH_CHECK(opened->head());
   return opened;
 }
@@ -425,22 +428,30 @@ result<ledger_head> ledger::head() const {
 }
 
 result<stored_block> ledger::block(block_height height) const {
-  return env_->read([&](const read_transaction& t) { return whole_block(t, height); });
+  return archive_read(*archive_).run(
+      *env_, [&](const read_transaction& t) { return whole_block(t, height); });
 }
 
 result<execution> ledger::execution_of(block_height height) const {
-  return env_->read([&](const read_transaction& t) { return whole_execution(t, height); });
+  return archive_read(*archive_).run(
+      *env_, [&](const read_transaction& t) { return whole_execution(t, height); });
+}
+
+result<block_height> ledger::archived_through() const { return env_->read(archived_height); }
+
+void ledger::close_archive() {
+  if (archive_->remote) archive_->remote->cancel();
 }
 
 result<std::uint32_t> ledger::operations_of(block_height height) const {
-  return env_->read([&](const read_transaction& t) {
+  return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
     return view_execution(t, height).count(part_kind::receipt);
   });
 }
 
 result<change_page> ledger::changes_of(block_height height, std::uint32_t position,
                                        std::uint32_t from, std::size_t max_bytes) const {
-  return env_->read([&](const read_transaction& t) {
+  return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
     const auto all = view_execution(t, height);
     change_page page;
     std::size_t page_bytes = 0;
@@ -459,7 +470,7 @@ result<change_page> ledger::changes_of(block_height height, std::uint32_t positi
 
 result<fetched_range> ledger::range(block_height from, std::size_t max_blocks,
                                     std::size_t max_bytes) const {
-  return env_->read([&](const read_transaction& t) {
+  return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
     const auto first = std::max<block_height>(from, 1);
     const auto end = end_of_range(t, first, max_blocks, max_bytes);
     fetched_range found;
@@ -498,7 +509,7 @@ result<std::vector<node_usage>> ledger::usage() const {
 }
 
 result<receipt> ledger::receipt(const operation_id& id, const account_id& author) const {
-  return env_->read([&](const read_transaction& t) {
+  return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
     const auto key = operation_key(id, author);
     const auto value = t.get(operations, key);
     if (!value)
@@ -508,7 +519,7 @@ result<receipt> ledger::receipt(const operation_id& id, const account_id& author
 }
 
 result<std::vector<receipt>> ledger::receipts(const operation_id& id, std::size_t limit) const {
-  return env_->read([&](const read_transaction& t) {
+  return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
     std::vector<tallymesh::receipt> found;
     cursor at(t, operations);
     for (bool more = at.seek(id.raw);
@@ -518,9 +529,11 @@ result<std::vector<receipt>> ledger::receipts(const operation_id& id, std::size_
   });
 }
 
-result<authorship> ledger::authorship_of(change_place place) const {
-  return env_->read(
-      [&](const read_transaction& t) { return authorship_reader(t).read(place); });
+result<block_height> ledger::height_of(const operation_id& id, const account_id& author) const {
+  return env_->read([&](const read_transaction& t) -> block_height {
+    const auto value = t.get(operations, operation_key(id, author));
+    return value ? field_reader{*value}.varint() : 0;
+  });
 }
 
 result<std::vector<bool>> ledger::executed(const account_id& author,
@@ -541,8 +554,12 @@ result<stored_row> ledger::row(std::string_view table, bytes_view key) const {
 
 result<stored_row> ledger::row_at(std::string_view table, bytes_view key,
                                   block_height height) const {
-  return env_->read([&](const read_transaction& t) {
-    return past_reader(t, table, height).row(key, one_row(t, table, key));
+  return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
+    past_reader past(t, table, height);
+    auto then = past.row(key, one_row(t, table, key));
+    if (then.last.height != 0 && then.created.height == 0)
+      then.created = past.change_of(key, then.last).created;
+    return then;
   });
 }
 
@@ -572,7 +589,7 @@ result<std::vector<table_row>> ledger::rows(std::string_view table, bytes_view a
 result<row_page> ledger::rows_at(std::string_view table, block_height height,
                                  bytes_view after_key, std::size_t max_bytes,
                                  const walk_range& within, std::size_t limit) const {
-  return env_->read([&](const read_transaction& t) {
+  return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
     row_page page;
     past_reader past(t, table, height);
     std::size_t page_bytes = 0;
@@ -581,7 +598,7 @@ result<row_page> ledger::rows_at(std::string_view table, block_height height,
     if (!after_key.empty()) (within.descending ? rest.to : rest.from) = after_key;
     walk_rows_of(t, table, rest, [&](bytes_view key, const stored_row& now) {
       if (!after_key.empty() && std::ranges::equal(key, after_key)) return true;
-      const bool is_full = page_bytes + past.steps * bytes_of_step > max_bytes;
+      const bool is_full = past.exceeds(page_bytes, max_bytes);
       auto then = is_full ? stored_row{} : past.row(key, now);
       if (is_full || (then.row && page.rows.size() == limit)) {
         page.next = last;
@@ -614,7 +631,10 @@ result<void> ledger::walk_entries(
 }
 
 result<void> ledger::look(const std::function<void(const ledger_view&)>& use) const {
-  return env_->read([&](const read_transaction& t) { use(ledger_view(t, genesis_)); });
+  is_in_ledger_view = true;
+  auto done = env_->read([&](const read_transaction& t) { use(ledger_view(t, genesis_)); });
+  is_in_ledger_view = false;
+  return done;
 }
 
 result<index_page> ledger::index_scan(std::string_view table, std::uint8_t index,
@@ -656,33 +676,35 @@ result<index_page> ledger::index_scan(std::string_view table, std::uint8_t index
 
 result<history_page> ledger::history(std::string_view table, bytes_view key, change_place start,
                                      std::size_t limit, std::size_t max_bytes) const {
-  return env_->read([&](const read_transaction& t) {
+  return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
     const auto record = find_table(t, table);
     const auto never = [&] {
       fail(errc::not_found, "ledger: no such change of a row of " + std::string(table));
     };
     if (!record || key.size() > limits::max_row_key_bytes) never();
-    if (start.height == 0) {
+    auto next = start;
+    if (next.height == 0) {
       const auto whole = row_key(record->number, key);
       const auto value = t.get(ledger_records::rows, whole);
       if (!value) never();
-      start = to_row(*record, whole, *value).last;
+      next = to_row(*record, whole, *value).last;
     }
     history_page page;
     std::size_t page_bytes = 0;
-    for (; start.height != 0 && page.entries.size() < limit && page_bytes <= max_bytes;
-         start = page.entries.back().change.previous) {
-      auto entry = read_history(t, start);
+    for (; next.height != 0 && page.entries.size() < limit && page_bytes <= max_bytes
+           && !archive_read::is_full(t);
+         next = page.entries.back().change.previous) {
+      auto entry = read_history(t, next);
       if (entry.change.table != table
           || !std::equal(entry.change.key.begin(), entry.change.key.end(), key.begin(),
                          key.end()))
         never();
-      if (!(entry.change.previous < start))
-        fail_damaged(execution_kind, height_key(start.height), "a change that follows itself");
+      if (!(entry.change.previous < next))
+        fail_damaged(execution_kind, height_key(next.height), "a change that follows itself");
       page_bytes += bytes_of(entry.change);
       page.entries.push_back(std::move(entry));
     }
-    page.next = start;
+    page.next = next;
     return page;
   });
 }
@@ -690,7 +712,7 @@ result<history_page> ledger::history(std::string_view table, bytes_view key, cha
 result<history_page> ledger::table_history(std::string_view table, change_place before,
                                            std::int64_t since_ms, std::size_t limit,
                                            std::size_t max_bytes) const {
-  return env_->read([&](const read_transaction& t) {
+  return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
     history_page page;
     const auto record = find_table(t, table);
     if (!record) return page;
@@ -698,13 +720,14 @@ result<history_page> ledger::table_history(std::string_view table, change_place 
     const auto visit = [&](bytes_view key, bytes_view) {
       field_reader in{key.subspan(sizeof record->number)};
       const auto height = in.integer<std::uint64_t>();
+      if (time_at(t, height) < since_ms) return false;
+      const bool is_full = page_bytes > 0 && archive_read::is_full(t);
       const auto all = view_execution(t, height);
-      if (all.time_ms() < since_ms) return false;
       auto index = all.count(part_kind::change);
       if (height == before.height) index = std::min(index, before.index);
       for (; index > 0; --index) {
         page.next = {height, index};
-        if (page_bytes > max_bytes) return false;
+        if (is_full || page_bytes > max_bytes) return false;
         auto change = all.change_at(index - 1);
         page_bytes += bytes_of_step + bytes_of(change);
         if (change.table != table) continue;
@@ -733,9 +756,11 @@ result<std::vector<table_count>> ledger::tables() const {
   });
 }
 
-result<void> ledger::add_rows_at(std::string_view table, block_height height, table_sum_at& sum,
-                                 std::size_t max_bytes, const walk_range& within) const {
-  return env_->read([&](const read_transaction& t) {
+result<void> ledger::add_rows_at(std::string_view table, block_height height,
+                                 table_sum_at& total, std::size_t max_bytes,
+                                 const walk_range& within) const {
+  const auto add = [&](const read_transaction& t) {
+    auto sum = total;
     if (sum.last.empty()) sum.content = hash(digest_kind::table, as_bytes(table));
     past_reader past(t, table, height);
     std::size_t page_bytes = 0;
@@ -744,8 +769,7 @@ result<void> ledger::add_rows_at(std::string_view table, block_height height, ta
     walk_rows_of(t, table, {.from = after.empty() ? within.from : after, .to = within.to},
                  [&](bytes_view key, const stored_row& now) {
                    if (!after.empty() && std::ranges::equal(key, after)) return true;
-                   if (page_bytes + past.steps * bytes_of_step > max_bytes)
-                     return sum.done = false;
+                   if (past.exceeds(page_bytes, max_bytes)) return sum.done = false;
                    sum.last.assign(key.begin(), key.end());
                    const auto row = past.digest_of(key, now);
                    page_bytes += key.size() + (now.row ? now.row->size() : bytes_of_step);
@@ -754,7 +778,10 @@ result<void> ledger::add_rows_at(std::string_view table, block_height height, ta
                    ++sum.records;
                    return true;
                  });
-  });
+    return sum;
+  };
+  TALLYMESH_TRY(total, archive_read(*archive_).run(*env_, add));
+  return {};
 }
 
 // --- one state

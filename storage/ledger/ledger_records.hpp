@@ -5,6 +5,8 @@
 #include "storage/ledger/ledger.hpp"
 #include "storage/lmdb/environment.hpp"
 
+#include <map>
+
 namespace tallymesh {
 // In messages/protocol/wire.cpp, which encodes blocks.
 extern template bytes encode(const handover&);
@@ -15,7 +17,8 @@ namespace tallymesh::storage::ledger_records {
 
 constexpr database blocks = 0, operations = 1, rows = 2, indexes = 3, tables = 4, hidden = 5,
                    erasing = 6, changed = 7, epochs = 8, usage = 9, heads = 10, unreadable = 11,
-                   mentions = 12, versions = 13, runs = 14;
+                   mentions = 12, versions = 13, runs = 14, segments = 15, discarded = 16,
+                   kept = 17, authors = 18;
 /// The records of a height are neighbours in `blocks`, so that a small block changes few pages.
 enum class block_part : std::uint8_t { execution, finalization, block };
 inline bytes part_key(block_height height, block_part part) {
@@ -23,6 +26,12 @@ inline bytes part_key(block_height height, block_part part) {
   key.push_back(static_cast<std::uint8_t>(part));
   return key;
 }
+
+/// From the ledger, or else from its archive.
+std::optional<bytes_view> find_block_record(const transaction& t, block_height height,
+                                            block_part part);
+/// The same; fails with not_found.
+bytes_view block_record_at(const transaction& t, block_height height, block_part part);
 
 inline constexpr record_kind block_kind{"ledger", "block", height_name};
 inline constexpr record_kind finalization_kind{"ledger", "finalization", height_name};
@@ -128,6 +137,38 @@ private:
 };
 /// A whole execution, also with the content that was ordered to be erased.
 execution unpack(const transaction& t, block_height height, const execution_view& packed);
+/// The same, checked against its digest.
+execution stored_execution(const transaction& t, block_height height);
+
+/// Consecutive changes of a block whose values have one author, and consecutive places.
+struct author_run {
+  std::uint32_t first_index = 0;
+  authorship first_values;
+  authorship at(std::uint32_t index) const;
+};
+/// See ledger::time_of.
+std::int64_t time_at(const transaction& t, block_height height);
+/// The value in `authors`.
+bytes authors_record(const execution& whole);
+
+/// Never reads the archive. Neighbouring rows were mostly stored together, so it keeps the
+/// blocks that it has read last.
+class authorship_reader {
+public:
+  explicit authorship_reader(const transaction& t) : t_(t) {}
+  authorship read(change_place place);
+
+private:
+  struct known_block {
+    std::optional<execution_view> live;
+    std::optional<receipt> last;  ///< that was read from `live`
+    std::vector<author_run> runs; ///< if it is archived
+  };
+  known_block load(block_height height) const;
+
+  const transaction& t_;
+  std::map<block_height, known_block> blocks_;
+};
 
 /// An execution without the content that was ordered to be erased, even if it is still stored.
 class readable_execution : public execution_view {

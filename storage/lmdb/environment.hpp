@@ -16,6 +16,7 @@
 
 namespace tallymesh::storage {
 
+class archive_read;
 class environment;
 class file_copy;
 
@@ -64,6 +65,8 @@ public:
   std::optional<bytes_view> get(database in, bytes_view key) const;
   std::uint64_t entries(database in) const;
   std::size_t page_bytes(database in) const; ///< of all pages that the database uses
+
+  archive_read* archived = nullptr; ///< set for reads of the ledger that can reach its archive
 
 protected:
   explicit transaction(const environment& environment);

@@ -94,6 +94,15 @@ store_dump::store_dump(const std::filesystem::path& directory)
   is_found(mdb_txn_commit(tx.release())); // keeps the handles
 }
 
+void store_dump::walk(
+    const std::string& name,
+    const std::function<void(bytes_view key, bytes_view value)>& visit) const {
+  const auto tx = begin();
+  const auto at = open_cursor(tx.get(), sources_[number_of(name)].handle);
+  for (MDB_val key{}, value{}; is_found(mdb_cursor_get(at.get(), &key, &value, MDB_NEXT));)
+    visit(bytes_in(key), bytes_in(value));
+}
+
 void store_dump::give_up(const std::string& why) const {
   fail(errc::storage, "cannot copy " + directory_.string() + ": " + why);
 }

@@ -131,6 +131,12 @@ if(NOT TALLYMESH_SANITIZE) # too slow with so many rows
   long_test_size(large_faults 1 10) # in each task
   long_test_size(large_timeout_s 400 3600)
   mesh_test(large_tables ${large_timeout_s} $<TARGET_FILE:cut_power> ${large_rows} ${large_faults})
+  long_test_size(archive_faults 4 60)
+  foreach(scenario directory bucket power_losses)
+    add_test(NAME end_to_end_archive_${scenario} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/archive
+      $<TARGET_FILE_DIR:tallyd> ${CMAKE_CURRENT_SOURCE_DIR}/archive.lua ${scenario} $<TARGET_FILE:cut_power> ${archive_faults})
+    set_tests_properties(end_to_end_archive_${scenario} PROPERTIES LABELS end_to_end TIMEOUT ${large_timeout_s} SKIP_RETURN_CODE 77)
+  endforeach()
 endif()
 foreach(scenario old_keys lying_node shared_operation_ids guessing public_salts)
   add_test(NAME end_to_end_certificates_${scenario} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/certificates

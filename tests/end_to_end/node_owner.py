@@ -1,9 +1,10 @@
 # What the owner of a node can do with its disk, its memory and its accounts: for the tests of encrypted fields.
 #
 #   node_owner.py COMMAND ARGUMENT...    each public function below is a command
-import errno, glob, hashlib, json, os, re, struct, sys, time
+import errno, glob, hashlib, io, json, os, re, struct, sys, time
 import lmdb, lz4.block
 from nacl.bindings import crypto_aead_chacha20poly1305_ietf_encrypt as close_box
+from nacl.bindings import crypto_aead_chacha20poly1305_ietf_decrypt as open_box
 from nacl.public import PublicKey, SealedBox
 from nacl.signing import SigningKey
 from decrypt import encode_key, keyed_hash, place_of
@@ -45,6 +46,29 @@ def _written_parts(path):
             end = os.lseek(file.fileno(), begin, os.SEEK_HOLE)
             yield os.pread(file.fileno(), end - begin, begin)
 
+def _varint(stream):
+    byte = stream.read(1)[0]
+    return byte if byte < 0x80 else byte - 0x80 + (_varint(stream) << 7)
+
+# storage/archive/README.md, "Format". `entry`: from its key on.
+def _decrypted(segment, entry):
+    key, _, count = struct.unpack("<32sqI", entry.read(44))
+    for number in range(count):
+        entry.read(struct.unpack("<I", entry.read(4))[0])
+        offset, size = struct.unpack("<QQ", entry.read(16))
+        records = io.BytesIO(open_box(segment[offset:offset + size], None, struct.pack(">QI", number, 0), key))
+        while records.tell() < size - 16:
+            group, value = records.read(_varint(records))[0], records.read(_varint(records))
+            if group > 0:
+                yield _expand(value[CHECKSUM_BYTES + (4 + 4 + 8 if group == 1 else 32 + 32 + 4 + 64):])
+
+# Batches and executions of all segments whose keys are in the ledger's file, also in its unused pages.
+def _archived(path):
+    ledger = b"".join(_written_parts(f"{path}/../ledger/data.mdb"))
+    for name in os.listdir(path):
+        if found := re.search(re.escape(struct.pack("<I", len(name)) + name.encode()), ledger):
+            yield from _decrypted(open(f"{path}/{name}", "rb").read(), io.BytesIO(ledger[found.end():]))
+
 def _contents(directory):
     for path in glob.glob("**", root_dir=directory, recursive=True, include_hidden=True):
         full = os.path.join(directory, path)
@@ -55,6 +79,8 @@ def _contents(directory):
                 yield path, b"".join(content[at + 16:at + 512] for at in range(0, len(content), 512))
         elif path in ("data/batches", "data/ledger"):
             yield from ((f"decompressed {path}", each) for each in _decompressed(full))
+        elif path == "data/archive":
+            yield from ((f"decrypted {path}", each) for each in _archived(full))
 
 def _forms(text, notation="text"):
     raw = bytes.fromhex(text) if notation == "hex" else text.encode()

@@ -32,6 +32,7 @@ caf::behavior worker_behavior(introspector::inspected_actor<worker_state>* self,
   state.queue = &pool.queue;
   state.number = number;
   node::prepare(self);
+  storage::allow_archive_reads();
   std::ignore = ::nice(workloads[kind].niceness); // on Linux, only for this thread
   pool.workers[number].set(self->address());
   self->send(self, work_atom::value);

@@ -168,15 +168,19 @@ void node_api::hand_over(const requester& caller, const waiting_client_ptr& clie
   client->until = wait.until;
   client->deadline = std::chrono::steady_clock::now() + wait.timeout;
   client->is_ordered = wait.is_ordered;
-  client->find_executed(node.ledger, false, [&](std::size_t index, const receipt& executed) {
-    client->keep(index, executed, limits.submissions.event_bytes);
-  });
-  client->done = [this, done, caller,
+  bool has_earlier_events = false; // completing such a receipt can need the archive
+  const auto searched = client->find_executed(
+      node.ledger, false, [&](std::size_t index, const receipt& executed) {
+        client->keep(index, executed, limits.submissions.event_bytes);
+        has_earlier_events = has_earlier_events || !executed.events.empty();
+      });
+  if (!searched) return done(searched.error());
+  client->done = [this, done, caller, has_earlier_events,
                   author = client->author](result<submission_result> finished) {
     if (!finished) return done(std::move(finished));
     const bool is_long = finished->operations.size() > max_quick_operations
                          || finished->event_bytes > max_quick_bytes
-                         || !finished->repeated.empty();
+                         || !finished->repeated.empty() || has_earlier_events;
     const auto answer = [this, done, caller, author,
                          moved = std::make_shared<submission_result>(std::move(*finished))] {
       done.guard([&] {
@@ -215,6 +219,7 @@ void node_api::complete_receipts(const account_id& author, submission_result& re
     if (!erased_through) erased_through = node.ledger.unreadable_through();
     if (*erased_through && **erased_through < executed.height) continue;
     const auto stored = node.ledger.receipt(executed.id, author);
+    if (!stored && storage::is_archived(stored.error())) throw request_failure{stored.error()};
     if (!stored || stored->events_erased) erase_events(executed);
     if (stored && has_concealed_result(stored->events)) conceal_result(executed.events);
   }

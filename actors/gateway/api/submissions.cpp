@@ -77,7 +77,7 @@ void waiting_client::keep(std::size_t index, const receipt& executed,
     result.event_bytes += each.name.size() + encode(each.fields).size();
 }
 
-void waiting_client::find_executed(
+result<void> waiting_client::find_executed(
     const storage::ledger& ledger, bool all,
     const std::function<void(std::size_t, const receipt&)>& found) const {
   std::vector<std::size_t> indexes;
@@ -87,13 +87,23 @@ void waiting_client::find_executed(
     indexes.push_back(i);
     ids.push_back(*result.operations[i].id);
   }
-  if (ids.empty()) return;
+  if (ids.empty()) return {};
   const auto known = ledger.executed(author, ids);
-  if (!known) return; // the executor checks again
+  if (!known) return {}; // the executor checks again
+  const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(10);
   for (std::size_t i = 0; i < ids.size(); ++i) {
     if (!(*known)[i]) continue;
-    if (const auto executed = ledger.receipt(ids[i], author)) found(indexes[i], *executed);
+    const auto executed = ledger.receipt(ids[i], author);
+    if (!executed && storage::is_archived(executed.error())) return executed.error();
+    if (!executed) continue;
+    if (std::chrono::steady_clock::now() > end
+        && executed->height <= ledger.archived_through().value())
+      return make_error(
+          errc::too_large,
+          "this request repeats too many archived operations; send fewer at once");
+    found(indexes[i], *executed);
   }
+  return {};
 }
 
 void submissions::recent_operations::add(const waiting_client& client, std::size_t index) {

@@ -167,8 +167,8 @@ private:
       if (!each.height || !each.link.up) continue;
       each.lag = std::max<std::int64_t>(highest_ - *each.height, 0);
       if (each.lag == 0 || each.link.node == node_.name) continue;
-      const auto next = node_.ledger.block(static_cast<block_height>(*each.height) + 1);
-      if (!next || now_ms_ - next->block->content.time_ms < recent_ms) each.lag = 0;
+      const auto next_ms = node_.ledger.time_of(static_cast<block_height>(*each.height) + 1);
+      if (!next_ms || now_ms_ - *next_ms < recent_ms) each.lag = 0;
     }
   }
 

@@ -10,6 +10,7 @@ namespace tallymesh::gateway {
 
 constexpr std::size_t max_kept = 12;
 constexpr std::chrono::seconds keep_for{10};
+constexpr std::chrono::milliseconds max_archive_wait{200};
 constexpr std::size_t max_blocks_read = 200;
 
 /// Applies the erasures that a block orders to the block itself, as the ledger does when it
@@ -92,20 +93,25 @@ result<event_place> event_source::begin(const std::string& after) const {
 
 result<std::vector<chain_event>> event_source::read(const requester& subscriber,
                                                     const event_filter& filter, event_place& at,
-                                                    std::size_t max_bytes) const {
+                                                    std::size_t max_bytes) const try {
   auto account = principal_named(node_.rules()->mesh(), node_.name, subscriber.full_name());
   if (!account.barred.empty()) return make_error(errc::forbidden, account.barred);
   TALLYMESH_TRY(const auto head, node_.ledger.head());
   const query_context context(node_, subscriber.with_rights(std::move(account)), max_bytes);
+  const auto deadline = std::chrono::steady_clock::now() + max_archive_wait;
+  TALLYMESH_TRY(const auto archived, node_.ledger.archived_through());
   event_list out;
   event_reader reader(context, filter, out);
   for (std::size_t blocks = 0; at.height <= head.height && blocks < max_blocks_read; ++blocks) {
     TALLYMESH_TRY(const auto next, block(at.height));
     if (!reader.read(*next, at)) break;
     at = {next->height + 1, 0};
+    if (at.height <= archived && std::chrono::steady_clock::now() > deadline) break;
   }
   if (reader.failure() && out.events.empty()) return *reader.failure();
   return std::move(out.events);
+} catch (const request_failure& failure) {
+  return failure.cause;
 }
 
 } // namespace tallymesh::gateway

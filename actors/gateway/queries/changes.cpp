@@ -168,6 +168,8 @@ result<change_page> row_history(const query_context& context, const row_name& na
   TALLYMESH_TRY(auto next, collector.start());
   contracts::visible_rows visible(context.rights, *table);
   if (!visible.may_have(key)) return no_such_row(*table);
+  // Each change can take a request to the archive.
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(5);
   std::size_t skipped = 0;
   do {
     const auto read = context.node.ledger.history(name.table, key, next, 1);
@@ -181,7 +183,9 @@ result<change_page> row_history(const query_context& context, const row_name& na
       continue;
     }
     // Checked only here, so that `next` does not reveal earlier rows of other authors.
-    if (collector.is_full()) break;
+    if (collector.is_full()
+        || (!collector.is_empty() && std::chrono::steady_clock::now() > deadline))
+      break;
     const auto &before = entry.change.before, &after = entry.change.after;
     TALLYMESH_CHECK(collector.add(visible, entry,
                                   (before ? before->size() : 0) + (after ? after->size() : 0)));

@@ -132,6 +132,8 @@ std::optional<change_place> query_context::creation_of(const contracts::table& d
                                                        bytes_view key,
                                                        block_height height) const {
   const auto stored = node.ledger.row_at(declared.full_name, key, height);
+  // Otherwise an answer would silently lack the row.
+  if (!stored && storage::is_archived(stored.error())) throw request_failure{stored.error()};
   return stored ? std::optional(stored->created) : std::nullopt;
 }
 

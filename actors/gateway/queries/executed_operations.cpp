@@ -7,6 +7,11 @@
 
 namespace tallymesh::gateway {
 
+static batch_ptr unreadable_batch(const error& cause) {
+  if (storage::is_archived(cause)) throw request_failure{cause};
+  return nullptr;
+}
+
 const operation* executed_operations::find(const receipt& executed) {
   auto& [batch, positions] = last_[executed.lane];
   if (!batch || batch->content.seq != executed.seq) {
@@ -26,7 +31,7 @@ const operation* executed_operations::find(const receipt& executed) {
 batch_ptr executed_operations::read_batch(const receipt& executed, const batch_ptr& last) {
   if (node_.batches == nullptr || read_bytes_ >= max_bytes_) return nullptr;
   const auto stored = node_.ledger.block(executed.height);
-  if (!stored) return nullptr;
+  if (!stored) return unreadable_batch(stored.error());
   const auto tip = std::ranges::find(stored->full_cut, executed.lane, &lane_tip::lane);
   if (tip == stored->full_cut.end()) return nullptr;
   // A lane can fork, so only the path from the block's cut identifies the batch.
@@ -35,7 +40,7 @@ batch_ptr executed_operations::read_batch(const receipt& executed, const batch_p
     start = {executed.lane, last->content.seq - 1, last->content.parent};
   const auto path = node_.batches->descend(start, executed.seq - 1, max_bytes_ - read_bytes_,
                                            SIZE_MAX, storage::batch_store::contents::sealed);
-  if (!path) return nullptr;
+  if (!path) return unreadable_batch(path.error());
   for (const auto& each : *path)
     read_bytes_ += each->body.size();
   if (path->back()->content.seq != executed.seq) return nullptr;

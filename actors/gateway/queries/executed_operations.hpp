@@ -16,6 +16,7 @@ public:
       : node_(node), max_bytes_(max_bytes) {}
 
   /// Valid until the next call. Null if it cannot be read, or after `max_bytes` of batches.
+  /// Throws request_failure if the archive fails.
   const operation* find(const receipt& executed);
 
 private:

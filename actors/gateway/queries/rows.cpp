@@ -84,9 +84,8 @@ result<std::vector<table_summary>> list_tables(const query_context& context) {
 
 result<row_change> attribute(const query_context& context, change_place place) {
   TALLYMESH_TRY(const auto values, context.node.ledger.authorship_of(place));
-  TALLYMESH_TRY(const auto stored, context.node.ledger.block(values.place.height));
-  return row_change{place, stored.block->content.time_ms,
-                    account_name(context.mesh(), values.author)};
+  TALLYMESH_TRY(const auto time_ms, context.node.ledger.time_of(values.place.height));
+  return row_change{place, time_ms, account_name(context.mesh(), values.author)};
 }
 
 result<visible_row> get_row(const query_context& context, const row_name& name,

@@ -182,9 +182,11 @@ result<response> get_metrics(const call& handled) {
   out.gauge("ready", now.ready ? 1 : 0, "1 if the node accepts operations.");
   out.gauge("waiting_operations", counters.waiting_operations,
             "Operations for which clients wait at this gateway.");
+  std::string_view family;
   for (const auto& each : now.counters) {
-    out.family(each.name, each.is_gauge ? "gauge" : "counter", each.help);
-    out.sample(each.name, std::to_string(each.amount));
+    if (std::exchange(family, each.name) != each.name)
+      out.family(each.name, each.is_gauge ? "gauge" : "counter", each.help);
+    out.sample(each.name, std::to_string(each.amount), each.labels);
   }
   out.family("operations_total", "counter", "Operations executed since the start, by result.");
   for (std::size_t i = 0; i < now.operations_by_outcome.size(); ++i)

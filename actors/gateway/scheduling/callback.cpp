@@ -7,6 +7,8 @@ namespace tallymesh::gateway {
 error report_exception() {
   try {
     throw;
+  } catch (const request_failure& failure) {
+    return failure.cause;
   } catch (const std::exception& failure) {
     spdlog::error("gateway: a request failed: {}", failure.what());
   } catch (...) {

@@ -12,6 +12,11 @@
 
 namespace tallymesh::gateway {
 
+/// Ends a request with this error, from a function that cannot return one.
+struct request_failure {
+  error cause;
+};
+
 /// Logs the exception that is being handled, and returns what the client is told of it.
 error report_exception();
 

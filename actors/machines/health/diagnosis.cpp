@@ -13,7 +13,8 @@ namespace {
 constexpr std::int64_t stuck_us =
     2'000'000; ///< time in one handler, or waiting, that counts as a problem
 constexpr std::int64_t little_room =
-    256'000'000;                               ///< free bytes on the disk that cause a warning
+    256'000'000; ///< free bytes on the disk that cause a warning
+constexpr std::int64_t disk_warning_days = 30, disk_alarm_days = 7, max_backup_days = 7;
 constexpr std::int64_t max_silence_ms = 5000;  ///< idle nodes report every second
 constexpr std::int64_t max_queued_ms = 15'000; ///< far more than the wait for a batch
 constexpr std::int64_t heavy_gas_per_second = 20'000'000, heavy_bytes_per_second = 1'000'000;
@@ -153,6 +154,8 @@ private:
     if (now.rows > 0) add(weight::note, x.name, "erasure_rows", {{"rows", now.rows}});
     if (!now.lack_of_space.empty())
       add(weight::harms, x.name, "erasure_lacks_space", {{"reason", now.lack_of_space}});
+    else if (now.awaits_archive)
+      add(weight::note, x.name, "erasure_awaits_archive", {});
     else if (now.awaits_backup)
       add(weight::note, x.name, "erasure_awaits_backup", {});
     else if (now.is_rewriting)
@@ -321,6 +324,22 @@ private:
     if (room >= 0 && room < little_room)
       add(weight::harms, x.name, "disk_low",
           {{"megabytes", room / 1'000'000}, {"directory", disk.directory}});
+    else if (const auto days = disk.days_until(0); days < disk_warning_days)
+      add(days < disk_alarm_days ? weight::harms : weight::note, x.name, "disk_fills",
+          {{"days", days}, {"megabytes", disk.bytes_per_day.value_or(0) / 1'000'000}});
+    else if (disk.days_until_no_rewrite() < disk_warning_days && !x.tree.erasure.is_rewriting)
+      add(weight::note, x.name, "disk_tight",
+          {{"megabytes", disk.rewrite_bytes() / 1'000'000}, {"free", room / 1'000'000}});
+    if (const auto days =
+            (x.ledger.now_ms - disk.last_backup_ms.value_or(x.ledger.now_ms)) / 86'400'000;
+        days > max_backup_days)
+      add(weight::note, x.name, "backup_old", {{"days", days}});
+    const auto& archive = x.ledger.archive;
+    if (archive.damaged > 0)
+      add(weight::harms, x.name, "archive_damaged",
+          {{"segments", archive.damaged}, {"name", archive.first_damaged}});
+    if (!archive.problem.empty())
+      add(weight::harms, x.name, "archive_failing", {{"reason", archive.problem}});
   }
 
   void look_at_mempool(const node_facts& x) {

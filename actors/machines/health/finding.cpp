@@ -19,6 +19,8 @@ constexpr std::string_view renew_it = "replace gateway.tls_certificate and send 
 constexpr std::string_view raise_it =
     "see `tally node usage`; a quorum can raise it with `tally node budget`";
 
+constexpr std::string_view make_room =
+    "enlarge the disk, or move the history with `archive.url` and `archive.live_days`";
 constexpr std::string_view ask_sync = "run `tally sync status` with its file";
 
 constexpr wording wordings[] = {
@@ -64,6 +66,19 @@ constexpr wording wordings[] = {
     {"core_restarted", "its core actors were restarted {times}; last reason: {reason}"},
     {"disk_low", "its disk has only {megabytes} MB left at {directory}",
      "free disk space; the node stops when the disk is full"},
+    {"disk_fills", "its disk fills up with {megabytes} MB a day (days left: {days})",
+     make_room},
+    {"disk_tight",
+     "may soon lack room for an erasure, which needs {megabytes} MB; {free} MB are free",
+     make_room},
+    {"backup_old", "its last backup is {days} days old", "run `tally backup create`"},
+    {"archive_failing", "cannot use its archive: {reason}",
+     "old reads and erasures need it; the node continues by itself when it is repaired"},
+    {"archive_damaged", "its archive has damaged or missing segments: {segments}, first {name}",
+     "copy them from a backup; or stop the node, move its data directory away and start it "
+     "again"},
+    {"erasure_awaits_archive",
+     "is removing erased data from its archive, unless a backup runs"},
     {"erasure_rows", "is erasing the history of rows: {rows} left"},
     {"erasure_waits", "collects erasures for the next rewrite of its files",
      "it confirms them afterwards; `erasure.rewrite_interval_ms` sets the pause"},

@@ -146,6 +146,9 @@ caf::message_handler common_messages(Self* self, MakeMachine make_machine, Flush
       [=](frame_atom, node_index sender, const shared_frame& frame) {
         receive_frame(self, sender, frame);
       },
+      [=](archive_answer& answer) {
+        self->state.peers.send(self, answer.peer, std::move(answer.content));
+      },
       [=](paced_atom, node_index peer) { read_frames(self, peer); },
       [=](up_atom, node_index peer, const caf::actor& handle) {
         self->state.peers.up(peer, handle);

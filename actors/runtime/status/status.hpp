@@ -23,6 +23,7 @@ struct named_counter {
   std::string help; ///< one line
   bool is_gauge = false;
   std::uint64_t amount = 0;
+  std::string labels{}; ///< such as store="ledger". Those with one name must be neighbours
 };
 
 using outcome_counts = std::array<std::uint64_t, static_cast<std::size_t>(last_outcome) + 1>;

@@ -102,11 +102,11 @@ BOOST_AUTO_TEST_CASE(only_topics_that_change_something_need_the_control_role) {
 
 BOOST_AUTO_TEST_CASE(the_keys_of_a_report_are_the_names_of_its_members) {
   const disk_report disk{.directory = "/data", .free_bytes = 5, .votes_bytes = 7};
-  const value_map expected{{"batches_bytes", std::int64_t{0}},
-                           {"directory", "/data"},
-                           {"free_bytes", std::int64_t{5}},
-                           {"ledger_bytes", std::int64_t{0}},
-                           {"votes_bytes", std::int64_t{7}}};
+  const value_map expected{
+      {"archive_bytes", std::int64_t{0}}, {"audit_bytes", std::int64_t{0}},
+      {"batches_bytes", std::int64_t{0}}, {"directory", "/data"},
+      {"free_bytes", std::int64_t{5}},    {"ledger_bytes", std::int64_t{0}},
+      {"votes_bytes", std::int64_t{7}}};
   BOOST_TEST((to_map(disk) == expected));
   BOOST_TEST((from_map<disk_report>(expected).free_bytes == 5));
   BOOST_TEST(!from_map<disk_report>(expected).total_bytes.has_value());

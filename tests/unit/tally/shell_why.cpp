@@ -1,6 +1,7 @@
 // The diagnosis of the shell: which node prevents progress, and why. Also parsing of command
 // lines and fitting of tables.
 #include "actors/machines/health/diagnosis.hpp"
+#include "actors/machines/health/disk_trend.hpp"
 #include "tools/admin/shell/screen.hpp"
 #include "tools/admin/shell/session.hpp"
 
@@ -288,6 +289,34 @@ BOOST_AUTO_TEST_CASE(low_disk_space_is_reported) {
   auto mesh = good_mesh();
   mesh[3].ledger.disk = {.directory = "/data", .free_bytes = 12'000'000};
   BOOST_TEST(reports(diagnose(mesh, true, {}), "service", "only 12 MB left at /data"));
+}
+
+BOOST_AUTO_TEST_CASE(a_growing_disk_is_reported_weeks_before_erasures_and_writes_fail) {
+  constexpr std::int64_t gigabyte = 1'000'000'000;
+  auto mesh = good_mesh();
+  auto& disk = mesh[3].ledger.disk;
+  tallymesh::health::disk_trend trend;
+  std::int64_t hours = 0;
+  const auto after_day = [&](std::int64_t day) {
+    for (; hours <= 24 * day; ++hours) {
+      disk.ledger_bytes = hours / 24 * gigabyte; // one file a day
+      trend.add(hours * trend.hour_ms, disk.ledger_bytes);
+      disk.bytes_per_day = trend.bytes_per_day(hours * trend.hour_ms, disk.ledger_bytes);
+    }
+    disk.free_bytes = 200 * gigabyte - disk.ledger_bytes;
+    return diagnose(mesh, true, {});
+  };
+  BOOST_TEST(after_day(60).findings.empty());
+  BOOST_TEST(reports(after_day(75), "service", "may soon lack room for an erasure"));
+  BOOST_TEST(reports(after_day(175), "service", "1000 MB a day (days left: 25)"));
+  BOOST_TEST(!after_day(195).healthy);
+}
+
+BOOST_AUTO_TEST_CASE(an_old_backup_is_reported) {
+  auto mesh = good_mesh();
+  mesh[3].ledger.disk.last_backup_ms = 1000;
+  mesh[3].ledger.now_ms = 1000 + 9 * 86'400'000;
+  BOOST_TEST(reports(diagnose(mesh, true, {}), "service", "backup is 9 days old"));
 }
 
 BOOST_AUTO_TEST_CASE(waiting_work_is_reported_with_the_leader_and_the_missing_item) {

@@ -49,8 +49,9 @@ result<node_files> files_of(const locations& at, const std::string& node,
   const auto& node_config = out.config;
   out.needed.insert({node_config.link_key_file, node_config.gateway.tokens_file,
                      node_config.gateway.tls_certificate, node_config.gateway.tls_key,
-                     node_config.login.oidc.client_secret_file,
-                     node_config.login.oidc.ca_file});
+                     node_config.login.oidc.client_secret_file, node_config.login.oidc.ca_file,
+                     node_config.archive.place.credentials_file,
+                     node_config.archive.place.ca_file});
   out.needed.erase(fs::path());
   out.vote_key_mark = node_config.starts_file();
   out.data = !at.data.empty() ? at.data
@@ -88,7 +89,8 @@ static result<bool> has_stores(const node_files& node) {
 }
 
 static result<void> copy_files(const locations& at, const node_files& node, const fs::path& to,
-                               const recipient_key& recipient, manifest& out) {
+                               const recipient_key& recipient, bool with_archive,
+                               manifest& out) {
   progress bar("MiB copied", 0);
   std::uint64_t done = 0;
   const auto advance = [&](std::size_t more) { bar.update((done += more) >> 20); };
@@ -111,7 +113,10 @@ static result<void> copy_files(const locations& at, const node_files& node, cons
   const auto add_data = [&](const fs::path& name, std::istream& content) {
     return add("data" / name, content);
   };
-  TALLYMESH_TRY(out.height, storage::take_snapshot(node.data, add_data));
+  TALLYMESH_TRY(out.height,
+                storage::take_snapshot(node.data, add_data,
+                                       with_archive ? std::optional(node.config.archive.place)
+                                                    : std::nullopt));
   // Last, so that the audit log has all that the ledger anchors.
   TALLYMESH_TRY(const auto audit_files, audit::list_files(node.data / "audit"));
   for (const auto& file : audit_files)
@@ -138,7 +143,7 @@ static result<file_descriptor> claim_directory(const fs::path& directory) {
 }
 
 result<manifest> create(const locations& at, const std::string& node,
-                        const recipient_key& recipient) {
+                        const recipient_key& recipient, bool with_archive) {
   using namespace std::chrono;
   TALLYMESH_TRY(const auto files, files_of(at, node, configs::read_file));
   if (fs::exists(at.backup))
@@ -148,11 +153,14 @@ result<manifest> create(const locations& at, const std::string& node,
   const work_directory work{unfinished};
   manifest manifest{node, files.config.mesh.chain.hex()};
   manifest.created_ms = wall_clock_ms();
-  TALLYMESH_CHECK(copy_files(at, files, work.path, recipient, manifest));
+  TALLYMESH_CHECK(copy_files(at, files, work.path, recipient, with_archive, manifest));
   TALLYMESH_CHECK(sync_file_system(work.path));
   TALLYMESH_CHECK(write_manifest(work.path, manifest, recipient));
   fs::rename(work.path, at.backup);
   TALLYMESH_CHECK(sync_file_system(at.backup));
+  if (fs::exists(files.data / "ledger")) // only for metrics, so a full disk is no error
+    std::ignore = configs::replace_file(files.data / storage::last_backup_name,
+                                        std::to_string(manifest.created_ms) + "\n");
   return manifest;
 }
 

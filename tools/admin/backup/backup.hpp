@@ -20,7 +20,7 @@ struct locations {
 };
 
 result<manifest> create(const locations& at, const std::string& node,
-                        const recipient_key& recipient);
+                        const recipient_key& recipient, bool with_archive);
 /// Checks all files against the manifest.
 result<manifest> verify(const fs::path& directory, const decryption_key& key);
 

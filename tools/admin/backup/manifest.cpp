@@ -156,10 +156,10 @@ result<checksum> checksum_of(const fs::path& file, const fs::path& copy,
 }
 
 result<std::string> read_small_file(const fs::path& file, const decryption_key& key) {
-  if (!key) return configs::read_file(file);
+  constexpr std::size_t max_bytes = 256 << 20; // a manifest lists each segment of the archive
+  if (!key) return configs::read_bounded(file, max_bytes);
   // With room for what encryption adds.
-  TALLYMESH_TRY(const auto encrypted,
-                configs::read_bounded(file, configs::max_config_bytes + 1024));
+  TALLYMESH_TRY(const auto encrypted, configs::read_bounded(file, max_bytes));
   std::istringstream in(encrypted);
   std::string text;
   TALLYMESH_CHECK(decrypt(in, printable(file.string()), *key, [&](bytes_view piece) {

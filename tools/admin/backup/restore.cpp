@@ -173,7 +173,8 @@ private:
       if (fs::exists(work / "data" / name)) fs::rename(work / "data" / name, node_.data / name);
     };
     TALLYMESH_CHECK(sync_file_system(work));
-    move_data("batches"); // a ledger is never without its batches
+    move_data("archive"); // a ledger is never without its segments and batches
+    move_data("batches");
     move_data("ledger");
     move_data("audit");
     for (const auto* each : small_data_files)

@@ -16,7 +16,7 @@ struct backup_options {
   std::string directory, mesh = "./mesh", node, data;
   /// Optional, so that an empty value is an error instead of an unencrypted backup.
   std::optional<std::string> encrypt_to, decrypt_with;
-  bool check = false;
+  bool check = false, without_archive = false;
 
   void declare(command& to) {
     to.argument("directory", directory, "Directory of the backup");
@@ -93,7 +93,8 @@ exit_code run_backup(const invocation& args, const backup_options& options) {
     if (!read) return report(read.error());
     recipient = *read;
   }
-  const auto manifest = backup::create(options.locations(), *node, recipient);
+  const auto manifest =
+      backup::create(options.locations(), *node, recipient, !options.without_archive);
   if (!manifest) return report(manifest.error());
   return print_backup(args, "Created", *manifest, recipient.has_value(),
                       what_it_reveals(options, recipient));
@@ -138,6 +139,8 @@ void add_backup(command& program) {
   create.option("--node", options->node, "Node to back up, if the mesh directory has several");
   create.option("--encrypt-to", options->encrypt_to,
                 "Encrypt the backup to this public key, made by `tally account key`");
+  create.flag("--without-archive", options->without_archive,
+              "Leave out the old history; a restore then needs its files as they are now");
   create.on_run([options](const invocation& args) { return run_backup(args, *options); });
 
   auto& restore =

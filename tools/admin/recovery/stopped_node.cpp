@@ -24,8 +24,11 @@ result<stopped_node> stopped_node::open(configs::node_config config) {
   const auto data = config.data_directory;
   const auto domain = config.mesh.domain();
   stopped_node out(std::move(config), std::move(link_key));
-  TALLYMESH_TRY(out.ledger_, storage::ledger::open(data / "ledger", domain));
-  TALLYMESH_TRY(out.batches_, storage::batch_store::open(data / "batches", domain));
+  storage::allow_archive_reads();
+  TALLYMESH_TRY(out.ledger_,
+                storage::ledger::open(data / "ledger", domain, out.config_.archive.place));
+  TALLYMESH_TRY(out.batches_,
+                storage::batch_store::open(data / "batches", domain, out.ledger_.get()));
   TALLYMESH_TRY(out.head_, out.ledger_->head());
   TALLYMESH_TRY(out.handovers_, out.ledger_->handovers());
   return out;
@@ -206,10 +209,11 @@ result<void> stopped_node::check(const recovery::computed_plan& computed,
   if (must_rewind) { // S30.7
     TALLYMESH_TRY(const auto loss,
                   describe_loss(std::min(plan.block->content.height, head_.height)));
-    const std::string to_keep =
-        is_voter() ? "run `tally node recover prepare` here"
-                   : "copy `ledger` and `batches` from its data directory to a stopped voter, "
-                     "run `tally node recover prepare --again` there";
+    const std::string to_keep = is_voter() ? "run `tally node recover prepare` here"
+                                           : "copy `ledger`, `batches` and `archive` from its "
+                                             "data directory to a stopped voter, with the "
+                                             "files at its archive.url in `archive`, "
+                                             "run `tally node recover prepare --again` there";
     return make_error(
         errc::conflict,
         config_.node + " has blocks that this plan would lose: " + loss

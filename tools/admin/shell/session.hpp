@@ -22,7 +22,8 @@ struct shell_session {
   std::set<std::string> actors = {
       "node",        "consensus", "mempool",    "contract_executor", "ledger_writer",
       "switchboard", "gateway",   "peer_links", "maintenance",       "introspector",
-      "resolver",    "jobs",      "audit"}; ///< known actors, for completion
+      "resolver",    "jobs",      "audit",      "archiver",          "archive_server",
+      "disk_monitor"}; ///< known actors, for completion
 
   std::set<node_index> without_vote = {};
   bool has_found_problems = false; ///< `why` has; decides the exit code

@@ -551,6 +551,8 @@ bool show_mempool(shell_session& session, const words&) {
 bool show_ledger(shell_session& session, const words&) {
   return ask_chosen<ledger_report>(session, {}, [&](node_index, const ledger_report& report) {
     const auto& disk = report.disk;
+    const auto& archive = report.archive;
+    const auto days = disk.days_until(0);
     const auto time = report.time_ms;
     print_facts(
         {{"height",
@@ -561,7 +563,23 @@ bool show_ledger(shell_session& session, const words&) {
          {"execution", report.execution},
          {"stores", "ledger " + bytes_text(disk.ledger_bytes) + ", batches "
                         + bytes_text(disk.batches_bytes) + ", votes "
-                        + bytes_text(disk.votes_bytes)},
+                        + bytes_text(disk.votes_bytes) + ", archive "
+                        + bytes_text(disk.archive_bytes) + ", audit "
+                        + bytes_text(disk.audit_bytes)},
+         {"archive", archive.segments == 0
+                         ? "empty"
+                         : "up to height " + count_text(archive.height) + ", "
+                               + bytes_text(archive.size_bytes)
+                               + " (segments: " + count_text(archive.segments) + ")"},
+         {"backup",
+          disk.last_backup_ms
+              ? duration_text(milliseconds(report.now_ms - *disk.last_backup_ms)) + " ago"
+              : "none"},
+         {"growth",
+          !disk.bytes_per_day
+              ? "not known in the first hour"
+              : bytes_text(*disk.bytes_per_day) + " a day"
+                    + (days < disk.max_days ? " (days left: " + count_text(days) + ")" : "")},
          {"disk", bytes_text(disk.free_bytes.value_or(0)) + " free of "
                       + bytes_text(disk.total_bytes.value_or(0)) + " at " + disk.directory}});
     std::vector<std::vector<cell>> lines;

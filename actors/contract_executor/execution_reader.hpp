@@ -1,0 +1,22 @@
+// Reads results for peers that cannot execute a block because arguments in it were erased
+// (S17.5). It keeps the last one, because peers fetch it in parts. One thread.
+#pragma once
+
+#include "actors/machines/contract_executor/execution_fetch.hpp"
+#include "storage/ledger/ledger.hpp"
+
+namespace tallymesh::contract_executor {
+
+class execution_reader {
+public:
+  /// Can take long. Errors: those of the ledger, except not_found.
+  result<fetched_execution> read(const storage::ledger& ledger, const fetch_execution& request);
+
+private:
+  block_height height_ = 0;
+  digest execution_;
+  std::uint32_t erased_ = 0;
+  bytes encoded_;
+};
+
+} // namespace tallymesh::contract_executor

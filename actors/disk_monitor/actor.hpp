@@ -1,0 +1,12 @@
+// The actor `disk_monitor`: measures the data directory every two seconds, for metrics and
+// `why`. It keeps the hourly sizes of a week in the file `disk_trend`. It has a thread of its
+// own.
+#pragma once
+
+#include "actors/runtime/wiring.hpp"
+
+namespace tallymesh::disk_monitor {
+
+caf::actor spawn_disk_monitor(caf::actor_system& system, node::context_ptr context);
+
+} // namespace tallymesh::disk_monitor

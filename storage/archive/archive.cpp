@@ -1,0 +1,163 @@
+#include "storage/archive/archive.hpp"
+
+#include "storage/ledger/ledger.hpp"
+
+#include <algorithm>
+#include <fcntl.h>
+#include <sys/file.h>
+
+namespace tallymesh::storage {
+
+namespace {
+
+constexpr std::size_t max_cache_bytes = 32 << 20, max_cached_chunks = 256;
+constexpr std::size_t max_page_chunk_bytes = 16 << 20, max_page_chunks = 32;
+/// The archiver ends an outage earlier, unless it is switched off.
+constexpr std::chrono::seconds max_outage{60};
+constexpr const char* archived_reason = "archived";
+
+thread_local bool may_read_archive = false;
+
+[[noreturn]] void fail_archived(const segment& entry, const std::string& why) {
+  throw failure{{errc::unavailable,
+                 "heights " + std::to_string(entry.first) + " to " + std::to_string(entry.last)
+                     + " are in this node's archive, " + why + "; use another node",
+                 archived_reason}};
+}
+
+} // namespace
+
+void allow_archive_reads() { may_read_archive = true; }
+bool is_archived(const error& failed) { return failed.reason == archived_reason; }
+
+archive::archive(const std::filesystem::path& ledger_directory, objects::location elsewhere)
+    : directory(absolute(ledger_directory).parent_path() / "archive"),
+      location(std::move(elsewhere)), local(or_fail(objects::open_object_store({directory}))),
+      remote(location.url.empty() ? nullptr : or_fail(objects::open_object_store(location))),
+      lock_file_(ledger_directory / "archive.lock") {}
+
+bytes archive::read_part(const segment& entry, std::uint64_t offset, std::uint64_t size) {
+  auto part = local->get_range(entry.name, offset, size);
+  if (!part && part.error().code == errc::not_found && remote) {
+    if (const auto cause = outage()) throw failure{*cause};
+    part = remote->get_range(entry.name, offset, size);
+    if (!part && part.error().code == errc::unavailable) set_outage(part.error());
+  }
+  if (!part && part.error().code == errc::not_found)
+    fail(errc::damaged, "the segment " + entry.name + " is missing");
+  return or_fail(std::move(part));
+}
+
+bytes archive::download(const segment& entry) {
+  return read_part(entry, 0, entry.size_bytes());
+}
+
+result<chunk_ptr> archive::load(const segment& entry, std::size_t number) {
+  return environment::guarded([&] {
+    const auto& chunk = entry.chunks[number];
+    auto records = std::make_shared<const segment_records>(
+        decrypt_chunk(entry, number, read_part(entry, chunk.offset, chunk.size_bytes)));
+    const std::lock_guard lock(mutex_);
+    for (cache_bytes_ += chunk.size_bytes;
+         !cache_.empty()
+         && (cache_bytes_ > max_cache_bytes || cache_.size() >= max_cached_chunks);
+         cache_.pop_back())
+      cache_bytes_ -= cache_.back().size_bytes;
+    cache_.push_front({{entry.name, number}, records, chunk.size_bytes});
+    return records;
+  });
+}
+
+chunk_ptr archive::cached(const chunk_id& id) {
+  const std::lock_guard lock(mutex_);
+  const auto at = std::ranges::find(cache_, id, &cached_chunk::id);
+  if (at == cache_.end()) return nullptr;
+  cache_.splice(cache_.begin(), cache_, at);
+  return at->records;
+}
+
+void archive::clear_cache() {
+  const std::lock_guard lock(mutex_);
+  cache_.clear();
+  cache_bytes_ = 0;
+}
+
+std::optional<error> archive::outage() {
+  const std::lock_guard lock(mutex_);
+  return std::chrono::steady_clock::now() < outage_until_ ? outage_ : std::nullopt;
+}
+
+void archive::set_outage(std::optional<error> cause) {
+  const std::lock_guard lock(mutex_);
+  outage_ = std::move(cause);
+  outage_until_ = std::chrono::steady_clock::now() + max_outage;
+}
+
+void archive::suspect(block_height last) {
+  const std::lock_guard lock(mutex_);
+  suspects_.insert(last);
+}
+
+std::set<block_height> archive::take_suspects() {
+  const std::lock_guard lock(mutex_);
+  return std::exchange(suspects_, {});
+}
+
+file_descriptor archive::lock(int operation) const {
+  file_descriptor file(::open(lock_file_.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
+  if (file && ::flock(file.get(), operation) == 0) return file;
+  if (file && errno == EWOULDBLOCK) return {};
+  fail(errc::storage, "cannot lock " + lock_file_.string() + ": " + text_for(errno));
+}
+
+// --- archive_read
+
+std::optional<bytes_view> archive_read::find(const transaction& tx, const segment& entry,
+                                             const bytes& key) {
+  if (tx.archived == nullptr || !may_read_archive)
+    fail_archived(entry, "for which this request cannot wait");
+  const auto& records = tx.archived->chunk(entry, entry.chunk_of(key));
+  const auto at = records.find(key);
+  return at == records.end() ? std::nullopt : std::optional<bytes_view>(at->second);
+}
+
+bool archive_read::is_full(const transaction& tx) {
+  return tx.archived != nullptr
+         && (tx.archived->used_bytes_ > max_page_chunk_bytes
+             || tx.archived->used_.size() > max_page_chunks);
+}
+
+const segment_records& archive_read::chunk(const segment& entry, std::size_t number) {
+  const chunk_id id{entry.name, number};
+  auto at = chunks_.find(id);
+  if (at == chunks_.end()) {
+    const auto cached = archive_.cached(id);
+    if (!cached) {
+      missing_ = {entry, number};
+      fail_archived(entry, "which is being read");
+    }
+    at = chunks_.emplace(id, cached).first;
+  }
+  // Only now, because an erasure may have replaced the segment while it was loaded. Clients do
+  // not learn where the archive is.
+  if (!at->second) {
+    archive_.suspect(entry.last);
+    fail_archived(entry, at->second.error().code == errc::damaged
+                             ? "where they are damaged or missing"
+                             : "which cannot be read now");
+  }
+  if (used_.insert(id).second) used_bytes_ += entry.chunks[number].size_bytes;
+  return **at->second;
+}
+
+bool archive_read::load_missing() {
+  if (!missing_) return false;
+  const auto& [entry, number] = *missing_;
+  chunks_.emplace(chunk_id{entry.name, number}, archive_.load(entry, number));
+  missing_.reset();
+  used_.clear();
+  used_bytes_ = 0;
+  return true;
+}
+
+} // namespace tallymesh::storage

@@ -1,0 +1,115 @@
+// Reads the records that have moved into segments (README.md, "Reading"). Owned by the ledger.
+// Internal to storage/; any thread.
+#pragma once
+
+#include "messages/base/file_descriptor.hpp"
+#include "messages/objects/object_store.hpp"
+#include "storage/archive/segment.hpp"
+
+#include <atomic>
+#include <list>
+#include <set>
+
+namespace tallymesh::storage {
+
+/// The name of a segment, and the number of a chunk.
+using chunk_id = std::pair<std::string, std::size_t>;
+using chunk_ptr = std::shared_ptr<const segment_records>;
+
+class archive {
+public:
+  /// Segments are in `archive` beside the ledger, or `elsewhere`, if that has a URL. Touches
+  /// neither. Fails with bad_config.
+  archive(const std::filesystem::path& ledger_directory, objects::location elsewhere);
+
+  /// The whole object. Fails with damaged, or with the errors of object_store.
+  bytes download(const segment& entry);
+  /// Throws nothing. The same errors.
+  result<chunk_ptr> load(const segment& entry, std::size_t number);
+  chunk_ptr cached(const chunk_id& id); ///< null if it must be loaded
+  void clear_cache();
+
+  /// Why reads of `remote` fail without trying; none if they do not.
+  std::optional<error> outage();
+  void set_outage(std::optional<error> cause);
+  /// The last heights of segments that reads have found damaged or missing.
+  void suspect(block_height last);
+  std::set<block_height> take_suspects();
+
+  /// `flock`: shared during a backup, exclusive while records or objects move. Empty if
+  /// `operation` has LOCK_NB, and the other side holds it. Fails with storage.
+  file_descriptor lock(int operation) const;
+
+  const std::filesystem::path directory;                      ///< of `local`
+  const objects::location location;                           ///< of `remote`
+  const std::unique_ptr<objects::object_store> local, remote; ///< `remote` can be null
+
+  // The archiver writes these for erased_from_archive.
+  std::atomic<bool> is_writing = false;
+  std::atomic<block_height> erased_through = 0;
+
+private:
+  bytes read_part(const segment& entry, std::uint64_t offset, std::uint64_t size);
+
+  struct cached_chunk {
+    chunk_id id;
+    chunk_ptr records;
+    std::size_t size_bytes;
+  };
+  const std::filesystem::path lock_file_;
+  std::mutex mutex_;              // guards all below
+  std::list<cached_chunk> cache_; ///< the last used one first
+  std::size_t cache_bytes_ = 0;
+  std::optional<error> outage_;
+  std::chrono::steady_clock::time_point outage_until_;
+  std::set<block_height> suspects_;
+};
+
+/// The chunks of one read. No transaction waits for the archive: it fails when it lacks a
+/// chunk, and is repeated when that is loaded.
+class archive_read {
+public:
+  explicit archive_read(archive& source) : archive_(source) {}
+
+  /// As environment::read, but `body` can run several times.
+  template <class F>
+  auto run(const environment& ledger, const F& body) {
+    for (;;) {
+      auto found = environment::guarded([&] {
+        read_transaction tx(ledger);
+        tx.archived = this;
+        return body(tx);
+      });
+      if (found || !load_missing()) return found;
+    }
+  }
+
+  /// Valid until `run` returns. Fails with an error for which is_archived holds.
+  static std::optional<bytes_view> find(const transaction& tx, const segment& entry,
+                                        const bytes& key);
+  /// True if a page should end, because it holds many chunks in memory.
+  static bool is_full(const transaction& tx);
+
+private:
+  const segment_records& chunk(const segment& entry, std::size_t number);
+  bool load_missing();
+
+  archive& archive_;
+  std::map<chunk_id, result<chunk_ptr>> chunks_;
+  // Of the current attempt.
+  std::optional<std::pair<segment, std::size_t>> missing_;
+  std::set<chunk_id> used_;
+  std::size_t used_bytes_ = 0;
+};
+
+/// Set during ledger::look, in which no second transaction of the ledger may begin.
+inline thread_local bool is_in_ledger_view = false;
+
+/// Throws the error, as the internal functions of storage/ do.
+template <class T>
+T or_fail(result<T> outcome) {
+  if (!outcome) throw failure{outcome.error()};
+  if constexpr (!std::is_void_v<T>) return std::move(*outcome);
+}
+
+} // namespace tallymesh::storage

@@ -1,0 +1,348 @@
+#include "storage/archive/archiver.hpp"
+
+#include "storage/archive/segment_draft.hpp"
+#include "storage/ledger/ledger_records.hpp"
+
+#include <algorithm>
+#include <sys/file.h>
+
+namespace tallymesh::storage {
+
+using namespace ledger_records;
+
+namespace {
+
+constexpr std::int64_t survey_interval_ms = 86'400'000;
+constexpr std::int64_t check_interval_ms = 90 * survey_interval_ms;
+/// A damaged segment is read again after 2 s, and a further millisecond for so many bytes.
+constexpr std::int64_t recheck_ms = 2'000, rechecked_bytes_per_ms = 200;
+/// Updates wait for the end of a round of erasures, unless it has reached so many segments.
+constexpr std::size_t max_waiting_updates = 8;
+/// A segment must leave so much of the disk to the stores.
+constexpr std::uint64_t spare_disk_bytes = 64 << 20;
+
+} // namespace
+
+archiver::archiver(ledger& chain, batch_store& batches, archive_settings settings)
+    : ledger_(chain), batches_(batches), archive_(*chain.archive_),
+      settings_(std::move(settings)) {}
+
+bool archiver::work(std::int64_t now_ms) {
+  now_ms_ = now_ms;
+  problem_.clear();
+  bool has_worked = false;
+  for (const auto step : {&archiver::end_outage, &archiver::survey, &archiver::update_outdated,
+                          &archiver::remove_discarded, &archiver::add_segment,
+                          &archiver::move_local, &archiver::check_next}) {
+    const auto done = environment::guarded([&] { return (this->*step)(); });
+    archive_.is_writing = false;
+    if (!done && problem_.empty()) problem_ = done.error().context;
+    has_worked = has_worked || (done && *done);
+  }
+  return has_worked;
+}
+
+archive_status archiver::status() const {
+  archive_status out{.height = known_.empty() ? 0 : known_.rbegin()->first,
+                     .segments = known_.size(),
+                     .problem = problem_};
+  for (const auto& [last, each] : known_) {
+    out.size_bytes += each.size_bytes;
+    if (damaged_.contains(last) && out.damaged++ == 0) out.first_damaged = each.name;
+  }
+  return out;
+}
+
+segment archiver::entry_of(block_height last) const {
+  return or_fail(
+      ledger_.env_->read([&](const auto& tx) { return segment_at(tx, last).value(); }));
+}
+
+/// Before each write, so that an outage costs no more than this.
+void archiver::prepare() {
+  if (!archive_.remote) return or_fail(archive_.local->prepare());
+  if (const auto cause = archive_.outage()) throw failure{*cause};
+  if (!archive_.location.is_bucket() && known_.size() > to_move_.size()
+      && !std::filesystem::exists(archive_.location.url))
+    fail(errc::storage, archive_.location.url + " has vanished; is its file system mounted?");
+  const auto ready = archive_.remote->prepare();
+  if (!ready && ready.error().code == errc::unavailable) archive_.set_outage(ready.error());
+  or_fail(ready);
+}
+
+bool archiver::end_outage() {
+  if (!archive_.outage()) return false;
+  const auto listed = archive_.remote->list("none");
+  archive_.set_outage(listed ? std::nullopt : std::optional(listed.error()));
+  or_fail(listed);
+  return false;
+}
+
+/// Compares the catalogue with the names of the objects.
+bool archiver::survey() {
+  if (now_ms_ < next_survey_ms_) return false;
+  if (archive_.remote && !known_.empty()) prepare();
+  const auto end = or_fail(ledger_.archived_through());
+  const auto local = or_fail(archive_.local->list(""));
+  for (block_height height = 0; height < end;) {
+    const auto entry = entry_of(height + 1);
+    height = entry.last;
+    known_[height] = {entry.name, entry.size_bytes()};
+    if (entry.checked_ms == 0 || entry.checked_ms + check_interval_ms < now_ms_)
+      to_check_.insert(height);
+    if (archive_.remote && std::ranges::binary_search(local, entry.name))
+      to_move_.insert(height);
+  }
+  std::vector<std::string> remote;
+  if (archive_.remote) {
+    prepare(); // reports a wrong setting before the first segment is due
+    remote = or_fail(archive_.remote->list(""));
+  }
+  for (const auto& [last, each] : known_)
+    if (!std::ranges::binary_search(local, each.name)
+        && !std::ranges::binary_search(remote, each.name))
+      to_check_.insert(last);
+  next_survey_ms_ = now_ms_ + survey_interval_ms;
+  return false;
+}
+
+// --- writing
+
+/// Blocks up to this height have nothing that agreement or a recovery needs.
+block_height archiver::archivable_height() const {
+  return or_fail(ledger_.env_->read([&](const read_transaction& tx) -> block_height {
+    cursor at(tx, blocks);
+    for (bool more = at.last(); more; more = at.previous())
+      if (block_part{at.key().back()} == block_part::finalization) {
+        const auto height = field_reader{at.key()}.integer<block_height>();
+        return height - std::min(height, min_live_blocks);
+      }
+    return 0;
+  }));
+}
+
+bool archiver::add_segment() {
+  const auto archived = or_fail(ledger_.archived_through());
+  const auto cut_before = archived == 0 ? std::vector<lane_tip>() : entry_of(archived).cut;
+  if (measured_height_ <= archived) {
+    measured_height_ = archived;
+    measured_cut_ = cut_before;
+    measured_bytes_ = 0;
+  }
+  const auto end = archivable_height();
+  const auto nodes = or_fail(ledger_.usage()); // not older than `end`
+  for (; measured_bytes_ < settings_.segment_bytes; ++measured_height_) {
+    const auto height = measured_height_ + 1;
+    if (height > end) return false;
+    auto next = or_fail(ledger_.block(height));
+    if (next.block->content.time_ms + settings_.live_for.count() > now_ms_) return false;
+    for (const auto& node : nodes) // deferred operations need their batches and blocks
+      for (const auto& deferred : node.backlog)
+        if (deferred.tip.seq <= seq_in(next.full_cut, deferred.tip.lane)) return false;
+    const auto count = [&](const auto&, bytes_view value) {
+      measured_bytes_ += value.size();
+      return true;
+    };
+    or_fail(ledger_.env_->read([&](const read_transaction& tx) {
+      walk(tx, blocks, height_key(height), height_key(height + 1), false, count);
+    }));
+    for (const auto& tip : next.full_cut)
+      batches_.walk_live(tip.lane, seq_in(measured_cut_, tip.lane), tip.seq, count);
+    measured_cut_ = std::move(next.full_cut);
+    std::erase_if(measured_cut_, [](const lane_tip& tip) { return tip.seq == 0; });
+  }
+  const auto no_backup = archive_.lock(LOCK_EX | LOCK_NB);
+  if (!no_backup) return false;
+  write({archived + 1, measured_height_, cut_before, measured_cut_});
+  return true;
+}
+
+void archiver::upload(const std::string& name, bytes_view object) {
+  if (!archive_.location.is_bucket()) {
+    const auto directory =
+        archive_.remote ? archive_.location.url : archive_.directory.string();
+    if (std::filesystem::space(directory).available < object.size() + spare_disk_bytes)
+      fail(errc::storage, directory + " has no room for another segment");
+  }
+  auto& store = archive_.remote ? *archive_.remote : *archive_.local;
+  or_fail(store.put(name, object));
+  if (as_text(or_fail(store.get(name, object.size()))) != as_text(object))
+    fail(errc::storage, "the archive returns " + name + " with other content than it has got");
+}
+
+/// `entry` has no name if it is new.
+void archiver::write(segment entry) {
+  prepare();
+  auto& env = *ledger_.env_;
+  const auto old_name = entry.name;
+  archive_.is_writing = true;
+  segment_draft draft(env, archive_, batches_, entry,
+                      old_name.empty() ? segment_records()
+                                       : decrypt_segment(entry, verified_object(entry)),
+                      settings_.kept_table);
+  if (draft.is_changed()) {
+    const auto object = encrypt_segment(draft.records(), entry);
+    entry.checked_ms = now_ms_;
+    or_fail(env.write([&](auto& tx) { tx.put(discarded, as_bytes(entry.name), {}); }));
+    upload(entry.name, object);
+    or_fail(env.write([&](write_transaction& tx) {
+      put_segment(tx, entry);
+      tx.erase(discarded, as_bytes(entry.name));
+      if (old_name.empty()) return;
+      tx.put(discarded, as_bytes(old_name), {});
+      tx.note_erased(); // the old key
+    }));
+    known_[entry.last] = {entry.name, object.size()};
+    to_move_.erase(entry.last);
+    if (!old_name.empty()) archive_.clear_cache();
+  } else {
+    or_fail(env.sync()); // an earlier process may have ended before the entry was on disk
+  }
+  draft.prune();
+}
+
+bool archiver::remove_discarded() {
+  auto& env = *ledger_.env_;
+  const auto name = or_fail(env.read([](const read_transaction& tx) {
+    cursor at(tx, discarded);
+    return at.seek({}) ? std::string(as_text(at.key())) : std::string();
+  }));
+  if (name.empty()) return false;
+  prepare();
+  or_fail(env.sync());
+  or_fail(archive_.local->remove(name));
+  if (archive_.remote) or_fail(archive_.remote->remove(name));
+  or_fail(env.write([&](write_transaction& tx) { tx.erase(discarded, as_bytes(name)); }));
+  return problem_.empty();
+}
+
+/// After a restore, or when the archive has got another place.
+bool archiver::move_local() {
+  if (to_move_.empty()) return false;
+  prepare();
+  if (!archive_.location.is_bucket()
+      && std::filesystem::equivalent(archive_.location.url, archive_.directory)) {
+    to_move_.clear();
+    return false;
+  }
+  const auto entry = entry_of(*to_move_.begin());
+  if (!damaged_.contains(entry.last)) { // otherwise the next survey finds it again
+    upload(entry.name, verified_object(entry));
+    or_fail(archive_.local->remove(entry.name));
+  }
+  to_move_.erase(entry.last);
+  return true;
+}
+
+// --- erasing
+
+std::set<block_height> archiver::outdated_segments(const ledger& chain,
+                                                   const batch_store& batches) {
+  std::set<block_height> found;
+  const auto newest = or_fail(chain.env_->read([&](const read_transaction& tx) {
+    cursor at(tx, blocks);
+    for (block_height next = 1; at.seek(height_key(next));) {
+      const auto entry = segment_at(tx, field_reader{at.key()}.integer<block_height>());
+      if (!entry) break;
+      found.insert(entry->last);
+      next = entry->last + 1;
+    }
+    return segment_at(tx, archived_height(tx)).value_or(segment());
+  }));
+  for (const auto& tip : newest.cut)
+    for (std::uint64_t after_seq = 0;;) {
+      std::uint64_t seq = 0;
+      batches.walk_live(tip.lane, after_seq, tip.seq, [&](const lane_tip& live, bytes_view) {
+        seq = live.seq;
+        return false;
+      });
+      if (seq == 0) break;
+      const auto entry = or_fail(chain.env_->read(
+          [&](const read_transaction& tx) { return segment_with(tx, tip.lane, seq).value(); }));
+      found.insert(entry.last);
+      after_seq = seq_in(entry.cut, tip.lane);
+    }
+  return found;
+}
+
+bool archiver::update_outdated() {
+  if (to_update_.empty()) {
+    updates_cover_ =
+        or_fail(ledger_.erased_through()); // first, so the search finds its changes
+    auto outdated = outdated_segments(ledger_, batches_);
+    if (outdated.empty()) archive_.erased_through = updates_cover_;
+    const bool waits_for_round = updates_cover_ == archive_.erased_through
+                                 && outdated.size() < max_waiting_updates
+                                 && or_fail(ledger_.rows_to_erase()) > 0;
+    if (outdated.empty() || waits_for_round) return false;
+    to_update_ = std::move(outdated);
+  }
+  const auto next = std::ranges::find_if(
+      to_update_, [&](block_height each) { return !damaged_.contains(each); });
+  if (next == to_update_.end()) {
+    to_update_.clear(); // nothing is confirmed, but later erasures reach the other segments
+    return false;
+  }
+  const auto last = *next;
+  const auto no_backup = archive_.lock(LOCK_EX | LOCK_NB);
+  if (!no_backup) return false;
+  write(entry_of(last));
+  to_update_.erase(last);
+  if (to_update_.empty()) archive_.erased_through = updates_cover_;
+  return true;
+}
+
+result<block_height> archiver::erased_from_archive(const ledger& chain,
+                                                   const batch_store& batches) {
+  return environment::guarded([&] {
+    // In this order: a draft that begins later has all changes up to this height.
+    const auto height = or_fail(chain.erased_through());
+    const auto& state = *chain.archive_;
+    if (height == state.erased_through) return height;
+    return !state.is_writing && outdated_segments(chain, batches).empty()
+               ? height
+               : state.erased_through.load();
+  });
+}
+
+// --- checking
+
+void archiver::set_checked(segment entry, std::int64_t at_ms) {
+  if (std::exchange(entry.checked_ms, at_ms) != at_ms)
+    or_fail(ledger_.env_->write([&](write_transaction& tx) { put_segment(tx, entry); }));
+}
+
+/// Notes whether the segment is damaged.
+bytes archiver::verified_object(const segment& entry) {
+  std::int64_t read_bytes = 0;
+  auto object = environment::guarded([&] {
+    auto stored = archive_.download(entry);
+    read_bytes = std::ssize(stored);
+    decrypt_segment(entry, stored);
+    return stored;
+  });
+  if (object) {
+    damaged_.erase(entry.last);
+  } else if (object.error().code != errc::unavailable) {
+    damaged_.insert(entry.last);
+    next_recheck_ms_ =
+        std::max(next_recheck_ms_, now_ms_ + recheck_ms) + read_bytes / rechecked_bytes_per_ms;
+    set_checked(entry, 0);
+  }
+  return or_fail(std::move(object));
+}
+
+bool archiver::check_next() {
+  for (const auto last : archive_.take_suspects())
+    if (!damaged_.contains(last)) to_check_.insert(last);
+  if (to_check_.empty() && now_ms_ >= next_recheck_ms_) to_check_ = damaged_;
+  if (to_check_.empty()) return false;
+  const auto entry = entry_of(*to_check_.begin());
+  const auto read = environment::guarded([&] { verified_object(entry); });
+  if (read) set_checked(entry, now_ms_);
+  if (read || read.error().code != errc::unavailable) to_check_.erase(entry.last);
+  if (!read && read.error().code != errc::damaged) throw failure{read.error()};
+  return true;
+}
+
+} // namespace tallymesh::storage
