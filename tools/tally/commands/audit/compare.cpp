@@ -108,20 +108,17 @@ json::value as_json(const std::vector<node_digest>& nodes, const node_comparison
 }
 
 /// One line for each currency whose balances on this node do not add up to zero.
-std::vector<std::string> false_books(const std::string& node, client::connection& client) {
+result<std::vector<std::string>> false_books(const std::string& node,
+                                             client::connection& client) {
   std::vector<std::string> found;
-  const auto unreadable = [&](const error& why) {
-    found.push_back(node + ": cannot read the accounts: " + why.context);
-    return found;
-  };
   const auto currencies = list_table(client, "settlement.currencies", {}, 1000);
-  if (!currencies) return unreadable(currencies.error());
+  if (!currencies) return currencies.error();
   for (const auto& each : *currencies) {
     const auto name = text_at(each, "currency");
     // Up to 1,000 rows are one page, so that all balances have the same height.
     const auto accounts =
         list_table(client, "settlement.accounts", {{"currency", name}}, limits::max_members);
-    if (!accounts) return unreadable(accounts.error());
+    if (!accounts) return accounts.error();
     const auto sum = sum_of_balances(*accounts);
     if (sum != "0.0000")
       found.push_back(node + ": the balances in " + name + " add up to "
@@ -314,8 +311,15 @@ private:
   }
 
   void check_books(const std::string& node, client::connection& client) {
-    for (auto& each : false_books(node, client))
-      add_difference(std::move(each));
+    const auto found = false_books(node, client);
+    if (!found) { // A node that has just stopped does not differ.
+      verdict.differences.push_back(node
+                                    + ": cannot read the accounts: " + found.error().context);
+      if (verdict.identical) verdict.identical = verdict.complete = false;
+      return;
+    }
+    for (const auto& each : *found)
+      add_difference(each);
   }
 
   void add_difference(std::string line) {
