@@ -1,10 +1,11 @@
 # What the owner of a node can do with its disk, its memory and its accounts: for the tests of encrypted fields.
 #
 #   node_owner.py COMMAND ARGUMENT...    each public function below is a command
-import errno, glob, hashlib, io, json, os, re, struct, sys, time
+import contextlib, errno, glob, hashlib, io, json, os, re, struct, sys, time
 import lmdb, lz4.block
 from nacl.bindings import crypto_aead_chacha20poly1305_ietf_encrypt as close_box
 from nacl.bindings import crypto_aead_chacha20poly1305_ietf_decrypt as open_box
+from nacl.exceptions import CryptoError
 from nacl.public import PublicKey, SealedBox
 from nacl.signing import SigningKey
 from decrypt import encode_key, keyed_hash, place_of
@@ -66,8 +67,9 @@ def _decrypted(segment, entry):
 def _archived(path):
     ledger = b"".join(_written_parts(f"{path}/../ledger/data.mdb"))
     for name in os.listdir(path):
-        if found := re.search(re.escape(struct.pack("<I", len(name)) + name.encode()), ledger):
-            yield from _decrypted(open(f"{path}/{name}", "rb").read(), io.BytesIO(ledger[found.end():]))
+        for found in re.finditer(re.escape(struct.pack("<I", len(name)) + name.encode()), ledger):
+            with contextlib.suppress(CryptoError, ValueError, struct.error):  # a partly overwritten entry
+                yield from _decrypted(open(f"{path}/{name}", "rb").read(), io.BytesIO(ledger[found.end():]))
 
 def _contents(directory):
     for path in glob.glob("**", root_dir=directory, recursive=True, include_hidden=True):

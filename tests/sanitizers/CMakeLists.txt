@@ -52,6 +52,7 @@ list(GET sanitizers ${turn} sanitizer)
 if(TALLYMESH_SANITIZE MATCHES ${sanitizer} OR DEFINED ENV{TALLYMESH_FULL_TESTS})
   sanitized_mesh(supervision contracts/library/divisions)
   sanitized_mesh(webhooks contracts/library/divisions 2) # kills
+  sanitized_mesh(archive tests/end_to_end/archive directory)
   sanitized_mesh(nodes tests/end_to_end/nodes observer)
 endif()
 if(NOT TALLYMESH_SANITIZE MATCHES ${sanitizer} OR DEFINED ENV{TALLYMESH_FULL_TESTS})
