@@ -73,6 +73,10 @@ struct twins {
     allow_archive_reads();
     add({{table, "secret", "secret one"}, {kept_table, "people", "version 1"}});
     add({{table, "old", "never changed"}, {table, "late", "first"}});
+    std::vector<ledger_script::step> all_keys; // so that each erasure changes this block
+    for (int i = 0; i < keys; ++i)
+      all_keys.push_back({table, *present.insert("k" + std::to_string(i)).first, "loaded"});
+    add(all_keys);
     add_random(220);
   }
   void add(const std::vector<ledger_script::step>& steps) {

@@ -132,6 +132,7 @@ export default {
   'finding.archive_damaged': ['Files in the archive of {node} are damaged or missing.', '{node} 的归档文件损坏或丢失。'],
   'advice.archive_damaged': ['Copy them from a backup.', '请从备份中恢复。'],
   'finding.erasure_awaits_archive': ['{node} is removing erased data from its archive.', '{node} 正在从归档中清除已擦除的数据。'],
+  'advice.erasure_awaits_archive': ['This waits for a running backup.', '如有备份正在进行，需等待其完成。'],
   'finding.audit_log_failing': ['{node} cannot write its audit log, so it refuses encrypted fields and exports.',
     '{node} 无法写入审计日志，因此拒绝读取加密字段和导出数据。'],
   'advice.audit_log_failing': ['Free disk space, or repair `audit` in its data directory; the node then continues by itself.',
