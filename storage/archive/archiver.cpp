@@ -241,13 +241,14 @@ std::set<block_height> archiver::outdated_segments(const ledger& chain,
   std::set<block_height> found;
   const auto newest = or_fail(chain.env_->read([&](const read_transaction& tx) {
     cursor at(tx, blocks);
-    for (block_height next = 1; at.seek(height_key(next));) {
+    const auto end = archived_height(tx);
+    for (block_height next = 1; next <= end && at.seek(height_key(next));) {
       const auto entry = segment_at(tx, field_reader{at.key()}.integer<block_height>());
       if (!entry) break;
       found.insert(entry->last);
       next = entry->last + 1;
     }
-    return segment_at(tx, archived_height(tx)).value_or(segment());
+    return segment_at(tx, end).value_or(segment());
   }));
   for (const auto& tip : newest.cut)
     for (std::uint64_t after_seq = 0;;) {
