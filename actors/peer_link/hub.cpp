@@ -695,8 +695,11 @@ void hub::take_down(connection& connection, const std::string& why) {
       caf::actor_cast<caf::abstract_actor*>(connection.handle_actor));
   handle->kill_proxy(context(), caf::exit_reason::remote_link_unreachable);
   const auto lived = std::chrono::duration_cast<milliseconds>(now_ - connection.went_up);
-  if (connection.dialed && lived >= settings_.timing.steady_after)
-    connection.dialed->backoff = settings_.timing.backoff_first;
+  if (auto* peer = connection.dialed;
+      peer && now_ - peer->backoff_reset >= settings_.timing.steady_after) {
+    peer->backoff = settings_.timing.backoff_first;
+    peer->backoff_reset = now_;
+  }
   const bool is_expected = stopping_ || dynamic_cast<const operator_session*>(&with) != nullptr;
   log_link(with, is_expected ? spdlog::level::info : spdlog::level::warn,
            fmt::format("link to {} down after {:.1f} s: {}", with.name(),

@@ -40,8 +40,8 @@ struct link_timing {
   std::chrono::milliseconds tick{250};     ///< interval at which the three above are checked
   std::chrono::milliseconds backoff_first{100};
   std::chrono::milliseconds backoff_cap{5000};
-  std::chrono::milliseconds steady_after{
-      10000};                                 ///< a link that was up so long resets the backoff
+  /// A lost link resets the backoff, but only once in this time.
+  std::chrono::milliseconds steady_after{10000};
   std::chrono::milliseconds log_every{60000}; ///< see limited_log
 };
 

@@ -72,6 +72,7 @@ public:
   std::string last_dialed, last_working;
   bool dialing = false;
   std::chrono::milliseconds backoff{};
+  steady_clock::time_point backoff_reset;   ///< when a lost link last set it to the first value
   steady_clock::time_point kept_down_until; ///< ordered by an operator
   steady_clock::time_point next_probe;
   /// Until then, link_info says that the peer, or this node, runs twice.
