@@ -9,6 +9,8 @@ add_library(tallymesh_machines STATIC
   machines/contract_executor/fetch_window.cpp
   machines/contract_executor/machine.cpp
   machines/contract_executor/named_row.cpp
+  machines/history/download.cpp
+  machines/history/verifiers.cpp
   machines/mempool/courier.cpp
   machines/mempool/describe.cpp
   machines/mempool/fetcher.cpp

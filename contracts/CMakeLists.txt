@@ -48,6 +48,7 @@ add_library(tallymesh_contracts STATIC
   execution/conversion.cpp
   execution/engine.cpp
   execution/erased_rows.cpp
+  execution/floors.cpp
   execution/members.cpp
   execution/rules_in_force.cpp
   execution/test_runner.cpp
@@ -57,6 +58,7 @@ add_library(tallymesh_contracts STATIC
   builtin/accounts.cpp
   builtin/audit.cpp
   builtin/builtins.cpp
+  builtin/checkpoints.cpp
   builtin/distribution.cpp
   builtin/encryption.cpp
   builtin/erasure.cpp
@@ -65,6 +67,7 @@ add_library(tallymesh_contracts STATIC
   builtin/misfits.cpp
   builtin/netting.cpp
   builtin/reconciliation.cpp
+  builtin/retention.cpp
   builtin/settlement.cpp
   builtin/settlement_book.cpp
   builtin/settlement_periods.cpp

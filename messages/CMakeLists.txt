@@ -8,6 +8,7 @@ add_library(tallymesh_messages STATIC
   base/unicode.cpp
   encoding/encoded_map.cpp
   encoding/value.cpp
+  history/history.cpp
   introspection/introspection.cpp
   proofs/block_tree.cpp
   proofs/merkle.cpp

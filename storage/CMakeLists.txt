@@ -8,16 +8,20 @@ add_library(tallymesh_storage STATIC
   lmdb/journaled.cpp
   archive/archive.cpp
   archive/archiver.cpp
+  archive/restoring.cpp
   archive/segment.cpp
   archive/segment_draft.cpp
   vote_log.cpp
   batch_store.cpp
+  checkpoints/checkpoint_loader.cpp
+  checkpoints/checkpoint_store.cpp
   ledger/index_runs.cpp
   ledger/ledger_append.cpp
   ledger/ledger_authors.cpp
   ledger/ledger_erase.cpp
   ledger/ledger_log.cpp
   ledger/ledger_read.cpp
+  ledger/retired_keys.cpp
   snapshot.cpp
   lmdb/store_dump.cpp
   lmdb/write_log.cpp

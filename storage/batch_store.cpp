@@ -192,6 +192,25 @@ result<void> batch_store::replace(std::span<const lane_tip> removed,
   });
 }
 
+result<void> batch_store::replace_through(std::span<const lane_tip> cut,
+                                          std::span<const batch_ptr> added) {
+  TALLYMESH_CHECK(empty_journal());
+  const std::lock_guard one_at_a_time(writing_);
+  return records_->commit([&](write_transaction& t) {
+    for (const auto& tip : cut)
+      for (const auto in : {batches, forks}) {
+        const auto first = key_of(batch_place(tip.lane, 0));
+        const auto end = key_of(batch_place(tip.lane, tip.seq + 1));
+        for (cursor at(t, in); at.seek(first) && order_of(at.key(), end) < 0;) {
+          at.erase();
+          t.note_erased(); // no erasure finds it in the free pages
+        }
+      }
+    for (const auto& each : added)
+      t.put(batches, key_of(each->tip()), to_value(key_of(each->tip()), *each));
+  });
+}
+
 /// For functions that go through all batches.
 result<void> batch_store::empty_journal() const {
   const std::lock_guard one_at_a_time(writing_);

@@ -35,6 +35,9 @@ public:
   /// S25: removes void batches and stores their successors; atomic and synced.
   result<void> replace(std::span<const lane_tip> removed, std::span<const batch_ptr> added);
 
+  /// S40.5: removes all batches up to `cut`, and stores these instead; atomic and synced.
+  result<void> replace_through(std::span<const lane_tip> cut, std::span<const batch_ptr> added);
+
   /// True for any batch at a place that is archived.
   result<bool> contains(const lane_tip& tip) const;
   /// Errors: not_found, damaged, storage.

@@ -5,6 +5,6 @@
 
 namespace tallymesh::storage {
 
-constexpr std::uint32_t store_format = 21;
+constexpr std::uint32_t store_format = 22;
 
 } // namespace tallymesh::storage

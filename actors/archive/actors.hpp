@@ -6,6 +6,10 @@
 
 namespace tallymesh::archiving {
 
+/// Each read of a change needs the versions of its contract, so the ledger keeps the executions
+/// that change this table.
+constexpr const char* kept_table = "mesh.contracts";
+
 /// Writes and checks segments, in at most half of its time.
 caf::actor spawn_archiver(caf::actor_system& system, node::context_ptr context);
 /// Answers the requests in context::archive_queue, with at most a fifth of a processor.

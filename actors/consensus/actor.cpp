@@ -41,9 +41,14 @@ recovered load(const node::context& context, const node::epoch_state& epoch) {
   recovered.observe_only = !epoch.has_key;
   recovered.sealed = context.sealed();
   if (std::ranges::any_of(node::value_or_end(context.ledger->usage(), "consensus"),
-                          [](const node_usage& each) { return !each.backlog.empty(); }))
+                          [](const node_usage& each) { return !each.backlog.empty(); })) {
+    auto last = context.ledger->execution_of(height);
+    // A node that has just joined lacks it. An empty block that comes too early does no harm.
     recovered.resume_after_ms =
-        node::value_or_end(context.ledger->execution_of(height), "consensus").resume_after_ms;
+        !last && storage::is_archived(last.error())
+            ? 0
+            : node::value_or_end(std::move(last), "consensus").resume_after_ms;
+  }
   context.votes->enter(epoch.nodes.epoch);
   recovered.records = node::value_or_end(context.votes->load(), "consensus");
   return recovered;

@@ -5,13 +5,14 @@
 #include "actors/contract_executor/execution_reader.hpp"
 #include "actors/runtime/messaging/peer_handles.hpp"
 #include "actors/runtime/tables/ledger_tables.hpp"
+#include "contracts/builtin/checkpoints.hpp"
 #include "contracts/builtin/zero_sum.hpp"
+#include "contracts/execution/floors.hpp"
 #include "contracts/execution/rules_in_force.hpp"
 
 #include "actors/machines/contract_executor/fetch_window.hpp"
 #include "actors/runtime/log.hpp"
 #include <algorithm>
-#include <numeric>
 
 namespace tallymesh::contract_executor {
 
@@ -38,9 +39,10 @@ public:
     while (!blocks_.empty() && blocks_.front().execution->height <= through)
       blocks_.pop_front();
   }
-  bool contains(const account_id& author, const operation_id& id) const {
-    return std::ranges::any_of(blocks_,
-                               [&](const entry& x) { return x.ids.contains(author, id); });
+  bool contains(const account_id& author, const operation_id& id, block_height above) const {
+    return std::ranges::any_of(blocks_, [&](const entry& x) {
+      return x.execution->height > above && x.ids.contains(author, id);
+    });
   }
 
 private:
@@ -65,6 +67,8 @@ struct actor_state {
   contracts::engine runs;
   std::optional<quotas::scheduler> scheduler; ///< none: not read from the ledger yet
   contracts::contract_set_ptr rules;          ///< in force after the last block executed
+  block_height id_horizon = 0;                ///< the same (S42.1)
+  bool is_held = false;                       ///< see context::may_join
 
   // A block with erased arguments: its result is fetched from peers, and stored before the next
   // block is executed.
@@ -137,33 +141,12 @@ std::optional<node_index> only_witness_of(const actor_state& state, block_height
 void begin_epoch(actor_state& state) {
   state.epoch = state.context->epoch();
   const auto& members = state.epoch->members;
-  if (const auto carried = contracts::check_vm(members.vm.version, members.vm.prices); !carried)
+  // S40.6: a node that joins does not need the VM of genesis.
+  if (const auto carried = contracts::check_vm(members.vm.version, members.vm.prices);
+      !carried && !state.is_held)
     node::end_process(carried.error(), "epoch " + std::to_string(members.epoch));
   state.cut = with_all_lanes(state.cut, state.epoch->nodes.lanes);
   choose_witnesses(state, std::nullopt);
-}
-
-/// The first stored block from `lowest` on whose cut has this batch. Most are near `lowest`.
-block_height ordering_height(const actor_state& state, const lane_tip& tip,
-                             block_height lowest) {
-  const auto has_batch = [&](block_height height) {
-    auto block = state.context->ledger->block(height);
-    // No block with a deferred operation is archived.
-    if (!block && storage::is_archived(block.error())) return false;
-    const auto cut = node::value_or_end(std::move(block), "ledger").full_cut;
-    return tip.lane < cut.size() && cut[tip.lane].seq >= tip.seq;
-  };
-  auto highest = lowest;
-  for (block_height step = 1; highest < state.stored && !has_batch(highest); step *= 2) {
-    lowest = highest + 1;
-    highest = std::min(highest + step, state.stored);
-  }
-  while (lowest < highest)
-    if (const auto middle = std::midpoint(lowest, highest); has_batch(middle))
-      highest = middle;
-    else
-      lowest = middle + 1;
-  return lowest;
 }
 
 /// Reads it when it is first needed, and after a fetched block. Then all blocks are stored.
@@ -171,14 +154,14 @@ quotas::scheduler& scheduler_of(actor_state& state) {
   const auto& context = *state.context;
   if (!state.scheduler)
     state.scheduler.emplace(
-        node::value_or_end(context.ledger->usage(), "ledger"),
-        [&](const lane_tip& tip) {
+        node::value_or_end(context.ledger->usage(), "ledger"), [&](const lane_tip& tip) {
           return node::value_or_end(context.batches->get(tip), "batch store");
-        },
-        [&](const lane_tip& tip, block_height lowest) {
-          return ordering_height(state, tip, lowest);
         });
   return *state.scheduler;
+}
+
+void read_horizon(actor_state& state, const contracts::table_source& stored) {
+  state.id_horizon = contracts::id_horizon(*state.rules, state.ahead, stored);
 }
 
 void begin(actor_state& state) {
@@ -188,6 +171,7 @@ void begin(actor_state& state) {
   state.height = state.stored = head.height;
   state.execution = head.execution;
   state.cut = std::move(head.full_cut);
+  state.is_held = state.context->may_join;
   begin_epoch(state);
   state.hides_rows = node::value_or_end(ledger.hides_rows(), "ledger");
   state.rules =
@@ -197,13 +181,18 @@ void begin(actor_state& state) {
   if (const auto good = state.runs.prepare(*state.rules); !good)
     node::end_process(good.error(), "contracts");
   state.context->in_force.begin(state.rules);
+  read_horizon(state, ledger_tables(ledger, ledger_failed));
 }
 
-bool was_executed(const actor_state& state, const account_id& author, const operation_id& id) {
-  return state.ahead_ids.contains(author, id)
-         || node::value_or_end(state.context->ledger->executed(author, std::span(&id, 1)),
-                               "ledger")
-                .front();
+/// `stored`: the ledger, or a view of it.
+bool was_executed(const actor_state& state, const auto& stored, const account_id& author,
+                  const operation_id& id) {
+  return state.ahead_ids.contains(author, id, state.id_horizon)
+         || node::value_or_end(stored.height_of(id, author), "ledger") > state.id_horizon;
+}
+
+bool begins_checkpoint(const change& changed) {
+  return !changed.before && changed.table == contracts::checkpoints::checkpoints_table;
 }
 
 /// Sends the result to the ledger writer. The next block is executed on top of it.
@@ -220,7 +209,12 @@ void commit_block(self_ptr self, consensus::deliver final_block, executed_block 
   commit->result = outcome;
   commit->execution = execution_digest(*outcome);
   commit->indexes = std::move(finished.indexes);
+  commit->id_horizon = state.id_horizon;
+  commit->is_checkpoint = std::ranges::any_of(outcome->changes, begins_checkpoint);
   add_erasure_records(*commit, batches, *state.rules);
+  // The overlay lacks a fetched block, but nothing is executed until that is stored.
+  if (commit->is_checkpoint)
+    read_horizon(state, ledger_tables(*state.context->ledger, ledger_failed));
   state.height = outcome->height;
   state.execution = commit->execution;
   state.cut = std::move(final_block.full_cut);
@@ -239,8 +233,7 @@ void execute(self_ptr self, const std::vector<batch_ptr>& batches) {
     const tables tables{state.ahead,
                         below,
                         [&](const account_id& author, const operation_id& id) {
-                          return state.ahead_ids.contains(author, id)
-                                 || node::value_or_end(stored.executed(author, id), "ledger");
+                          return was_executed(state, stored, author, id);
                         },
                         state.runs,
                         state.rules,
@@ -274,8 +267,8 @@ bool can_execute(const actor_state& state, const std::vector<batch_ptr>& batches
            || std::all_of(
                operations.begin(), operations.end(), [&](const operation& operation) {
                  return !operation.erased
-                        || was_executed(state, author_of(operation, each->content.lane),
-                                        operation.id);
+                        || was_executed(state, *state.context->ledger,
+                                        author_of(operation, each->content.lane), operation.id);
                });
   });
 }
@@ -347,7 +340,7 @@ bool execute_next(self_ptr self) {
 
 void execute_waiting(self_ptr self) {
   auto& state = self->state;
-  while (!state.waiting.empty() && !state.fetch->under_way()
+  while (!state.waiting.empty() && !state.is_held && !state.fetch->under_way()
          && state.ahead.blocks() < node::max_unstored_blocks
          && state.ahead.size_bytes() < ahead_bytes
          && state.ahead.gone_entries() < ahead_gone_entries)
@@ -362,6 +355,7 @@ void learn_stored(self_ptr self, block_height height) {
   if (state.fetched_unstored && state.stored == state.height) {
     state.fetched_unstored = false;
     state.hides_rows = node::value_or_end(state.context->ledger->hides_rows(), "ledger");
+    read_horizon(state, ledger_tables(*state.context->ledger, ledger_failed));
   }
   execute_waiting(self);
 }
@@ -426,6 +420,11 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
         auto& state = self->state;
         if (std::exchange(state.wired, wired)) return; // only the gateway is new
         begin(state);
+      },
+      [=](node::execute_atom) {
+        if (!std::exchange(self->state.is_held, false)) return;
+        begin_epoch(self->state);
+        execute_waiting(self);
       },
       [=](consensus::deliver& x) {
         auto& state = self->state;

@@ -217,6 +217,7 @@ result<ledger_report> ledger(const node::context& context) {
   out.now_ms = node::now().wall_ms;
   out.disk = context.disk.get();
   out.archive = context.archive.get();
+  out.checkpoint = context.checkpoints();
   for (const auto& tip : head->full_cut) {
     auto& each = out.cut.emplace_back();
     each.node = tip.lane;

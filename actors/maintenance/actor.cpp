@@ -248,6 +248,10 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
         self->state.due.assign(self->state.due.size(), true);
         look_soon(self);
       },
+      [=](node::archive_atom) {
+        self->state.due.assign(self->state.due.size(), true);
+        look_soon(self);
+      },
       [=](node::tokens_atom) {
         self->state.due.assign(self->state.due.size(), true);
         if (self->state.wired) look_soon(self);

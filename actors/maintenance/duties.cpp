@@ -1,9 +1,11 @@
 #include "actors/maintenance/advance_changes.hpp"
 #include "actors/maintenance/anchoring.hpp"
 #include "actors/maintenance/certifying.hpp"
+#include "actors/maintenance/checkpointing.hpp"
 #include "actors/maintenance/confirm_deliveries.hpp"
 #include "actors/maintenance/erasing.hpp"
 #include "actors/maintenance/keeping_keys.hpp"
+#include "actors/maintenance/retiring.hpp"
 #include "actors/maintenance/taking_part.hpp"
 #include "actors/maintenance/verify_proposals.hpp"
 #include "actors/maintenance/voiding_tokens.hpp"
@@ -15,7 +17,7 @@ std::vector<duty> duties_of(node::context& context) {
   return {
       taking_part(context), confirm_deliveries(), erasing(context),        certifying(),
       verify_proposals(),   publishing_keys(),    surveying_keys(context), advance_changes(),
-      voiding_tokens(),     anchoring(context)};
+      voiding_tokens(),     anchoring(context),   checkpointing(context),  retiring()};
 }
 
 credentials signer_for(const node::context& context, const value_map& order) {

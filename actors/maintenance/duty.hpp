@@ -34,7 +34,7 @@ struct duty {
   /// Called when one of `tables` may have changed. Long work can then be out of date.
   std::function<void()> on_change = [] {};
   /// True for a block that gives it work, even if none of `tables` has changed.
-  bool (*has_work_in)(const execution&) = [](const execution&) { return false; };
+  std::function<bool(const execution&)> has_work_in = [](const execution&) { return false; };
 };
 
 std::vector<duty> duties_of(node::context& context);

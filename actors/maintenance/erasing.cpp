@@ -98,8 +98,11 @@ public:
   }
 
   bool contains(const batch& batch, const operation& operation) const {
-    return origins_.contains({author_of(operation, batch.lane), operation.id})
-           || names_such_a_row(batch, operation);
+    // A deferred operation still needs its arguments, also if it reuses an id (S42.1). It loses
+    // them when it is refused (S33.8).
+    return !is_deferred(batch, operation)
+           && (origins_.contains({author_of(operation, batch.lane), operation.id})
+               || names_such_a_row(batch, operation));
   }
 
 private:
@@ -125,16 +128,23 @@ private:
         });
   }
 
-  /// A deferred operation still needs its arguments. It loses them when it is refused (S33.8).
-  bool runs_after(const erasure& order, const batch& ordered_in,
-                  const operation& operation) const {
+  bool is_deferred(const batch& ordered_in, const operation& operation) const {
     const auto [first, end] = deferred_.equal_range({ordered_in.lane, ordered_in.seq});
     for (auto each = first; each != end; ++each)
       if (each->second.contains(&operation - ordered_in.operations.data())) return true;
+    return false;
+  }
+
+  bool runs_after(const erasure& order, const batch& ordered_in,
+                  const operation& operation) const {
     const auto author = author_of(operation, ordered_in.lane);
     const auto height = node::value_or_end(ledger_.height_of(operation.id, author), "ledger");
-    if (height != order.height) return height > order.height;
-    return moments_.at(height).positions.at({author, operation.id}) > order.position;
+    if (height < order.height) return false;
+    // Then it has expired, or the receipt is that of another operation with this id (S42.1).
+    if (node::value_or_end(ledger_.time_of(height), "ledger") > operation.valid_until_ms)
+      return false;
+    return height > order.height
+           || moments_.at(height).positions.at({author, operation.id}) > order.position;
   }
 
   const contracts::contract_set_ptr rules_;
@@ -679,6 +689,9 @@ public:
       return std::vector<owed>{};
     }
     resume_at_ms_.reset();
+    TALLYMESH_TRY(const bool has_gap, context.ledger->has_gap());
+    if (has_gap) return wait_for_history(context);
+    TALLYMESH_CHECK(repeat_after_fetching(context));
     const auto erased = began_ms >= next_round_ms_ ? erase_for_a_turn(context) : result<void>();
     if (!erased && !storage::is_archived(erased.error())) return erased.error();
     if (!erased) next_round_ms_ = monotonic_ms() + archive_poll_ms;
@@ -711,6 +724,21 @@ public:
   std::optional<std::int64_t> resume_at_ms() const { return resume_at_ms_; }
 
 private:
+  /// S41.4: only the whole history leads to all that an erasure concerns.
+  result<std::vector<owed>> wait_for_history(const node::context& context) {
+    TALLYMESH_TRY(const auto rows, context.ledger->rows_to_erase());
+    registry_.set({.rows = static_cast<std::int64_t>(rows)});
+    resume_at_ms_ = monotonic_ms() + postponed_retry_ms;
+    return std::vector<owed>{};
+  }
+
+  result<void> repeat_after_fetching(const node::context& context) {
+    if (round_ || cleaner_.has_begun() || context.archive.get().damaged > 0) return {};
+    TALLYMESH_TRY(const bool repeats, context.ledger->repeat_erasures());
+    if (repeats) cleaner_ = {};
+    return {};
+  }
+
   result<void> erase_for_a_turn(const node::context& context) {
     const auto end_ms = monotonic_ms() + turn_ms;
     if (!round_) {

@@ -271,10 +271,17 @@ std::vector<past_block> recent_blocks(const storage::ledger_view& ledger,
   std::size_t operations = 0, size = 0;
   auto here = head.height == 0 ? storage::stored_block{} : sure(ledger.block(head.height), at);
   for (auto height = head.height; height > 0 && found.size() < replayed_blocks; --height) {
-    auto done = sure(ledger.execution_of(height), at);
+    auto stored = ledger.execution_of(height);
+    auto previous = height == 1 ? storage::stored_block{} : ledger.block(height - 1);
+    if ((!stored && storage::is_archived(stored.error()))
+        || (!previous && storage::is_archived(previous.error())))
+      break; // the node has just joined
+    auto done = sure(std::move(stored), at);
     size += size_of(done);
-    if (changed_rules(done) || size > replayed_bytes) break;
-    auto before = height == 1 ? storage::stored_block{} : sure(ledger.block(height - 1), at);
+    if (changed_rules(done) || size > replayed_bytes
+        || std::ranges::any_of(done.changes, &change::is_retirement))
+      break;
+    auto before = sure(std::move(previous), at);
     auto batches = batches_of(here, before.full_cut, at);
     if (!batches) break;
     for (const auto& each : *batches) {

@@ -10,6 +10,10 @@ add_library(tallymesh_node STATIC
   ../contract_executor/erasure_index.cpp
   ../contract_executor/execution_reader.cpp
   ../disk_monitor/actor.cpp
+  ../history/actor.cpp
+  ../history/joiner.cpp
+  ../history/restorer.cpp
+  ../history/server.cpp
   ../introspector/actions.cpp
   ../introspector/actor.cpp
   ../introspector/answers.cpp
@@ -22,12 +26,14 @@ add_library(tallymesh_node STATIC
   ../maintenance/actor.cpp
   ../maintenance/anchoring.cpp
   ../maintenance/certifying.cpp
+  ../maintenance/checkpointing.cpp
   ../maintenance/advance_changes.cpp
   ../maintenance/voiding_tokens.cpp
   ../maintenance/confirm_deliveries.cpp
   ../maintenance/duties.cpp
   ../maintenance/erasing.cpp
   ../maintenance/keeping_keys.cpp
+  ../maintenance/retiring.cpp
   ../maintenance/taking_part.cpp
   ../maintenance/verify_proposals.cpp
 )

@@ -5,6 +5,7 @@
 #include "actors/contract_executor/actor.hpp"
 #include "actors/disk_monitor/actor.hpp"
 #include "actors/gateway/actors/child_specs.hpp"
+#include "actors/history/actor.hpp"
 #include "actors/introspector/actor.hpp"
 #include "actors/ledger_writer/actor.hpp"
 #include "actors/maintenance/actor.hpp"
@@ -75,7 +76,7 @@ void replace_operators(self_ptr self, const configs::node_config& config) {
 /// All actors of a node, in the order of their start.
 std::vector<child_spec> all_child_specs(self_ptr self,
                                         const std::vector<child_spec>& gateway_specs,
-                                        const link_factory& links) {
+                                        const link_factory& links, const host& process) {
   const auto context = self->state.context;
   const auto with = [context](auto spawn, auto... more) {
     return [=](caf::actor_system& system) { return spawn(system, context, more...); };
@@ -115,6 +116,11 @@ std::vector<child_spec> all_child_specs(self_ptr self,
                  .is_optional = true,
                  .spawn = with(archiving::spawn_archive_server),
                  .patience = long_job_patience},
+                {.name = "history",
+                 .family = "history",
+                 .is_optional = true,
+                 .spawn = with(history::spawn_history, process.joined),
+                 .patience = long_job_patience},
                 {.name = "disk_monitor",
                  .family = "disk_monitor",
                  .is_optional = true,
@@ -138,9 +144,10 @@ std::deque<std::string> stop_order(const std::vector<child_spec>& gateway_specs)
   std::deque<std::string> names;
   for (const auto& each : gateway_specs)
     names.push_back(each.name);
-  names.insert(names.end(), {"maintenance", "archiver", "archive_server", "disk_monitor",
-                             "introspector", "peer_links", "resolver", "switchboard",
-                             "ledger_writer", "contract_executor", "consensus", "mempool"});
+  names.insert(names.end(),
+               {"maintenance", "archiver", "archive_server", "history", "disk_monitor",
+                "introspector", "peer_links", "resolver", "switchboard", "ledger_writer",
+                "contract_executor", "consensus", "mempool"});
   return names;
 }
 
@@ -156,6 +163,7 @@ void rewire(self_ptr self) {
   wired.gateway = children.handle_of("gateway");
   wired.subscriptions = children.handle_of("subscriptions");
   wired.maintenance = children.handle_of("maintenance");
+  wired.history = children.handle_of("history");
   wired.followers.clear();
   for (const auto& each : children.members())
     if (each.spec.follows_blocks && each.status.alive) wired.followers.push_back(each.handle);
@@ -219,7 +227,7 @@ caf::behavior behaviour(self_ptr self, context_ptr context, const link_factory& 
     self->state.children->stop(names);
   });
   state.children.emplace(self, state.context->children,
-                         all_child_specs(self, gateway_specs, links),
+                         all_child_specs(self, gateway_specs, links, process),
                          supervision_settings(self, process));
   // A gateway that has never listened is set up wrongly, which must end the start.
   state.children->set_optional("gateway", false);

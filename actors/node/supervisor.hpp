@@ -24,6 +24,8 @@ struct host {
   std::filesystem::path job_program = {};   ///< for the jobs of the console
   std::function<void()> listening = [] {};  ///< each time the gateway has started to listen
   std::function<void()> responsive = [] {}; ///< each second, unless an essential actor hangs
+  /// On the thread of `history`: the node has loaded a checkpoint, and must start anew (S40.5).
+  std::function<void()> joined = [] {};
 };
 
 /// Runs until it receives an exit message. Then the gateway finishes its requests, and all

@@ -25,7 +25,7 @@ enum class frame_kind : std::uint8_t {
   links = 6, ///< body: for each link of the sender, u16 node | i32 round trip in microseconds
 };
 
-constexpr std::uint16_t protocol_version = 15;
+constexpr std::uint16_t protocol_version = 16;
 constexpr std::size_t frame_header_bytes = 5;
 constexpr std::size_t hello_body_bytes = 2 + 32 + 32 + 8;
 constexpr std::size_t pong_body_bytes = 8;

@@ -22,6 +22,10 @@ static result<bool> has_pending_erasures(const context& node, block_height throu
   const auto& orders = *rules->find_table(erasure::orders_table);
   TALLYMESH_TRY(const auto erased_through, node.ledger->erased_through());
   if (erased_through >= through) return false;
+  // A node that has joined has nothing that it had erased before, and erases when it has the
+  // history (S41.4).
+  TALLYMESH_TRY(const bool has_gap, node.ledger->has_gap());
+  if (has_gap) return false;
   const auto key_after = [&](block_height height) {
     const value next(static_cast<std::int64_t>(height + 1));
     return contracts::encode_key(orders, orders.indexes[erasure::by_height],

@@ -9,6 +9,7 @@
 #include "actors/runtime/keyring.hpp"
 #include "actors/runtime/log.hpp"
 #include "messages/base/clock.hpp"
+#include "storage/checkpoints/checkpoint_loader.hpp"
 #include <chrono>
 #include <cstdlib>
 #include <ctime>
@@ -159,7 +160,8 @@ std::optional<std::chrono::milliseconds> context::stale_for() const {
 
 static void add_disk_gauges(std::vector<named_counter>& out,
                             const introspection::disk_report& disk,
-                            const introspection::archive_report& archive) {
+                            const introspection::archive_report& archive,
+                            const introspection::checkpoint_report& checkpoint) {
   const auto add = [&](const char* name, std::int64_t amount, const char* help,
                        std::string labels = {}) {
     out.push_back({name, help, true, static_cast<std::uint64_t>(amount), std::move(labels)});
@@ -185,6 +187,20 @@ static void add_disk_gauges(std::vector<named_counter>& out,
   add("archive_damaged_segments", archive.damaged, "Segments that are damaged or missing.");
   add("archive_failing", archive.problem.empty() ? 0 : 1,
       "1 if the archive cannot be read or written.");
+  add("archive_missing_blocks", archive.missing_blocks,
+      "Blocks that a node which has joined must still fetch.");
+  add("checkpoint_height", checkpoint.served, "The newest checkpoint that the node serves.");
+  add("checkpoint_differs", checkpoint.differs == 0 ? 0 : 1,
+      "1 if the node's state differs from a certified checkpoint.");
+  add("joining_percent", checkpoint.joined_percent, "Progress of joining from a checkpoint.");
+}
+
+introspection::checkpoint_report context::checkpoints() const {
+  const auto served = served_checkpoints.get();
+  const auto [joining_height, percent] = joining.get();
+  return {static_cast<std::int64_t>(served.empty() ? 0 : served.back().height),
+          static_cast<std::int64_t>(differing_checkpoint),
+          static_cast<std::int64_t>(joining_height), percent};
 }
 
 node_status context::status() const {
@@ -266,7 +282,7 @@ node_status context::status() const {
       {"actors_hung", "Actors that have work, but make no progress.", true,
        count_actors(&child::is_hung)},
   };
-  add_disk_gauges(status.counters, disk.get(), archive.get());
+  add_disk_gauges(status.counters, disk.get(), archive.get(), checkpoints());
   return status;
 }
 
@@ -306,6 +322,8 @@ result<context_ptr> open_context(configs::node_config config) {
   const auto& mesh = config.mesh;
   const auto domain = mesh.domain();
   TALLYMESH_TRY(const bool is_bootstrapping, must_bootstrap(config));
+  TALLYMESH_TRY(const bool has_joined,
+                storage::checkpoint_loader::install(config.data_directory, domain));
   auto ledger =
       storage::ledger::open(config.data_directory / "ledger", domain, config.archive.place);
   if (!ledger) return ledger.error();
@@ -314,6 +332,9 @@ result<context_ptr> open_context(configs::node_config config) {
   if (!batches) return batches.error();
   const auto head = (*ledger)->head();
   if (!head) return head.error();
+  // An interrupted attempt can have left rows there, which no erasure would reach.
+  if (head->height > 0) storage::checkpoint_loader::discard(config.data_directory);
+  if (has_joined) spdlog::info("joined from the checkpoint at height {}", head->height);
   TALLYMESH_TRY(const auto ended, (*ledger)->handovers());
   // S24: the last process may have ended between the commit of a closing block and its sync.
   if (!ended.empty()) TALLYMESH_CHECK((*ledger)->sync());
@@ -336,6 +357,7 @@ result<context_ptr> open_context(configs::node_config config) {
       std::make_shared<audit::log>(config.data_directory / "audit", config.audit), now(),
       vote_keys(config), operators(config.operators)});
   created->is_bootstrapping = is_bootstrapping;
+  created->may_join = head->height == 0;
   if (!votes.lost.empty()) TALLYMESH_CHECK(begin_bootstrap(*created));
   created->registry.executed(head->height, head->time_ms, {});
   TALLYMESH_TRY(auto rules,

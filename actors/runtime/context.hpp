@@ -142,13 +142,18 @@ struct context {
   guarded<token_use_source> token_uses{[] { return std::vector<token_use>(); }}; ///< gateway
   sync_registry syncs{};                                                         ///< gateway
   guarded<std::vector<introspection::encrypted_field_report>>
-      data_keys{};                                   ///< maintenance actor
-  guarded<introspection::erasure_report> erasures{}; ///< maintenance actor
-  guarded<introspection::archive_report> archive{};  ///< archiver
-  archive_requests archive_queue{};                  ///< core actors
-  guarded<introspection::disk_report> disk{};        ///< disk monitor
-  usage_registry usage{};                            ///< ledger writer
-  std::atomic<bool> is_bootstrapping = false;        ///< consensus; see bootstrap.hpp
+      data_keys{};                                          ///< maintenance actor
+  guarded<introspection::erasure_report> erasures{};        ///< maintenance actor
+  guarded<introspection::archive_report> archive{};         ///< archiver
+  guarded<std::vector<checkpoint_id>> served_checkpoints{}; ///< maintenance actor; ascending
+  std::atomic<block_height> differing_checkpoint = 0;       ///< maintenance actor (S39.5)
+  /// S40.1: the ledger is empty, and execution waits. Only `history` clears it.
+  std::atomic<bool> may_join = false;
+  guarded<std::pair<block_height, int>> joining{}; ///< `history`: the checkpoint, and percent
+  archive_requests archive_queue{};                ///< core actors
+  guarded<introspection::disk_report> disk{};      ///< disk monitor
+  usage_registry usage{};                          ///< ledger writer
+  std::atomic<bool> is_bootstrapping = false;      ///< consensus; see bootstrap.hpp
   /// peer links
   const std::shared_ptr<peer_link::link_registry> links =
       std::make_shared<peer_link::link_registry>();
@@ -169,6 +174,7 @@ struct context {
   std::string name_of(node_index node) const;
   std::optional<contracts::node_role> role_of(node_index node) const;
   node_status status() const;
+  introspection::checkpoint_report checkpoints() const;
   /// S36.2: for how long the tables may have been out of date. None if they are not stale.
   std::optional<std::chrono::milliseconds> stale_for() const;
   /// Whether the stored tables say that this node has replaced the access token with this

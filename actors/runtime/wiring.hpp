@@ -26,7 +26,7 @@ struct core_actors {
 };
 struct wiring {
   core_actors core;
-  caf::actor switchboard, links, gateway, subscriptions, maintenance;
+  caf::actor switchboard, links, gateway, subscriptions, maintenance, history;
   std::vector<caf::actor> followers; ///< see child_spec::follows_blocks
   caf::actor_addr supervisor;
 };
@@ -63,7 +63,11 @@ using members_atom = caf::atom_constant<caf::atom("members")>;
 /// From the gateway to the maintenance actor: (tokens_atom): the tokens file has changed.
 using tokens_atom = caf::atom_constant<caf::atom("tokens")>;
 
-/// To `archive_server`: (archive_atom): context::archive_queue has requests.
+/// From `history` to the executor: (execute_atom): the node joins from no checkpoint (S40.1).
+using execute_atom = caf::atom_constant<caf::atom("execute")>;
+
+/// To `archive_server`: (archive_atom): context::archive_queue has requests. To the
+/// maintenance actor: a segment is repaired, so erasures must be repeated (S41.4).
 using archive_atom = caf::atom_constant<caf::atom("archive")>;
 
 /// For a core actor that could not read what a peer has requested. If the archive has it, the

@@ -72,6 +72,12 @@ groups:
         annotations:
           summary: "The archive of {{ $labels.instance }} cannot be used, or is damaged"
           description: Run `tally shell -c why`.
+      - alert: TallymeshCheckpointDiffers
+        expr: tallymesh_checkpoint_differs > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The tables of {{ $labels.instance }} differ from the certified checkpoint"
+          description: Run `tally shell -c why`.
       - alert: TallymeshErasureLacksSpace
         expr: tallymesh_erasure_lacks_space > 0
         for: 1m

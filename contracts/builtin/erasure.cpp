@@ -31,12 +31,13 @@ static result<std::int64_t, refusal> next_number(transaction& tx) {
   return earlier.empty() ? 0 : number_in(earlier.front(), "number") + 1;
 }
 
-/// Returns the row's encoded key. The row may have been deleted before.
+/// Returns the row's encoded key. The row may have been deleted or retired before.
 static result<bytes, refusal> delete_row(transaction& tx, const table& table,
                                          const value_list& key) {
   TALLYMESH_TRY(auto row_key, key_of(table, key));
   TALLYMESH_TRY(const auto held, tx.held(table, row_key));
-  if (held.last_change.height == 0) return refuse(outcome::not_found, table.name);
+  if (held.last_change.height == 0 && !tx.is_below_floor(table, row_key))
+    return refuse(outcome::not_found, table.name);
   if (held.row) TALLYMESH_CHECK(tx.remove(table, key));
   tx.note_erased(table, row_key);
   return row_key;

@@ -1,8 +1,10 @@
 #include "contracts/builtin/lifecycle.hpp"
 
 #include "contracts/builtin/accounts.hpp"
+#include "contracts/builtin/checkpoints.hpp"
 #include "contracts/builtin/membership.hpp"
 #include "contracts/builtin/misfits.hpp"
+#include "contracts/builtin/retention.hpp"
 #include "contracts/builtin/row_id.hpp"
 #include "contracts/builtin/sources.hpp"
 #include "contracts/execution/activation.hpp"
@@ -766,6 +768,9 @@ result<void, refusal> perform(transaction& tx, std::string_view action,
   if (action == "propose_rules") return propose_rules(tx, arguments);
   if (action == "verdict") return verdict(tx, arguments);
   if (action == "advance") return advance(tx, arguments);
+  if (action == "checkpoint") return checkpoints::begin(tx);
+  if (action == "confirm_checkpoint") return checkpoints::confirm(tx, arguments);
+  if (action == "retire") return retiring::step(tx, arguments);
   if (action == "approve") return vote(tx, true, arguments);
   if (action == "reject") return vote(tx, false, arguments);
   if (action == "withdraw") return withdraw(tx, arguments);
@@ -774,7 +779,9 @@ result<void, refusal> perform(transaction& tx, std::string_view action,
 
 } // namespace
 
-builtin contract() { return {"mesh", lifecycle_source, &perform, nullptr}; }
+builtin contract() {
+  return {"mesh", lifecycle_source, &perform, nullptr, retiring::check_upgrade};
+}
 
 result<approval_rules, refusal> rules_for(transaction& tx, std::string_view contract) {
   for (const std::string_view name : {contract, std::string_view("*")}) {

@@ -197,6 +197,32 @@ return {
       fields = { digest = digest, epoch = epoch, nodes = source },
       read   = anyone,
     },
+    -- The state after the block at `height` (S39). It has a digest when a quorum has certified it.
+    checkpoints = {
+      key    = { "height" },
+      fields = { height = natural, time_ms = int64, digest = optional(digest),
+                 ordered_by = optional(name) }, -- the node of an administrator
+      read   = anyone,
+    },
+    checkpoint_votes = {
+      key    = { "height", "node" },
+      fields = { height = natural, node = name, digest = digest },
+      read   = anyone,
+    },
+    -- Ids that were executed up to this height count as unused (S42).
+    horizon = {
+      key    = { "name" },
+      fields = { name = one_of{"ids"}, height = natural },
+      read   = anyone,
+    },
+    -- Rows before `floor` retire. While steps do that, `cursor` is the next key; `height` is that of the last step.
+    floors = {
+      key    = { "table" },
+      fields = { table = party, floor = date, previous = optional(date), cursor = optional(bytes{max=256}),
+                 step = natural, height = natural },
+      read   = anyone,
+      hide   = { cursor = {} },
+    },
   },
   actions = {
     add_node = { may = anyone, doc = "Vote to add a node; for administrators of voters.",
@@ -250,6 +276,12 @@ return {
                  differing = int64{min=0}, seconds = optional(natural) } },
     advance = { may = anyone, doc = "Ask for the next step of a change; by voters only.",
       params = { proposal = id, step = natural } },
+    checkpoint = { may = anyone, doc = "Begin a checkpoint before it is due; for administrators of voters, once a week.",
+      params = {} },
+    confirm_checkpoint = { may = anyone, doc = "Report the digest of a checkpoint; by voters only.",
+      params = { height = natural, digest = digest } },
+    retire = { may = anyone, doc = "Retire the next old rows of a table; by voters only.",
+      params = { table = party, step = natural } },
     approve = { may = anyone, doc = "Vote for a proposal in the name of one's node.",
       params = { proposal = id, reason = optional(why) } },
     reject = { may = anyone, doc = "Vote against a proposal in the name of one's node, or to cancel its steps.",

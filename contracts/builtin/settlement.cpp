@@ -2,6 +2,7 @@
 
 #include "contracts/builtin/settlement_book.hpp"
 #include "contracts/builtin/sources.hpp"
+#include "contracts/model/table_change.hpp"
 
 #include <algorithm>
 
@@ -123,17 +124,23 @@ result<void, refusal> guard(transaction& tx, const table& where, const bytes& ro
   return {};
 }
 
-/// Whether the fields have the same key encoding.
-static bool same_in_key(const field& a, const field& b) {
-  return are_comparable(a.kind, b.kind) && a.scale == b.scale;
-}
-
-static bool same_key(const table& a, const table& b) {
-  return std::equal(a.key.begin(), a.key.end(), b.key.begin(), b.key.end(),
-                    [&](field_number in_a, field_number in_b) {
-                      const auto &x = a.fields[in_a], &y = b.fields[in_b];
-                      return x.name == y.name && same_in_key(x, y);
-                    });
+result<std::optional<row_list>, refusal> rows_to_retire(transaction& tx, const table& where,
+                                                        const bytes& row_key) {
+  if (!where.settles) return std::optional(row_list());
+  const value record(record_of(where, row_key));
+  const auto& closed_rows = *tx.rules().find_table("settlement.closed_rows");
+  TALLYMESH_TRY(const auto closed, tx.get(closed_rows, std::span(&record, 1)));
+  if (!closed) return std::optional(row_list());
+  const value_list entry_key{*find(*closed, "currency"), *find(*closed, "payer"),
+                             *find(*closed, "number")};
+  const auto& entries = *tx.rules().find_table("settlement.entries");
+  TALLYMESH_TRY(const auto entry, tx.get(entries, entry_key));
+  const auto [a, b] = std::minmax(text_in(*entry, "payer"), text_in(*entry, "payee"));
+  TALLYMESH_TRY(const auto statement,
+                tx.get("settlement.statements", {*find(*entry, "period"), entry_key[0], a, b}));
+  if (!is_agreed(*statement)) return std::optional<row_list>();
+  return std::optional(row_list{{&closed_rows, *key_of(closed_rows, std::span(&record, 1))},
+                                {&entries, *key_of(entries, entry_key)}});
 }
 
 result<void> check_upgrade(const contracts::contract& now,
@@ -149,7 +156,7 @@ result<void> check_upgrade(const contracts::contract& now,
     const auto* after = candidate.find_table(before.name);
     if (after == nullptr) return refuse_it("keep the table");
     if (!after->settles) return refuse_it("keep settles = true");
-    if (!same_key(before, *after)) return refuse_it("keep its key");
+    if (!has_same_key(before, *after)) return refuse_it("keep its key");
   }
   return {};
 }

@@ -40,6 +40,12 @@ result<void, refusal> settle_for(transaction& tx, std::string_view calling_contr
 /// change and records it, so that the dispute cannot be withdrawn any more.
 result<void, refusal> guard(transaction& tx, const table& where, const bytes& row_key);
 
+using row_list = std::vector<std::pair<const table*, bytes>>; ///< with the encoded key
+/// S42.4: the rows of the books that retire with this row. None if it must stay, because its
+/// entry is disputed or its period is open.
+result<std::optional<row_list>, refusal> rows_to_retire(transaction& tx, const table& where,
+                                                        const bytes& row_key);
+
 /// A new version must keep tables with `settles = true`, their flag and their key, since a
 /// settled row is identified by table name and encoded key. Errors: bad_config.
 result<void> check_upgrade(const contracts::contract& now,

@@ -70,6 +70,8 @@ struct statement_change {
 /// Updates the statement and, in a closed period, positions and payments. Refusal:
 /// out_of_range.
 result<void, refusal> change_statement(transaction& tx, const statement_change& change);
+/// Once both nodes have confirmed a statement, it cannot change any more.
+bool is_agreed(const value_map& statement);
 
 /// Nets the open positions of a period and writes the payments that are due.
 result<void, refusal> renew_payments(transaction& tx, const std::string& period,

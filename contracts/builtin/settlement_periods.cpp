@@ -125,8 +125,7 @@ result<void, refusal> close_period(transaction& tx, arguments params) {
 
 // --- statements
 
-/// Once both nodes have confirmed a statement, it cannot change any more.
-static bool is_agreed(const value_map& statement) {
+bool is_agreed(const value_map& statement) {
   return text_in(statement, "a_says") == "confirmed"
          && text_in(statement, "b_says") == "confirmed";
 }

@@ -175,6 +175,8 @@ result<void, refusal> check_expected(transaction& tx, const table& table, bytes_
   TALLYMESH_TRY(const auto present, tx.held(table, encoded));
   const bool must_exist = word == nullptr || *word == "present";
   const bool is_reused = word != nullptr && *word == "new" && present.last_change.height != 0;
+  if (!present.row && must_exist && tx.is_below_floor(table, encoded)) // S42.2
+    return refuse(outcome::retired, table.name);
   if (present.row.has_value() != must_exist || is_reused)
     return refuse(outcome::conflict, table.name);
   if (values.empty()) return {};

@@ -1,6 +1,7 @@
 #include "contracts/execution/transaction.hpp"
 
 #include "contracts/execution/erased_rows.hpp"
+#include "contracts/execution/floors.hpp"
 #include "contracts/rows/index_change.hpp"
 #include "messages/encoding/encoding.hpp"
 #include "messages/results/action_result.hpp"
@@ -130,7 +131,7 @@ result<void, refusal> transaction::charge_size(const held_row& found) {
 }
 
 void transaction::note_if_deleted(const table& table, const bytes& key, const held_row& found) {
-  if (!found.row && found.last_change.height != 0)
+  if (!found.row && (found.last_change.height != 0 || is_below_floor(table, key)))
     sought_deleted_.emplace_back(table.full_name, key);
 }
 
@@ -528,6 +529,8 @@ result<bool, refusal> transaction::put(opened_row at, given_row row, same_values
   if (!erased_.empty() && erased_.contains({&to, at.key}))
     return refuse(outcome::wrong_state, to.name);
   if (at.before.last_change.height != 0) TALLYMESH_CHECK(check_not_erased(to, at.key));
+  if (!at.exists() && is_below_floor(to, at.key)) // S42.2
+    return refuse(outcome::retired, to.name);
   TALLYMESH_CHECK(charge_validation(to.fields));
   row_merge merged(to);
   TALLYMESH_CHECK(merged.apply(row, at.before.row));
@@ -563,6 +566,30 @@ result<void, refusal> transaction::remove(const table& table, std::span<const va
   TALLYMESH_CHECK(
       write(table, std::move(at.key), std::move(at.before), std::nullopt, moved, at.at));
   ++effects_.deleted;
+  return {};
+}
+
+// --- retention
+
+bool transaction::is_below_floor(const table& table, bytes_view key) {
+  if (!table.retire) return false;
+  auto floor = floors_.find(&table);
+  if (floor == floors_.end())
+    floor = floors_.emplace(&table, floor_of(rules(), over_, below_, table.full_name)).first;
+  return contracts::is_below_floor(table, key, floor->second);
+}
+
+result<void, refusal> transaction::retire(const table& table, keyed_row stored,
+                                          retirement kind) {
+  auto& [key, before] = stored;
+  std::vector<index_change> moved;
+  if (before.row) {
+    TALLYMESH_CHECK(check_referrers(table, row_view(*before.row)));
+    append_index_changes(table, {.table = table.full_name, .key = key, .before = before.row},
+                         moved);
+  }
+  TALLYMESH_CHECK(write(table, std::move(key), std::move(before), std::nullopt, moved));
+  over_.retire_write(kind);
   return {};
 }
 

@@ -189,6 +189,12 @@ public:
     return remove(table, std::span(key.begin(), key.size()));
   }
 
+  /// S42.2: whether a row with this key, which does not exist, may have been retired.
+  bool is_below_floor(const table& table, bytes_view key);
+  /// S42.3: takes a key from `stored_rows` out of its table for good. Refusals: referenced,
+  /// block_full.
+  result<void, refusal> retire(const table& table, keyed_row stored, retirement kind);
+
   /// Unique, references and the table's own check.
   result<void, refusal> check_constraints(const table& table, const bytes& key, bytes_view row);
   /// From now on, a write may break `unique` and `references` until `check_deferred`. `step`:
@@ -376,6 +382,7 @@ private:
   std::optional<refusal> refusal_by_erasure_;
   std::unique_ptr<migration_facts> migration_; ///< with the proposer as author
   std::set<bytes> sources_;
+  std::map<const table*, std::string> floors_; ///< that were read
   mark_t start_;
 };
 

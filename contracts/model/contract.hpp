@@ -176,6 +176,13 @@ struct sql_names {
   std::string serial = {}; ///< the field whose values the database generates
 };
 
+/// How long the rows of a table stay (S42).
+struct retention {
+  std::uint8_t key_position = 0; ///< of the date or time that decides
+  std::uint32_t days = 0;        ///< a row retires when this is more than so many days ago
+};
+constexpr std::uint32_t max_retention_days = 36'500;
+
 struct table_change;
 
 struct table {
@@ -206,6 +213,7 @@ struct table {
   name_map renamed = {};           ///< by earlier name, the field
   name_map aliases = {};           ///< those of `renamed` that writers may still use
   sql_names sql = {};
+  std::optional<retention> retire = {};
 
   // These depend on earlier versions, so the file does not declare them.
   /// The number under which each index is stored. Empty: its position.

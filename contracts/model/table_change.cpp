@@ -126,6 +126,14 @@ static void assign_slots(const table& before, table& after, bool migrates) {
   }
 }
 
+bool has_same_key(const table& before, const table& after) {
+  return std::ranges::equal(before.key, after.key, [&](field_number old, field_number next) {
+    const auto &one = before.fields[old], &other = after.fields[next];
+    return one.name == other.name && are_comparable(one.kind, other.kind)
+           && one.scale == other.scale;
+  });
+}
+
 void assign_slots(const contract& before, contract& after) {
   for (auto& each : after.tables)
     if (const auto* old = before.find_table(each.name))

@@ -34,6 +34,9 @@ struct table_plan {
   }
 };
 
+/// Whether the keys have the same fields, with the same encoding.
+bool has_same_key(const table& before, const table& after);
+
 /// Gives each index of `after` the slot of the same index in `before`, or else a free one.
 void assign_slots(const contract& before, contract& after);
 /// One plan for each table of `before`, which refers to both arguments. Call assign_slots

@@ -22,6 +22,7 @@ void memory_source::apply(block_height height, std::span<const change> changes,
     size_bytes_ -= at->second.row ? at->second.row->size() : 0;
     size_bytes_ += each.after ? each.after->size() : 0;
     at->second = {each.after, {height, i}, each.created};
+    if (each.is_retirement()) tables_[each.table].erase(at);
   }
   for (const auto& each : indexes) {
     auto& entries = indexes_[{each.table, each.index}];

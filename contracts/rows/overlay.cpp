@@ -19,6 +19,8 @@ block_changes overlay::end_block() {
   ended_block ended{.height = height_, .entries = changes_.indexes};
   for (const auto& each : changes_.indexes)
     ended.gone_entries += !each.add;
+  for (const auto& each : changes_.changes)
+    ended.gone_entries += each.is_retirement();
   gone_entries_ += ended.gone_entries;
   ended.rows.reserve(journal_.size());
   for (std::size_t i = 0; i < journal_.size(); ++i) {
@@ -63,10 +65,16 @@ overlay::table_rows& overlay::table_of(std::string_view name) {
   return found != tables_.end() ? found->second : tables_[std::string(name)];
 }
 
+/// As the source will have it.
+static held_row unless_retired(const held_row& held) {
+  return held.is_retired ? held_row() : held;
+}
+
 held_row overlay::row(std::string_view table, const bytes& key,
                       const table_source& below) const {
   if (const auto* changed = find(table))
-    if (const auto at = changed->rows.find(key); at != changed->rows.end()) return at->second;
+    if (const auto at = changed->rows.find(key); at != changed->rows.end())
+      return unless_retired(at->second);
   return below.row(table, key);
 }
 
@@ -82,8 +90,9 @@ held_row overlay::look(std::string_view table, const bytes& key, const table_sou
   if (!fits) last_.next_ = {&changed, changed.rows.lower_bound(key)};
   last_.drops_ = drops_;
   at = last_;
-  return next != changed.rows.end() && order_of(next->first, key) == 0 ? next->second
-                                                                       : below.row(table, key);
+  return next != changed.rows.end() && order_of(next->first, key) == 0
+             ? unless_retired(next->second)
+             : below.row(table, key);
 }
 
 namespace {
@@ -123,19 +132,22 @@ void overlay::rows(std::string_view table, const key_range& range, const table_s
   if (changed == nullptr || changed->rows.empty()) return below.rows(table, range, visit);
   const auto end = range.to.empty() ? changed->rows.end() : changed->rows.lower_bound(range.to);
   merge_cursor here(changed->rows.lower_bound(range.from), end, range.descending);
+  const auto visit_here = [&] {
+    return here.at()->second.is_retired || visit(here.at()->first, here.at()->second);
+  };
   bool more = true;
   below.rows(table, range, [&](bytes_view key, const held_row& stored) {
     while (more && !here.ended()) {
       const auto order = order_of(here.at()->first, key);
       if (order != 0 && !here.is_before(order)) break;
-      more = visit(here.at()->first, here.at()->second);
+      more = visit_here();
       here.next();
       if (order == 0) return more; // the overlay's row is newer
     }
     return more = more && visit(key, stored);
   });
   for (; more && !here.ended(); here.next())
-    more = visit(here.at()->first, here.at()->second);
+    more = visit_here();
 }
 
 void overlay::entries(std::string_view table, std::uint8_t slot, const key_range& range,
@@ -256,6 +268,11 @@ void overlay::attribute_write(std::string_view account, node_index home) {
 void overlay::attribute_write(migration_facts facts) {
   authors_.push_back({changes() - 1, facts.values.author, facts.values.place});
   changes_.changes.back().migration = std::make_shared<const migration_facts>(std::move(facts));
+}
+
+void overlay::retire_write(retirement kind) {
+  changes_.changes.back().retires = kind;
+  journal_.back().at.row->second.is_retired = true;
 }
 
 authorship overlay::authorship_of(change_place changed, const table_source& below) const {

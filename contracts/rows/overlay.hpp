@@ -36,8 +36,8 @@ public:
   // Executed blocks that are not stored yet
   std::size_t blocks() const { return blocks_.size(); }
   std::size_t size_bytes() const { return size_bytes_; }
-  /// Index entries that they removed. Range queries skip these in the source without charging
-  /// gas.
+  /// Index entries that they removed, and keys that they retired. Range queries skip these in
+  /// the source without charging gas.
   std::size_t gone_entries() const { return gone_entries_; }
 
   block_height height() const { return height_; }
@@ -69,6 +69,8 @@ public:
   /// These say who has made the last write: the author of its operation, or a migration.
   void attribute_write(std::string_view account, node_index home);
   void attribute_write(migration_facts facts);
+  /// The last write, which has removed a row, also takes its key out of the table.
+  void retire_write(retirement kind);
   /// As in table_source. The author of a write that was not attributed is undefined.
   authorship authorship_of(change_place changed, const table_source& below) const;
   /// `changes` is moved from. It is harmless to add an entry twice, or to remove a missing one.

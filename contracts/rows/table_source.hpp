@@ -15,7 +15,8 @@ namespace tallymesh::contracts {
 struct held_row {
   std::optional<shared_bytes> row;
   change_place last_change;
-  change_place created; ///< see change::created
+  change_place created;    ///< see change::created
+  bool is_retired = false; ///< only inside an overlay, whose reads leave such a key out
 };
 
 struct bytes_less {

@@ -23,9 +23,9 @@ BOOST_DESCRIBE_STRUCT(step, (), (contract, action, arguments))
 
 /// Has either contract, action and arguments, or steps.
 struct operation {
-  /// Chosen by the client. An operation that is sent again with the same id is executed once.
-  /// 32 hexadecimal characters or a UUID; ids that begin with the time (UUID version 7) are
-  /// fastest
+  /// Chosen by the client. An operation that is sent again with the same id is executed once,
+  /// for at least 35 days. 32 hexadecimal characters or a UUID; ids that begin with the time
+  /// (UUID version 7) are fastest
   std::optional<std::string> id;
   std::optional<std::string> contract, action;
   /// store: table, row and perhaps expect. delete: table, key and perhaps expect. erase: table,
@@ -178,6 +178,7 @@ struct trace {
     std::optional<bool> erased; ///< True if the rows before and after were erased
     std::optional<api::migration> migration;
     std::optional<earlier_form> before_form, after_form;
+    std::optional<bool> retired; ///< True if the row was not deleted, but has retired
   };
 
   api::receipt receipt;
@@ -197,7 +198,8 @@ struct trace {
 BOOST_DESCRIBE_STRUCT(trace::block_summary, (), (height, view, digest, time_ms, leader))
 BOOST_DESCRIBE_STRUCT(trace::batch_summary, (), (lane, seq))
 BOOST_DESCRIBE_STRUCT(trace::change, (),
-                      (table, key, before, after, erased, migration, before_form, after_form))
+                      (table, key, before, after, erased, migration, before_form, after_form,
+                       retired))
 BOOST_DESCRIBE_STRUCT(trace, (),
                       (receipt, block, batch, author, call, vote_arguments, changes,
                        changes_left_out))

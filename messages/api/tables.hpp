@@ -10,6 +10,13 @@ namespace tallymesh::api {
 using label_texts = named<std::string>;
 
 struct table_summary {
+  struct retention {
+    std::string by; ///< A date or time in the key
+    std::uint64_t after_days = 0;
+    /// A date. Earlier rows have retired or will retire, and new ones are refused
+    std::optional<std::string> floor;
+  };
+
   std::string table;     ///< contract.table
   bool readable = false; ///< False if the account may only write
   bool all_rows = false; ///< False if the account may read only some of the records
@@ -25,10 +32,12 @@ struct table_summary {
   std::optional<label_texts> label; ///< By language
   /// By field, then by language; those of values and members by a path such as state.new
   std::optional<named<label_texts>> labels;
+  std::optional<retention> retire; ///< Absent if the table keeps its rows for ever
 };
+BOOST_DESCRIBE_STRUCT(table_summary::retention, (), (by, after_days, floor))
 BOOST_DESCRIBE_STRUCT(table_summary, (),
                       (table, readable, all_rows, records, key, fields, defaults, indexes,
-                       hidden, label, labels))
+                       hidden, label, labels, retire))
 
 using table_list = std::vector<table_summary>;
 
@@ -64,7 +73,8 @@ struct row_change {
   std::uint64_t height = 0;
   std::int64_t time_ms = 0;
   std::string operation, author;
-  one_of<"store", "delete"> action;
+  /// retire: the row has left the table because of its age. That is no deletion
+  one_of<"store", "delete", "retire"> action;
   /// contract.action, with calls=true. Left out if the account is not the author and cannot
   /// read all of that contract, or after the request has read 8 MiB of batches
   std::optional<std::string> call;

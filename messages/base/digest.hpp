@@ -42,7 +42,8 @@ enum class digest_kind {
   request,
   consistency,
   voter_set,
-  origin_signature
+  origin_signature,
+  checkpoint
 };
 
 digest hash(digest_kind kind, bytes_view raw);

@@ -38,6 +38,9 @@ constexpr std::size_t max_block_change_bytes = 64 * 1024 * 1024;
 /// is sent.
 constexpr std::size_t max_execution_bytes = 192 * 1024 * 1024;
 constexpr std::size_t max_execution_part_bytes = 1024 * 1024;
+/// What one request for history or for a checkpoint returns, in parts of the same size: at
+/// least a block with its execution and its batches.
+constexpr std::size_t max_history_bytes = max_execution_bytes + 4 * max_block_payload_bytes;
 /// In one message. A value that is encoded in one byte takes 40 in memory.
 constexpr std::size_t max_decoded_values = 512 * 1024;
 /// How long an operation may stay valid, counted from the time of its block. A gateway allows a

@@ -387,9 +387,19 @@ BOOST_DESCRIBE_STRUCT(disk_report, (),
 struct archive_report {
   std::int64_t height = 0, segments = 0, size_bytes = 0, damaged = 0;
   std::string first_damaged, problem;
+  std::int64_t missing_blocks = 0, fetch_from = 0;
 };
 BOOST_DESCRIBE_STRUCT(archive_report, (),
-                      (height, segments, size_bytes, damaged, first_damaged, problem))
+                      (height, segments, size_bytes, damaged, first_damaged, problem,
+                       missing_blocks, fetch_from))
+
+/// Heights of checkpoints; 0: there is none.
+struct checkpoint_report {
+  std::int64_t served = 0;  ///< the newest one that this node serves
+  std::int64_t differs = 0; ///< a quorum has certified another state than this node's
+  std::int64_t joining = 0, joined_percent = 0;
+};
+BOOST_DESCRIBE_STRUCT(checkpoint_report, (), (served, differs, joining, joined_percent))
 
 struct lane_tip_report {
   std::int64_t node = 0, batch = 0;
@@ -409,12 +419,13 @@ struct ledger_report {
   std::string block, execution;
   disk_report disk;
   archive_report archive;
+  checkpoint_report checkpoint;
   std::vector<lane_tip_report> cut;
   std::vector<table_report> tables;
 };
 BOOST_DESCRIBE_STRUCT(ledger_report, (),
-                      (height, view, time_ms, now_ms, block, execution, disk, archive, cut,
-                       tables))
+                      (height, view, time_ms, now_ms, block, execution, disk, archive,
+                       checkpoint, cut, tables))
 
 struct row_report {
   bytes key, digest;

@@ -146,7 +146,8 @@ block_tree::block_tree(const execution& executed)
     change_hashes_.push_back(hasher.change(salt_of(salt_use::change, i), each,
                                            digest_of_row(each.after, each.after_erased)));
     rest(each.position, each.previous, each.created,
-         digest_of_row(each.before, each.before_erased));
+         digest_of_row(each.before, each.before_erased),
+         static_cast<std::uint8_t>(each.retires));
   }
   // The digest must also cover changes that belong to no receipt.
   std::uint32_t next = 0;

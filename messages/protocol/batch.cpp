@@ -188,6 +188,16 @@ batch_ptr erase_arguments(const sealed_batch& original, std::span<const std::uin
   return std::make_shared<const sealed_batch>(std::move(x));
 }
 
+batch_ptr merge_erased(const sealed_batch& one, const sealed_batch& other) {
+  TALLYMESH_INVARIANT(one.id == other.id);
+  auto content = one.content;
+  for (std::size_t i = 0; i < content.operations.size(); ++i)
+    if (content.operations[i].erased) content.operations[i] = other.content.operations[i];
+  auto merged = write_batch(std::move(content));
+  merged.signed_by = one.signed_by;
+  return std::make_shared<const sealed_batch>(std::move(merged));
+}
+
 std::vector<lane_tip> with_all_lanes(const std::vector<lane_tip>& cut, std::size_t lanes) {
   std::vector<lane_tip> out(lanes);
   for (node_index i = 0; i < lanes; ++i)

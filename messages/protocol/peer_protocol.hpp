@@ -1,4 +1,4 @@
-// The fixed list of what a peer can reach: three actors, and the messages of wire.hpp that each
+// The fixed list of what a peer can reach: four actors, and the messages of wire.hpp that each
 // of them accepts. A frame names no receiver: the type of its message selects the actor, so
 // nothing else can be addressed. Any thread.
 #pragma once
@@ -9,9 +9,9 @@
 
 namespace tallymesh {
 
-enum class peer_actor : std::uint8_t { consensus, mempool, contract_executor };
+enum class peer_actor : std::uint8_t { consensus, mempool, contract_executor, history };
 inline constexpr std::array peer_actors{peer_actor::consensus, peer_actor::mempool,
-                                        peer_actor::contract_executor};
+                                        peer_actor::contract_executor, peer_actor::history};
 
 template <class T, class... Listed>
 concept listed_in = (std::is_same_v<T, Listed> || ...);
@@ -25,14 +25,19 @@ concept mempool_message = listed_in<T, batch_message, have_message, fetch_batche
                                     fetched_batches, fork_evidence, carry_request>;
 template <class T>
 concept executor_message = listed_in<T, fetch_execution, fetched_execution>;
+template <class T>
+concept history_message =
+    listed_in<T, fetch_checkpoints, fetched_checkpoints, fetch_history, fetched_history>;
 
 template <class T>
-concept peer_message = consensus_message<T> || mempool_message<T> || executor_message<T>;
+concept peer_message =
+    consensus_message<T> || mempool_message<T> || executor_message<T> || history_message<T>;
 
 template <peer_message Message>
-constexpr peer_actor receiver_of = consensus_message<Message> ? peer_actor::consensus
-                                   : mempool_message<Message> ? peer_actor::mempool
-                                                              : peer_actor::contract_executor;
+constexpr peer_actor receiver_of = consensus_message<Message>  ? peer_actor::consensus
+                                   : mempool_message<Message>  ? peer_actor::mempool
+                                   : executor_message<Message> ? peer_actor::contract_executor
+                                                               : peer_actor::history;
 
 /// `kind`: the index of a type in wire_message, which is a frame's first byte. Nothing if it is
 /// invalid.

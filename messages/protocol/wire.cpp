@@ -1,6 +1,7 @@
 #include "messages/protocol/wire.hpp"
 
 #include "messages/encoding/encoding_archive.hpp"
+#include "messages/history/history.hpp"
 #include "messages/protocol/statement.hpp"
 
 namespace tallymesh {
@@ -12,6 +13,10 @@ std::size_t min_encoded_bytes<batch_ptr>() {
 template <>
 std::size_t min_encoded_bytes<block_ptr>() {
   return 4 + 2 + 64; // an empty body, the leader and a signature
+}
+template <>
+std::size_t min_encoded_bytes<proven_blocks::entry>() {
+  return min_encoded_bytes<block_ptr>() + 4 + 4;
 }
 
 // Batches and blocks are sent as the exact bytes that were signed.
@@ -44,11 +49,29 @@ std::string_view name_of(const wire_message& x) {
 }
 
 std::string_view name_of_kind(std::uint8_t kind) {
-  static constexpr std::string_view names[] = {
-      "batch",         "have",          "fetch_batches", "fetched_batches", "proposal",
-      "vote",          "certificate",   "status",        "fetch_block",     "fetched_block",
-      "fetch_range",   "fetched_range", "attestation",   "fetch_execution", "fetched_execution",
-      "fork_evidence", "carry",         "read_request",  "read_reply"};
+  static constexpr std::string_view names[] = {"batch",
+                                               "have",
+                                               "fetch_batches",
+                                               "fetched_batches",
+                                               "proposal",
+                                               "vote",
+                                               "certificate",
+                                               "status",
+                                               "fetch_block",
+                                               "fetched_block",
+                                               "fetch_range",
+                                               "fetched_range",
+                                               "attestation",
+                                               "fetch_execution",
+                                               "fetched_execution",
+                                               "fork_evidence",
+                                               "carry",
+                                               "read_request",
+                                               "read_reply",
+                                               "fetch_checkpoints",
+                                               "fetched_checkpoints",
+                                               "fetch_history",
+                                               "fetched_history"};
   static_assert(std::size(names) == std::variant_size_v<wire_message>);
   return kind < std::size(names) ? names[kind] : "unknown";
 }
@@ -103,6 +126,20 @@ static result<void> check_form(const fetched_execution& x) {
     return make_error(errc::malformed, "a part beyond the end of an execution");
   return {};
 }
+static result<void> check_form(const fetched_checkpoints& x) {
+  if (x.checkpoints.size() > max_served_checkpoints)
+    return make_error(errc::too_large, "more than two checkpoints");
+  return {};
+}
+static result<void> check_form(const fetched_history& x) {
+  if (x.total_bytes > limits::max_history_bytes
+      || x.part.size() > limits::max_execution_part_bytes)
+    return make_error(errc::too_large,
+                      "history of more than 256 MiB, or a part of more than 1 MiB");
+  if (x.offset > x.total_bytes || x.part.size() > x.total_bytes - x.offset)
+    return make_error(errc::malformed, "a part beyond the end of the history");
+  return {};
+}
 static result<void> check_form(const fork_evidence& x) {
   if (x.fork.first.kind != item_kind::batch || x.fork.second.kind != item_kind::batch)
     return make_error(errc::malformed, "evidence of a fork that is not about batches");
@@ -140,5 +177,8 @@ result<wire_message> open_frame(bytes_view frame) {
 TALLYMESH_ENCODING(wire_message);
 TALLYMESH_ENCODING(handover);
 TALLYMESH_ENCODING(statement);
+TALLYMESH_ENCODING(proven_blocks);
+TALLYMESH_ENCODING(checkpoint_chunk);
+TALLYMESH_ENCODING(checkpoint_header);
 
 } // namespace tallymesh

@@ -164,11 +164,77 @@ struct carry_request {
   }
 };
 
+// --- for the actor `history`
+
+/// A checkpoint that a quorum has certified (S39).
+struct checkpoint_id {
+  block_height height = 0;
+  digest state;
+  std::uint64_t chunks = 0;
+  template <class Archive>
+  void serialize(Archive& a) {
+    a(height, state, chunks);
+  }
+  auto operator<=>(const checkpoint_id&) const = default;
+};
+constexpr std::size_t max_served_checkpoints = 2;
+
+struct fetch_checkpoints {
+  template <class Archive>
+  void serialize(Archive&) {}
+};
+/// Those that the sender serves.
+struct fetched_checkpoints {
+  std::vector<checkpoint_id> checkpoints;
+  template <class Archive>
+  void serialize(Archive& a) {
+    a(checkpoints);
+  }
+};
+
+/// Names some encoded data (messages/history/history.hpp).
+struct history_item {
+  enum class kind : std::uint8_t {
+    chunk,  ///< the checkpoint_chunk `number` of the checkpoint at `height`
+    blocks, ///< a proven_blocks from the height `number` on, proven by the log up to `height`
+    execution, ///< the same with one block, and without batches
+  };
+  kind type{};
+  block_height height = 0;
+  std::uint64_t number = 0;
+  template <class Archive>
+  void serialize(Archive& a) {
+    a(closed(type), height, number);
+  }
+  auto operator<=>(const history_item&) const = default;
+};
+constexpr bool known(history_item::kind x) { return x <= history_item::kind::execution; }
+
+struct fetch_history {
+  history_item item;
+  std::uint64_t offset = 0;
+  template <class Archive>
+  void serialize(Archive& a) {
+    a(item, offset);
+  }
+};
+/// `total_bytes` is 0 if the sender cannot read the item.
+struct fetched_history {
+  history_item item;
+  std::uint64_t total_bytes = 0, offset = 0;
+  bytes part;
+  template <class Archive>
+  void serialize(Archive& a) {
+    a(item, total_bytes, offset, part);
+  }
+};
+
 using wire_message =
     std::variant<batch_message, have_message, fetch_batches, fetched_batches, proposal, vote,
                  certificate, status, fetch_block, fetched_block, fetch_range, fetched_range,
                  attestation, fetch_execution, fetched_execution, fork_evidence, carry_request,
-                 read_request, read_reply>;
+                 read_request, read_reply, fetch_checkpoints, fetched_checkpoints,
+                 fetch_history, fetched_history>;
 
 constexpr std::uint8_t carry_kind = 16;
 static_assert(

@@ -48,6 +48,7 @@ static constexpr outcome_text outcome_texts[] = {
     {"conflict", "the row is not as expected; someone may have changed it"},
     {"breaks_next_version", "the row does not fit the next version of the contract, which is "
                             "being activated"},
+    {"retired", "the row is older than the table keeps its rows"},
 };
 static_assert(std::size(outcome_texts) == static_cast<std::size_t>(last_outcome) + 1);
 
@@ -107,6 +108,29 @@ std::uint32_t erased_parts(const execution& x) {
   for (const auto& each : x.changes)
     found += each.before_erased.has_value() + each.after_erased.has_value();
   return found;
+}
+
+void merge_erased(execution& target, execution other) {
+  TALLYMESH_INVARIANT(target.receipts.size() == other.receipts.size()
+                      && target.changes.size() == other.changes.size());
+  for (std::size_t i = 0; i < target.receipts.size(); ++i) {
+    auto &mine = target.receipts[i], &theirs = other.receipts[i];
+    if ((mine.events_erased || has_partial_result(mine.events)) && !theirs.events_erased) {
+      mine.events = std::move(theirs.events);
+      mine.events_erased.reset();
+    }
+  }
+  for (std::size_t i = 0; i < target.changes.size(); ++i) {
+    auto &mine = target.changes[i], &theirs = other.changes[i];
+    if (mine.before_erased && !theirs.before_erased) {
+      mine.before = std::move(theirs.before);
+      mine.before_erased.reset();
+    }
+    if (mine.after_erased && !theirs.after_erased) {
+      mine.after = std::move(theirs.after);
+      mine.after_erased.reset();
+    }
+  }
 }
 
 digest genesis_execution(const digest& chain) {

@@ -47,8 +47,9 @@ enum class outcome : std::uint8_t {
   valid_too_long, ///< valid_until_ms is too far after the block's time
   conflict, ///< `expect` does not hold for the field, or the row of the table, in `detail`
   breaks_next_version, ///< the row does not fit the version that is being activated in steps
+  retired,             ///< the date in the key is below the floor of the table (S42)
 };
-constexpr outcome last_outcome = outcome::breaks_next_version;
+constexpr outcome last_outcome = outcome::retired;
 constexpr bool known(outcome x) { return x <= last_outcome; }
 /// The name as in the enum, for JSON and tables.
 std::string_view to_string(outcome x);
@@ -148,6 +149,17 @@ struct migration_facts {
 };
 using migration_ptr = std::shared_ptr<const migration_facts>;
 
+/// A change that retires a row (S42) is no deletion: the key leaves the table for good. Such
+/// changes form ranges of keys, in which the table never has a row again.
+enum class retirement : std::uint8_t {
+  none,
+  begins_range,
+  continues_range, ///< of the change before it
+  /// A row of a built-in contract. The ledger finds it by its key only for some weeks.
+  transient,
+};
+constexpr bool known(retirement x) { return x <= retirement::transient; }
+
 /// A row before and after. Each change links to the previous change of its row.
 struct change {
   std::string table;                         ///< "contract.table"
@@ -160,12 +172,15 @@ struct change {
   change_place created;
   std::optional<digest> before_erased, after_erased; ///< row_digest of an erased row
   migration_ptr migration = {};                      ///< null for other changes
+  retirement retires = retirement::none; ///< it can lack `before`, if the row was deleted
 
+  bool is_retirement() const { return retires != retirement::none; }
   template <class Archive>
   void serialize(Archive& a) {
     a(table, key, position, previous, created,
       erasable<std::optional<shared_bytes>, digest>{before, before_erased},
-      erasable<std::optional<shared_bytes>, digest>{after, after_erased}, migration);
+      erasable<std::optional<shared_bytes>, digest>{after, after_erased}, migration,
+      closed(retires));
   }
 };
 
@@ -212,6 +227,9 @@ bool erase_events(receipt& x);
 
 /// Number of rows and lists of events that are erased.
 std::uint32_t erased_parts(const execution& x);
+
+/// Adds to `target` what is erased there and not in `other`, which has the same digest.
+void merge_erased(execution& target, execution other);
 
 /// Covers everything in `x`, with the digests of events and rows, so it stays the same after
 /// an erasure. Includes the previous digest, and so the whole history. It is the hash of the

@@ -27,13 +27,14 @@ struct deferred_batch {
   bytes bitmap; ///< operation i waits if bit i % 8 of byte i / 8 is set
   std::uint32_t operations = 0, size_bytes = 0; ///< of those that wait
   bool is_reserved = false; ///< a batch can have an entry of each kind (S34.4)
+  block_height height = 0;  ///< of the block that has ordered it
 
   bool contains(std::size_t index) const {
     return index / 8 < bitmap.size() && (bitmap[index / 8] >> index % 8 & 1) != 0;
   }
   template <class Archive>
   void serialize(Archive& a) {
-    a(tip, bitmap, operations, size_bytes, is_reserved);
+    a(tip, bitmap, operations, size_bytes, is_reserved, height);
   }
   bool operator==(const deferred_batch&) const = default;
 };

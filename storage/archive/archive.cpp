@@ -18,14 +18,21 @@ constexpr const char* archived_reason = "archived";
 
 thread_local bool may_read_archive = false;
 
-[[noreturn]] void fail_archived(const segment& entry, const std::string& why) {
-  throw failure{{errc::unavailable,
-                 "heights " + std::to_string(entry.first) + " to " + std::to_string(entry.last)
-                     + " are in this node's archive, " + why + "; use another node",
-                 archived_reason}};
+[[noreturn]] void fail_to_read(const segment& entry, const std::string& why) {
+  fail_archived("heights " + std::to_string(entry.first) + " to " + std::to_string(entry.last)
+                + " are in this node's archive, " + why + "; use another node");
+}
+
+[[noreturn]] void fail_in_gap(block_height last) {
+  fail_archived("this node has joined at height " + std::to_string(last)
+                + ", and is still fetching the history before it; use another node, or wait");
 }
 
 } // namespace
+
+void fail_archived(std::string why) {
+  throw failure{{errc::unavailable, std::move(why), archived_reason}};
+}
 
 void allow_archive_reads() { may_read_archive = true; }
 bool is_archived(const error& failed) { return failed.reason == archived_reason; }
@@ -37,6 +44,7 @@ archive::archive(const std::filesystem::path& ledger_directory, objects::locatio
       lock_file_(ledger_directory / "archive.lock") {}
 
 bytes archive::read_part(const segment& entry, std::uint64_t offset, std::uint64_t size) {
+  if (entry.is_gap()) fail_in_gap(entry.last);
   auto part = local->get_range(entry.name, offset, size);
   if (!part && part.error().code == errc::not_found && remote) {
     if (const auto cause = outage()) throw failure{*cause};
@@ -114,11 +122,16 @@ file_descriptor archive::lock(int operation) const {
 
 std::optional<bytes_view> archive_read::find(const transaction& tx, const segment& entry,
                                              const bytes& key) {
+  if (entry.is_gap()) fail_in_gap(entry.last);
   if (tx.archived == nullptr || !may_read_archive)
-    fail_archived(entry, "for which this request cannot wait");
+    fail_to_read(entry, "for which this request cannot wait");
   const auto& records = tx.archived->chunk(entry, entry.chunk_of(key));
   const auto at = records.find(key);
   return at == records.end() ? std::nullopt : std::optional<bytes_view>(at->second);
+}
+
+void archive_read::require_no_gap(const transaction& tx, block_height height) {
+  if (const auto last = last_of_gap(tx); last >= height) fail_in_gap(last);
 }
 
 bool archive_read::is_full(const transaction& tx) {
@@ -134,7 +147,7 @@ const segment_records& archive_read::chunk(const segment& entry, std::size_t num
     const auto cached = archive_.cached(id);
     if (!cached) {
       missing_ = {entry, number};
-      fail_archived(entry, "which is being read");
+      fail_to_read(entry, "which is being read");
     }
     at = chunks_.emplace(id, cached).first;
   }
@@ -142,9 +155,9 @@ const segment_records& archive_read::chunk(const segment& entry, std::size_t num
   // not learn where the archive is.
   if (!at->second) {
     archive_.suspect(entry.last);
-    fail_archived(entry, at->second.error().code == errc::damaged
-                             ? "where they are damaged or missing"
-                             : "which cannot be read now");
+    fail_to_read(entry, at->second.error().code == errc::damaged
+                            ? "where they are damaged or missing"
+                            : "which cannot be read now");
   }
   if (used_.insert(id).second) used_bytes_ += entry.chunks[number].size_bytes;
   return **at->second;

@@ -87,6 +87,8 @@ public:
   /// Valid until `run` returns. Fails with an error for which is_archived holds.
   static std::optional<bytes_view> find(const transaction& tx, const segment& entry,
                                         const bytes& key);
+  /// Fails in the same way if the gap has blocks from this height on.
+  static void require_no_gap(const transaction& tx, block_height height);
   /// True if a page should end, because it holds many chunks in memory.
   static bool is_full(const transaction& tx);
 
@@ -101,6 +103,9 @@ private:
   std::set<chunk_id> used_;
   std::size_t used_bytes_ = 0;
 };
+
+/// Fails with an error for which is_archived holds.
+[[noreturn]] void fail_archived(std::string why);
 
 /// Set during ledger::look, in which no second transaction of the ledger may begin.
 inline thread_local bool is_in_ledger_view = false;

@@ -31,9 +31,10 @@ bool archiver::work(std::int64_t now_ms) {
   now_ms_ = now_ms;
   problem_.clear();
   bool has_worked = false;
-  for (const auto step : {&archiver::end_outage, &archiver::survey, &archiver::update_outdated,
-                          &archiver::remove_discarded, &archiver::add_segment,
-                          &archiver::move_local, &archiver::check_next}) {
+  for (const auto step :
+       {&archiver::end_outage, &archiver::survey, &archiver::update_outdated,
+        &archiver::remove_discarded, &archiver::add_segment, &archiver::move_local,
+        &archiver::check_next, &archiver::replace_missing}) {
     const auto done = environment::guarded([&] { return (this->*step)(); });
     archive_.is_writing = false;
     if (!done && problem_.empty()) problem_ = done.error().context;
@@ -45,7 +46,9 @@ bool archiver::work(std::int64_t now_ms) {
 archive_status archiver::status() const {
   archive_status out{.height = known_.empty() ? 0 : known_.rbegin()->first,
                      .segments = known_.size(),
-                     .problem = problem_};
+                     .problem = problem_,
+                     .missing_blocks = gap_blocks_,
+                     .fetch_from = fetch_from_};
   for (const auto& [last, each] : known_) {
     out.size_bytes += each.size_bytes;
     if (damaged_.contains(last) && out.damaged++ == 0) out.first_damaged = each.name;
@@ -87,6 +90,7 @@ bool archiver::survey() {
   for (block_height height = 0; height < end;) {
     const auto entry = entry_of(height + 1);
     height = entry.last;
+    if (entry.is_gap()) continue;
     known_[height] = {entry.name, entry.size_bytes()};
     if (entry.checked_ms == 0 || entry.checked_ms + check_interval_ms < now_ms_)
       to_check_.insert(height);
@@ -108,52 +112,104 @@ bool archiver::survey() {
 
 // --- writing
 
-/// Blocks up to this height have nothing that agreement or a recovery needs.
-block_height archiver::archivable_height() const {
+/// Agreement and a recovery need no block before it.
+block_height archiver::finalized_height() const {
   return or_fail(ledger_.env_->read([&](const read_transaction& tx) -> block_height {
     cursor at(tx, blocks);
     for (bool more = at.last(); more; more = at.previous())
-      if (block_part{at.key().back()} == block_part::finalization) {
-        const auto height = field_reader{at.key()}.integer<block_height>();
-        return height - std::min(height, min_live_blocks);
-      }
+      if (block_part{at.key().back()} == block_part::finalization)
+        return field_reader{at.key()}.integer<block_height>();
     return 0;
   }));
+}
+
+/// Deferred operations need their batches.
+bool archiver::has_deferred(const std::vector<lane_tip>& cut) const {
+  for (const auto& node : or_fail(ledger_.usage()))
+    for (const auto& deferred : node.backlog)
+      if (deferred.tip.seq <= seq_in(cut, deferred.tip.lane)) return true;
+  return false;
+}
+
+void archiver::extend(extent& measured, const stored_block& next) const {
+  const auto count = [&](const auto&, bytes_view value) {
+    measured.size_bytes += value.size();
+    return true;
+  };
+  const auto height = ++measured.last;
+  or_fail(ledger_.env_->read([&](const read_transaction& tx) {
+    walk(tx, blocks, height_key(height), height_key(height + 1), false, count);
+  }));
+  for (const auto& tip : next.full_cut)
+    batches_.walk_live(tip.lane, seq_in(measured.cut, tip.lane), tip.seq, count);
+  measured.cut = next.full_cut;
+  std::erase_if(measured.cut, [](const lane_tip& tip) { return tip.seq == 0; });
 }
 
 bool archiver::add_segment() {
   const auto archived = or_fail(ledger_.archived_through());
   const auto cut_before = archived == 0 ? std::vector<lane_tip>() : entry_of(archived).cut;
-  if (measured_height_ <= archived) {
-    measured_height_ = archived;
-    measured_cut_ = cut_before;
-    measured_bytes_ = 0;
-  }
-  const auto end = archivable_height();
-  const auto nodes = or_fail(ledger_.usage()); // not older than `end`
-  for (; measured_bytes_ < settings_.segment_bytes; ++measured_height_) {
-    const auto height = measured_height_ + 1;
-    if (height > end) return false;
-    auto next = or_fail(ledger_.block(height));
+  if (next_.last <= archived) next_ = {archived, cut_before};
+  const auto end = finalized_height();
+  while (next_.size_bytes < settings_.segment_bytes) {
+    if (next_.last + 1 + min_live_blocks > end) return false;
+    const auto next = or_fail(ledger_.block(next_.last + 1));
     if (next.block->content.time_ms + settings_.live_for.count() > now_ms_) return false;
-    for (const auto& node : nodes) // deferred operations need their batches and blocks
-      for (const auto& deferred : node.backlog)
-        if (deferred.tip.seq <= seq_in(next.full_cut, deferred.tip.lane)) return false;
-    const auto count = [&](const auto&, bytes_view value) {
-      measured_bytes_ += value.size();
-      return true;
-    };
-    or_fail(ledger_.env_->read([&](const read_transaction& tx) {
-      walk(tx, blocks, height_key(height), height_key(height + 1), false, count);
-    }));
-    for (const auto& tip : next.full_cut)
-      batches_.walk_live(tip.lane, seq_in(measured_cut_, tip.lane), tip.seq, count);
-    measured_cut_ = std::move(next.full_cut);
-    std::erase_if(measured_cut_, [](const lane_tip& tip) { return tip.seq == 0; });
+    extend(next_, next);
   }
+  if (has_deferred(next_.cut)) return false;
   const auto no_backup = archive_.lock(LOCK_EX | LOCK_NB);
   if (!no_backup) return false;
-  write({archived + 1, measured_height_, cut_before, measured_cut_});
+  write({archived + 1, next_.last, cut_before, next_.cut});
+  return true;
+}
+
+/// Whether the stores have all blocks of a damaged segment, or enough for a segment of the gap.
+bool archiver::is_restored(const segment& missing) {
+  if (std::exchange(restored_first_, missing.first) != missing.first)
+    restored_ = {missing.first - 1, missing.cut_before};
+  while (restored_.last < missing.last
+         && (!missing.is_gap() || restored_.size_bytes < settings_.segment_bytes)) {
+    const auto height = restored_.last + 1;
+    const auto next = or_fail(ledger_.env_->read([&](const read_transaction& tx) {
+      return is_live_block(tx, height)
+                 ? to_block(height_key(height), block_record_at(tx, height, block_part::block))
+                 : stored_block();
+    }));
+    if (!next.block) {
+      fetch_from_ = height;
+      return false;
+    }
+    extend(restored_, next);
+  }
+  return true;
+}
+
+/// S41.3. Damaged segments are first, because the gap can take days.
+bool archiver::replace_missing() {
+  fetch_from_ = 0;
+  const auto gap = or_fail(ledger_.env_->read(last_of_gap));
+  gap_blocks_ = gap == 0 ? 0 : gap - entry_of(gap).first + 1;
+  if (damaged_.empty() && gap == 0) {
+    restored_first_ = 0;
+    return false;
+  }
+  auto entry = entry_of(damaged_.empty() ? gap : *damaged_.begin());
+  if (!is_restored(entry) || has_deferred(restored_.cut)
+      || finalized_height() <= restored_.last)
+    return false;
+  const auto no_backup = archive_.lock(LOCK_EX | LOCK_NB);
+  if (!no_backup) return false;
+  std::optional<segment> rest;
+  if (restored_.last < entry.last)
+    rest = {restored_.last + 1, entry.last, restored_.cut, entry.cut};
+  entry.last = restored_.last;
+  entry.cut = restored_.cut;
+  restored_first_ = 0;
+  write(entry, {}, rest ? &*rest : nullptr);
+  damaged_.erase(entry.last);
+  to_check_.erase(entry.last);
+  if (rest) is_restored(*rest); // so that fetching goes on at once
   return true;
 }
 
@@ -170,16 +226,13 @@ void archiver::upload(const std::string& name, bytes_view object) {
     fail(errc::storage, "the archive returns " + name + " with other content than it has got");
 }
 
-/// `entry` has no name if it is new.
-void archiver::write(segment entry) {
+/// `entry` has no name if it is new. `present`: the records of its object.
+void archiver::write(segment entry, segment_records present, const segment* rest_of_gap) {
   prepare();
   auto& env = *ledger_.env_;
   const auto old_name = entry.name;
   archive_.is_writing = true;
-  segment_draft draft(env, archive_, batches_, entry,
-                      old_name.empty() ? segment_records()
-                                       : decrypt_segment(entry, verified_object(entry)),
-                      settings_.kept_table);
+  segment_draft draft(env, archive_, batches_, entry, std::move(present), settings_.kept_table);
   if (draft.is_changed()) {
     const auto object = encrypt_segment(draft.records(), entry);
     entry.checked_ms = now_ms_;
@@ -187,6 +240,7 @@ void archiver::write(segment entry) {
     upload(entry.name, object);
     or_fail(env.write([&](write_transaction& tx) {
       put_segment(tx, entry);
+      if (rest_of_gap) put_segment(tx, *rest_of_gap);
       tx.erase(discarded, as_bytes(entry.name));
       if (old_name.empty()) return;
       tx.put(discarded, as_bytes(old_name), {});
@@ -278,8 +332,9 @@ bool archiver::update_outdated() {
     if (outdated.empty() || waits_for_round) return false;
     to_update_ = std::move(outdated);
   }
-  const auto next = std::ranges::find_if(
-      to_update_, [&](block_height each) { return !damaged_.contains(each); });
+  const auto next = std::ranges::find_if(to_update_, [&](block_height each) {
+    return known_.contains(each) && !damaged_.contains(each);
+  });
   if (next == to_update_.end()) {
     to_update_.clear(); // nothing is confirmed, but later erasures reach the other segments
     return false;
@@ -287,7 +342,9 @@ bool archiver::update_outdated() {
   const auto last = *next;
   const auto no_backup = archive_.lock(LOCK_EX | LOCK_NB);
   if (!no_backup) return false;
-  write(entry_of(last));
+  prepare();
+  const auto entry = entry_of(last);
+  write(entry, decrypt_segment(entry, verified_object(entry)));
   to_update_.erase(last);
   if (to_update_.empty()) archive_.erased_through = updates_cover_;
   return true;

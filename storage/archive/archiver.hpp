@@ -23,9 +23,12 @@ struct archive_settings {
 struct archive_status {
   block_height height = 0; ///< of the last archived block
   std::uint64_t segments = 0, size_bytes = 0;
-  std::uint64_t damaged = 0; ///< segments, including missing ones
-  std::string first_damaged; ///< its name
-  std::string problem;       ///< why the last step has failed; empty if it has not
+  std::uint64_t damaged = 0;        ///< segments, including missing ones
+  std::string first_damaged;        ///< its name
+  std::string problem;              ///< why the last step has failed; empty if it has not
+  std::uint64_t missing_blocks = 0; ///< in the gap
+  /// The next height to fetch (ledger::missing_from). 0 also while a whole segment waits.
+  block_height fetch_from = 0;
 };
 
 class archiver {
@@ -51,6 +54,12 @@ private:
     std::string name;
     std::uint64_t size_bytes = 0;
   };
+  /// The live blocks that a segment has so far.
+  struct extent {
+    block_height last = 0;
+    std::vector<lane_tip> cut;
+    std::size_t size_bytes = 0;
+  };
   /// The last heights of the segments for which the stores have live records.
   static std::set<block_height> outdated_segments(const ledger& chain,
                                                   const batch_store& batches);
@@ -61,13 +70,18 @@ private:
   bool update_outdated();
   bool remove_discarded();
   bool add_segment();
+  bool replace_missing();
   bool move_local();
   bool check_next();
 
   void prepare();
   segment entry_of(block_height last) const;
-  block_height archivable_height() const;
-  void write(segment entry);
+  block_height finalized_height() const;
+  bool has_deferred(const std::vector<lane_tip>& cut) const;
+  void extend(extent& blocks, const stored_block& next) const;
+  bool is_restored(const segment& missing);
+  void write(segment entry, std::map<bytes, bytes> present = {},
+             const segment* rest_of_gap = nullptr);
   void upload(const std::string& name, bytes_view object);
   bytes verified_object(const segment& entry);
   void set_checked(segment entry, std::int64_t at_ms);
@@ -81,10 +95,10 @@ private:
   std::map<block_height, known_segment> known_;
   std::set<block_height> to_check_, damaged_, to_move_, to_update_;
   block_height updates_cover_ = 0; ///< `to_update_` has all erasures up to this height
-  /// The next segment has the blocks up to this height so far.
-  block_height measured_height_ = 0;
-  std::vector<lane_tip> measured_cut_;
-  std::size_t measured_bytes_ = 0;
+  block_height fetch_from_ = 0;
+  std::uint64_t gap_blocks_ = 0; ///< the gap is not in `known_`
+  extent next_, restored_;       ///< for a new segment, and for one that was missing
+  block_height restored_first_ = 0;
   std::string problem_;
 };
 

@@ -19,7 +19,8 @@ struct chunk_entry {
   }
 };
 
-/// An entry of the catalogue.
+/// An entry of the catalogue. That of a node which has joined begins with a gap: an entry
+/// without an object, for the blocks up to its checkpoint.
 struct segment {
   block_height first = 0, last = 0;
   std::vector<lane_tip> cut_before{}, cut{}; ///< it has the batches between them
@@ -28,7 +29,10 @@ struct segment {
   std::int64_t checked_ms = 0; ///< when it was last read completely; 0: it is damaged
   std::vector<chunk_entry> chunks{};
 
-  std::uint64_t size_bytes() const { return chunks.back().offset + chunks.back().size_bytes; }
+  bool is_gap() const { return name.empty(); }
+  std::uint64_t size_bytes() const {
+    return is_gap() ? 0 : chunks.back().offset + chunks.back().size_bytes;
+  }
   /// The only chunk that can have this record.
   std::size_t chunk_of(const bytes& record_key) const;
 
@@ -55,6 +59,8 @@ segment to_segment(bytes_view key, bytes_view value);
 void put_segment(write_transaction& tx, const segment& entry);
 /// The last height of the last segment; 0 if there is none.
 block_height archived_height(const transaction& tx);
+/// The last height of the gap; 0 if there is none.
+block_height last_of_gap(const transaction& tx);
 /// None if the block or batch is not archived.
 std::optional<segment> segment_at(const transaction& tx, block_height height);
 std::optional<segment> segment_with(const transaction& tx, node_index lane, std::uint64_t seq);

@@ -60,7 +60,7 @@ void segment_draft::add_blocks(archive& old, const segment& entry,
     if (part == block_part::execution) {
       const auto whole = stored_execution(tx, height);
       record.is_kept = std::ranges::count(whole.changes, kept_table, &change::table) > 0;
-      record.authors = authors_record(whole);
+      record.authors = authors_of(whole);
       add(archived_block_key(record.key), pack(whole, first_values::included));
     } else {
       open_record(part == block_part::block ? block_kind : finalization_kind,
@@ -98,7 +98,7 @@ void segment_draft::add_lane(const lane_tip& tip, std::uint64_t after_seq) {
 
 void segment_draft::prune(write_transaction& tx, const live_record& record) const {
   if (!record.authors.empty())
-    tx.put(authors, bytes_view(record.key).first(sizeof(block_height)), record.authors);
+    put_authors(tx, field_reader{record.key}.integer<block_height>(), record.authors);
   if (record.is_kept) {
     const auto& value = records_.at(archived_block_key(record.key));
     if (const auto old = tx.get(kept, record.key); old && as_text(*old) != as_text(value))

@@ -55,6 +55,15 @@ struct ledger_commit {
   std::optional<tallymesh::handover> handover = {}; ///< for a block that closes its epoch
   std::vector<history_cursor> erasures = {};        ///< that the block orders, in their order
   std::vector<mention> mentions = {};
+  block_height id_horizon = 0; ///< its operations can reuse the ids up to this height (S42.1)
+  bool is_checkpoint = false;  ///< S39
+};
+
+/// Blocks that the archive lacks, because it is damaged or the node has joined (S41).
+struct missing_blocks {
+  block_height first = 0, last = 0;
+  std::vector<lane_tip> cut_before;
+  digest log_root; ///< at `last`
 };
 
 struct index_name {
@@ -164,7 +173,8 @@ public:
   result<stored_block> block(block_height height) const;
   result<tallymesh::execution> execution_of(block_height height) const;
   result<stored_row> row(std::string_view table, bytes_view key) const;
-  result<bool> executed(const account_id& author, const operation_id& id) const;
+  /// The height of the newest receipt with this id; 0 if there is none.
+  result<block_height> height_of(const operation_id& id, const account_id& author) const;
   result<authorship> authorship_of(change_place place) const;
   result<std::uint64_t> records(std::string_view table) const; ///< rows that exist
   result<void>
@@ -236,7 +246,8 @@ public:
   /// Of all epochs that have ended, oldest first.
   result<std::vector<handover>> handovers() const;
 
-  /// Each account has its own ids.
+  /// Each account has its own ids. Old ones are forgotten (S42.1); only `execution_of` has
+  /// their receipts then.
   result<tallymesh::receipt> receipt(const operation_id& id, const account_id& author) const;
   /// The height of that receipt; 0 if there is none. Never reads the archive.
   result<block_height> height_of(const operation_id& id, const account_id& author) const;
@@ -308,7 +319,7 @@ public:
   // --- erasing: README.md
   /// Erases the content of rows in their changes, newest first, so that each block is rewritten
   /// once for all rows. Ends after the block that exceeds `max_bytes`. Digests stay. Can be
-  /// interrupted and repeated. One thread at a time. Errors: not_found, damaged, storage.
+  /// interrupted and repeated. One thread at a time. Errors: damaged, storage.
   /// Begins with the results of the operations that have read the rows.
   result<erased_page> erase_histories(std::span<const history_cursor> histories,
                                       std::size_t max_bytes);
@@ -328,12 +339,28 @@ public:
   /// True if the content of some rows was erased before this node received their blocks. It
   /// cannot execute anything until it has the blocks that ordered to erase them.
   result<bool> hides_rows() const;
+  /// Lowers `erased_through` to the blocks that `restore` has stored since the last call,
+  /// because peers can have sent what was erased here. False if there are none.
+  result<bool> repeat_erasures();
   /// Removes erased data from the file; see rewrite.hpp.
   result<std::unique_ptr<rewrite>> begin_rewrite();
   bool holds_erased() const; ///< a rewrite is due
   /// Syncs the file, which a killed process may have left unsynced.
   result<void> sync();
   std::size_t used_bytes() const;
+
+  // --- fetching history (S41): archive/README.md
+  /// Whether the node has joined from a checkpoint, and its archive still lacks blocks.
+  result<bool> has_gap() const;
+  /// The first blocks from this height on that its segment lacks; none if it has them all.
+  result<std::optional<missing_blocks>> missing_from(block_height height) const;
+  /// Stores the first of these blocks, which are verified, after their batches. Errors:
+  /// storage.
+  result<void> restore(std::span<const ledger_commit> commits);
+  /// The height of an execution that the history of this table needs, and that is in the gap. 0
+  /// if there is none. `keep` stores a copy of it.
+  result<block_height> missing_change_of(std::string_view table) const;
+  result<void> keep(const execution& verified);
 
   result<std::vector<table_count>> tables() const;
   /// Adds the next rows, of about `max_bytes`, to the digest of a table as it was after the
@@ -345,6 +372,8 @@ public:
 private:
   friend class archiver;
   friend class batch_store;
+  friend class checkpoint_loader;
+  friend class checkpoint_store;
   ledger(std::unique_ptr<environment> env, const signing_domain& domain);
   std::unique_ptr<environment> env_;
   std::unique_ptr<archive> archive_;

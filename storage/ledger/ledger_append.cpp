@@ -1,9 +1,12 @@
 #include "messages/results/prefetch.hpp"
+#include "storage/archive/segment.hpp"
 #include "storage/ledger/compact_row.hpp"
 #include "storage/ledger/index_runs.hpp"
+#include "storage/ledger/retired_keys.hpp"
 
 #include <algorithm>
 #include <map>
+#include <random>
 #include <set>
 
 namespace tallymesh::storage {
@@ -69,6 +72,10 @@ struct row_write {
   change_place place;
   table_record* record;
 };
+struct operation_write {
+  change_place receipt;
+  block_height id_horizon;
+};
 struct index_write {
   bytes_view index_key;
   bool add;
@@ -81,11 +88,15 @@ public:
       : t_(t), head_(read_head(t, genesis)) {}
 
   void append(const ledger_commit& x, bytes_view packed);
+  void restore(const ledger_commit& commit, bytes_view packed);
+  void collect_entries(std::span<const index_change> entries);
   void finish(std::span<const index_name> building);
 
 private:
   void check(const ledger_commit& commit) const;
+  bytes block_value(const ledger_commit& commit) const;
   void put_block(const ledger_commit& commit, bytes_view packed);
+  void put_retired(const execution& result, bool is_restored);
   void collect(const ledger_commit& commit);
   table_record& table(const std::string& name);
   void put_operations();
@@ -100,7 +111,7 @@ private:
   std::map<std::string, table_record> tables_;
   std::size_t new_tables_ = 0;
   std::pair<const std::string, table_record>* last_table_ = nullptr;
-  sorted_writes<change_place> operations_; ///< places of receipts
+  sorted_writes<operation_write> operations_;
   sorted_writes<row_write> rows_;
   sorted_writes<index_write> indexes_;
   std::set<std::pair<std::uint16_t, block_height>> changed_; ///< tables and blocks
@@ -132,21 +143,27 @@ void appender::check(const ledger_commit& commit) const {
     refuse(commit, "does not name the voters that this node expects for the next epoch");
 }
 
-void appender::put_block(const ledger_commit& commit, bytes_view packed) {
+bytes appender::block_value(const ledger_commit& commit) const {
   const auto height = commit.block->content.height;
-  const auto key = height_key(height);
   auto record = record_of(*commit.block);
   // Observers have numbers between those of voters. Their empty lanes are left out.
   for (const auto& tip : commit.full_cut)
     if (tip.seq > 0 || &tip == &commit.full_cut.back()) record.full_cut.push_back(tip);
   record.execution = commit.execution;
   record.subtrees = new_subtrees(t_, height, commit.execution);
+  return seal_record(block_kind, height_key(height), encode(record));
+}
+
+void appender::put_block(const ledger_commit& commit, bytes_view packed) {
+  const auto height = commit.block->content.height;
+  const auto key = height_key(height);
+  const auto block = block_value(commit);
   cursor at(t_, blocks);
   at.append(part_key(height, block_part::execution), packed);
   if (commit.finalization)
     at.append(part_key(height, block_part::finalization),
               seal_record(finalization_kind, key, encode(*commit.finalization)));
-  at.append(part_key(height, block_part::block), seal_record(block_kind, key, encode(record)));
+  at.append(part_key(height, block_part::block), block);
   if (commit.handover)
     t_.put(epochs, key, seal_record(handover_kind, key, encode(*commit.handover)));
   for (const auto& each : commit.result->usage) {
@@ -161,11 +178,7 @@ table_record& appender::table(const std::string& name) {
   const auto known = tables_.find(name);
   if (known != tables_.end()) return (last_table_ = &*known)->second;
   auto found = find_table(t_, name);
-  if (!found) {
-    const auto number = t_.entries(tables) + ++new_tables_;
-    if (number > UINT16_MAX) fail(errc::too_large, "ledger: more than 65535 tables");
-    found = table_record{static_cast<std::uint16_t>(number), 0};
-  }
+  if (!found) found = new_table(t_, new_tables_++);
   return tables_.emplace(name, *found).first->second;
 }
 
@@ -176,7 +189,7 @@ void appender::collect(const ledger_commit& commit) {
     const auto& each = commit.result->receipts[i];
     if (each.author.name.size() > limits::max_name_bytes)
       refuse(commit, "has an operation whose author's name is too long");
-    operations_.add({height, static_cast<std::uint32_t>(i)},
+    operations_.add({{height, static_cast<std::uint32_t>(i)}, commit.id_horizon},
                     [&](bytes& key) { put_operation_key(key, each.id, each.author); });
   }
   const table_record* last_changed = nullptr;
@@ -195,9 +208,14 @@ void appender::collect(const ledger_commit& commit) {
     rows_.add({&changed, {height, static_cast<std::uint32_t>(i)}, &record},
               [&](bytes& key) { put_row_key(key, record.number, changed.key); });
   }
-  for (const auto& each : commit.indexes) {
+  for (const auto& each : commit.indexes)
     if (each.row_key.size() > limits::max_row_key_bytes)
       refuse(commit, "indexes a row whose key is too long");
+  collect_entries(commit.indexes);
+}
+
+void appender::collect_entries(std::span<const index_change> entries) {
+  for (const auto& each : entries) {
     indexes_.add({each.index_key, each.add}, [&](bytes& key) {
       put_index_start(key, table(each.table).number, each.index, each.index_key);
       put_bytes(key, each.row_key);
@@ -205,42 +223,74 @@ void appender::collect(const ledger_commit& commit) {
   }
 }
 
+void appender::put_retired(const execution& result, bool is_restored) {
+  const std::span changes(result.changes);
+  for (std::uint32_t first = 0, end = 0; first < changes.size(); first = end) {
+    for (end = first + 1;
+         end < changes.size() && changes[end].retires == retirement::continues_range;)
+      ++end;
+    if (!changes[first].is_retirement()) continue;
+    auto& record = table(changes[first].table);
+    record.retired_height = std::max(record.retired_height, result.height);
+    if (is_restored && changes[first].retires == retirement::transient)
+      record.forgotten_height = std::max(record.forgotten_height, result.height);
+    else
+      put_retired_range(t_, record, {result.height, first},
+                        changes.subspan(first, end - first));
+  }
+}
+
 void appender::append(const ledger_commit& x, bytes_view packed) {
   check(x);
   put_block(x, packed);
-  put_erasure_records(t_, x);
+  put_mentions(t_, x);
+  put_erasure_orders(t_, x);
   collect(x);
+  put_retired(*x.result, false);
+  if (x.is_checkpoint) put_checkpoint_header(t_, x);
   head_ = head_of(*x.block, x.full_cut, x.execution);
+}
+
+/// A live execution stays, because an erasure has written it.
+void appender::restore(const ledger_commit& commit, bytes_view packed) {
+  const auto& result = *commit.result;
+  const auto height = result.height;
+  const auto block = block_value(commit);
+  cursor(t_, blocks).insert(part_key(height, block_part::execution), packed);
+  if (commit.finalization)
+    t_.put(blocks, part_key(height, block_part::finalization),
+           seal_record(finalization_kind, height_key(height), encode(*commit.finalization)));
+  t_.put(blocks, part_key(height, block_part::block), block);
+  put_mentions(t_, commit);
+  note_restored(t_, height);
+  if (height > last_of_gap(t_)) return; // a damaged segment leaves the indexes intact
+  put_retired(result, true);
+  // The number of earlier changes of a row is not known, so the salt selects its versions.
+  std::seed_seq seed(result.salt.raw.begin(), result.salt.raw.end());
+  std::minstd_rand random(seed);
+  for (std::uint32_t i = 0; i < result.changes.size(); ++i) {
+    const auto& each = result.changes[i];
+    const auto number = table(each.table).number;
+    changed_.insert({number, height});
+    if (each.previous.height != 0 && !each.is_retirement() && random() % version_interval == 0)
+      put_version(row_key(number, each.key), {height, i});
+  }
 }
 
 void appender::put_operations() {
   cursor at(t_, operations);
   bytes value;
-  operations_.visit([&](bytes_view key, const change_place& each, bool) {
+  operations_.visit([&](bytes_view key, const operation_write& each, bool) {
     value.clear();
-    put_varint(value, each.height);
-    put_varint(value, each.index);
-    if (!at.insert(key, value))
+    put_place(value, each.receipt);
+    if (at.insert(key, value)) return;
+    const auto earlier = *t_.get(operations, key);
+    if (field_reader{earlier}.varint() > each.id_horizon)
       fail(errc::conflict, "ledger: the operation " + hex_name(key)
                                + " was executed before; nothing was stored");
+    put_bytes(value, earlier); // an older checkpoint can have it
+    at.put(key, value);
   });
-}
-
-void write_row(bytes& out, const row_write& x, change_place second, unsigned change_count) {
-  out.clear();
-  for (const auto& place : {x.place, x.row_change->created, second}) {
-    put_varint(out, place.height);
-    put_varint(out, place.index);
-  }
-  const auto& row = x.row_change->after;
-  const auto with_count = [&](row_form form) {
-    return static_cast<std::uint8_t>(change_count << row_form_bits
-                                     | static_cast<unsigned>(form));
-  };
-  out.push_back(with_count(row ? row_form::compact : row_form::none));
-  if (!row || compact_row(*row, x.record->names, out)) return;
-  out.back() = with_count(row_form::encoded);
-  put_bytes(out, *row);
 }
 
 /// A block has at most one entry for a row: the first.
@@ -258,6 +308,12 @@ void appender::put_rows() {
   auto& count = links.change_count;
   bool is_first = true; // of its writes
   rows_.visit([&](bytes_view key, const row_write& write, bool is_last) {
+    if (write.row_change->is_retirement()) { // nothing follows it
+      if (at.find(key)) at.erase();
+      if (some_hidden) t_.erase(hidden, key);
+      is_first = is_last;
+      return;
+    }
     if (write.row_change->previous.height == 0) {
       links = {};
     } else {
@@ -268,7 +324,10 @@ void appender::put_rows() {
     }
     is_first = is_last;
     if (!is_last) return;
-    write_row(content, write, links.second, count);
+    links.last = write.place;
+    links.created = write.row_change->created;
+    content.clear();
+    put_row(content, links, write.row_change->after, write.record->names);
     value.clear();
     put_sealed(value, row_kind, key, content);
     at.put(key, value);
@@ -341,8 +400,42 @@ bytes to_value(bytes_view name, const table_record& x) {
   bytes content;
   put_integer(content, x.number);
   put_integer(content, x.records);
+  put_varint(content, x.retired_height);
+  put_varint(content, x.forgotten_height);
   put_bytes(content, x.names);
   return seal_record(table_kind, name, content);
+}
+
+table_record new_table(const transaction& t, std::size_t added) {
+  const auto number = t.entries(tables) + added + 1;
+  if (number > UINT16_MAX) fail(errc::too_large, "ledger: more than 65535 tables");
+  return {static_cast<std::uint16_t>(number)};
+}
+
+void put_row(bytes& out, const row_links& links, const std::optional<shared_bytes>& row,
+             bytes& names) {
+  for (const auto& place : {links.last, links.created, links.second})
+    put_place(out, place);
+  const auto with_count = [&](row_form form) {
+    return static_cast<std::uint8_t>(links.change_count << row_form_bits
+                                     | static_cast<unsigned>(form));
+  };
+  out.push_back(with_count(row ? row_form::compact : row_form::none));
+  if (!row || compact_row(*row, names, out)) return;
+  out.back() = with_count(row_form::encoded);
+  put_bytes(out, *row);
+}
+
+void put_index_runs(write_transaction& t, std::span<const index_change> entries) {
+  std::vector<index_name> names;
+  for (const auto& each : entries)
+    if (std::ranges::none_of(names, [&](const index_name& known) {
+          return known.slot == each.index && known.table == each.table;
+        }))
+      names.push_back({each.table, each.index});
+  appender all(t, {});
+  all.collect_entries(entries);
+  all.finish(names);
 }
 
 void put_row_key(bytes& out, std::uint16_t table, bytes_view key) {
@@ -413,6 +506,18 @@ result<void> ledger::append(std::span<const ledger_commit> commits,
     all.finish(building);
   }));
   return commits.back().handover ? sync() : result<void>();
+}
+
+result<void> ledger::restore(std::span<const ledger_commit> commits) {
+  std::vector<bytes> packed;
+  for (const auto& each : commits)
+    packed.push_back(pack(*each.result, first_values::included));
+  return env_->write([&](write_transaction& t) {
+    appender all(t, genesis_);
+    for (std::size_t i = 0; i < commits.size(); ++i)
+      all.restore(commits[i], packed[i]);
+    all.finish({});
+  });
 }
 
 } // namespace tallymesh::storage

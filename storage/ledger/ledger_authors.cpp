@@ -13,7 +13,10 @@ namespace {
 constexpr record_kind authors_kind{"ledger", "authors", height_name};
 constexpr std::size_t authors_piece_bytes = 128 * 1024;
 
-/// None if the block is not archived.
+} // namespace
+
+namespace ledger_records {
+
 std::optional<bytes> read_authors(const transaction& t, block_height height) {
   const auto key = height_key(height);
   const auto value = t.get(authors, key);
@@ -22,9 +25,12 @@ std::optional<bytes> read_authors(const transaction& t, block_height height) {
   return content.read(0, content.size());
 }
 
-} // namespace
-
-namespace ledger_records {
+void put_authors(write_transaction& t, block_height height, bytes_view content) {
+  const auto key = height_key(height);
+  bytes value;
+  put_compressed(value, authors_kind, key, content, authors_piece_bytes);
+  t.put(authors, key, value);
+}
 
 std::int64_t time_at(const transaction& t, block_height height) {
   if (const auto content = read_authors(t, height))
@@ -38,7 +44,7 @@ authorship author_run::at(std::uint32_t index) const {
   return found;
 }
 
-bytes authors_record(const execution& whole) {
+bytes authors_of(const execution& whole) {
   bytes content;
   put_varint(content, static_cast<std::uint64_t>(whole.time_ms));
   std::optional<author_run> run;
@@ -58,9 +64,7 @@ bytes authors_record(const execution& whole) {
       put_varint(content, number);
     put_bytes(content, as_bytes(values.author.name));
   }
-  bytes value;
-  put_compressed(value, authors_kind, height_key(whole.height), content, authors_piece_bytes);
-  return value;
+  return content;
 }
 
 authorship_reader::known_block authorship_reader::load(block_height height) const {

@@ -1,7 +1,7 @@
 // Erasing rows from the history: see README.md, "Erasing".
 #include "messages/results/action_result.hpp"
 #include "storage/archive/archive.hpp"
-#include "storage/ledger/ledger_records.hpp"
+#include "storage/ledger/retired_keys.hpp"
 
 #include <algorithm>
 #include <map>
@@ -13,7 +13,8 @@ using namespace ledger_records;
 namespace {
 
 /// The keys of `erasing`.
-constexpr std::string_view through_key = "through", ordered_key = "ordered";
+constexpr std::string_view through_key = "through", ordered_key = "ordered",
+                           restored_key = "restored";
 
 block_height read_erasing_height(const transaction& t, std::string_view key) {
   const auto value = t.get(erasing, as_bytes(key));
@@ -140,12 +141,10 @@ receipt& receipt_of(execution& x, std::uint32_t position) {
   return *at;
 }
 
+/// Height 0 if it never existed. An order can name any key below the floor of a table (S42.5).
 change_place last_change(const transaction& t, const history_cursor& row) {
   const auto table = find_table(t, row.table);
-  const auto whole = table ? row_key(table->number, row.key) : bytes{};
-  const auto value = table ? t.get(ledger_records::rows, whole) : std::nullopt;
-  if (!value) fail(errc::not_found, "ledger: " + row.table + " never had such a row");
-  return to_row(*table, whole, *value).last;
+  return table ? any_row(t, *table, row.key).last : change_place();
 }
 
 /// Returns the place of the previous change.
@@ -175,7 +174,9 @@ erased_page erase_changes(const transaction& t, std::span<const history_cursor> 
                           std::size_t max_bytes, packed_executions& edited) {
   std::multimap<change_place, const history_cursor*, std::greater<>> pending;
   for (const auto& row : histories)
-    pending.emplace(row.next.height == 0 ? last_change(t, row) : row.next, &row);
+    if (const auto next = row.next.height == 0 ? last_change(t, row) : row.next;
+        next.height != 0)
+      pending.emplace(next, &row);
   erased_page page;
   execution_editor now(t, edited);
   while (!pending.empty()) {
@@ -231,7 +232,7 @@ std::vector<bytes> conceal_results(const transaction& t,
 
 namespace ledger_records {
 
-void put_erasure_records(write_transaction& t, const ledger_commit& commit) {
+void put_mentions(write_transaction& t, const ledger_commit& commit) {
   for (const auto& each : commit.mentions)
     t.put(mentions, mention_key(each), {});
   for (const auto& each : commit.result->receipts)
@@ -241,6 +242,15 @@ void put_erasure_records(write_transaction& t, const ledger_commit& commit) {
       put_integer(key, each.position);
       t.put(mentions, key, {});
     }
+}
+
+void note_restored(write_transaction& t, block_height height) {
+  const auto lowest = read_erasing_height(t, restored_key);
+  if (lowest == 0 || height < lowest)
+    t.put(erasing, as_bytes(restored_key), height_key(height));
+}
+
+void put_erasure_orders(write_transaction& t, const ledger_commit& commit) {
   for (const auto& each : commit.erasures) {
     const auto key = unreadable_key(each.table, each.key);
     auto bound = height_key(each.through.height);
@@ -339,6 +349,21 @@ result<void> ledger::set_erased_through(block_height height,
       if (through && through->height <= height) t.erase(unreadable, key);
     }
   });
+}
+
+result<bool> ledger::repeat_erasures() {
+  TALLYMESH_TRY(const bool is_due, env_->read([](const read_transaction& t) {
+    return read_erasing_height(t, restored_key) > 0;
+  }));
+  if (!is_due) return false;
+  archive_->erased_through = 0;
+  TALLYMESH_CHECK(env_->write([&](write_transaction& t) {
+    const auto through =
+        std::min(read_erasing_height(t, through_key), read_erasing_height(t, restored_key) - 1);
+    t.put(erasing, as_bytes(through_key), height_key(through));
+    t.erase(erasing, as_bytes(restored_key));
+  }));
+  return true;
 }
 
 result<block_height> ledger::unreadable_through() const {

@@ -4,6 +4,7 @@
 #include "storage/ledger/ledger_records.hpp"
 
 #include <bit>
+#include <utility>
 
 namespace tallymesh::storage {
 
@@ -17,12 +18,21 @@ constexpr record_kind signed_head_kind{"ledger", "head", hex_name};
 /// Of a subtree with 2^n leaves. The leaf `end` - 1 is the block at the height `end`.
 digest stored_subtree(const transaction& t, std::uint64_t first, std::uint64_t end) {
   const auto key = height_key(end);
+  const auto level = static_cast<std::size_t>(std::countr_zero(end - first));
+  if (const auto root = t.get(kept, part_key(end, block_part::subtree));
+      root && std::cmp_equal(level, std::countr_zero(end))) {
+    digest found;
+    field_reader{open_record(subtree_kind, key, *root)}.array(found.raw);
+    return found;
+  }
   const auto value = find_block_record(t, end, block_part::block);
   if (!value) fail(errc::not_found, "ledger: the log does not reach " + height_name(key));
   const auto record =
       decode_record<block_record>(block_kind, key, open_record(block_kind, key, *value));
-  const auto level = static_cast<std::size_t>(std::countr_zero(end - first));
-  if (level > record.subtrees.size()) fail_damaged(block_kind, key, "it lacks a subtree");
+  if (level > record.subtrees.size()) {
+    archive_read::require_no_gap(t, end); // the block of the checkpoint has none yet
+    fail_damaged(block_kind, key, "it lacks a subtree");
+  }
   return level == 0 ? record.execution : record.subtrees[level - 1];
 }
 
@@ -41,6 +51,16 @@ std::vector<digest> ledger_records::new_subtrees(const transaction& t, block_hei
     roots.push_back(right);
   }
   return roots;
+}
+
+std::vector<std::pair<block_height, digest>> ledger_records::log_edge(const transaction& t,
+                                                                      block_height height) {
+  std::vector<std::pair<block_height, digest>> edge;
+  for (block_height first = 0; first < height; first = edge.back().first) {
+    const auto end = first + std::bit_floor(height - first);
+    edge.emplace_back(end, stored_subtree(t, first, end));
+  }
+  return edge;
 }
 
 result<digest> ledger::log_root(block_height height) const {

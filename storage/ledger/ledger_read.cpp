@@ -1,6 +1,6 @@
-#include "storage/archive/archive.hpp"
 #include "storage/ledger/compact_row.hpp"
 #include "storage/ledger/index_runs.hpp"
+#include "storage/ledger/past_reader.hpp"
 
 #include <algorithm>
 #include <map>
@@ -26,11 +26,20 @@ bytes_view block_record_at(const transaction& t, block_height height, block_part
        "ledger: there is no block of height " + std::to_string(height) + " here");
 }
 
+bytes above(bytes prefix) {
+  while (prefix.back() == 0xFF)
+    prefix.pop_back();
+  ++prefix.back();
+  return prefix;
+}
+
 table_record to_table(bytes_view name, bytes_view value) {
   field_reader in{open_record(table_kind, name, value)};
   table_record x;
   x.number = in.integer<std::uint16_t>();
   x.records = in.integer<std::uint64_t>();
+  x.retired_height = in.varint();
+  x.forgotten_height = in.varint();
   x.names = to_bytes(in.rest);
   if (!in.ok) fail_damaged(table_kind, name, "too short");
   return x;
@@ -46,10 +55,8 @@ std::optional<table_record> find_table(const transaction& t, std::string_view na
 row_links to_row_links(bytes_view key, bytes_view value) {
   field_reader in{open_record(row_kind, key, value)};
   row_links x;
-  for (auto* place : {&x.last, &x.created, &x.second}) {
-    place->height = in.varint();
-    place->index = static_cast<std::uint32_t>(in.varint());
-  }
+  for (auto* place : {&x.last, &x.created, &x.second})
+    *place = take_place(in);
   const auto form_and_count = in.integer<std::uint8_t>();
   if (!in.ok) fail_damaged(row_kind, key, "too short");
   x.form = static_cast<row_form>(form_and_count % (1U << row_form_bits));
@@ -88,11 +95,33 @@ change_place first_values_reader::complete_from_table(change& packed) {
   }
   const auto key = row_key(table_.number, packed.key);
   const auto value = t_.get(rows, key);
-  if (!value) fail_damaged(row_kind, key, "a change refers to it, but it does not exist");
+  if (!value) return second_change(packed, any_row(t_, table_, packed.key).last);
   const auto links = to_row_links(key, *value);
   if (links.second.height == 0) packed.after = to_row(table_, key, links).row;
   if (!packed.after) fail_damaged(row_kind, key, "its first values are missing");
   return links.second;
+}
+
+/// For a retired row, which has no record that names it.
+change_place first_values_reader::second_change(const change& first, change_place last) const {
+  const auto key = row_key(table_.number, first.key);
+  if (last.height == 0)
+    fail_damaged(row_kind, key, "a change refers to it, but it does not exist");
+  const auto oldest = version_key(key, 0);
+  const auto row = bytes_view(oldest).first(oldest.size() - sizeof(block_height));
+  if (cursor at(t_, versions); at.seek(oldest) && starts_with(at.key(), row))
+    last = {field_reader{at.key().subspan(row.size())}.integer<block_height>(),
+            static_cast<std::uint32_t>(field_reader{at.value()}.varint())};
+  for (;;) { // The first change has created the row.
+    const auto previous =
+        execution_view(last.height, block_record_at(t_, last.height, block_part::execution))
+            .change_at(last.index)
+            .previous;
+    if (previous == first.created) return last;
+    if (previous.height == 0 || !(previous < last))
+      fail_damaged(row_kind, key, "its history lacks the first change");
+    last = previous;
+  }
 }
 
 void first_values_reader::complete_from_second(change& packed, change_place place) {
@@ -155,7 +184,10 @@ stored_block read_block(const transaction& t, block_height height) {
 
 std::optional<certificate> read_finalization(const transaction& t, block_height height) {
   const auto key = height_key(height);
-  const auto value = find_block_record(t, height, block_part::finalization);
+  // A node that has joined needs the block of the checkpoint, which came without one.
+  const auto value = height == last_of_gap(t)
+                         ? t.get(blocks, part_key(height, block_part::finalization))
+                         : find_block_record(t, height, block_part::finalization);
   if (!value) return std::nullopt;
   return decode_record<certificate>(finalization_kind, key,
                                     open_record(finalization_kind, key, *value));
@@ -226,20 +258,10 @@ index_entry to_index_entry(bytes_view key, bytes_view value) {
   return x;
 }
 
-/// The first key after all keys that start with `prefix`. A prefix starts with the number of a
-/// table, so it is never FF FF ….
-bytes above(bytes prefix) {
-  while (prefix.back() == 0xFF)
-    prefix.pop_back();
-  ++prefix.back();
-  return prefix;
-}
-
 /// The receipt to which a record in `operations` refers.
 receipt receipt_named(const transaction& t, bytes_view key, bytes_view value) {
   field_reader in{value};
-  const auto height = in.varint();
-  const auto index = static_cast<std::uint32_t>(in.varint());
+  const auto [height, index] = take_place(in);
   if (!in.ok) fail_damaged(operation_kind, key, "too short");
   const auto all = view_execution(t, height);
   if (index >= all.count(part_kind::receipt))
@@ -260,86 +282,6 @@ history_entry read_history(const transaction& t, change_place place) {
   return {place, std::move(change), std::move(receipt), all.time_ms()};
 }
 
-/// Skipping a change takes about as long as reading so much.
-constexpr std::size_t bytes_of_step = 400;
-
-/// Reads the rows of one table as they were after one block.
-class past_reader {
-public:
-  past_reader(const transaction& t, std::string_view table, block_height height)
-      : t_(t), table_(table), height_(height) {}
-
-  /// A row that was deleted at that time has no `created`.
-  stored_row row(bytes_view key, stored_row now) {
-    if (now.last.height <= height_) return now;
-    auto next = next_change(key, now.last);
-    const bool existed = next.before || next.before_erased;
-    return {std::move(next.before), next.previous, existed ? next.created : change_place()};
-  }
-
-  /// The digest remains if the row was erased.
-  std::optional<digest> digest_of(bytes_view key, const stored_row& now) {
-    if (now.last.height > height_) {
-      const auto next = next_change(key, now.last);
-      return next.before ? row_digest(*next.before) : next.before_erased;
-    }
-    if (now.row) return row_digest(*now.row);
-    if (!t_.get(hidden, whole_key(key))) return std::nullopt;
-    return change_of(key, now.last).after_erased;
-  }
-
-  change change_of(bytes_view key, change_place place) const {
-    const auto damaged = [&](std::string_view why) {
-      fail_damaged(execution_kind, height_key(place.height), why);
-    };
-    const auto all = view_execution(t_, place.height);
-    if (place.index >= all.count(part_kind::change)) damaged("it lacks a change");
-    auto found = all.change_at(place.index);
-    if (!std::ranges::equal(found.key, key))
-      damaged("the history of a row leads to another row");
-    if (!(found.previous < place)) damaged("a change that follows itself");
-    return found;
-  }
-
-  /// Whether a page of this size must end.
-  bool exceeds(std::size_t page_bytes, std::size_t max_bytes) const {
-    return page_bytes + steps_ * bytes_of_step > max_bytes || archive_read::is_full(t_);
-  }
-
-private:
-  /// The first change after the block that `versions` has. At most `version_interval` changes
-  /// lie between it and the block, and the same holds for `last` if there is none.
-  change_place start_of_search(bytes_view key, change_place last) {
-    const auto wanted = version_key(whole_key(key), height_ + 1);
-    const auto row = bytes_view(wanted).first(wanted.size() - sizeof height_);
-    cursor at(t_, versions);
-    if (!at.seek(wanted) || !starts_with(at.key(), row)) return last;
-    return {field_reader{at.key().subspan(row.size())}.integer<block_height>(),
-            static_cast<std::uint32_t>(field_reader{at.value()}.varint())};
-  }
-
-  /// The first change after the block. The one before it can be years older, and archived.
-  change next_change(bytes_view key, change_place last) {
-    for (auto place = start_of_search(key, last);;) {
-      ++steps_;
-      auto found = change_of(key, place);
-      if (found.previous.height <= height_) return found;
-      place = found.previous;
-    }
-  }
-
-  bytes whole_key(bytes_view key) {
-    if (!number_) number_ = find_table(t_, table_).value().number;
-    return row_key(*number_, key);
-  }
-
-  const transaction& t_;
-  const std::string_view table_;
-  const block_height height_;
-  std::optional<std::uint16_t> number_; ///< of the table
-  std::size_t steps_ = 0;               ///< later changes that were read
-};
-
 stored_block whole_block(const transaction& t, block_height height) {
   auto x = read_block(t, height);
   x.finalization = read_finalization(t, height);
@@ -358,18 +300,6 @@ stored_row one_row(const transaction& t, std::string_view table, bytes_view key)
   const auto whole = row_key(record->number, key);
   const auto value = t.get(ledger_records::rows, whole);
   return value ? to_row(*record, whole, *value) : stored_row{};
-}
-
-void walk_rows_of(const transaction& t, std::string_view table, const walk_range& range,
-                  const std::function<bool(bytes_view key, const stored_row&)>& visit) {
-  const auto record = find_table(t, table);
-  if (!record) return;
-  const auto start = row_key(record->number, {});
-  const auto end = range.to.empty() ? above(start) : row_key(record->number, range.to);
-  walk(t, ledger_records::rows, row_key(record->number, range.from), end, range.descending,
-       [&](bytes_view key, bytes_view value) {
-         return visit(key.subspan(start.size()), to_row(*record, key, value));
-       });
 }
 
 void walk_entries_of(
@@ -409,10 +339,10 @@ result<std::unique_ptr<ledger>> ledger::open(const std::filesystem::path& direct
                                              const objects::location& archive_at) {
   environment::description about;
   about.store = "ledger";
-  about.databases = {"blocks",   "operations", "rows",     "indexes",  "tables",
-                     "hidden",   "erasing",    "changed",  "epochs",   "usage",
-                     "heads",    "unreadable", "mentions", "versions", "runs",
-                     "segments", "discarded",  "kept",     "authors"};
+  about.databases = {
+      "blocks",  "operations", "rows",      "indexes", "tables",     "hidden",   "erasing",
+      "changed", "epochs",     "usage",     "heads",   "unreadable", "mentions", "versions",
+      "runs",    "segments",   "discarded", "kept",    "authors",    "retired",  "checkpoints"};
   about.chain = domain.chain;
   TALLYMESH_TRY(auto env, environment::open(directory, std::move(about)));
   std::unique_ptr<ledger> opened(new ledger(std::move(env), domain));
@@ -556,8 +486,14 @@ result<stored_row> ledger::row_at(std::string_view table, bytes_view key,
                                   block_height height) const {
   return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
     past_reader past(t, table, height);
-    auto then = past.row(key, one_row(t, table, key));
-    if (then.last.height != 0 && then.created.height == 0)
+    const auto record = find_table(t, table);
+    if (!record) return stored_row();
+    auto now =
+        height < record->retired_height ? any_row(t, *record, key) : one_row(t, table, key);
+    if (now.last.height == 0) require_retired_keys(*record, height);
+    auto then = past.row(key, std::move(now));
+    // Only the history has the creation of a deleted row, and most reads do not need it.
+    if (then.created.height == 0 && then.last.height > last_of_gap(t))
       then.created = past.change_of(key, then.last).created;
     return then;
   });
@@ -596,7 +532,7 @@ result<row_page> ledger::rows_at(std::string_view table, block_height height,
     bytes last;
     auto rest = within;
     if (!after_key.empty()) (within.descending ? rest.to : rest.from) = after_key;
-    walk_rows_of(t, table, rest, [&](bytes_view key, const stored_row& now) {
+    walk_rows_since(t, table, height, rest, [&](bytes_view key, const stored_row& now) {
       if (!after_key.empty() && std::ranges::equal(key, after_key)) return true;
       const bool is_full = past.exceeds(page_bytes, max_bytes);
       auto then = is_full ? stored_row{} : past.row(key, now);
@@ -620,7 +556,8 @@ result<row_page> ledger::rows_at(std::string_view table, block_height height,
 result<void>
 ledger::walk_rows(std::string_view table, const walk_range& range,
                   const std::function<bool(bytes_view key, const stored_row&)>& visit) const {
-  return env_->read([&](const read_transaction& t) { walk_rows_of(t, table, range, visit); });
+  return env_->read(
+      [&](const read_transaction& t) { walk_rows_since(t, table, no_height, range, visit); });
 }
 
 result<void> ledger::walk_entries(
@@ -681,13 +618,12 @@ result<history_page> ledger::history(std::string_view table, bytes_view key, cha
     const auto never = [&] {
       fail(errc::not_found, "ledger: no such change of a row of " + std::string(table));
     };
-    if (!record || key.size() > limits::max_row_key_bytes) never();
-    auto next = start;
+    auto next = start.height != 0 ? start
+                : record          ? any_row(t, *record, key).last
+                                  : change_place();
     if (next.height == 0) {
-      const auto whole = row_key(record->number, key);
-      const auto value = t.get(ledger_records::rows, whole);
-      if (!value) never();
-      next = to_row(*record, whole, *value).last;
+      archive_read::require_no_gap(t, 1); // it may have retired there
+      never();
     }
     history_page page;
     std::size_t page_bytes = 0;
@@ -715,7 +651,6 @@ result<history_page> ledger::table_history(std::string_view table, change_place 
   return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
     history_page page;
     const auto record = find_table(t, table);
-    if (!record) return page;
     std::size_t page_bytes = 0;
     const auto visit = [&](bytes_view key, bytes_view) {
       field_reader in{key.subspan(sizeof record->number)};
@@ -739,9 +674,15 @@ result<history_page> ledger::table_history(std::string_view table, change_place 
       page.next = {};
       return true;
     };
-    const auto end = before.height == 0 ? above(row_key(record->number, {}))
-                                        : changed_key(record->number, before.height + 1);
-    walk(t, changed, changed_key(record->number, 0), end, true, visit);
+    const auto gap_end = last_of_gap(t); // `changed` is complete only above it
+    if (record)
+      walk(t, changed, changed_key(record->number, gap_end + 1),
+           before.height == 0 ? above(row_key(record->number, {}))
+                              : changed_key(record->number, before.height + 1),
+           true, visit);
+    if (gap_end == 0 || page.next.height != 0 || time_at(t, gap_end) < since_ms) return page;
+    if (page.entries.empty()) archive_read::require_no_gap(t, 1);
+    page.next = {gap_end + 1, 0};
     return page;
   });
 }
@@ -766,18 +707,20 @@ result<void> ledger::add_rows_at(std::string_view table, block_height height,
     std::size_t page_bytes = 0;
     const auto after = sum.last;
     sum.done = true;
-    walk_rows_of(t, table, {.from = after.empty() ? within.from : after, .to = within.to},
-                 [&](bytes_view key, const stored_row& now) {
-                   if (!after.empty() && std::ranges::equal(key, after)) return true;
-                   if (past.exceeds(page_bytes, max_bytes)) return sum.done = false;
-                   sum.last.assign(key.begin(), key.end());
-                   const auto row = past.digest_of(key, now);
-                   page_bytes += key.size() + (now.row ? now.row->size() : bytes_of_step);
-                   if (!row) return true;
-                   sum.content = hash(digest_kind::table, {sum.content.raw, key, row->raw});
-                   ++sum.records;
-                   return true;
-                 });
+    walk_rows_since(t, table, height,
+                    {.from = after.empty() ? within.from : after, .to = within.to},
+                    [&](bytes_view key, const stored_row& now) {
+                      if (!after.empty() && std::ranges::equal(key, after)) return true;
+                      if (past.exceeds(page_bytes, max_bytes)) return sum.done = false;
+                      sum.last.assign(key.begin(), key.end());
+                      const auto then = past.row_or_digest(key, now);
+                      const auto row = then.row ? row_digest(*then.row) : then.erased;
+                      page_bytes += key.size() + (now.row ? now.row->size() : bytes_of_step);
+                      if (!row) return true;
+                      sum.content = hash(digest_kind::table, {sum.content.raw, key, row->raw});
+                      ++sum.records;
+                      return true;
+                    });
     return sum;
   };
   TALLYMESH_TRY(total, archive_read(*archive_).run(*env_, add));
@@ -824,11 +767,13 @@ result<stored_row> ledger_view::row(std::string_view table, bytes_view key) cons
   });
 }
 
-result<bool> ledger_view::executed(const account_id& author, const operation_id& id) const {
-  return environment::guarded([&] {
+result<block_height> ledger_view::height_of(const operation_id& id,
+                                            const account_id& author) const {
+  return environment::guarded([&]() -> block_height {
     memory_->key.clear();
     put_operation_key(memory_->key, id, author);
-    return memory_->operations.find(memory_->key);
+    auto& at = memory_->operations;
+    return at.find(memory_->key) ? field_reader{at.value()}.varint() : 0;
   });
 }
 
@@ -846,7 +791,7 @@ result<std::uint64_t> ledger_view::records(std::string_view table) const {
 result<void> ledger_view::walk_rows(
     std::string_view table, const walk_range& range,
     const std::function<bool(bytes_view key, const stored_row&)>& visit) const {
-  return environment::guarded([&] { walk_rows_of(at_, table, range, visit); });
+  return environment::guarded([&] { walk_rows_since(at_, table, no_height, range, visit); });
 }
 
 result<void> ledger_view::walk_entries(

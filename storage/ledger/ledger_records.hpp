@@ -18,13 +18,19 @@ namespace tallymesh::storage::ledger_records {
 constexpr database blocks = 0, operations = 1, rows = 2, indexes = 3, tables = 4, hidden = 5,
                    erasing = 6, changed = 7, epochs = 8, usage = 9, heads = 10, unreadable = 11,
                    mentions = 12, versions = 13, runs = 14, segments = 15, discarded = 16,
-                   kept = 17, authors = 18;
+                   kept = 17, authors = 18, retired = 19, checkpoints = 20;
 /// The records of a height are neighbours in `blocks`, so that a small block changes few pages.
-enum class block_part : std::uint8_t { execution, finalization, block };
+/// `subtree` is only in `kept`: the root of the largest one that ends with this block.
+enum class block_part : std::uint8_t { execution, finalization, block, subtree };
 inline bytes part_key(block_height height, block_part part) {
   auto key = height_key(height);
   key.push_back(static_cast<std::uint8_t>(part));
   return key;
+}
+
+inline bool is_live_block(const transaction& t, block_height height) {
+  return t.get(blocks, part_key(height, block_part::block))
+         && t.get(blocks, part_key(height, block_part::execution));
 }
 
 /// From the ledger, or else from its archive.
@@ -49,6 +55,16 @@ inline bytes operation_key(const operation_id& id, const account_id& author) {
   put_operation_key(key, id, author);
   return key;
 }
+/// The value in `operations`, newest first. An id has several if it was reused (S42.1).
+inline void put_place(bytes& out, change_place place) {
+  put_varint(out, place.height);
+  put_varint(out, place.index);
+}
+inline change_place take_place(field_reader& in) {
+  const auto height = in.varint();
+  return {height, static_cast<std::uint32_t>(in.varint())};
+}
+inline constexpr record_kind subtree_kind{"ledger", "subtree", height_name};
 inline constexpr record_kind operation_kind{"ledger", "operation", hex_name};
 inline constexpr record_kind usage_kind{"ledger", "usage", hex_name};
 inline constexpr record_kind row_kind{"ledger", "row", hex_name};
@@ -60,10 +76,14 @@ struct table_record {
   std::uint16_t number = 0;
   std::uint64_t records = 0; ///< live rows
   bytes names{};             ///< of fields, see compact_row
+  /// Of the last block that has retired rows, and of the last one that `retired` has forgotten.
+  block_height retired_height = 0, forgotten_height = 0;
 };
 bytes to_value(bytes_view name, const table_record& x);
 table_record to_table(bytes_view name, bytes_view value);
 std::optional<table_record> find_table(const transaction& t, std::string_view name);
+/// Numbers the tables that are new. `added`: how many of these are not stored yet.
+table_record new_table(const transaction& t, std::size_t added = 0);
 
 void put_row_key(bytes& out, std::uint16_t table, bytes_view key);
 bytes row_key(std::uint16_t table, bytes_view key);
@@ -81,6 +101,9 @@ struct row_links {
   bytes_view content;
 };
 row_links to_row_links(bytes_view key, bytes_view value);
+/// Appends the content of a record of `rows`. Can add to `names`.
+void put_row(bytes& out, const row_links& links, const std::optional<shared_bytes>& row,
+             bytes& names);
 /// `row`: a key of `rows`.
 bytes version_key(bytes_view row, block_height height);
 
@@ -108,6 +131,10 @@ void walk(const transaction& t, database in, bytes_view from, bytes_view to, boo
   }
 }
 
+/// The first key after all keys that start with `prefix`. A prefix starts with the number of a
+/// table, so it is never FF FF ….
+bytes above(bytes prefix);
+
 /// The blocks that changed a table, in `changed`.
 bytes changed_key(std::uint16_t table, block_height height);
 
@@ -115,8 +142,21 @@ bytes changed_key(std::uint16_t table, block_height height);
 std::vector<digest> new_subtrees(const transaction& t, block_height height,
                                  const digest& execution);
 
+/// The subtrees that the blocks after `height` need, from left to right, by their last block.
+std::vector<std::pair<block_height, digest>> log_edge(const transaction& t,
+                                                      block_height height);
+
 /// Writes what erasing needs to know of a block.
-void put_erasure_records(write_transaction& t, const ledger_commit& commit);
+void put_mentions(write_transaction& t, const ledger_commit& commit);
+void put_erasure_orders(write_transaction& t, const ledger_commit& commit);
+/// See ledger::repeat_erasures.
+void note_restored(write_transaction& t, block_height height);
+
+/// For a block that is the last one in `t`.
+void put_checkpoint_header(write_transaction& t, const ledger_commit& commit);
+
+/// Writes entries as one sorted run for each index.
+void put_index_runs(write_transaction& t, std::span<const index_change> entries);
 
 /// Completes packed changes (has_first_values). Fails with damaged.
 class first_values_reader {
@@ -127,6 +167,7 @@ public:
 private:
   /// Returns the place of the second change instead, if there is one.
   change_place complete_from_table(change& packed);
+  change_place second_change(const change& first, change_place last) const;
   void complete_from_second(change& packed, change_place place);
 
   const transaction& t_;
@@ -148,8 +189,10 @@ struct author_run {
 };
 /// See ledger::time_of.
 std::int64_t time_at(const transaction& t, block_height height);
-/// The value in `authors`.
-bytes authors_record(const execution& whole);
+/// The content of the record in `authors`; none if there is none yet.
+std::optional<bytes> read_authors(const transaction& t, block_height height);
+bytes authors_of(const execution& whole);
+void put_authors(write_transaction& t, block_height height, bytes_view content);
 
 /// Never reads the archive. Neighbouring rows were mostly stored together, so it keeps the
 /// blocks that it has read last.
@@ -162,7 +205,7 @@ private:
   struct known_block {
     std::optional<execution_view> live;
     std::optional<receipt> last;  ///< that was read from `live`
-    std::vector<author_run> runs; ///< if it is archived
+    std::vector<author_run> runs; ///< if it has a record in `authors`
   };
   known_block load(block_height height) const;
 

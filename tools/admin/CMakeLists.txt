@@ -27,6 +27,7 @@ tallymesh_subprogram(admin SOURCES
   backup/manifest.cpp
   backup/restore.cpp
   commands/backup.cpp
+  commands/checkpoint.cpp
   commands/init.cpp
   commands/recover.cpp
   commands/up_down.cpp

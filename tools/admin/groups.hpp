@@ -6,6 +6,7 @@
 namespace tallymesh::tally {
 
 void add_backup(command& program);
+void add_checkpoint(command& program);
 void add_init(command& program);
 void add_node(command& program);
 void add_processes(command& program);

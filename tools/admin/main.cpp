@@ -11,6 +11,7 @@ int main(int argc, char** argv) {
     add_upgrade(program);
     add_recover(program);
     add_usage(program);
+    add_checkpoint(program);
     add_webhook(program);
     add_backup(program);
     add_shell(program);

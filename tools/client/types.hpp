@@ -31,7 +31,8 @@ struct table_name {
 /// 32 hexadecimal characters. They begin with the time, which keeps a node's index compact.
 std::string new_operation_id();
 
-/// However often it is submitted, an operation is executed once, because it keeps its id.
+/// However often it is submitted within 35 days, an operation is executed once, because it
+/// keeps its id.
 struct operation {
   std::string contract, action;
   json::object arguments{};

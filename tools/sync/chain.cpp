@@ -132,6 +132,12 @@ result<std::set<row_key>> ordered_erasures(client::connection& node) {
   return keys;
 }
 
+bool may_retire(const contracts::table& declared) {
+  const auto& name = declared.full_name;
+  return declared.retire || name == "settlement.entries" || name == "settlement.closed_rows"
+         || name == "distribution.deliveries";
+}
+
 result<last_change> last_change_of(client::connection& node, const contracts::table& declared,
                                    const row_key& key, std::uint64_t through,
                                    std::uint64_t since) {
@@ -140,7 +146,9 @@ result<last_change> last_change_of(client::connection& node, const contracts::ta
   last_change last;
   TALLYMESH_CHECK(each_change(node, declared, key, through, [&](const api::row_change& change) {
     const auto &before = change.before.json, &after = change.after.json;
-    if (last.state == unknown) {
+    if (last.state == unknown && change.action == "retire" && before.is_object()) {
+      last = {retired, before, change.height, change.author};
+    } else if (last.state == unknown) {
       last = {after.is_object()               ? present
               : change.erased.value_or(false) ? erased
                                               : deleted,

@@ -64,10 +64,13 @@ result<chain_event> chain_event_of(client::event event);
 /// The rows that are being erased. Their history shows this only a moment later.
 result<std::set<row_key>> ordered_erasures(client::connection& node);
 
+/// R1.6: whether rows can leave the table without a delete.
+bool may_retire(const contracts::table& declared);
+
 /// The last change of a row.
 struct last_change {
   chain_row::presence state = chain_row::presence::unknown;
-  json::value row{};
+  json::value row{}; ///< if it is present or retired
   std::uint64_t height = 0;
   std::string author{};
   std::vector<json::value> past{}; ///< what changes after the height `since` have replaced

@@ -22,6 +22,7 @@ inline const std::string chain = "chain", ///< the mesh
     loaded_for = "loaded_for",         ///< plan::load_version
     history_for = "history_for",       ///< the same of the tables in tally_history
     loaded = "loaded:",                ///< binding::load_version
+    first_load = "first_load:",        ///< its height; a mirror keeps what retires later (R1.6)
     catalog = "catalog:",     ///< see recorded_catalog. The triggers of PostgreSQL read it too
     backfill = "backfill:",   ///< followed by ":" and a field; "pending", or its last entry
     fill = "fill:",           ///< the same; the column is still to get the values of the chain

@@ -73,7 +73,7 @@ statements forget_table(local_database& local, const sync_state& state,
   for (const auto* prefix :
        {&mirror, &captured, &state_key::table, &receives, &snapshot, &missed, &fingerprint,
         &restored, &suspected, &comparing, &skipped, &differs, &accepted, &compared_ms, &loaded,
-        &catalog, &unmatched, &unread})
+        &catalog, &unmatched, &unread, &first_load})
     if (state.contains(*prefix + table))
       all.push_back(local.state_statement(*prefix + table, ""));
   for (const auto& prefix : {backfill + table + ":", fill + table + ":"})
@@ -204,6 +204,7 @@ private:
       rules.key.push_back(declared.fields[number].name);
     rules.may_store = covered_in_part(declared.storers, account_.actor());
     rules.is_keyless = bound.settings.sends() && is_keyless(declared);
+    rules.retires = declared.retire.has_value();
     for (const auto number : declared.counters)
       if (rules.may_read) rules.counters.insert(declared.fields[number].name);
     bound.instance = state_.text(state_key::instance);

@@ -50,7 +50,7 @@ static void add_commands(command& program, char** argv) {
   add({add_status, add_console, add_account, add_explain_access, add_encryption});
   delegate("tally-admin", "node",
            "Add, remove, upgrade and recover nodes; their usage and webhooks.",
-           {"recover", "rekey", "upgrade", "usage", "webhook"});
+           {"checkpoint", "recover", "rekey", "upgrade", "usage", "webhook"});
   delegate("tally-admin", "backup", "Back up a node, and restore it.", {"restore"});
   delegate("tally-admin", "shell", "Inspect running nodes and diagnose problems.");
   program.heading("Testing");

@@ -29,7 +29,11 @@ constexpr int exit_software = 70, exit_config = 78;
 constexpr auto drain_deadline =
     std::chrono::milliseconds(4500); // leaves time to stop within 5 s
 
+/// Sent by the node to itself when it has loaded a checkpoint.
+constexpr int joined_signal = SIGUSR2;
+
 struct arguments {
+  char** all = nullptr;
   std::string config;
   bool check_only = false;
   std::string log_level, log_format, data, link_listen, gateway_listen;
@@ -101,13 +105,23 @@ void start_logging(const configs::node_config& config) {
   spdlog::set_default_logger(std::move(logger));
 }
 
+/// S40.6: of the last epoch that the node knows. The executor checks each epoch that it runs.
+result<void> check_vm(const configs::node_config& config) {
+  const auto& first = config.mesh.vm;
+  const auto fit = contracts::check_vm(first.version, first.prices);
+  if (fit) return {};
+  const auto epochs = configs::load_epochs(config.epochs_file(), config.mesh);
+  if (epochs && !epochs->empty()
+      && contracts::check_vm(epochs->back().next.vm.version, epochs->back().next.vm.prices))
+    return {};
+  return make_error(fit.error().code,
+                    config.genesis_file.string() + ": " + fit.error().context);
+}
+
 result<configs::node_config> read_config(const arguments& options) {
   auto config = configs::load_node(options.config);
   if (!config) return config;
-  if (const auto fit = contracts::check_vm(config->mesh.vm.version, config->mesh.vm.prices);
-      !fit)
-    return make_error(fit.error().code,
-                      config->genesis_file.string() + ": " + fit.error().context);
+  TALLYMESH_CHECK(check_vm(*config));
   TALLYMESH_CHECK(gateway::check_message_paths(config->xml));
   using setter = result<void> (*)(configs::node_config&, std::string_view);
   const std::pair<const std::string&, setter> overrides[] = {
@@ -169,17 +183,26 @@ node::host host_of(const node::context& context) {
           .responsive =
               [is_watched = sd_watchdog_enabled(0, nullptr) > 0] {
                 if (is_watched) sd_notify(0, "WATCHDOG=1");
-              }};
+              },
+          .joined = [] { ::kill(::getpid(), joined_signal); }};
 }
 
-/// Returns when the node must stop.
-void wait_for_signals(const sigset_t& signals, const arguments& options,
+/// Returns when the node must stop; true if it must start again.
+bool wait_for_signals(const sigset_t& signals, const arguments& options,
                       const caf::actor& node) {
   for (;;) {
     const int got = sigwaitinfo(&signals, nullptr);
-    if (got == SIGTERM || got == SIGINT) return;
+    if (got == SIGTERM || got == SIGINT || got == joined_signal) return got == joined_signal;
     if (got == SIGHUP) reload(options, node);
   }
+}
+
+/// S40.5: all parts of the node begin with the new ledger. The process keeps its id.
+[[noreturn]] void start_again(const arguments& options) {
+  const auto program = program_directory() / "tallyd";
+  ::closefrom(STDERR_FILENO + 1); // locks and ports
+  ::execv(program.c_str(), options.all);
+  ::_exit(exit_software); // the next start installs the ledger
 }
 
 /// Two threads are enough, because the busy actors are detached.
@@ -202,7 +225,7 @@ int run(configs::node_config config, const arguments& options) {
   }
   sigset_t signals;
   sigemptyset(&signals);
-  for (const int each : {SIGTERM, SIGINT, SIGHUP})
+  for (const int each : {SIGTERM, SIGINT, SIGHUP, joined_signal})
     sigaddset(&signals, each);
   pthread_sigmask(SIG_BLOCK, &signals,
                   nullptr); // inherited by all threads, so that only this one handles signals
@@ -230,9 +253,10 @@ int run(configs::node_config config, const arguments& options) {
   caf::actor_system system(caf_config);
   caf::scoped_actor self(system);
   auto node = node::spawn_node(system, *context, node::tcp_links, host_of(**context));
-  wait_for_signals(signals, options, node);
-  sd_notify(0, "STOPPING=1");
-  spdlog::info("stopping: answering waiting clients first");
+  const bool has_joined = wait_for_signals(signals, options, node);
+  if (!has_joined) sd_notify(0, "STOPPING=1");
+  spdlog::info(has_joined ? "the checkpoint is loaded; starting again"
+                          : "stopping: answering waiting clients first");
   self->monitor(node);
   self->send_exit(node, caf::exit_reason::user_shutdown);
   bool stopped = false;
@@ -244,6 +268,7 @@ int run(configs::node_config config, const arguments& options) {
   spdlog::info(stopped ? "stopped"
                        : "stopped before all actors had finished; no stored data is lost");
   spdlog::default_logger()->flush();
+  if (has_joined) start_again(options);
   if (!stopped) ::_exit(0); // a thread hangs; everything acknowledged is on disk
   node = nullptr;
   return 0;
@@ -267,7 +292,7 @@ int start(const arguments& options) {
 
 int main(int argc, char** argv) {
   using namespace tallymesh;
-  arguments options;
+  arguments options{argv};
   cli::command program("tallyd", "Run one node of a Tallymesh mesh.",
                        "tallyd " TALLYMESH_VERSION);
   program.required_option("--config", options.config, "Config file of the node");

@@ -149,8 +149,7 @@ void node_api::find_operation(const requester& reader, const account_id& author,
   client->is_lookup = true;
   client->result.operations = {{id}};
   client->requests.resize(1);
-  auto unknown = make_error(errc::not_found, account_name(node.rules()->mesh(), author)
-                                                 + " has no operation " + id.hex());
+  auto unknown = no_such_operation(account_name(node.rules()->mesh(), author), id);
   hand_over(reader, client, wait,
             [done, unknown = std::move(unknown)](result<submission_result> found) {
               if (found) return done(only_status(std::move(*found)));

@@ -197,7 +197,9 @@ contracts::visible_rows* event_reader::visible_in(const std::string& table) {
   return &tables_.try_emplace(table, context_.rights, *declared).first->second;
 }
 
+/// A retirement is no event, because subscribers keep their copies of the row.
 void event_reader::read_change(const change& changed, const receipt& cause) {
+  if (changed.is_retirement()) return;
   if (!filter_.wants("change") || !is_about(changed.table, changed.key)) return;
   auto* visible = visible_in(changed.table);
   if (visible == nullptr || !visible->has(changed)) return;

@@ -14,6 +14,11 @@ namespace {
 /// Changes to other authors' rows that a query for a row's history may skip.
 constexpr std::size_t max_skipped_changes = 1000;
 
+/// Only the key of a deleted row retires, which is no change for a reader.
+bool retires_only_key(const change& changed) {
+  return changed.is_retirement() && !changed.before && !changed.before_erased;
+}
+
 /// Finds which action an operation called.
 class call_finder {
 public:
@@ -109,10 +114,11 @@ result<void> check_followed_field(const query_context& context, const contracts:
 /// Compares what the reader sees, so that the answer reveals no hidden value.
 bool matches(const change_query& query, contracts::visible_rows& visible,
              const storage::history_entry& entry) {
-  if (!visible.has(entry.change)) return false;
+  if (retires_only_key(entry.change) || !visible.has(entry.change)) return false;
   if (query.author && (entry.change.migration || entry.receipt.author != *query.author))
     return false;
   if (!query.field) return true;
+  if (entry.change.is_retirement()) return false; // it changes no value
   const auto value_in = [&](const std::optional<shared_bytes>& row) {
     const auto fields = visible.fields_if_any({entry.change.key, entry.change.created}, row);
     const auto* found = fields ? find(*fields, *query.field) : nullptr;
@@ -121,21 +127,49 @@ bool matches(const change_query& query, contracts::visible_rows& visible,
   return value_in(entry.change.before) != value_in(entry.change.after);
 }
 
+/// All receipts with this id in the block at its height.
+result<std::vector<receipt>> receipts_in_block(const query_context& context,
+                                               const operation_name& name) {
+  TALLYMESH_TRY(auto executed, context.node.ledger.execution_of(*name.height));
+  std::erase_if(executed.receipts, [&](const receipt& each) { return each.id != name.id; });
+  return std::move(executed.receipts);
+}
+
+/// That of `author` if there is one, or else those of other accounts.
+result<std::vector<receipt>> indexed_receipts(const storage::ledger& ledger,
+                                              const operation_name& name,
+                                              const account_id& author) {
+  constexpr std::size_t max_named = 8;
+  auto own = ledger.receipt(name.id, author);
+  if (own) return std::vector{std::move(*own)};
+  if (own.error().code != errc::not_found) return own.error();
+  if (name.author) return std::vector<receipt>();
+  return ledger.receipts(name.id, max_named);
+}
+
 } // namespace
 
+error no_such_operation(const std::string& account, const operation_id& id) {
+  return make_error(errc::not_found, account + " has no operation " + id.hex()
+                                         + "; if it is older than 35 days, give the `height` "
+                                           "of its block");
+}
+
 /// Histories contain ids of other accounts, so those can be traced without their author.
-result<receipt> receipt_named(const query_context& context, const operation_id& id,
-                              const std::optional<account_id>& author) {
-  constexpr std::size_t max_named = 8;
-  auto own = context.node.ledger.receipt(id, author.value_or(context.reader.id()));
-  if (own && own->author != context.reader.id()) remove_result(*own);
-  if (own || author || own.error().code != errc::not_found) return own;
-  TALLYMESH_TRY(auto others, context.node.ledger.receipts(id, max_named));
-  if (others.empty()) return own;
-  remove_result(others.front());
-  if (others.size() == 1) return std::move(others.front());
+result<receipt> receipt_named(const query_context& context, const operation_name& name) {
+  const auto author = name.author.value_or(context.reader.id());
+  TALLYMESH_TRY(auto found, name.height ? receipts_in_block(context, name)
+                                        : indexed_receipts(context.node.ledger, name, author));
+  if (name.author || std::ranges::count(found, author, &receipt::author) > 0)
+    std::erase_if(found, [&](const receipt& each) { return each.author != author; });
+  if (found.empty() && name.height)
+    return make_error(errc::not_found, "the block at height " + std::to_string(*name.height)
+                                           + " has no such operation");
+  if (found.empty()) return no_such_operation(account_name(context.mesh(), author), name.id);
+  if (found.front().author != context.reader.id()) remove_result(found.front());
+  if (found.size() == 1) return std::move(found.front());
   std::string names;
-  for (const auto& each : others)
+  for (const auto& each : found)
     (names += names.empty() ? "" : ", ") += account_name(context.mesh(), each.author);
   return make_error(errc::conflict, "several accounts have used this id: " + names
                                         + "; choose one with `author`");
@@ -156,7 +190,8 @@ result<visible_change> visible_part(contracts::visible_rows& visible, table_vers
                         visible.fields_if_any({changed.key, changed.created}, changed.after),
                         std::move(migration),
                         std::move(forms.first),
-                        std::move(forms.second)};
+                        std::move(forms.second),
+                        changed.is_retirement()};
 }
 
 result<change_page> row_history(const query_context& context, const row_name& name,
@@ -176,6 +211,10 @@ result<change_page> row_history(const query_context& context, const row_name& na
     if (!read && read.error().code != errc::not_found) return read.error();
     if (!read || read->entries.empty()) return no_such_row(*table);
     const auto& entry = read->entries.front();
+    if (retires_only_key(entry.change)) {
+      next = read->next;
+      continue;
+    }
     if (!visible.has(entry.change)) {
       // Another author's row: continue with the row that had this key before.
       next = entry.place != entry.change.created ? entry.change.created : read->next;
@@ -228,11 +267,10 @@ result<change_page> list_changes(const query_context& context, const change_quer
   return collector.finish(next);
 }
 
-result<operation_trace> trace_operation(const query_context& context, const operation_id& id,
-                                        const std::optional<account_id>& author,
-                                        bool with_call) {
+result<operation_trace> trace_operation(const query_context& context,
+                                        const operation_name& name, bool with_call) {
   const auto& ledger = context.node.ledger;
-  TALLYMESH_TRY(const auto executed, receipt_named(context, id, author));
+  TALLYMESH_TRY(const auto executed, receipt_named(context, name));
   TALLYMESH_TRY(const auto stored, ledger.block(executed.height));
   operation_trace trace{executed, stored.block,
                         call_finder(context, with_call).call_of(executed)};
@@ -244,7 +282,7 @@ result<operation_trace> trace_operation(const query_context& context, const oper
                                                      context.page_bytes));
     for (const auto& changed : read.changes) {
       const auto* table = context.rules->find_table(changed.table);
-      if (!table) continue;
+      if (!table || retires_only_key(changed)) continue;
       contracts::visible_rows visible(context.rights, *table);
       if (!visible.has({changed.key, changed.created})) continue;
       if (page_bytes > context.page_bytes) {

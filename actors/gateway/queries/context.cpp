@@ -4,6 +4,7 @@
 #include "contracts/encryption/unreadable.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/execution/conversion.hpp"
+#include "contracts/execution/floors.hpp"
 #include "contracts/json/json_in.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/base/unicode.hpp"
@@ -55,6 +56,17 @@ result<storage::stored_row> query_context::row_at(const contracts::table& declar
   TALLYMESH_TRY(auto stored, node.ledger.row_at(declared.full_name, key, height));
   if (stored.row) TALLYMESH_CHECK(convert(declared, key, *stored.row, stored.last, height));
   return stored;
+}
+
+result<std::string> query_context::floor_of(const contracts::table& declared,
+                                            block_height height) const {
+  if (!declared.retire) return std::string();
+  const auto& floors = *rules->find_table(contracts::floors_table);
+  const auto key = *contracts::key_of(floors, value_list{declared.full_name});
+  const auto stored = node.ledger.row_at(floors.full_name, key, height);
+  if (!stored && stored.error().code != errc::not_found) return stored.error();
+  if (!stored || !stored->row) return std::string();
+  return contracts::text_in(contracts::stored_row(*stored->row), "floor");
 }
 
 result<void> query_context::convert(const contracts::table& declared, bytes_view key,
@@ -134,7 +146,16 @@ std::optional<change_place> query_context::creation_of(const contracts::table& d
   const auto stored = node.ledger.row_at(declared.full_name, key, height);
   // Otherwise an answer would silently lack the row.
   if (!stored && storage::is_archived(stored.error())) throw request_failure{stored.error()};
-  return stored ? std::optional(stored->created) : std::nullopt;
+  if (!stored) return std::nullopt;
+  if (stored->created.height != 0 || (!declared.retire && stored->last.height == 0))
+    return stored->created;
+  // The author must still learn of the erasure of a row that has retired, or that was deleted
+  // before this node joined.
+  const auto past = node.ledger.history(declared.full_name, key, stored->last, 1);
+  if (!past && storage::is_archived(past.error())) throw request_failure{past.error()};
+  if (!past || past->entries.empty() || past->entries.front().place.height > height)
+    return stored->created;
+  return past->entries.front().change.created;
 }
 
 std::optional<block_height> query_context::activation_of(const std::string& contract) const {

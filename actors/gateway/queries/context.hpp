@@ -53,6 +53,9 @@ public:
   /// force (contracts::row_conversion). Errors: those of ledger::row_at.
   result<storage::stored_row> row_at(const contracts::table& declared, bytes_view key,
                                      block_height height = UINT64_MAX) const;
+  /// The date before which the rows of the table retire (S42.2); empty if it has none.
+  result<std::string> floor_of(const contracts::table& declared,
+                               block_height height = UINT64_MAX) const;
   /// Gives this form to the first of these rows, for a limited time. Returns their number.
   /// Errors: damaged.
   template <class Row>

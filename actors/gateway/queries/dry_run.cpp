@@ -130,7 +130,8 @@ find_unchanged(const query_context& context,
           || !holds_values(contracts::stored_row(*stored->row), *row))
         continue;
       // A client that sends an operation again must get its first receipt.
-      if (const auto known = tables.executed(context.reader.id(), tried->id); !known || *known)
+      if (const auto known = tables.height_of(tried->id, context.reader.id());
+          !known || *known > 0)
         continue;
       if (const auto effect = started.store(*tried); effect && *effect == "unchanged")
         found.indexes.push_back(i);

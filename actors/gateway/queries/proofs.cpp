@@ -39,7 +39,9 @@ result<std::string> proof_text(const backend& node, const proofs::signed_head& h
                              {node.chain, node.first_voter_set});
 }
 
+/// In a proof, a retirement would look like a deletion.
 bool may_show_change(const query_context& context, const change& changed) {
+  if (changed.is_retirement()) return false;
   const auto* table = context.rules->find_table(changed.table);
   return table != nullptr && contracts::visible_rows(context.rights, *table).has_whole(changed);
 }
@@ -143,9 +145,8 @@ result<void> check_provable(const query_context& context, const contracts::table
 
 } // namespace
 
-result<std::string> prove_operation(const query_context& context, const operation_id& id,
-                                    const std::optional<account_id>& author) {
-  TALLYMESH_TRY(const auto executed, receipt_named(context, id, author));
+result<std::string> prove_operation(const query_context& context, const operation_name& name) {
+  TALLYMESH_TRY(const auto executed, receipt_named(context, name));
   return prove_positions(context, executed.height, {executed.position}, proof_use::for_others);
 }
 
@@ -173,7 +174,9 @@ result<std::string> prove_row(const query_context& context, const row_name& name
   TALLYMESH_TRY(const auto key, encoded_key(*table, name.key));
   if (!contracts::visible_rows(context.rights, *table).may_have(key))
     return no_such_row(*table);
-  const auto read = ledger.history(name.table, key, {}, 1);
+  auto read = ledger.history(name.table, key, {}, 1);
+  if (read && !read->entries.empty() && read->entries.front().change.is_retirement())
+    read = ledger.history(name.table, key, read->next, 1);
   if (!read && read.error().code != errc::not_found) return read.error();
   if (!read || read->entries.empty()) return no_such_row(*table);
   const auto place = read->entries.front().place;

@@ -28,12 +28,20 @@ struct row_name {
   std::vector<std::string> key;
 };
 
+struct operation_name {
+  operation_id id;
+  /// None: the reader, or else the only other account that has used the id.
+  std::optional<account_id> author{};
+  std::optional<block_height> height{}; ///< finds it also after its id is forgotten (S42.1)
+};
+
 // --- rows.cpp
 
 struct table_summary {
   const contracts::table* declared; ///< belongs to the context
   bool is_readable, has_all_rows;   ///< for the reader
   std::uint64_t rows;               ///< whether the reader may see them or not
+  std::string floor;                ///< see query_context::floor_of
 };
 result<std::vector<table_summary>> list_tables(const query_context& context);
 
@@ -104,6 +112,7 @@ struct visible_change {
   std::optional<value_map> before, after;
   std::optional<api::migration> migration{};
   row_form before_form{}, after_form{};
+  bool is_retirement = false; ///< never in events
 };
 /// `height`: of the change.
 result<visible_change> visible_part(contracts::visible_rows& visible, table_versions& versions,
@@ -146,14 +155,14 @@ struct operation_trace {
   std::vector<visible_change> changes{};
   std::uint64_t changes_left_out = 0; ///< beyond a page; the histories of the rows have them
 };
-/// Without `author`: the reader's operation with this id, or else that of the only other
-/// account that has used the id. Errors: not_found; conflict, if several have.
-result<receipt> receipt_named(const query_context& context, const operation_id& id,
-                              const std::optional<account_id>& author);
+/// Errors: not_found; conflict, if it has no author and several other accounts have used the
+/// id.
+result<receipt> receipt_named(const query_context& context, const operation_name& name);
+/// Says how to find an old operation.
+error no_such_operation(const std::string& account, const operation_id& id);
 /// Finds the operation as receipt_named does.
-result<operation_trace> trace_operation(const query_context& context, const operation_id& id,
-                                        const std::optional<account_id>& author,
-                                        bool with_call);
+result<operation_trace> trace_operation(const query_context& context,
+                                        const operation_name& name, bool with_call);
 
 // --- proofs.cpp. Each returns the text of a proof. Errors: unavailable with the reason
 // "not_signed", until a quorum has signed the block.
@@ -161,13 +170,13 @@ result<operation_trace> trace_operation(const query_context& context, const oper
 inline constexpr std::size_t max_proven_operations = 1000;
 
 /// Finds the operation as receipt_named does.
-result<std::string> prove_operation(const query_context& context, const operation_id& id,
-                                    const std::optional<account_id>& author);
+result<std::string> prove_operation(const query_context& context, const operation_name& name);
 /// Operations of the reader, without their changes, but with what they have returned. Errors:
 /// not_found; malformed, if they are not in one block.
 result<std::string> prove_own_operations(const query_context& context,
                                          std::span<const operation_id> ids);
-/// Shows only the last change of the row. Errors: not_found; forbidden, if a field is hidden.
+/// Shows only the last change of the row; a retirement is none. Errors: not_found; forbidden,
+/// if a field is hidden.
 result<std::string> prove_row(const query_context& context, const row_name& name);
 
 // --- whole_tables.cpp

@@ -3,6 +3,7 @@
 #include "actors/gateway/queries/selection.hpp"
 #include "contracts/builtin/audit.hpp"
 #include "contracts/execution/builtin_rows.hpp"
+#include "contracts/execution/floors.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/text/json_out.hpp"
 #include "storage/ledger/ledger.hpp"
@@ -65,6 +66,16 @@ void note_conditions(const query_context& context, const contracts::table& table
       context.reader.trail->select(condition.field + relations[static_cast<int>(condition.is)]);
 }
 
+/// Depends only on the key, so it does not reveal whether there was a row.
+error missing_row(const query_context& context, const contracts::table& table, bytes_view key,
+                  block_height height) {
+  auto missing = no_such_row(table);
+  if (const auto floor = context.floor_of(table, height);
+      floor && contracts::is_below_floor(table, key, *floor))
+    missing.context += "; rows before " + *floor + " retire, and their history keeps them";
+  return missing;
+}
+
 } // namespace
 
 result<std::vector<table_summary>> list_tables(const query_context& context) {
@@ -75,9 +86,10 @@ result<std::vector<table_summary>> list_tables(const query_context& context) {
       if (!context.rights.may_see_declaration(table)) continue;
       const auto count =
           std::ranges::find(counts, table.full_name, &storage::table_count::table);
+      TALLYMESH_TRY(auto floor, context.floor_of(table));
       summaries.push_back({&table, context.rights.may_read_some(table),
                            context.rights.may_read_all(table),
-                           count == counts.end() ? 0 : count->records});
+                           count == counts.end() ? 0 : count->records, std::move(floor)});
     }
   return summaries;
 }
@@ -99,10 +111,10 @@ result<visible_row> get_row(const query_context& context, const row_name& name,
   contracts::visible_rows visible(context.rights, *table);
   if (!visible.may_have(key)) return no_such_row(*table);
   const auto stored = context.row_at(*table, key, height.value_or(UINT64_MAX));
-  if (!stored)
-    return stored.error().code == errc::not_found ? no_such_row(*table) : stored.error();
-  auto fields = visible.fields_if_any({key, stored->created}, stored->row);
-  if (!fields) return no_such_row(*table);
+  if (!stored && stored.error().code != errc::not_found) return stored.error();
+  auto fields =
+      stored ? visible.fields_if_any({key, stored->created}, stored->row) : std::nullopt;
+  if (!fields) return missing_row(context, *table, key, height.value_or(UINT64_MAX));
   TALLYMESH_TRY(auto values, decoded_key(*table, key));
   return visible_row{std::move(values), std::move(*fields), {stored->last}};
 }

@@ -107,11 +107,9 @@ result<api::epoch_page> get_epochs(const call& handled) {
 }
 
 result<api::trace> get_trace(const call& handled) {
-  TALLYMESH_TRY(const auto id, operation_id_in(handled));
-  TALLYMESH_TRY(const auto author, author_in(handled));
+  TALLYMESH_TRY(const auto name, operation_in(handled));
   const auto context = handled.context();
-  TALLYMESH_TRY(auto trace,
-                trace_operation(context, id, author, handled.find("calls") == "true"));
+  TALLYMESH_TRY(auto trace, trace_operation(context, name, handled.find("calls") == "true"));
   const auto lane = node_name(context.mesh(), trace.receipt.lane);
   api::trace out{.receipt = published(trace.receipt, lane),
                  .block = {.height = trace.receipt.height,
@@ -133,7 +131,8 @@ result<api::trace> get_trace(const call& handled) {
                            .erased = if_set(change.is_erased),
                            .migration = std::move(change.migration),
                            .before_form = std::move(change.before_form),
-                           .after_form = std::move(change.after_form)});
+                           .after_form = std::move(change.after_form),
+                           .retired = if_set(change.is_retirement)});
   return out;
 }
 

@@ -4,9 +4,16 @@
 
 namespace tallymesh::gateway::rest {
 
-result<operation_id> operation_id_in(const call& handled) {
-  if (const auto id = operation_id::from_hex(handled.path[0])) return *id;
-  return make_error(errc::malformed, "an operation's id has 32 hexadecimal characters");
+result<operation_name> operation_in(const call& handled) {
+  const auto id = operation_id::from_hex(handled.path[0]);
+  if (!id)
+    return make_error(errc::malformed, "an operation's id has 32 hexadecimal characters");
+  operation_name name{*id};
+  TALLYMESH_TRY(name.author, author_in(handled));
+  if (handled.find("height")) {
+    TALLYMESH_TRY(name.height, handled.number("height", 0, 1, INT64_MAX));
+  }
+  return name;
 }
 
 result<std::optional<account_id>> author_in(const call& handled) {

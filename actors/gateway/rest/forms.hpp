@@ -7,8 +7,9 @@
 
 namespace tallymesh::gateway::rest {
 
-/// The first variable segment of the path. Errors: malformed.
-result<operation_id> operation_id_in(const call& handled);
+/// The first variable segment of the path, and the query keys `author` and `height`. Errors:
+/// malformed.
+result<operation_name> operation_in(const call& handled);
 /// The query key `author`, written account@node. Errors: malformed.
 result<std::optional<account_id>> author_in(const call& handled);
 /// The query key `limit`, and the one with the cursor. Errors: malformed.

@@ -1,6 +1,7 @@
 // Operations: one as JSON, many as NDJSON, and their receipts.
 #include "actors/gateway/rest/forms.hpp"
 #include "messages/base/ascii.hpp"
+#include "messages/results/action_result.hpp"
 
 #include <algorithm>
 
@@ -249,11 +250,22 @@ result<void> submit_operations(const call_ptr& handled, const responder& respond
 }
 
 result<void> get_receipt(const call_ptr& handled, const responder& respond) {
-  TALLYMESH_TRY(const auto id, operation_id_in(*handled));
+  TALLYMESH_TRY(const auto name, operation_in(*handled));
   TALLYMESH_TRY(const auto wait, handled->wait(wait_for::accepted));
-  TALLYMESH_TRY(const auto author, author_in(*handled));
-  handled->api.find_operation(handled->caller, author.value_or(handled->caller.id()), id, wait,
-                              sending_status(*handled, respond, 200));
+  const auto author = name.author.value_or(handled->caller.id());
+  if (!name.height) {
+    handled->api.find_operation(handled->caller, author, name.id, wait,
+                                sending_status(*handled, respond, 200));
+    return {};
+  }
+  // This reads the results of a whole block.
+  continue_on(workload::page, handled, respond, [=]() -> result<void> {
+    const auto context = handled->context();
+    TALLYMESH_TRY(const auto executed, receipt_named(context, {name.id, author, name.height}));
+    if (result_among(executed.events)) context.reader.trail->add_action_result();
+    respond(json_response(published(executed, node_name(context.mesh(), executed.lane))));
+    return {};
+  });
   return {};
 }
 

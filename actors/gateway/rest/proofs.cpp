@@ -9,9 +9,8 @@ static result<api::proof_text> proof_response(result<std::string> proof) {
 }
 
 result<api::proof_text> get_operation_proof(const call& handled) {
-  TALLYMESH_TRY(const auto id, operation_id_in(handled));
-  TALLYMESH_TRY(const auto author, author_in(handled));
-  return proof_response(prove_operation(handled.context(), id, author));
+  TALLYMESH_TRY(const auto name, operation_in(handled));
+  return proof_response(prove_operation(handled.context(), name));
 }
 
 result<api::proof_text> get_row_proof(const call& handled) {

@@ -107,7 +107,9 @@ api::change_page change_list(change_page page, bool with_keys) {
                            .time_ms = change.time_ms,
                            .operation = change.operation.hex(),
                            .author = std::move(change.author),
-                           .action = change.is_store ? "store" : "delete",
+                           .action = change.is_retirement ? "retire"
+                                     : change.is_store    ? "store"
+                                                          : "delete",
                            .call = if_set(change.call),
                            .before = {std::move(change.before)},
                            .after = {std::move(change.after)},
@@ -187,6 +189,9 @@ result<api::table_list> get_tables(const call& handled) {
                     .labels = part_labels_of(table.labels)});
     for (const auto& index : table.indexes)
       list.back().indexes.push_back(names_of(index));
+    if (table.retire)
+      list.back().retire = {list.back().key[table.retire->key_position], table.retire->days,
+                            if_set(summary.floor)};
     add_hidden(list.back(), context.rights, table);
   }
   return list;

@@ -10,31 +10,6 @@ namespace tallymesh::contract_executor {
 /// Requests to one node without an answer. An honest node can be slow.
 constexpr unsigned max_in_vain = 3;
 
-/// Adds to `target` what was erased there and not in `other`. They differ in nothing else,
-/// because they have the same digest.
-static void fill(execution& target, execution other) {
-  TALLYMESH_INVARIANT(target.receipts.size() == other.receipts.size()
-                      && target.changes.size() == other.changes.size());
-  for (std::size_t i = 0; i < target.receipts.size(); ++i) {
-    auto &mine = target.receipts[i], &theirs = other.receipts[i];
-    if ((mine.events_erased || has_partial_result(mine.events)) && !theirs.events_erased) {
-      mine.events = std::move(theirs.events);
-      mine.events_erased.reset();
-    }
-  }
-  for (std::size_t i = 0; i < target.changes.size(); ++i) {
-    auto &mine = target.changes[i], &theirs = other.changes[i];
-    if (mine.before_erased && !theirs.before_erased) {
-      mine.before = std::move(theirs.before);
-      mine.before_erased.reset();
-    }
-    if (mine.after_erased && !theirs.after_erased) {
-      mine.after = std::move(theirs.after);
-      mine.after_erased.reset();
-    }
-  }
-}
-
 std::vector<question> execution_fetch::begin(block_height height) {
   auto before = std::move(distrusted_);
   *this = execution_fetch(believed_);
@@ -129,7 +104,7 @@ std::vector<question> execution_fetch::take(node_index sender, const fetched_exe
   if (gave_.empty())
     gathered_ = std::move(*whole);
   else
-    fill(gathered_, std::move(*whole));
+    merge_erased(gathered_, std::move(*whole));
   gave_.insert(sender);
   for (auto& each : gathered_.receipts) // without its sources, no erasure would find it
     if (has_partial_result(each.events)) conceal_result(each.events);

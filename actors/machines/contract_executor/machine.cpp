@@ -199,8 +199,9 @@ private:
              || gas + quotas::storing_gas(written(), size_bytes, granted.rows) <= granted.gas;
     });
     // A quorum has asked for a step or an activation, so the last voter does not pay for all of
-    // it. Steps pace themselves (S33.7).
-    if (operation.contract == "mesh" && operation.action == "advance" && answer.changes > 0) {
+    // it. Steps pace themselves (S33.7, S42.3).
+    if (operation.contract == "mesh" && answer.changes > 0
+        && (operation.action == "advance" || operation.action == "retire")) {
       tables_.scheduler->charge_gas(answer.author, quotas::base_gas, granted);
       return true;
     }

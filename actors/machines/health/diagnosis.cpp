@@ -335,6 +335,13 @@ private:
         days > max_backup_days)
       add(weight::note, x.name, "backup_old", {{"days", days}});
     const auto& archive = x.ledger.archive;
+    if (const auto& checkpoint = x.ledger.checkpoint; checkpoint.differs > 0)
+      add(weight::harms, x.name, "checkpoint_differs", {{"height", checkpoint.differs}});
+    else if (checkpoint.joining > 0)
+      add(weight::note, x.name, "joining",
+          {{"height", checkpoint.joining}, {"percent", checkpoint.joined_percent}});
+    if (archive.missing_blocks > 0)
+      add(weight::note, x.name, "fetching_history", {{"blocks", archive.missing_blocks}});
     if (archive.damaged > 0)
       add(weight::harms, x.name, "archive_damaged",
           {{"segments", archive.damaged}, {"name", archive.first_damaged}});

@@ -75,8 +75,13 @@ constexpr wording wordings[] = {
     {"archive_failing", "cannot use its archive: {reason}",
      "old reads and erasures need it; the node continues by itself when it is repaired"},
     {"archive_damaged", "its archive has damaged or missing segments: {segments}, first {name}",
-     "copy them from a backup; or stop the node, move its data directory away and start it "
-     "again"},
+     "it fetches them from other nodes; if none has them, copy them from a backup"},
+    {"joining", "is joining from the checkpoint at height {height}: {percent} %"},
+    {"fetching_history", "has joined, and is fetching the history: {blocks} blocks are left",
+     "until then, old reads fail at this node, and it confirms no erasure"},
+    {"checkpoint_differs", "its tables differ from the certified checkpoint at height {height}",
+     "`tally compare` names the table; stop the node, move its data directory away and start "
+     "it again"},
     {"erasure_awaits_archive",
      "is removing erased data from its archive, unless a backup runs"},
     {"erasure_rows", "is erasing the history of rows: {rows} left"},

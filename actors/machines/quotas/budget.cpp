@@ -12,7 +12,9 @@ bool is_reserved(const operation& operation, node_index home,
     return std::ranges::count(actions, operation.action) > 0;
   };
   if (operation.author == contracts::node_account)
-    return operation.contract == "mesh" ? is_one_of({"verdict", "advance", "ready", "started"})
+    return operation.contract == "mesh"
+               ? is_one_of({"verdict", "advance", "ready", "started", "checkpoint",
+                            "confirm_checkpoint", "retire"})
            : operation.contract == "erasure"
                ? is_one_of({"attest", "finish"})
                : operation.contract == "reconciliation" && operation.action == "attest";

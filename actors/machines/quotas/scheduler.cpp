@@ -33,22 +33,19 @@ std::uint32_t ordered_operation::size_bytes() const {
 }
 
 scheduler::scheduler(std::vector<node_usage> stored,
-                     const std::function<batch_ptr(const lane_tip&)>& read,
-                     const height_finder& height_of) {
+                     const std::function<batch_ptr(const lane_tip&)>& read) {
   for (auto& usage : stored) {
     auto& node = nodes_[usage.node];
     batch_ptr batch;
-    block_height height = 1;
     for (const auto& deferred : usage.backlog) {
       if (!batch || batch->tip() != deferred.tip) batch = read(deferred.tip);
-      height = height_of(deferred.tip, height);
       const public_key* origin_key = nullptr;
       for (std::uint32_t i = 0; i < batch->content.operations.size(); ++i) {
         const auto& operation = batch->content.operations[i];
         if (operation.has_origin_signature()) origin_key = &operation.carried->origin->link_key;
         if (!deferred.contains(i)) continue;
         enqueue(node, author_of(operation, deferred.tip.lane), {*batch, i, origin_key},
-                deferred.is_reserved, height);
+                deferred.is_reserved, deferred.height);
         has_erased_ = has_erased_ || operation.erased;
       }
     }
@@ -149,7 +146,7 @@ void scheduler::defer(const account_id& author, const ordered_operation& ordered
       std::find_if(backlog.end() - std::min<std::size_t>(backlog.size(), 2), backlog.end(),
                    [&](const auto& x) { return x.tip == tip && x.is_reserved == is_reserved; });
   if (batch == backlog.end())
-    batch = backlog.insert(batch, {.tip = tip, .is_reserved = is_reserved});
+    batch = backlog.insert(batch, {.tip = tip, .is_reserved = is_reserved, .height = height_});
   batch->bitmap.resize(ordered.index / 8 + 1);
   batch->bitmap.back() |= 1 << ordered.index % 8;
   ++batch->operations;

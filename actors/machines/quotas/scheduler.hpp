@@ -62,12 +62,9 @@ struct grant {
 class scheduler {
 public:
   scheduler() = default;
-  /// Returns the height of the block that has ordered a batch. It is at least `lowest`.
-  using height_finder = std::function<block_height(const lane_tip&, block_height lowest)>;
   /// `stored`: the newest record of each node. `read` returns a final batch.
   scheduler(std::vector<node_usage> stored,
-            const std::function<batch_ptr(const lane_tip&)>& read,
-            const height_finder& height_of);
+            const std::function<batch_ptr(const lane_tip&)>& read);
   /// True if a stored operation has lost its arguments, so that this node cannot execute it.
   bool has_erased() const { return has_erased_; }
 

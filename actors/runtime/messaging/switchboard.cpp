@@ -10,7 +10,7 @@ namespace {
 struct switchboard_state {
   static inline const char* name = "switchboard";
   context_ptr context;
-  core_actors core;
+  wiring_ptr wired = std::make_shared<const wiring>();
   std::map<node_index, std::map<peer_actor, caf::actor>> peers; ///< their remote actors
 };
 value_map describe(const switchboard_state& x) {
@@ -65,10 +65,11 @@ void compare_clocks(self_ptr self, node_index peer, std::int64_t ahead_ms) {
   if (problem.empty() && was_wrong) spdlog::info("this node's clock is correct again");
 }
 
-const caf::actor& local_actor(const core_actors& core, peer_actor receiver) {
-  return receiver == peer_actor::consensus ? core.consensus
-         : receiver == peer_actor::mempool ? core.mempool
-                                           : core.contract_executor;
+const caf::actor& local_actor(const wiring& wired, peer_actor receiver) {
+  return receiver == peer_actor::consensus           ? wired.core.consensus
+         : receiver == peer_actor::mempool           ? wired.core.mempool
+         : receiver == peer_actor::contract_executor ? wired.core.contract_executor
+                                                     : wired.history;
 }
 
 /// Each batch of an answer can have max_decoded_values, so its size bounds the time to decode
@@ -84,13 +85,15 @@ void route_frame(self_ptr self, node_index peer, const shared_frame& frame) {
   if (!receiver || is_oversized(*frame)) return;
   const auto& node = *self->state.context;
   if (node.epoch()->nodes.votes(peer) || may_decode(node.role_of(peer), *frame))
-    self->send(local_actor(self->state.core, *receiver), frame_atom::value, peer, frame);
+    self->send(local_actor(*self->state.wired, *receiver), frame_atom::value, peer, frame);
 }
 
-/// Gives each actor the handle of its counterpart at `peer`.
-void introduce(self_ptr self, node_index peer) {
+/// Gives each actor the handle of its counterpart at `peer`, unless `known` has that actor.
+void introduce(self_ptr self, node_index peer, const wiring& known = {}) {
   for (const auto& [receiver, handle] : self->state.peers.at(peer))
-    self->send(local_actor(self->state.core, receiver), up_atom::value, peer, handle);
+    if (const auto& local = local_actor(*self->state.wired, receiver);
+        local != local_actor(known, receiver))
+      self->send(local, up_atom::value, peer, handle);
 }
 
 caf::behavior behaviour(self_ptr self, context_ptr context) {
@@ -99,11 +102,9 @@ caf::behavior behaviour(self_ptr self, context_ptr context) {
   return {
       [=](wired_atom, const wiring_ptr& wired) {
         auto& state = self->state;
-        const bool renewed = state.core.consensus != wired->core.consensus;
-        state.core = wired->core;
-        if (!renewed) return;
+        const auto before = std::exchange(state.wired, wired);
         for (const auto& [peer, handles] : state.peers)
-          introduce(self, peer);
+          introduce(self, peer, *before);
       },
       [=](frame_atom, node_index peer, const shared_frame& frame) {
         route_frame(self, peer, frame);
@@ -123,7 +124,7 @@ caf::behavior behaviour(self_ptr self, context_ptr context) {
         state.peers.erase(peer);
         state.context->registry.peer(peer, false, now().wall_ms);
         for (const auto receiver : peer_actors)
-          self->send(local_actor(state.core, receiver), down_atom::value, peer);
+          self->send(local_actor(*state.wired, receiver), down_atom::value, peer);
       },
   };
 }

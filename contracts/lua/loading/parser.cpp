@@ -93,6 +93,7 @@ private:
   field& plain_field(table& owner, const std::string& path, const std::string& name) const;
   void read_defaults(table& into, const std::string& path);
   void read_counters(table& into, const std::string& path);
+  void read_retention(table& into, const std::string& path);
   void check_currencies(const table& owner, const std::string& path) const;
   void read_renames(table& into, const std::string& path);
   /// Empty for nil.
@@ -709,7 +710,7 @@ table declaration_parser::read_table(const std::string& contract_name,
   only(path, {"key",         "fields",  "index",   "unique",  "references", "check",
               "hide",        "read",    "store",   "delete",  "erase",      "distribute",
               "settles",     "migrate", "label",   "labels",  "defaults",   "counters",
-              "append_only", "renamed", "aliases", "dropped", "sql"},
+              "append_only", "renamed", "aliases", "dropped", "sql",        "retire"},
        example);
   table table{.name = name, .full_name = contract_name + "." + name};
   with("fields", [&] { table.fields = read_fields(path + ".fields"); });
@@ -747,6 +748,7 @@ table declaration_parser::read_table(const std::string& contract_name,
   with("defaults", [&] { read_defaults(table, path + ".defaults"); });
   with("counters", [&] { read_counters(table, path + ".counters"); });
   with("append_only", [&] { table.is_append_only = read_flag(path + ".append_only"); });
+  with("retire", [&] { read_retention(table, path + ".retire"); });
   read_renames(table, path);
   with("sql", [&] { read_sql_names(table, path + ".sql"); });
   with("dropped", [&] { table.is_dropped = read_flag(path + ".dropped"); });
@@ -799,6 +801,33 @@ void declaration_parser::read_counters(table& into, const std::string& path) {
     if (!field.is_exact_number()) fail(path, name + " is neither an int64 nor a decimal");
     into.counters.push_back(static_cast<field_number>(&field - into.fields.data()));
   }
+}
+
+void declaration_parser::read_retention(table& into, const std::string& path) {
+  static constexpr char example[] = "retire = { by = \"day\", after_days = 400 }";
+  if (lua_isnil(lua_, -1)) return;
+  need_table(path, example);
+  only(path, {"by", "after_days"}, example);
+  auto& rule = into.retire.emplace();
+  with("by", [&] {
+    const auto name = lua_type(lua_, -1) == LUA_TSTRING ? text_at(lua_, -1) : "";
+    const auto at = std::ranges::find_if(into.key, [&](field_number number) {
+      const auto& field = into.fields[number];
+      return field.name == name && field.kind >= field_kind::date
+             && field.kind <= field_kind::local_datetime;
+    });
+    if (at == into.key.end())
+      fail(path + ".by", std::string("must name a date, datetime or local_datetime in the key, "
+                                     "so that a retired row cannot be stored again: write ")
+                             + example);
+    rule.key_position = static_cast<std::uint8_t>(at - into.key.begin());
+  });
+  with("after_days", [&] {
+    const auto days = lua_isinteger(lua_, -1) ? lua_tointeger(lua_, -1) : 0;
+    if (days < 1 || days > max_retention_days)
+      fail(path + ".after_days", std::string("must be from 1 to 36500: write ") + example);
+    rule.days = static_cast<std::uint32_t>(days);
+  });
 }
 
 /// Whoever sees an amount must see its currency.

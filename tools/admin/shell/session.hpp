@@ -20,10 +20,10 @@ struct shell_session {
   bool json = false;
   bool terminal = false; ///< standard output is a terminal
   std::set<std::string> actors = {
-      "node",        "consensus", "mempool",    "contract_executor", "ledger_writer",
-      "switchboard", "gateway",   "peer_links", "maintenance",       "introspector",
-      "resolver",    "jobs",      "audit",      "archiver",          "archive_server",
-      "disk_monitor"}; ///< known actors, for completion
+      "node",        "consensus",   "mempool",    "contract_executor", "ledger_writer",
+      "switchboard", "gateway",     "peer_links", "maintenance",       "introspector",
+      "resolver",    "jobs",        "audit",      "archiver",          "archive_server",
+      "history",     "disk_monitor"}; ///< known actors, for completion
 
   std::set<node_index> without_vote = {};
   bool has_found_problems = false; ///< `why` has; decides the exit code

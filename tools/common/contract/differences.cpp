@@ -61,6 +61,10 @@ declarations declared_by(const contracts::table& table) {
     all[{"column of", field}] = column;
   if (!table.sql.table.empty()) all[{"name in databases", ""}] = table.sql.table;
   if (table.is_append_only) all[{"append_only", ""}];
+  if (const auto& rule = table.retire)
+    all[{"retire", ""}] = "rows leave the table " + std::to_string(rule->days)
+                          + " days after their "
+                          + table.fields[table.key[rule->key_position]].name;
   if (table.is_dropped) all[{"dropped", ""}];
   for (const auto& each : table.indexes)
     all[{"index", fields_text(table, each)}];

@@ -138,7 +138,7 @@ std::string outcome_text(const json::value& proposal) {
       {"other_contract", "the source declares another name or version than the proposal"},
       {"built_in", "a built-in contract has this name"},
       {"cannot_run", "the code cannot run"},
-      {"closed_rows", "settled rows would become changeable"},
+      {"closed_rows", "settled or retired rows would become changeable"},
       {"contradicts_others",
        "it refers to something that does not exist in other contracts or in the mesh"},
       {"table_has_rows", "it removes a table that has rows:"},

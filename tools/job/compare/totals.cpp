@@ -73,7 +73,9 @@ result<void> add_file(const compared_file& compared, const value_map& where,
   for (std::uint64_t count = 0;; bar.update(++count)) {
     TALLYMESH_TRY(const auto row, reader.next());
     if (!row) return {};
-    if (row->fault.code == unclear_footer) continue;
+    if (row->fault.code == unclear_footer
+        || std::ranges::binary_search(compared.outcome.retired_lines, row->line))
+      continue;
     TALLYMESH_TRY(const auto cells, parse_json(row->object));
     const auto selection = is_selected(compared.table.declared, where, cells);
     if (selection == selected::no) continue;

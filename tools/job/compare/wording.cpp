@@ -146,6 +146,9 @@ public:
                       + sum(each.yours) + either(", chain ", "，链上 ") + sum(each.chain));
     }
     if (x.footers.count > 0) lines.push_back(either(x.footers.summary(), chinese_footers()));
+    if (const auto rows = grouped(x.retired_lines.size()); !x.retired_lines.empty())
+      lines.push_back(either("rows that are not compared, because they have retired: " + rows,
+                             rows + " 条记录已超过保留期限，未比对"));
     add_not_compared(lines);
     return lines;
   }

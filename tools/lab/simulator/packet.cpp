@@ -1,5 +1,6 @@
 #include "tools/lab/simulator/packet.hpp"
 
+#include "messages/protocol/peer_protocol.hpp"
 #include "tools/lab/simulator/random.hpp"
 
 namespace tallymesh::simulation {
@@ -67,6 +68,10 @@ struct folder {
   void operator()(const carry_request& x) { (*this)(x.operations); }
   void operator()(const read_request& x) { (*this)(x.round); }
   void operator()(const read_reply& x) { (*this)(x.round), (*this)(x.view); }
+  template <history_message Message>
+  void operator()(const Message& x) {
+    (*this)(hash(digest_kind::checkpoint, make_frame(x)));
+  }
 };
 
 std::string number(std::uint64_t x) { return std::to_string(x); }
@@ -119,6 +124,10 @@ struct describer {
   std::string operator()(const fetched_execution& x) const {
     return "h" + number(x.height) + " " + number(x.part.size()) + " bytes from "
            + number(x.offset) + " of " + number(x.total_bytes);
+  }
+  template <history_message Message>
+  std::string operator()(const Message&) const {
+    return {};
   }
   std::string operator()(const read_request& x) const { return "round " + number(x.round); }
   std::string operator()(const read_reply& x) const {

@@ -76,7 +76,7 @@ json::object attribution_of(std::int64_t time_ms, const std::string& author) {
   return {{changed_at_column, contracts::datetime_text(ms)}, {changed_by_column, author}};
 }
 
-/// The row after a store, or before a delete. Null if it is erased.
+/// The row after a store, or before a delete or retirement. Null if it is erased.
 const json::value& row_of_change(const api::row_change& change) {
   return change.action == "store" ? change.after.json : change.before.json;
 }
@@ -84,6 +84,7 @@ const json::value& row_of_change(const api::row_change& change) {
 const char* name_of_change(const api::row_change& change) {
   if (row_of_change(change).is_null()) return "erased";
   if (change.migration) return "migration";
+  if (change.action == "retire") return "retired";
   if (change.action != "store") return "delete";
   return change.before.json.is_null() ? "insert" : "update";
 }
@@ -249,14 +250,17 @@ table_reader::list_rows(client::parameters query, bool is_at_height) {
 /// Nothing if there are too many.
 result<std::optional<table_reader::changed_keys>> table_reader::keys_changed_since() {
   TALLYMESH_CHECK(begin_request());
-  TALLYMESH_TRY(const auto page,
-                context_.client.changes(schema_.source.table, {{"limit", max_recent_changes}}));
+  const auto page =
+      context_.client.changes(schema_.source.table, {{"limit", max_recent_changes}});
+  // A scan needs no history, which a node lacks for a while after it has joined.
+  if (!page && page.error().name() == "archived") return std::optional<changed_keys>();
+  if (!page) return page.error();
   changed_keys keys;
-  for (const auto& change : page.changes) {
+  for (const auto& change : page->changes) {
     if (change.height <= context_.height) return std::optional(std::move(keys));
     keys.insert(key_of(change));
   }
-  return page.next ? std::nullopt : std::optional(std::move(keys));
+  return page->next ? std::nullopt : std::optional(std::move(keys));
 }
 
 result<void> table_reader::read_row(const client::row_key& key, row_block& rows) {

@@ -281,6 +281,7 @@ void print_comparisons(const settings& file, const std::vector<verified_table>& 
                                {"differences", count},
                                {"in_outbox", compared.skipped.size()},
                                {"of_others", compared.of_others},
+                               {"retired", compared.retired},
                                {"repaired", repaired.rows()},
                                {"deleted", repaired.deletes},
                                {"first", std::move(first)}});
@@ -304,6 +305,11 @@ void print_comparisons(const settings& file, const std::vector<verified_table>& 
                {"in outbox", true},
                {"rows of others", true}},
               lines);
+  for (const auto& [compared, repaired] : tables)
+    if (compared.retired > 0)
+      std::cout << printable(compared.bound->settings.local) << " keeps "
+                << counted(compared.retired, "row that has", "rows that have")
+                << " retired on the chain\n";
   if (differences == 0) return;
   std::cout << '\n';
   print_table(std::cout, {{"table"}, {"difference"}, {"row"}}, rows);

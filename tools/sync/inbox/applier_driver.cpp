@@ -77,6 +77,16 @@ std::optional<row_change> local_change_in(const binding& bound, const chain_even
   return change;
 }
 
+/// A retired row has the fields of the version in which it retired. Values that no longer fit
+/// are left out.
+value_map fitting_values(const contracts::table& declared, const json::value& row) {
+  if (auto whole = typed_row(declared, row)) return std::move(*whole);
+  json::object fitting;
+  for (const auto& [name, content] : row.get_object())
+    if (typed_row(declared, json::object{{name, content}})) fitting[name] = content;
+  return typed_row(declared, fitting).value();
+}
+
 const std::string inbox_columns =
     "number, row_key, action, fields, was_erased, transaction_id, status, confirmed, problem";
 
@@ -144,6 +154,8 @@ result<void> applier_driver::load(const sync_state& state, const progress_report
     if (!is_local(&bound)) {
       (is_new ? new_mirrors : kept_mirrors).insert(&bound);
       if (is_new) waiting_tables.erase(bound.settings.chain);
+      if (!state.contains(state_key::first_load + name))
+        all.push_back(local_.state_statement(state_key::first_load + name, std::to_string(at)));
       continue;
     }
     const auto first = state.number(state_key::receives + name),
@@ -183,6 +195,10 @@ result<void> applier_driver::load(const sync_state& state, const progress_report
                                + local_.text_list(waiting_tables)));
     for (const auto* bound : new_mirrors) {
       TALLYMESH_CHECK(load_mirror(*bound, at, count));
+      if (const auto first = state_key::first_load + bound->settings.local;
+          state.contains(first)) {
+        TALLYMESH_CHECK(load_retired_rows(*bound, state.number(first), at, count));
+      }
     }
     TALLYMESH_CHECK(advance_mirrors(kept_mirrors, at, count));
     TALLYMESH_CHECK(take_back_side_effects());
@@ -222,6 +238,33 @@ result<void> applier_driver::load_mirror(const binding& bound, std::uint64_t at,
         rows_at_once);
   };
   TALLYMESH_CHECK(read_snapshot(chain_.node, bound.settings.chain, at, write_page));
+  return {};
+}
+
+/// R1.6: a snapshot lacks them. They come from the node and not from the old mirror, so that
+/// present rights and erasures apply.
+result<void> applier_driver::load_retired_rows(const binding& bound, std::uint64_t since,
+                                               std::uint64_t at, const progress_report& count) {
+  const auto& declared = *bound.declared;
+  if (!may_retire(declared)) return {};
+  std::optional<std::string> before;
+  do {
+    TALLYMESH_TRY(const auto page, chain_.node.changes(declared.full_name,
+                                                       {{"limit", 1000}, {"before", before}}));
+    before = page.next;
+    std::vector<mirrored_row> rows;
+    for (const auto& change : page.changes)
+      if (change.height <= since)
+        before.reset();
+      else if (change.height <= at && change.action == "retire"
+               && change.before.json.is_object())
+        rows.push_back({fitting_values(declared, change.before.json)});
+    std::erase_if(rows,
+                  [&](const mirrored_row& row) { return !row_key_of(declared, row.values); });
+    TALLYMESH_CHECK(write_mirror(local_, bound, rows, true));
+    TALLYMESH_CHECK(local_.number("select 1")); // the server ends an idle session
+    if (!count(rows.size())) return load_stopped();
+  } while (before);
   return {};
 }
 
@@ -514,8 +557,10 @@ result<void> applier_driver::write_mirrors(std::span<const chain_event> events) 
   std::map<const binding*, std::map<row_key, mirrored_row>> newest;
   for (const auto& event : events) {
     const auto* bound = plan_.receiver_of(event.table);
-    if (event.kind != "change" || bound == nullptr || is_local(bound)
-        || height_of(event) <= mirror_height_)
+    if (bound == nullptr || is_local(bound) || height_of(event) <= mirror_height_) continue;
+    // R1.6: the erasure of a retired row comes without a delete.
+    if (event.kind != "change"
+        && (!bound->declared->retire || !typed_key(*bound->declared, list_of(event.key.json))))
       continue;
     const auto& after = event.after.json;
     TALLYMESH_TRY(auto values, after.is_null()
@@ -612,7 +657,10 @@ result<void> applier_driver::refresh_mirrored(const std::set<row_key>& keys) {
       auto key_parts = key_values(*bound.declared, key);
       if (!key_parts) continue;
       TALLYMESH_TRY(const auto row, row_at(bound, key, mirror_height_));
-      TALLYMESH_TRY(auto values, row ? typed_row(*bound.declared, *row) : key_parts);
+      TALLYMESH_TRY(auto values, !row ? key_parts
+                                 : bound.declared->retire
+                                     ? fitting_values(*bound.declared, *row)
+                                     : typed_row(*bound.declared, *row));
       fetched[&bound].push_back({std::move(values), row.has_value()}); // R1.3
     }
     const auto write_rows = [&]() -> result<void> {
@@ -723,7 +771,8 @@ applier_driver::answer applier_driver::carry_out(const applying::fetch_rows& req
   return fetched;
 }
 
-/// Nothing if the node says that there is no such row for this account.
+/// Nothing if the node says that there is no such row for this account. A retired row has its
+/// last values (R1.6).
 result<std::optional<json::value>>
 applier_driver::row_at(const binding& bound, const row_key& key, std::uint64_t height) {
   const auto key_parts = key_values(*bound.declared, key);
@@ -731,8 +780,11 @@ applier_driver::row_at(const binding& bound, const row_key& key, std::uint64_t h
   const auto response = chain_.node.row_details(
       key.table, key_texts(*bound.declared, *key_parts), {{"at", height}});
   if (!response && !is_absent_or_forbidden(response.error())) return response.error();
-  if (!response) return std::nullopt;
-  return response->row.json;
+  if (response) return response->row.json;
+  if (!bound.declared->retire) return std::nullopt;
+  TALLYMESH_TRY(auto last, last_change_of(chain_.node, *bound.declared, key, height));
+  if (last.state != chain_row::presence::retired) return std::nullopt;
+  return std::move(last.row);
 }
 
 result<chain_row> applier_driver::fetch_row(const applying::fetch_rows::request& request) {

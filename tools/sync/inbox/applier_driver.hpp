@@ -38,6 +38,8 @@ private:
   result<void> load(const sync_state& state, const progress_report& count);
   result<void> load_mirror(const binding& bound, std::uint64_t at,
                            const progress_report& count);
+  result<void> load_retired_rows(const binding& bound, std::uint64_t since, std::uint64_t at,
+                                 const progress_report& count);
   result<void> advance_mirrors(const std::set<const binding*>& mirrors, std::uint64_t at,
                                const progress_report& count);
   result<std::string> position_after(std::uint64_t height);

@@ -1,5 +1,6 @@
 #include "tools/sync/inbox/comparison.hpp"
 
+#include "contracts/execution/floors.hpp"
 #include "messages/base/clock.hpp"
 #include "tools/sync/inbox/keyless.hpp"
 #include "tools/sync/outbox/entries.hpp"
@@ -26,6 +27,7 @@ public:
     TALLYMESH_CHECK(read_snapshot(chain_.node, bound_.settings.chain, out_.height,
                                   std::bind_front(&table_comparer::compare_page, this),
                                   bound_.settings.sends()));
+    TALLYMESH_CHECK(skip_retired());
     for (const auto& [hex, content] : digests_) {
       const row_key key{bound_.settings.chain, hex};
       out_.differences.push_back(
@@ -39,6 +41,31 @@ public:
   }
 
 private:
+  /// R1.6, for the rows that only the database has. An erased one stays a difference.
+  result<void> skip_retired() {
+    const auto& declared = *bound_.declared;
+    if (digests_.empty() || !may_retire(declared)) return {};
+    TALLYMESH_TRY(const auto floor, floor_at(chain_.node, declared, out_.height));
+    std::set<std::string> ordered, erased;
+    TALLYMESH_CHECK(chain_.node.each_row("erasure.erasures", {{"table", declared.full_name}},
+                                         [&](const client::row& order) {
+                                           if (digests_.contains(order.text("row_key")))
+                                             ordered.insert(order.text("row_key"));
+                                           return true;
+                                         }));
+    for (const auto& hex : ordered) { // the key can have got a new row since
+      TALLYMESH_TRY(const auto last,
+                    last_change_of(chain_.node, declared, {declared.full_name, hex}));
+      if (last.state == chain_row::presence::erased) erased.insert(hex);
+    }
+    // The built-in tables have no floor, and lose rows in no other way.
+    out_.retired = std::erase_if(digests_, [&](const auto& row) {
+      return !erased.contains(row.first)
+             && (!declared.retire || is_below_floor(declared, *from_hex(row.first), floor));
+    });
+    return {};
+  }
+
   result<comparison> count_rows() {
     TALLYMESH_TRY(auto local, read_sent_rows(bound_, local_, out_.height));
     out_.height = local.height;

@@ -25,6 +25,7 @@ struct comparison {
   std::set<row_key> skipped{}; ///< because their changes are not final
   std::uint64_t of_others =
       0; ///< rows of a captured table that only the chain has, from other accounts
+  std::uint64_t retired = 0; ///< local rows that are too old for the chain (R1.6)
   std::vector<difference> differences{};
 };
 

@@ -52,6 +52,7 @@ struct chain_row {
   enum class presence {
     unknown, ///< it never existed, or the account may not read it
     present,
+    retired, ///< R1.6
     deleted,
     erased,
   };
@@ -87,6 +88,7 @@ struct captured_table {
   field_names counters{};       ///< their differences are sent (R7.1)
   bool may_store = true;
   bool is_keyless = false; ///< the local table has no key, and each insert is a new row (R7.5)
+  bool retires = false;    ///< the chain's table does (R1.6)
 };
 
 /// A delete that empties a table of fewer rows does not pause.

@@ -30,11 +30,17 @@ bool is_unconfirmed_delete(const entry& change) {
 }
 
 /// An initial load adds nothing to the chain for rows that it knows, and an overwrite does not
-/// bring an erased row back.
+/// bring an erased row back. A backfill skips retired rows (R1.6).
 bool needs_dry_run(const entry& change) {
   return change.table != nullptr && change.after && change.after->problem.empty()
-         && change.action != entry_action::backfill
-         && (change.action == entry_action::load || change.overwrites());
+         && (change.action == entry_action::backfill
+                 ? change.table->retires
+                 : change.action == entry_action::load || change.overwrites());
+}
+
+/// R1.6: whether the set-up has written the entry, and not an application.
+bool only_fills(const unit& entries) {
+  return entries.size() == 1 && entries.front()->action <= entry_action::backfill;
 }
 
 /// R7.7: the dry run has accepted the row, and would notice it after a restore.
@@ -333,6 +339,17 @@ bool sender::settles_by_dry_run(const unit& entries, std::span<const store_effec
   for (auto* change : entries) {
     if (!needs_dry_run(*change)) continue;
     const auto result = std::exchange(effects, effects.subspan(1)).front();
+    if (result == retired && only_fills(entries)) {
+      record({entries, entry_status::done, "retired", {}, height});
+      return true;
+    }
+    if (change->action == entry_action::backfill) continue;
+    if (result == retired) { // R4.2: it may also be erased, so its values are not sent
+      round_.failures.push_back({entries, entry_status::refused, "retired",
+                                 "the row is older than the table keeps its rows", height,
+                                 change});
+      return true;
+    }
     const bool loads =
         change->action == entry_action::load && change->decision != decision::overwrite;
     if (loads && result == unchanged) {
@@ -386,7 +403,11 @@ void sender::judge(const unit& entries, const receipt& answer, bool has_gap) {
                   answer.detail, answer.height,         entry_of_step(entries, answer.step)};
   if (answer.result == unknown) { // E1: the same id is sent again
     round_.end.delay = answer.detail;
-  } else if (answer.result == done || answer.result == no_change) {
+  } else if (answer.result == forgotten) { // E5, also for a merged operation
+    decided.cause = nullptr;
+    record(decided);
+  } else if (answer.result == done || answer.result == no_change
+             || (answer.result == retired && only_fills(entries))) {
     record({entries, entry_status::done, answer.reason, {}, answer.height});
   } else if (is_merged(entries, options_.instance)) {
     if (answer.result == postponed) round_.end.delay = answer.detail;
@@ -396,7 +417,8 @@ void sender::judge(const unit& entries, const receipt& answer, bool has_gap) {
     send_again(entries);
   } else if (answer.result == too_large) {
     refuse_as_too_large(std::move(decided));
-  } else if (answer.result == conflict || answer.result == not_found) {
+  } else if (answer.result == conflict || answer.result == not_found
+             || answer.result == retired) {
     if (answer.result == conflict) decided.status = entry_status::conflict;
     round_.failures.push_back(std::move(decided));
   } else {

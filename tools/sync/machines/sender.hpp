@@ -14,7 +14,7 @@ namespace tallymesh::tally::sync::sending {
 constexpr std::size_t max_unit_steps = 1000;
 
 /// What a store without a condition would do.
-enum class store_effect { unknown, created, changed, unchanged, undeleted, unerased };
+enum class store_effect { unknown, created, changed, unchanged, undeleted, unerased, retired };
 
 struct receipt {
   enum class outcome {
@@ -27,6 +27,8 @@ struct receipt {
     needs_other_row, ///< a reference, a unique value, or the limit of a counter
     postponed,       ///< not executed; a new operation can succeed
     refused,
+    retired,   ///< refused, because the row is below the floor of its table
+    forgotten, ///< E5: it may have been executed, and the chain no longer knows its id
   };
   outcome result = outcome::unknown;
   std::string reason{}, detail{}; ///< the node's code and text

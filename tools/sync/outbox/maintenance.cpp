@@ -211,7 +211,7 @@ result<bool> notice_recovery(local_database& local, chain_view& chain, const pla
   for (const auto& [name, content] : state)
     if ((name == state_key::erased_through || name == state_key::height
          || name == state_key::local_height || name.starts_with(state_key::receives)
-         || name.starts_with(state_key::missed))
+         || name.starts_with(state_key::missed) || name.starts_with(state_key::first_load))
         && number_in(content) > base)
       work.push_back(local.state_statement(name, std::to_string(base)));
   for (const auto& bound : planned.tables)

@@ -1,5 +1,6 @@
 #include "tools/sync/outbox/sender_driver.hpp"
 
+#include "contracts/builtin/checkpoints.hpp"
 #include "messages/base/clock.hpp"
 #include "tools/client/declaration.hpp"
 #include "tools/sync/outbox/entries.hpp"
@@ -13,6 +14,9 @@ namespace tallymesh::tally::sync {
 namespace {
 
 constexpr std::size_t max_window_bytes = 32 << 20;
+/// E5. One day is left for the clocks, and for the way into a block.
+constexpr std::uint64_t max_resend_ms =
+    (contracts::checkpoints::id_days - 1) * contracts::checkpoints::day_ms;
 
 std::string is_unconfirmed_delete() {
   return status_in(entry_status::pending) + " and "
@@ -26,6 +30,7 @@ sending::receipt::outcome outcome_named(std::string_view code) {
   static constexpr std::pair<std::string_view, sending::receipt::outcome> known[] = {
       {"conflict", conflict},
       {"not_found", not_found},
+      {"retired", retired},
       {"too_large", too_large},
       {"out_of_gas", too_large},
       {"missing_reference", needs_other_row},
@@ -243,8 +248,10 @@ sender_driver::answer sender_driver::carry_out(const sending::inspect_chain& req
                                    {{"dry_run", "true"}, {"consistency", "latest"}}));
         for (const auto& response : responses) {
           const auto* tried = std::get_if<api::tried_line>(&response);
-
-          found.effects.push_back(effect_named(tried ? tried->effect.c_str() : ""));
+          const auto* refused = std::get_if<api::refused_line>(&response);
+          found.effects.push_back(refused && refused->code == "retired"
+                                      ? sending::store_effect::retired
+                                      : effect_named(tried ? tried->effect.c_str() : ""));
         }
         return {};
       },
@@ -273,6 +280,7 @@ sender_driver::effect_by_reading(const row_key& key, const step& store,
                                  const std::set<row_key>& being_erased) {
   using enum sending::store_effect;
   TALLYMESH_TRY(const auto row, newest_row(key, being_erased));
+  if (row.state == chain_row::presence::retired) return retired;
   if (row.state != chain_row::presence::present)
     return row.state == chain_row::presence::unknown ? unknown : undeleted;
   return has_values(row, *store.arguments.as<value_map>()) ? unchanged : changed;
@@ -300,18 +308,53 @@ result<chain_row> sender_driver::newest_row(const row_key& key,
 }
 
 sender_driver::answer sender_driver::carry_out(const sending::submit& request) {
-  std::string lines;
-  for (const auto& operation : request.operations)
-    lines += operation_text(operation.entries);
-  TALLYMESH_TRY(auto responses,
-                submit_lines(chain_.node, std::move(lines), request.operations.size(),
-                             {{"wait", "finalized"}, {"timeout_ms", 5000}}));
+  const auto now_ms = static_cast<std::uint64_t>(wall_clock_ms());
   sending::receipts_received received;
-  for (std::size_t i = 0; i < responses.size(); ++i) {
-    TALLYMESH_TRY(received.receipts.emplace_back(),
-                  receipt_in(std::move(responses[i]), request.operations[i]));
+  received.receipts.resize(request.operations.size());
+  std::string lines;
+  std::vector<std::size_t> sent;
+  for (std::size_t i = 0; i < request.operations.size(); ++i) {
+    const auto& operation = request.operations[i];
+    if (may_be_forgotten(operation, now_ms)) {
+      if (operation.is_resent) {
+        TALLYMESH_TRY(received.receipts[i], look_up(operation));
+        continue;
+      }
+      first_sent_ms_[operation.entries.front()->operation] = now_ms;
+    }
+    lines += operation_text(operation.entries);
+    sent.push_back(i);
+  }
+  if (sent.empty()) return received;
+  TALLYMESH_TRY(auto responses, submit_lines(chain_.node, std::move(lines), sent.size(),
+                                             {{"wait", "finalized"}, {"timeout_ms", 5000}}));
+  for (std::size_t i = 0; i < sent.size(); ++i) {
+    const auto& operation = request.operations[sent[i]];
+    auto& receipt = received.receipts[sent[i]];
+    TALLYMESH_TRY(receipt, receipt_in(std::move(responses[i]), operation));
+    if (receipt.result != sending::receipt::outcome::unknown)
+      first_sent_ms_.erase(operation.entries.front()->operation);
   }
   return received;
+}
+
+/// E5. The outbox does not say when an entry was first sent, only when it was created.
+bool sender_driver::may_be_forgotten(const sending::submit::operation& sent,
+                                     std::uint64_t now_ms) const {
+  const auto& first = *sent.entries.front();
+  const auto known = first_sent_ms_.find(first.operation);
+  return (known == first_sent_ms_.end() ? first.created_ms : known->second) + max_resend_ms
+         < now_ms;
+}
+
+result<sending::receipt> sender_driver::look_up(const sending::submit::operation& sent) {
+  auto status = chain_.node.operation_status(sent.entries.front()->operation);
+  if (!status && !is_absent_or_forbidden(status.error())) return status.error();
+  if (!status)
+    return sending::receipt{sending::receipt::outcome::forgotten, "outcome_unknown",
+                            "it may have taken effect so long ago that the chain has forgotten "
+                            "its id; see `tally history`, then discard or retry it"};
+  return std::visit([&](auto& found) { return receipt_in(std::move(found), sent); }, *status);
 }
 
 result<sending::receipt> sender_driver::receipt_in(api::result_line response,

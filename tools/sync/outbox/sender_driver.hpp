@@ -34,6 +34,8 @@ private:
   result<sending::store_effect> effect_by_reading(const row_key& key, const step& store,
                                                   const std::set<row_key>& being_erased);
   result<chain_row> newest_row(const row_key& key, const std::set<row_key>& being_erased);
+  bool may_be_forgotten(const sending::submit::operation& sent, std::uint64_t now_ms) const;
+  result<sending::receipt> look_up(const sending::submit::operation& sent);
   result<sending::receipt> receipt_in(api::result_line response,
                                       const sending::submit::operation& sent);
 
@@ -42,6 +44,8 @@ private:
   chain_view& chain_;
   sending::sender machine_;
   bool may_be_paused_ = true;
+  /// By id, for operations without an outcome whose entries were already old at that time.
+  std::map<std::string, std::uint64_t> first_sent_ms_;
   sending::end_round end_;
 };
 

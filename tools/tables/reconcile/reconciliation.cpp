@@ -1,5 +1,6 @@
 #include "tools/tables/reconcile/reconciliation.hpp"
 
+#include "contracts/execution/floors.hpp"
 #include "contracts/json/json_in.hpp"
 #include "contracts/rows/row.hpp"
 #include "contracts/rows/table_source.hpp"
@@ -85,6 +86,7 @@ private:
     out_.table = request_.table;
     out_.file = request_.source.name();
     request_.source.set_target(*table_);
+    TALLYMESH_TRY(floor_, floor_at(client_, *table_, request_.height));
     TALLYMESH_TRY(hidden_, hidden_parts_of(client_, *table_));
     return {};
   }
@@ -282,6 +284,8 @@ private:
     out_.height = found.height, out_.chain = found.rows;
     out_.yours = local.size() + local.repeated().size() + out_.count(kind::unreadable);
     out_.equal = local.size() - found.only_local.size();
+    TALLYMESH_TRY(floor_,
+                  floor_at(client_, *table_, out_.height)); // it can have risen meanwhile
     TALLYMESH_CHECK(compare_fields(found, local));
     if (out_.height == 0) return {};
     TALLYMESH_TRY(const auto block, client_.block(out_.height));
@@ -335,6 +339,9 @@ private:
 
   /// Why a row differs from the chain's. Empty if it is equal or the node does not answer.
   std::vector<std::string> causes_of(const value_map& row) const {
+    if (const auto key = contracts::key_of(*table_, row);
+        key && is_below_floor(*table_, *key, floor_))
+      return {};
     const auto answer =
         client_.row_details(request_.table, key_parts(key_of(row)), {{"at", request_.height}});
     if (!answer && answer.error().code == errc::not_found)
@@ -473,6 +480,9 @@ private:
       if (!key || !print) return;
       if (difference.type == kind::only_yours) seen.push_back(*print);
       const auto at = chain.find(*key);
+      if (difference.type == kind::only_yours && at == chain.end()
+          && is_below_floor(*table_, *key, floor_))
+        return out_.retired_lines.push_back(line);
       difference.encoded_key = *key;
       if (difference.type == kind::only_yours && at != chain.end()
           && !compare_row(difference, row, chain.extract(at).mapped()))
@@ -499,10 +509,13 @@ private:
     for (auto& difference : unreadable) {
       const auto stored = chain.extract(difference.encoded_key);
       const auto yours = local_rows_.find(difference.line);
-      if (!stored || yours == local_rows_.end()
-          || compare_row(difference, yours->second, stored.mapped()))
+      if (!stored && is_below_floor(*table_, difference.encoded_key, floor_))
+        out_.retired_lines.push_back(difference.line);
+      else if (!stored || yours == local_rows_.end()
+               || compare_row(difference, yours->second, stored.mapped()))
         out_.differences.push_back(std::move(difference));
     }
+    std::ranges::sort(out_.retired_lines);
     std::stable_sort(out_.differences.begin(), out_.differences.end(),
                      [](const auto& a, const auto& b) { return a.line < b.line; });
     for (const auto& [key, row] : chain) {
@@ -592,6 +605,7 @@ private:
   contracts::contract contract_;
   const contracts::table* table_ = nullptr;
   value_map where_;
+  std::string floor_;
   hidden_parts hidden_;
   std::map<std::string, std::string> tolerance_; ///< by field
   std::map<std::size_t, value_map> local_rows_;  ///< by line; those that differ

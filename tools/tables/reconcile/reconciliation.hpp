@@ -77,6 +77,8 @@ struct reconcile_result {
   block_height height = 0;
   std::int64_t time_ms = 0; ///< of the block
   std::size_t yours = 0, chain = 0, equal = 0;
+  /// Ascending. The chain lacks these rows and they are below its floor, so they do not differ.
+  std::vector<std::size_t> retired_lines;
   std::vector<std::string> compared, not_in_file; ///< fields
   std::vector<std::string> hidden;                ///< fields that the account may not read
   /// Fields that it may read only in its own rows, and in how many others they are not

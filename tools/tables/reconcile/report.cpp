@@ -80,6 +80,8 @@ std::vector<std::string> not_compared(const reconcile_result& x) {
                     + (rows == 1 ? " row)" : " rows)"));
   for (const auto& each : x.ignored)
     names.push_back(each + " (ignored)");
+  if (const auto rows = x.retired_lines.size(); rows > 0)
+    names.push_back(grouped(rows) + (rows == 1 ? " row" : " rows") + " (retired on the chain)");
   return names;
 }
 
@@ -227,6 +229,7 @@ json::value summary_json(const reconcile_result& outcome) {
           {"yours", outcome.yours},
           {"chain", outcome.chain},
           {"equal", outcome.equal},
+          {"retired", outcome.retired_lines.size()},
           {"compared", names(outcome.compared)},
           {"not_in_file", names(outcome.not_in_file)},
           {"hidden", names(outcome.hidden)},

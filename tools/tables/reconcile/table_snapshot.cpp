@@ -1,5 +1,6 @@
 #include "tools/tables/reconcile/table_snapshot.hpp"
 #include "contracts/access/key_ranges.hpp"
+#include "contracts/execution/floors.hpp"
 #include "tools/client/declaration.hpp"
 
 #include <algorithm>
@@ -21,6 +22,16 @@ result<block_height> read_snapshot(client::connection& client, const std::string
     if (page.next.empty()) return page.height;
     query = {{"at", page.height}, {"after", page.next}, last_change};
   }
+}
+
+result<std::string> floor_at(client::connection& client, const contracts::table& table,
+                             std::optional<block_height> height) {
+  if (!table.retire) return std::string();
+  const auto found =
+      client.row_details(contracts::floors_table, {table.full_name}, {{"at", height}});
+  if (found) return text_at(found->row.json, "floor");
+  if (found.error().reason == "not_found") return std::string();
+  return found.error();
 }
 
 static result<std::optional<api::earlier_form>>

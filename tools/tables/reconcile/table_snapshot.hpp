@@ -16,6 +16,11 @@ result<block_height> read_snapshot(client::connection& client, const std::string
                                    const std::function<result<void>(const table_page&)>& visit,
                                    bool with_last_change = false);
 
+/// The date before which the rows of the table retire, at `height` or now. Empty if it has
+/// none. Errors: those of client::connection.
+result<std::string> floor_at(client::connection& client, const contracts::table& table,
+                             std::optional<block_height> height);
+
 /// For people, behind a row: "(version 1; withheld: discount)".
 std::string form_text(const api::earlier_form& form);
 

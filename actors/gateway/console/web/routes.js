@@ -4,7 +4,7 @@ import { withQuery } from './api.js';
 /** to(['record', 'orders.orders', 'A-17'], {before: cursor}) */
 export const to = (parts, query) => withQuery(`#/${parts.map(encodeURIComponent).join('/')}`, query);
 export const toRecord = (table, key) => to(['record', table, ...key]);
-export const toOperation = (id, author) => to(['operation', id], { author });
+export const toOperation = (id, author, height) => to(['operation', id], { author, height });
 export const toStatement = (x) => to(['statement', x.period, x.currency, x.a, x.b]);
 
 /** Returns {name, parts, query}; the name is null if the address cannot be decoded. */

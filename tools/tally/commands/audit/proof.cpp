@@ -110,7 +110,7 @@ struct proof_options {
   place where;
   std::string operation, table, key, currency, author, to;
   trust_options trust{.allows_few_voters = true};
-  std::uint64_t timeout_s = 30;
+  std::uint64_t timeout_s = 30, height = 0;
 };
 
 struct fetched_proof {
@@ -136,13 +136,18 @@ result<fetched_proof> prove_operation(const proof_options& options,
   TALLYMESH_TRY(const auto at, find_gateway(options.where));
   client::connection client(at.target);
   const auto ask = [&] {
-    return client.operation_proof(id->hex(), {{"author", unless_empty(options.author)}});
+    return client.operation_proof(
+        id->hex(),
+        {{"author", unless_empty(options.author)},
+         {"height", unless_empty(options.height > 0 ? std::to_string(options.height) : "")}});
   };
   TALLYMESH_TRY(auto fetched, fetch_checked(options, anchor, ask));
   const auto& facts = fetched.proven.content.operations[0].facts;
   if (facts.id != *id || (!options.author.empty() && author_name(facts) != options.author))
     return wrong_answer("its proof is for operation " + facts.id.hex() + " of "
                         + author_name(facts));
+  if (options.height > 0 && fetched.proven.content.entry.height != options.height)
+    return wrong_answer("its proof is for another block");
   return fetched;
 }
 
@@ -316,9 +321,10 @@ void add_proof(command& program) {
         [options, prove](const invocation& args) { return run_proof(prove, *options, args); });
     return proof;
   };
-  auto& row =
-      add("row", "Prove the last change of a row.\nIt does not prove that no later one exists.",
-          "tally proof row orders.orders sd,A-17 --to order.proof", prove_row);
+  auto& row = add("row",
+                  "Prove the last change of a row.\nIt does not prove that no later one "
+                  "exists. For a retired row, it is the last\nchange before it retired.",
+                  "tally proof row orders.orders sd,A-17 --to order.proof", prove_row);
   row.argument("TABLE", options->table, "contract.table");
   row.argument("KEY", options->key, "Key of the row; separate its parts by commas");
   auto& operation =
@@ -330,6 +336,8 @@ void add_proof(command& program) {
   operation.argument("OPERATION", options->operation, "Its id, 32 hexadecimal characters");
   operation.option("--author", options->author,
                    "Author of the operation, as account@node, if several have used its id");
+  operation.option("--height", options->height,
+                   "Height of its block; needed if it is older than 35 days", 1, INT64_MAX);
   auto& entry = add("entry", "Prove an entry of a settlement statement.",
                     "tally proof entry coop,17 --to entry.proof", prove_entry);
   entry.argument("ENTRY", options->key, "PAYER,NUMBER, as the statement shows them");

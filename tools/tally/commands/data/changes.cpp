@@ -61,7 +61,8 @@ std::vector<std::vector<cell>> fields_of(const api::row_change& change,
   if (only_field.empty() && before == nullptr && after != nullptr)
     return {{"new row", cell::missing(), row_text(*after)}};
   if (only_field.empty() && after == nullptr && before != nullptr)
-    return {{"deleted row", row_text(*before), cell::missing()}};
+    return {{change.action == "retire" ? "retired row" : "deleted row", row_text(*before),
+             cell::missing()}};
   const auto &old = before == nullptr ? nothing : *before,
              &now = after == nullptr ? nothing : *after;
   std::vector<std::vector<cell>> lines;
@@ -140,8 +141,9 @@ void add_changes(command& program) {
   const auto options = std::make_shared<changes_options>();
   auto& subcommand = program.subcommand("history").add(
       "table",
-      "Show who changed what in a table, newest first.\nDeleted rows are included. `tally "
-      "history row` shows the changes of one row.",
+      "Show who changed what in a table, newest first.\nDeleted and retired rows are included. "
+      "`tally "
+      "history row` shows the changes of one.",
       {"tally history table divisions.cities --since today",
        "tally history table interconnect.tariffs --field price --by clerk@coop",
        "tally history table orders.orders --since 7d --limit 10000 -o csv > week.csv"});

@@ -19,7 +19,7 @@ struct query_options {
   place where;
   std::string table, key, after, before, operation, author;
   std::vector<std::string> conditions;
-  std::uint64_t limit = 100;
+  std::uint64_t limit = 100, height = 0;
   bool with_last_change = false, is_descending = false;
 };
 
@@ -178,6 +178,11 @@ void print_fields(const api::table_summary& table) {
   std::vector<column> columns{{"field"}, {"type"}, {""}};
   if (table.labels) columns.push_back({"label"});
   print_table(std::cout, columns, lines);
+  if (const auto& rule = table.retire)
+    std::cout << "rows retire " << grouped(rule->after_days) << " days after their "
+              << printable(rule->by)
+              << (rule->floor ? ", now those before " + printable(*rule->floor) : "")
+              << "; `tally history` keeps them\n";
 }
 
 exit_code run_tables(const query_options& options, const invocation& args) {
@@ -224,8 +229,10 @@ exit_code run_history(const query_options& options, const invocation& args) {
   for (auto each : answer->changes) {
     view->localize_change(each);
     lines.push_back({std::to_string(each.height), time_text(each.time_ms), each.author,
-                     each.migration ? std::string("migration") : each.action, each.operation,
-                     row_text(each, each.before), row_text(each, each.after)});
+                     each.migration            ? "migration"
+                     : each.action == "retire" ? "retired"
+                                               : each.action.c_str(),
+                     each.operation, row_text(each, each.before), row_text(each, each.after)});
   }
   if (lines.empty())
     std::cout << "no changes\n";
@@ -273,8 +280,12 @@ void print_trace(const api::trace& trace, const api::table_list& tables) {
   lines.clear();
   for (auto each : trace.changes) {
     table_view(tables, each.table).localize_change(each);
-    lines.push_back({each.table + (each.migration ? " (migration)" : ""), shown(each.key.json),
-                     row_text(each, each.before), row_text(each, each.after)});
+    lines.push_back({each.table
+                         + (each.migration ? " (migration)"
+                            : each.retired ? " (retired)"
+                                           : ""),
+                     shown(each.key.json), row_text(each, each.before),
+                     row_text(each, each.after)});
   }
   if (lines.empty()) return;
   std::cout << '\n';
@@ -289,7 +300,10 @@ exit_code run_trace(const query_options& options, const invocation& args) {
                                                    + options.operation.substr(0, 80)
                                                    + " is not 32 hexadecimal characters"));
   const auto answer = ask(options, [&](client::connection& client) {
-    return client.trace(options.operation, {{"author", unless_empty(options.author)}});
+    return client.trace(
+        options.operation,
+        {{"author", unless_empty(options.author)},
+         {"height", unless_empty(options.height > 0 ? std::to_string(options.height) : "")}});
   });
   if (!answer) return report_absence(answer.error());
   if (args.json()) {
@@ -375,6 +389,8 @@ void add_history(command& program) {
                  "ID of the operation, 32 hexadecimal characters");
   trace.option("--author", trace_options->author,
                "Author (account@node), if several accounts have used this ID");
+  trace.option("--height", trace_options->height,
+               "Height of its block; needed if it is older than 35 days", 1, INT64_MAX);
 }
 
 } // namespace tallymesh::tally

@@ -114,6 +114,10 @@ void print_refused(const load_summary& done, const store_options& options) {
     }
   if (done.refused > shown && (!options.has_transactions() || shown == refused_shown))
     std::cout << "  and " << grouped(done.refused - shown) << " more\n";
+  if (std::ranges::count(done.first_refused, "retired", &client::refused_row::outcome) > 0)
+    std::cout
+        << "rows of this age have retired, and nobody can store them again; `tally history "
+           "row` shows whether the table had them\n";
 }
 
 std::string refused_text(const load_summary& done) {

@@ -279,6 +279,10 @@ void print_statement(const book_reader& book, const json::value& statement,
                {"state"},
                {"reason"}},
               lines);
+  if (std::ssize(lines) < number_at(statement, "entries"))
+    std::cout
+        << "the totals are complete, but some entries have retired or are hidden from you; "
+           "see `tally history table settlement.entries`\n";
   std::cout << '\n';
   print_table(std::cout, {{""}, {"amount", true}},
               {{a + " owes " + b, book.money(statement, "a_owes") + " " + currency},

@@ -9,6 +9,8 @@ import { fieldOf, FieldValue, inOrder, Label } from './values.js';
 const firstLines = 8;
 
 export const changeId = (x) => JSON.stringify([x.operation, x.author, x.key]);
+/** For a change from a history or a trace. */
+export const isRetirement = (x) => x.action === 'retire' || x.retired;
 
 /** Says that values are of an earlier version of the contract. */
 export const EarlierForm = ({ of }) => of && html`
@@ -54,7 +56,7 @@ export function Diff({ table, before, after }) {
 
 /** A change from a history or a trace. `children` say which row it is, and `end` closes the first line. */
 export function Change({ table, of, end, children }) {
-  const kind = of.erased ? 'erased' : of.migration ? 'migrated' : !of.after ? 'deleted' : of.before ? 'changed' : 'created';
+  const kind = of.erased ? 'erased' : of.migration ? 'migrated' : isRetirement(of) ? 'retired' : !of.after ? 'deleted' : of.before ? 'changed' : 'created';
   // Both sides are the same row, so a field that one of them shows is not hidden in the other.
   const unhidden = { ...inForms(table, of.before_form, of.after_form), hidden: {} };
   return html`
@@ -66,10 +68,10 @@ export function Change({ table, of, end, children }) {
         ${of.author && (of.migration ? html`<span class="muted">${t('change.values_by', of)}</span>` : html`<b><${AccountName} name=${of.author} /></b>`)}
         ${of.call && html`<code>${of.call}</code>`}
         <span class="grow" />
-        ${of.operation && html`<a href=${toOperation(of.operation, of.migration ? undefined : of.author)}>${time(of.time_ms)}</a>`}
+        ${of.operation && html`<a href=${toOperation(of.operation, of.migration ? undefined : of.author, of.height)}>${time(of.time_ms)}</a>`}
         ${end}
       </div>
-      <${Diff} table=${unhidden} before=${of.before} after=${of.after} />
+      <${Diff} table=${unhidden} ...${kind === 'retired' ? { after: of.before } : { before: of.before, after: of.after }} />
       <${EarlierForm} of=${of.before_form ?? of.after_form} />
     </article>`;
 }

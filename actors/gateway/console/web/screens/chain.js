@@ -44,8 +44,8 @@ function Changes({ changes, changes_left_out: leftOut, tableOf }) {
     <//>`;
 }
 
-export function Operation({ parts: [id], query: { author } }) {
-  const loaded = useLoad(() => Promise.all([get(`/v1/operations/${encodeURIComponent(id)}/trace`, { author, calls: true }), loadTables()]));
+export function Operation({ parts: [id], query: { author, height } }) {
+  const loaded = useLoad(() => Promise.all([get(`/v1/operations/${encodeURIComponent(id)}/trace`, { author, height, calls: true }), loadTables()]));
   return html`
     <${Page} title=${t('operation')} about=${html`<code>${id}</code>`}>
       <${Loaded} from=${loaded}>${([trace, tableOf]) => html`

@@ -32,7 +32,7 @@ export async function loadMembershipProposals() {
 async function argumentsOf({ action, subject, arguments_digest, votes }) {
   for (const { node } of votes) {
     const [vote] = (await get(`${rowPath('mesh.node_votes', [action, subject, node])}/history`, { limit: 1 })).changes;
-    const { vote_arguments: known } = await get(`/v1/operations/${vote.operation}/trace`, { author: vote.author, calls: true });
+    const { vote_arguments: known } = await get(`/v1/operations/${vote.operation}/trace`, { author: vote.author, height: vote.height, calls: true });
     if (known?.[arguments_digest]) return known[arguments_digest];
   }
 }

@@ -24,7 +24,8 @@ function factsOf(proof) {
 async function load(name, key) {
   const path = rowPath(name, key);
   const proof = await fetchProof(path);
-  const [table, { changes: [change] }] = await Promise.all([describeTable(name), get(`${path}/history`, { limit: 1 })]);
+  const [table, { changes }] = await Promise.all([describeTable(name), get(`${path}/history`, { limit: 2 })]);
+  const change = changes.find((x) => x.action !== 'retire');
   const facts = factsOf(proof);
   // Otherwise the page would show other values than the file has.
   if (change?.height !== facts.height || change.erased) throw new Failure({ code: 'proof_outdated' });

@@ -5,7 +5,7 @@ import { isAuditor, live, useLoad } from '../live.js';
 import { Action } from '../parts/action.js';
 import { isGuest } from '../parts/admin.js';
 import { Badge, Card, Empty, Facts, Loaded, Page, Pager, withCode } from '../parts/basics.js';
-import { Change, changeId, Diff, EarlierForm, inForms } from '../parts/changes.js';
+import { Change, changeId, Diff, EarlierForm, inForms, isRetirement } from '../parts/changes.js';
 import { Field, needsInput, refusedField, valueFrom } from '../parts/fields.js';
 import { Forms } from '../parts/forms.js';
 import { Proof } from '../parts/proof.js';
@@ -32,6 +32,7 @@ async function load(name, key, before) {
   return { table, history, row, rights: access?.rights, sent, contract: contracts.find((x) => x.tables.includes(name)) };
 }
 
+const hasRetired = ({ changes }) => changes.some((x) => isRetirement(x) && !x.erased);
 const isHidden = (rights, name) => rights.some((x) => x.right === `see ${name}` && !x.given);
 // The rights on one row say exactly which of its fields are hidden.
 const forRow = (table, rights) => ({ ...table, hidden: Object.fromEntries(table.columns.map((name) => [name, isHidden(rights, name) && 'all'])) });
@@ -163,7 +164,7 @@ export function Record({ parts: [name, ...key], query: { before } }) {
         <div class="sides">
           <div class="stack">
             <${Card} title=${t('record.now')} actions=${button}>
-              ${row ? html`<${Now} ...${newest} row=${row} />` : html`<${Empty}>${t('record.deleted')}<//>`}
+              ${row ? html`<${Now} ...${newest} row=${row} />` : html`<${Empty}>${t(hasRetired(newest.history) ? 'record.retired' : 'record.deleted')}<//>`}
               ${isAuditor() && !isGuest() && html`<${AuditLink} table=${table} rowKey=${key} />`}
             <//>
             ${newest.row && html`<${Sent} ...${newest.sent} /><${Proof} ...${newest} /><${Rights} ...${newest} />`}

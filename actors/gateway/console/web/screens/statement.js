@@ -23,7 +23,8 @@ async function load([period, currency, a, b], known) {
   const sides = await Promise.all([owed(a, b), owed(b, a)]);
   // An index cannot be read as of a block, so the statement is read again to detect a change.
   const moved = !isSame((await read()).rows[0].row);
-  const warning = sides.some((x) => x.length > mostEntries) ? 'statement.too_long' : moved && 'statement.moving';
+  const warning = sides.some((x) => x.length > mostEntries) ? 'statement.too_long' : moved ? 'statement.moving'
+    : sides.flat().length < statement.entries && 'statement.incomplete';
   const disputedFirst = (x, y) => (y.state === 'disputed') - (x.state === 'disputed');
   const entries = sides.flat().filter((x) => x.kind !== 'payment').sort(disputedFirst);
   return { statement, closed, warning, height: page.height, entries };

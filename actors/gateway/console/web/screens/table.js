@@ -9,7 +9,7 @@ import { conditionsOf, Filters, filtersOf } from '../parts/filters.js';
 import { Forms } from '../parts/forms.js';
 import { JobState, runSql, saveWorkbook, useJob, useQuery } from '../parts/query.js';
 import { useReveal } from '../parts/reveal.js';
-import { fieldOf, FieldValue, isEncrypted, keyText, Label, labelOf, titleOf } from '../parts/values.js';
+import { fieldOf, FieldValue, isEncrypted, isolated, keyText, Label, labelOf, titleOf } from '../parts/values.js';
 import { to, toRecord } from '../routes.js';
 import { kindOf, sortedRows } from '../sql.js';
 import { html, useLayoutEffect, useState } from '../ui.js';
@@ -24,6 +24,7 @@ export const TablePage = ({ name, table, tab, conditions, actions, children }) =
       [to(['sums', name], conditions), t('sums'), tab === 'sums'],
       [to(['changes', name]), t('changes.latest'), tab === 'changes'],
     ]} />
+    ${table?.retire && html`<p class="muted">${t('table.retire', { name: isolated(labelOf(table, table.retire.by)), n: table.retire.after_days })}</p>`}
     ${children}
   <//>`;
 

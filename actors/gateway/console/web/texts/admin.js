@@ -57,6 +57,7 @@ export default {
   'diff.of.reference': ['Reference `{name}`', '引用 `{name}`'],
   'diff.of.check': ['Records are checked before they are stored', '写入前校验记录'],
   'diff.of.settlement': ['Records can be settled', '记录可以结算'],
+  'diff.of.retire': ['Old records retire, and cannot be stored again:', '过期记录将移出，且不能再次写入：'],
   'diff.of.labels': ['Labels', '显示名称'],
   'diff.of.read': ['Who may read:', '可查看者：'],
   'diff.of.store': ['Who may store:', '可写入者：'],

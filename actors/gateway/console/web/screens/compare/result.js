@@ -32,6 +32,7 @@ function notCompared(table, result) {
   return [
     group('hidden', labels(result.hidden)),
     ...Object.entries(result.hidden_in_rows).map(([field, n]) => group('hidden_in', labels([field]), n)),
+    result.retired > 0 && t('compare.not.retired', { n: result.retired }),
     group('ignored', result.ignored),
     group('absent', labels(result.not_in_file)),
   ].filter(Boolean);
@@ -44,7 +45,7 @@ function Footers({ of: { count, first } }) {
 
 export function Verdict({ table, result, where: [only] }) {
   const rest = notCompared(table, result);
-  const verdict = result.different ? 'different' : result.equal ? 'equal' : 'nothing';
+  const verdict = result.different ? 'different' : result.equal ? 'equal' : result.retired ? 'retired' : 'nothing';
   const tone = result.different ? 'bad' : rest.length > Math.sign(result.not_in_file.length) || !result.equal ? 'warn' : 'good';
   return html`
     <section class="verdict ${tone}" role="status">

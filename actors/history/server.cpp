@@ -1,0 +1,109 @@
+#include "actors/history/server.hpp"
+
+#include "actors/machines/history/download.hpp"
+#include "actors/runtime/log.hpp"
+
+#include <algorithm>
+#include <numeric>
+
+namespace tallymesh::history {
+
+void server::add(node_index peer, const fetch_history& asked) {
+  auto& queue = queues_[peer];
+  if (queue.size() == 2 * chunk_window) queue.pop_back();
+  queue.insert(asked.offset > 0 ? queue.begin() : queue.end(), asked); // the peer waits for it
+}
+
+void server::forget(node_index peer) {
+  queues_.erase(peer);
+  long_items_.erase(peer);
+}
+
+std::optional<std::chrono::microseconds> server::wait_time() {
+  if (queues_.empty()) return std::nullopt;
+  return std::chrono::microseconds(time_us_.wait_us(node::now().monotonic_ms * 1000));
+}
+
+result<proven_blocks> server::read_blocks(const history_item& item) const {
+  constexpr std::size_t enough_bytes = limits::max_execution_part_bytes / 2;
+  const auto& ledger = *context_.ledger;
+  const bool has_batches = item.type == history_item::kind::blocks;
+  TALLYMESH_TRY(const auto head, ledger.head());
+  if (item.number == 0 || item.number > item.height || item.height > head.height)
+    return make_error(errc::not_found, "these blocks are not stored");
+  std::vector<lane_tip> cut;
+  if (has_batches && item.number > 1) {
+    TALLYMESH_TRY(auto before, ledger.block(item.number - 1));
+    cut = std::move(before.full_cut);
+  }
+  proven_blocks found;
+  auto height = item.number;
+  for (std::size_t size_bytes = 0;; ++height) {
+    TALLYMESH_TRY(auto stored, ledger.block(height));
+    TALLYMESH_TRY(const auto result, ledger.execution_of(height));
+    auto& entry =
+        found.blocks.emplace_back(proven_blocks::entry{stored.block, encode(result), {}});
+    size_bytes += entry.block->body.size() + entry.execution.size();
+    if (!has_batches) break;
+    for (const auto& tip : stored.block->content.cut) {
+      TALLYMESH_TRY(const auto lane,
+                    context_.batches->descend(
+                        tip, tip.lane < cut.size() ? cut[tip.lane].seq : 0, SIZE_MAX, SIZE_MAX,
+                        storage::batch_store::contents::sealed));
+      for (const auto& each : lane)
+        size_bytes += entry.batches.emplace_back(each->body, each->signed_by).first.size();
+    }
+    cut = std::move(stored.full_cut);
+    if (stored.finalization && !stored.finalization->votes.empty()) // a recovery has none
+      found.finalization = std::move(stored.finalization);
+    if (height == item.height || found.blocks.size() == max_proven_blocks
+        || size_bytes >= enough_bytes)
+      break;
+  }
+  TALLYMESH_TRY(found.log_path, ledger.log_path(height, item.height));
+  return found;
+}
+
+result<bytes> server::read(const history_item& item) const {
+  if (item.type != history_item::kind::chunk) {
+    TALLYMESH_TRY(const auto blocks, read_blocks(item));
+    return encode(blocks);
+  }
+  TALLYMESH_TRY(const auto chunk, checkpoints_.chunk(item.height, item.number));
+  return encode(chunk);
+}
+
+std::pair<node_index, fetched_history> server::answer_next() {
+  auto at = queues_.upper_bound(last_peer_);
+  if (at == queues_.end()) at = queues_.begin();
+  const auto peer = last_peer_ = at->first;
+  const auto asked = at->second.front();
+  at->second.pop_front();
+  if (at->second.empty()) queues_.erase(at);
+
+  const auto began_us = node::processor_us();
+  bytes encoded;
+  if (const auto kept = long_items_.find(peer);
+      kept != long_items_.end() && kept->second.first == asked.item && asked.offset > 0) {
+    encoded = std::move(long_items_.extract(kept).mapped().second);
+  } else if (auto found = read(asked.item)) {
+    encoded = std::move(*found);
+  } else if (found.error().code == errc::not_found || storage::is_archived(found.error())) {
+    spdlog::debug("history: nothing for node {}: {}", peer, found.error().context);
+  } else {
+    node::end_process(found.error(), "history");
+  }
+  auto answer = part_of(asked, encoded);
+  if (answer.offset + answer.part.size() < encoded.size()) {
+    long_items_[peer] = {asked.item, std::move(encoded)};
+    const auto size_of = [](const auto& each) { return each.second.second.size(); };
+    while (std::transform_reduce(long_items_.begin(), long_items_.end(), std::size_t{0},
+                                 std::plus(), size_of)
+           > 2 * limits::max_history_bytes)
+      long_items_.erase(std::ranges::max_element(long_items_, {}, size_of));
+  }
+  time_us_.charge(node::processor_us() - began_us, node::now().monotonic_ms * 1000);
+  return {peer, std::move(answer)};
+}
+
+} // namespace tallymesh::history

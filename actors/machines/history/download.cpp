@@ -1,0 +1,135 @@
+#include "actors/machines/history/download.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::history {
+
+/// A pause doubles until the peer sends a valid copy.
+static constexpr std::int64_t unable_pause_ms = 500, failed_pause_ms = 30'000,
+                              max_pause_ms = 120'000;
+
+static std::uint64_t part_bytes(std::uint64_t total_bytes, std::uint64_t offset) {
+  return std::min<std::uint64_t>(total_bytes - offset, limits::max_execution_part_bytes);
+}
+
+void download::set_sources(const std::set<node_index>& peers, std::size_t witnesses) {
+  sources_ = peers;
+  witnesses_ = witnesses;
+  std::erase_if(transfers_, [&](const auto& each) {
+    return !each.second.is_complete() && !peers.contains(each.second.source);
+  });
+}
+
+void download::begin(history_item first, std::uint64_t count, std::size_t window) {
+  next_ = first;
+  left_ = count;
+  window_ = window;
+  transfers_.clear();
+  lacking_.clear();
+}
+
+void download::avoid(node_index peer, std::int64_t min_pause_ms, std::int64_t now_ms) {
+  auto& state = peers_[peer];
+  state.pause_ms = std::clamp(2 * state.pause_ms, min_pause_ms, max_pause_ms);
+  state.avoided_until_ms = now_ms + state.pause_ms;
+  std::erase_if(transfers_, [&](const auto& each) {
+    return each.second.source == peer && !each.second.is_complete();
+  });
+}
+
+/// Each peer gets the same time, so a slow one gets few requests.
+std::optional<node_index> download::choose(bool is_next, std::int64_t now_ms) {
+  std::optional<node_index> best;
+  for (const auto peer : sources_)
+    if (peers_[peer].avoided_until_ms <= now_ms && !(is_next && lacking_.contains(peer))
+        && (!best || peers_[peer].busy_ms < peers_[*best].busy_ms))
+      best = peer;
+  if (!best) return best;
+  auto& chosen = peers_[*best];
+  for (auto& [peer, state] : peers_) // who was not available saves no time for later
+    state.busy_ms = std::max(state.busy_ms, chosen.busy_ms);
+  chosen.busy_ms += chosen.last_ms;
+  return best;
+}
+
+std::vector<request> download::poll(std::int64_t now_ms) {
+  std::set<node_index> silent;
+  for (const auto& [number, each] : transfers_)
+    // A request can wait behind the others.
+    if (each.asked_ms
+        && std::max(*each.asked_ms, peers_[each.source].heard_ms) + timeout_ms <= now_ms)
+      silent.insert(each.source);
+  for (const auto peer : silent)
+    avoid(peer, failed_pause_ms, now_ms);
+  std::vector<request> due;
+  for (std::uint64_t i = 0; i < std::min<std::uint64_t>(left_, window_); ++i) {
+    const history_item item{next_.type, next_.height, next_.number + i};
+    auto at = transfers_.find(item.number);
+    if (at == transfers_.end()) {
+      const auto source = choose(i == 0, now_ms);
+      if (!source) continue;
+      at = transfers_.emplace(item.number, transfer{*source}).first;
+    }
+    auto& each = at->second;
+    // Only the next item can grow beyond one part, which bounds the memory.
+    if (each.asked_ms || each.is_complete() || (i > 0 && !each.content.empty())) continue;
+    each.asked_ms = now_ms;
+    due.push_back({each.source, {item, each.content.size()}});
+  }
+  return due;
+}
+
+void download::take(node_index sender, fetched_history answer, std::int64_t now_ms) {
+  const auto at = transfers_.find(answer.item.number);
+  if (at == transfers_.end() || answer.item.type != next_.type
+      || answer.item.height != next_.height)
+    return;
+  auto& each = at->second;
+  if (each.source != sender || !each.asked_ms) return;
+  if (answer.total_bytes == 0) return avoid(sender, unable_pause_ms, now_ms);
+  if (answer.offset != each.content.size()) return;
+  if (each.content.empty()) each.total_bytes = answer.total_bytes;
+  // It may have erased something between two parts.
+  if (answer.total_bytes != each.total_bytes) return avoid(sender, unable_pause_ms, now_ms);
+  // Only full parts, because a faulty node could send one byte at a time.
+  if (answer.part.size() != part_bytes(each.total_bytes, answer.offset)) {
+    faulty_.insert(sender);
+    return avoid(sender, failed_pause_ms, now_ms);
+  }
+  auto& peer = peers_[sender];
+  peer.heard_ms = now_ms;
+  // Peers choose the number of blocks and their finalization, so none may get all requests.
+  const std::int64_t min_ms = next_.type == history_item::kind::chunk ? 1 : 500;
+  const auto taken_ms = std::max(now_ms - *std::exchange(each.asked_ms, std::nullopt), min_ms);
+  peer.busy_ms += taken_ms - (each.content.empty() ? peer.last_ms : 0);
+  peer.last_ms = taken_ms;
+  each.content.insert(each.content.end(), answer.part.begin(), answer.part.end());
+}
+
+bool download::advance(const std::function<copy_state(bytes_view)>& verify,
+                       std::int64_t now_ms) {
+  const auto at = transfers_.find(next_.number);
+  if (at == transfers_.end() || !at->second.is_complete()) return false;
+  const auto copy = std::move(transfers_.extract(at).mapped());
+  const auto found = verify(copy.content);
+  if (found == copy_state::invalid) {
+    faulty_.insert(copy.source);
+    avoid(copy.source, failed_pause_ms, now_ms);
+    return false;
+  }
+  peers_[copy.source].pause_ms = 0;
+  lacking_.insert(copy.source);
+  if (found == copy_state::lacks_content && lacking_.size() < witnesses_) return false; // S40.4
+  lacking_.clear();
+  ++next_.number;
+  --left_;
+  return true;
+}
+
+fetched_history part_of(const fetch_history& asked, bytes_view encoded) {
+  const auto offset = std::min<std::uint64_t>(asked.offset, encoded.size());
+  return {asked.item, encoded.size(), offset,
+          to_bytes(encoded.subspan(offset, part_bytes(encoded.size(), offset)))};
+}
+
+} // namespace tallymesh::history

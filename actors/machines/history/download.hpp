@@ -1,0 +1,68 @@
+// Gets numbered items from peers, in their order and in parts, and decides whom to ask (S40.3,
+// S40.4). The caller verifies each copy. Pure; owned by the actor `history`.
+#pragma once
+
+#include "messages/protocol/wire.hpp"
+
+#include <functional>
+#include <map>
+#include <set>
+
+namespace tallymesh::history {
+
+enum class copy_state : std::uint8_t { invalid, lacks_content, complete };
+
+struct request {
+  node_index to = 0;
+  fetch_history content;
+};
+
+class download {
+public:
+  static constexpr std::int64_t timeout_ms = 10'000;
+
+  /// `witnesses`: so many peers must lack some content before it counts as erased.
+  void set_sources(const std::set<node_index>& peers, std::size_t witnesses);
+  /// Fetches `first` and the following numbers up to `count` items, `window` at a time. What it
+  /// knows of the peers stays.
+  void begin(history_item first, std::uint64_t count = 1, std::size_t window = 1);
+  bool is_done() const { return left_ == 0; }
+  const history_item& next_item() const { return next_; }
+
+  /// The requests that are due. Call it after the other functions, and now and then.
+  std::vector<request> poll(std::int64_t now_ms);
+  void take(node_index sender, fetched_history answer, std::int64_t now_ms);
+  /// Passes the copy of the next item to `verify`, if it has arrived. True if the item is
+  /// finished.
+  bool advance(const std::function<copy_state(bytes_view)>& verify, std::int64_t now_ms);
+  /// Peers that have sent invalid copies since the last call.
+  std::set<node_index> take_faulty() { return std::exchange(faulty_, {}); }
+
+private:
+  struct peer_state {
+    std::int64_t busy_ms = 0; ///< the time of its answers; the lowest is asked next
+    std::int64_t last_ms = 1, heard_ms = 0, avoided_until_ms = 0, pause_ms = 0;
+  };
+  struct transfer {
+    node_index source = 0;
+    std::optional<std::int64_t> asked_ms = {}; ///< none: no request is under way
+    std::uint64_t total_bytes = 0;
+    bytes content = {};
+    bool is_complete() const { return total_bytes > 0 && content.size() == total_bytes; }
+  };
+  std::optional<node_index> choose(bool is_next, std::int64_t now_ms);
+  void avoid(node_index peer, std::int64_t min_pause_ms, std::int64_t now_ms);
+
+  std::map<node_index, peer_state> peers_;
+  std::set<node_index> sources_, faulty_;
+  std::size_t witnesses_ = 1, window_ = 1;
+  history_item next_;
+  std::uint64_t left_ = 0;
+  std::map<std::uint64_t, transfer> transfers_; ///< by number
+  std::set<node_index> lacking_; ///< have sent the next item without some content
+};
+
+/// The part of `encoded` that a peer has asked for; an empty one stands for none.
+fetched_history part_of(const fetch_history& asked, bytes_view encoded);
+
+} // namespace tallymesh::history

@@ -1,0 +1,107 @@
+// Verify what peers send of a checkpoint (S40) and of old blocks (S41), and merge copies that
+// lack erased content. Pure; owned by the actor `history`.
+#pragma once
+
+#include "actors/machines/history/download.hpp"
+#include "messages/history/history.hpp"
+
+namespace tallymesh::history {
+
+/// The voters of each epoch (S29).
+class epoch_keys {
+public:
+  epoch_keys(const digest& chain, voter_set first, std::vector<recovery_plan> accepted,
+             std::span<const handover> verified = {});
+  /// False if it does not end the last epoch.
+  bool add(const handover& ended);
+  const voter_set& newest() const { return epochs_.back().members; }
+
+  bool has_signed(const sealed_block& block) const;
+  bool has_signed(const sealed_batch& batch) const;
+  bool is_final(const sealed_block& block, const certificate& finalization) const;
+  /// 0 for an unknown epoch.
+  std::size_t lanes(std::uint32_t epoch) const;
+
+private:
+  struct epoch_state {
+    voter_set members;
+    validator_set nodes;
+    credentials keys;
+  };
+  void enter(voter_set members);
+  const epoch_state* find(std::uint32_t epoch) const;
+
+  digest chain_;
+  std::vector<recovery_plan> accepted_;
+  std::vector<epoch_state> epochs_;
+};
+
+/// S40.2: the checkpoints that the voters serve.
+class offers {
+public:
+  void set(node_index voter, std::vector<checkpoint_id> served) {
+    served_[voter] = std::move(served);
+  }
+  void forget(node_index voter) { served_.erase(voter); }
+  std::set<node_index> sources_of(const checkpoint_id& checkpoint) const;
+  /// The newest one that `witnesses` voters serve; `begun` instead, if they serve that, too.
+  std::optional<checkpoint_id> choose(std::size_t witnesses,
+                                      const std::optional<checkpoint_id>& begun) const;
+  /// How many voters have answered that they serve none, and that they serve some.
+  std::size_t without_any() const;
+  std::size_t with_any() const { return served_.size() - without_any(); }
+
+private:
+  std::map<node_index, std::vector<checkpoint_id>> served_;
+};
+
+class chunk_verifier {
+public:
+  /// `rest`: the digest of the chunks that are left. `keys`: with the handovers before them.
+  chunk_verifier(const digest& rest, epoch_keys keys) : rest_(rest), keys_(std::move(keys)) {}
+  copy_state verify(bytes_view encoded);
+  /// The chunk of the valid copies so far. The next copies are of the chunk after it.
+  checkpoint_chunk take();
+
+private:
+  bool has_valid_signatures(const checkpoint_part& part);
+
+  digest rest_;
+  epoch_keys keys_;
+  std::optional<checkpoint_chunk> gathered_;
+};
+
+struct verified_block {
+  block_ptr block;
+  std::vector<lane_tip> full_cut;
+  std::optional<certificate> finalization;
+  execution result;
+  digest result_digest;
+  std::vector<batch_ptr> batches; ///< in the order of execution
+};
+
+class block_verifier {
+public:
+  /// `log_root`: at the height of `item`. `cut_before`: of the block before its first one.
+  block_verifier(history_item item, const digest& log_root, std::vector<lane_tip> cut_before,
+                 epoch_keys keys)
+      : item_(item), log_root_(log_root), cut_before_(std::move(cut_before)),
+        keys_(std::move(keys)) {}
+  copy_state verify(bytes_view encoded);
+  /// The blocks that are complete, or that all valid copies had.
+  std::vector<verified_block> take() { return std::exchange(gathered_, {}); }
+
+private:
+  bool read_results(proven_blocks& copy, std::vector<verified_block>& out) const;
+  bool read_batches(proven_blocks::entry& copy, std::vector<lane_tip>& cut,
+                    verified_block& out) const;
+  void merge(std::vector<verified_block> other);
+
+  history_item item_;
+  digest log_root_;
+  std::vector<lane_tip> cut_before_;
+  epoch_keys keys_;
+  std::vector<verified_block> gathered_;
+};
+
+} // namespace tallymesh::history

@@ -1,0 +1,59 @@
+// Makes a ledger from the verified chunks of a checkpoint, in the directory `joining` beside
+// the node's stores, and then puts it in their place (README.md, "Joining"). One thread.
+#pragma once
+
+#include "messages/history/history.hpp"
+#include "messages/protocol/wire.hpp"
+#include "storage/batch_store.hpp"
+#include "storage/ledger/ledger.hpp"
+
+namespace tallymesh::storage {
+
+/// It is stored with the chunks, so a node continues after a restart.
+struct join_progress {
+  checkpoint_id checkpoint;
+  std::uint64_t chunks = 0; ///< that are stored
+  digest rest;              ///< of the others
+
+  template <class Archive>
+  void serialize(Archive& a) {
+    a(checkpoint, chunks, rest);
+  }
+};
+
+/// Errors of all functions: those of ledger::open.
+class checkpoint_loader {
+public:
+  /// Keeps what was loaded of the same checkpoint before, and removes any other.
+  static result<std::unique_ptr<checkpoint_loader>>
+  open(const std::filesystem::path& data_directory, const signing_domain& domain,
+       const checkpoint_id& checkpoint);
+  /// The checkpoint that was being loaded, if there is one and its files can be read.
+  static std::optional<checkpoint_id> begun(const std::filesystem::path& data_directory,
+                                            const signing_domain& domain);
+  static void discard(const std::filesystem::path& data_directory);
+
+  const join_progress& progress() const { return progress_; }
+  /// The next chunks, in one transaction.
+  result<void> add(std::span<const checkpoint_chunk> chunks);
+  /// It has no indexes yet.
+  ledger& loaded() { return *ledger_; }
+  /// Can be repeated. Fastest with many entries at once.
+  result<void> add_entries(std::span<const index_change> entries);
+  /// From now on, `install` replaces the node's ledger.
+  result<void> finish();
+
+  /// Call it before the stores of a node are opened. Can be interrupted and repeated. True if
+  /// there was a finished ledger.
+  static result<bool> install(const std::filesystem::path& data_directory,
+                              const signing_domain& domain);
+
+private:
+  checkpoint_loader() = default;
+  std::filesystem::path directory_;
+  std::unique_ptr<ledger> ledger_;
+  std::unique_ptr<batch_store> batches_;
+  join_progress progress_;
+};
+
+} // namespace tallymesh::storage

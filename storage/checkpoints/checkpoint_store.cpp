@@ -1,0 +1,378 @@
+#include "storage/checkpoints/checkpoint_store.hpp"
+
+#include "messages/encoding/encoding_archive.hpp"
+#include "storage/checkpoints/checkpoint_records.hpp"
+#include "storage/ledger/past_reader.hpp"
+
+#include <set>
+
+namespace tallymesh::storage {
+
+using namespace ledger_records;
+
+namespace {
+
+// S39.3. The size of an erased row is not known, so rows are counted.
+constexpr std::size_t chunk_rows = 512, chunk_operations = 8192,
+                      chunk_author_bytes = 256 * 1024;
+/// What one transaction reads or writes.
+constexpr std::size_t step_records = 8192, step_bytes = 1024 * 1024;
+constexpr std::size_t step_chunks = 16;
+
+enum part_index : std::uint8_t {
+  handovers_part,
+  header_part,
+  batches_part,
+  rows_part,
+  operations_part,
+  authors_part,
+  end_of_parts
+};
+static_assert(end_of_parts == std::variant_size_v<checkpoint_part>);
+
+/// Visits up to `step_records` records from `next` on, and moves it behind them. It is none at
+/// the end. `visit` returns false to stop before a record.
+void visit_step(const transaction& t, database in, std::optional<bytes>& next,
+                const auto& visit) {
+  cursor at(t, in);
+  bool more = at.seek(*next);
+  for (std::size_t i = 0; more && i < step_records && visit(at.key(), at.value()); ++i)
+    more = at.next();
+  next = more ? std::optional(to_bytes(at.key())) : std::nullopt;
+}
+
+} // namespace
+
+void ledger_records::put_checkpoint_header(write_transaction& t, const ledger_commit& commit) {
+  const auto height = commit.result->height;
+  checkpoint_header header{commit.block, commit.full_cut,  commit.execution, {},
+                           {},           commit.id_horizon};
+  std::erase_if(header.full_cut, [](const lane_tip& tip) { return tip.seq == 0; });
+  for (const auto& [end, root] : log_edge(t, height))
+    header.log_edge.push_back(root);
+  cursor at(t, usage);
+  for (bool more = at.seek({}); more; more = at.next())
+    header.usage.push_back(decode_record<node_usage>(
+        usage_kind, at.key(), open_record(usage_kind, at.key(), at.value())));
+  put_checkpoint_record(t, checkpoint_key(height, checkpoint_record::header), header);
+}
+
+// --- reading
+
+result<std::vector<checkpoint_id>> checkpoint_store::list() const {
+  return ledger_.env_->read([](const read_transaction& t) {
+    std::vector<checkpoint_id> found;
+    cursor at(t, checkpoints);
+    for (block_height next = 0; at.seek(height_key(next));) {
+      const auto height = field_reader{at.key()}.integer<block_height>();
+      next = height + 1;
+      if (!t.get(checkpoints, checkpoint_key(height, checkpoint_record::header))) continue;
+      found.push_back(find_checkpoint_record<checkpoint_id>(
+                          t, checkpoint_key(height, checkpoint_record::digest))
+                          .value_or(checkpoint_id{height}));
+    }
+    return found;
+  });
+}
+
+checkpoint_header checkpoint_store::header_of(block_height height) const {
+  return or_fail(ledger_.env_->read([&](const read_transaction& t) {
+    auto header = find_checkpoint_record<checkpoint_header>(
+        t, checkpoint_key(height, checkpoint_record::header));
+    if (!header) fail(errc::not_found, "no checkpoint has height " + std::to_string(height));
+    return std::move(*header);
+  }));
+}
+
+checkpoint_rows checkpoint_store::read_rows(block_height height, chunk_start& next) const {
+  checkpoint_rows found;
+  struct step {
+    std::string table; ///< empty: there are no more
+    std::vector<checkpoint_row> rows;
+    std::optional<bytes> next_key;
+  };
+  const auto read_step = [&](const read_transaction& t) {
+    cursor at(t, tables);
+    if (!at.seek(as_bytes(next.table))) return step();
+    step done{table_name_of(at.key()), {}, {}};
+    past_reader past(t, done.table, height);
+    std::size_t read_bytes = 0;
+    const auto from = done.table == next.table ? bytes_view(next.key) : bytes_view();
+    walk_rows_since(t, done.table, height, {from}, [&](bytes_view key, const stored_row& now) {
+      if (found.rows.size() + done.rows.size() == chunk_rows
+          || (read_bytes > 0 && past.exceeds(read_bytes, step_bytes))) {
+        done.next_key = to_bytes(key);
+        return false;
+      }
+      auto then = past.row_or_digest(key, now);
+      read_bytes += key.size() + (then.row ? then.row->size() : bytes_of_step);
+      if (then.last.height != 0) done.rows.push_back(std::move(then));
+      return true;
+    });
+    return done;
+  };
+  while (found.rows.size() < chunk_rows) {
+    auto done = or_fail(archive_read(*ledger_.archive_).run(*ledger_.env_, read_step));
+    if (done.table.empty()) {
+      next = {operations_part};
+      break;
+    }
+    found.table = done.table;
+    std::ranges::move(done.rows, std::back_inserter(found.rows));
+    next.table = done.next_key ? done.table : done.table + '\0';
+    next.key = done.next_key.value_or(bytes());
+    if (!done.next_key && !found.rows.empty()) break;
+  }
+  return found;
+}
+
+checkpoint_operations checkpoint_store::read_operations(const checkpoint_header& header,
+                                                        chunk_start& next) const {
+  checkpoint_operations found;
+  std::optional rest = next.key;
+  const auto add = [&](bytes_view key, bytes_view value) {
+    if (found.receipts.size() == chunk_operations) return false;
+    field_reader in{value};
+    auto place = take_place(in);
+    while (in.ok && place.height > header.block->content.height)
+      place = take_place(in);
+    if (in.ok && place.height > header.id_horizon)
+      found.receipts.emplace_back(to_bytes(key), place);
+    return true;
+  };
+  while (rest && found.receipts.size() < chunk_operations)
+    or_fail(ledger_.env_->read(
+        [&](const read_transaction& t) { visit_step(t, operations, rest, add); }));
+  next =
+      rest ? chunk_start{.part = operations_part, .key = *rest} : chunk_start{authors_part, 1};
+  return found;
+}
+
+checkpoint_authors checkpoint_store::read_block_authors(block_height height,
+                                                        chunk_start& next) const {
+  return or_fail(ledger_.env_->read([&](const read_transaction& t) {
+    checkpoint_authors found{next.number, {}};
+    for (std::size_t size_bytes = 0; next.number <= height && size_bytes < chunk_author_bytes;
+         ++next.number) {
+      auto content = read_authors(t, next.number);
+      if (!content) fail_damaged(block_kind, height_key(next.number), "it lacks its authors");
+      size_bytes += found.blocks.emplace_back(std::move(*content)).size();
+    }
+    if (next.number > height) next = {end_of_parts};
+    return found;
+  }));
+}
+
+/// Parts without records are left out, so that later records cannot change the chunks.
+std::optional<checkpoint_part> checkpoint_store::read_part(block_height height,
+                                                           chunk_start& next) const {
+  if (next.part == handovers_part) {
+    auto ended = or_fail(ledger_.env_->read([&](const read_transaction& t) {
+      cursor at(t, epochs);
+      if (!at.seek(height_key(next.number))) return std::optional<handover>();
+      return std::optional(decode_record<handover>(
+          handover_kind, at.key(), open_record(handover_kind, at.key(), at.value())));
+    }));
+    if (ended && ended->height() < height) {
+      next.number = ended->height() + 1;
+      return std::move(*ended);
+    }
+    next = {batches_part};
+    return header_of(height);
+  }
+  if (next.part == batches_part) {
+    std::set<lane_tip> deferred;
+    for (const auto& node : header_of(height).usage)
+      for (const auto& each : node.backlog)
+        deferred.insert(each.tip);
+    if (next.number < deferred.size())
+      return or_fail(batches_.get(*std::next(deferred.begin(), std::int64_t(next.number++))));
+    next = {rows_part};
+  }
+  if (next.part == rows_part)
+    if (auto found = read_rows(height, next); !found.rows.empty()) return found;
+  if (next.part == operations_part)
+    if (auto found = read_operations(header_of(height), next); !found.receipts.empty())
+      return found;
+  if (next.part == authors_part) return read_block_authors(height, next);
+  return std::nullopt;
+}
+
+result<checkpoint_chunk> checkpoint_store::chunk(block_height height,
+                                                 std::uint64_t number) const {
+  return environment::guarded([&] {
+    auto record = or_fail(ledger_.env_->read([&](const read_transaction& t) {
+      return t.get(checkpoints, checkpoint_key(height, checkpoint_record::digest))
+                 ? find_checkpoint_record<chunk_record>(
+                     t, checkpoint_key(height, checkpoint_record::chunk, number))
+                 : std::nullopt;
+    }));
+    auto part = record ? read_part(height, record->start) : std::nullopt;
+    if (!part) fail(errc::not_found, "there is no such chunk of a checkpoint");
+    return checkpoint_chunk{std::move(*part), record->rest};
+  });
+}
+
+// --- hashing
+
+/// Blocks get their record in `authors` when they are archived, or else here.
+void checkpoint_store::add_authors(block_height height) {
+  std::vector<std::pair<block_height, bytes>> added;
+  auto next = hashing_.next_authors;
+  or_fail(ledger_.env_->read([&](const read_transaction& t) {
+    cursor at(t, blocks);
+    for (std::size_t read_bytes = 0; read_bytes < step_bytes && next <= height; ++next) {
+      if (!at.seek(height_key(next))) fail_damaged(block_kind, height_key(next), "no block");
+      next = field_reader{at.key()}.integer<block_height>();
+      read_bytes += bytes_of_step;
+      if (next > height || t.get(authors, height_key(next))) continue;
+      const execution_view packed(next, block_record_at(t, next, block_part::execution));
+      read_bytes += packed.encoded_bytes();
+      added.emplace_back(next, authors_of(decode_record<execution>(
+                                   execution_kind, height_key(next), packed.encoded())));
+    }
+  }));
+  if (!added.empty())
+    or_fail(ledger_.env_->write([&](write_transaction& t) {
+      for (const auto& [block, content] : added)
+        put_authors(t, block, content);
+    }));
+  hashing_.next_authors = next;
+}
+
+void checkpoint_store::add_chunks(block_height height) {
+  std::vector<chunk_record> added;
+  auto next = hashing_.next;
+  while (added.size() < step_chunks && next.part != end_of_parts) {
+    auto start = next;
+    if (const auto part = read_part(height, next))
+      added.push_back({std::move(start), part_digest(*part), {}});
+  }
+  or_fail(ledger_.env_->write([&](write_transaction& t) {
+    for (std::size_t i = 0; i < added.size(); ++i)
+      put_checkpoint_record(
+          t, checkpoint_key(height, checkpoint_record::chunk, hashing_.chunks + i), added[i]);
+  }));
+  hashing_.next = std::move(next);
+  hashing_.unlinked = hashing_.chunks += added.size();
+}
+
+/// From the last chunk to the first.
+void checkpoint_store::link_chunks(block_height height) {
+  const auto end = hashing_.unlinked - std::min<std::uint64_t>(hashing_.unlinked, step_records);
+  digest rest;
+  or_fail(ledger_.env_->write([&](write_transaction& t) {
+    rest = hashing_.rest;
+    for (auto number = hashing_.unlinked; number-- > end;) {
+      const auto key = checkpoint_key(height, checkpoint_record::chunk, number);
+      auto record = find_checkpoint_record<chunk_record>(t, key).value();
+      record.rest = std::exchange(rest, chunks_digest(record.part, rest));
+      put_checkpoint_record(t, key, record);
+    }
+    if (end == 0)
+      put_checkpoint_record(t, checkpoint_key(height, checkpoint_record::digest),
+                            checkpoint_id{height, rest, hashing_.chunks});
+  }));
+  hashing_.rest = rest;
+  hashing_.unlinked = end;
+}
+
+result<bool> checkpoint_store::hash_next(block_height height) {
+  if (hashing_.height != height) hashing_ = {.height = height, .next_authors = 1};
+  return environment::guarded([&] {
+    if (hashing_.next_authors <= height) {
+      add_authors(height);
+    } else if (hashing_.next.part != end_of_parts) {
+      add_chunks(height);
+    } else {
+      link_chunks(height);
+      if (hashing_.unlinked == 0) hashing_.height = 0;
+    }
+    return hashing_.height == 0;
+  });
+}
+
+// --- pruning
+
+/// Each function returns true if it has nothing left to do.
+bool checkpoint_store::prune_checkpoints(block_height oldest) {
+  const auto is_old = [&](cursor& at) {
+    return at.seek({}) && field_reader{at.key()}.integer<block_height>() < oldest;
+  };
+  if (!or_fail(ledger_.env_->read([&](const read_transaction& t) {
+        cursor at(t, checkpoints);
+        return is_old(at);
+      })))
+    return true;
+  or_fail(ledger_.env_->write([&](write_transaction& t) {
+    cursor at(t, checkpoints);
+    for (std::size_t i = 0; i < step_records && is_old(at); ++i)
+      at.erase();
+  }));
+  return false;
+}
+
+bool checkpoint_store::prune_operations(block_height horizon) {
+  auto& next = pruning_.next_operation;
+  if (!next || horizon == 0) return true;
+  const auto is_old = [&](bytes_view value) { return field_reader{value}.varint() <= horizon; };
+  std::vector<bytes> old;
+  or_fail(ledger_.env_->read([&](const read_transaction& t) {
+    visit_step(t, operations, next, [&](bytes_view key, bytes_view value) {
+      if (is_old(value)) old.push_back(to_bytes(key));
+      return true;
+    });
+  }));
+  if (old.empty()) return false;
+  or_fail(ledger_.env_->write([&](write_transaction& t) {
+    cursor at(t, operations);
+    for (const auto& key : old)
+      if (at.find(key) && is_old(at.value())) at.erase(); // unless it was reused meanwhile
+  }));
+  return false;
+}
+
+bool checkpoint_store::prune_retired(block_height through) {
+  auto& next = pruning_.next_retired;
+  if (!next) return true;
+  std::vector<bytes> old;
+  std::map<std::uint16_t, block_height> forgotten; // by table
+  or_fail(ledger_.env_->read([&](const read_transaction& t) {
+    // A live execution needs the record for its first values.
+    if (cursor live(t, blocks); live.seek({}))
+      through = std::min(through, field_reader{live.key()}.integer<block_height>() - 1);
+    visit_step(t, retired, next, [&](bytes_view key, bytes_view value) {
+      const auto range = to_retired_range(key, value);
+      if (!range.is_transient || range.first.height > through) return true;
+      old.push_back(to_bytes(key));
+      auto& height = forgotten[field_reader{key}.integer<std::uint16_t>()];
+      height = std::max(height, range.first.height);
+      return true;
+    });
+  }));
+  if (old.empty()) return false;
+  or_fail(ledger_.env_->write([&](write_transaction& t) {
+    for (const auto& key : old)
+      t.erase(retired, key);
+    cursor at(t, tables);
+    for (bool more = at.seek({}); more; more = at.next()) {
+      const auto name = to_bytes(at.key());
+      auto record = to_table(name, at.value());
+      const auto height = forgotten.find(record.number);
+      if (height == forgotten.end() || height->second <= record.forgotten_height) continue;
+      record.forgotten_height = height->second;
+      at.put(name, to_value(name, record));
+    }
+  }));
+  return false;
+}
+
+result<bool> checkpoint_store::prune_next(block_height oldest) {
+  if (pruning_.oldest != oldest) pruning_ = {oldest, bytes(), bytes()};
+  return environment::guarded([&] {
+    return prune_checkpoints(oldest) && prune_operations(header_of(oldest).id_horizon)
+           && prune_retired(oldest);
+  });
+}
+
+} // namespace tallymesh::storage

@@ -1,0 +1,99 @@
+// Reads rows as they were after a block (README.md, "History"). Internal to storage/; for one
+// transaction.
+#pragma once
+
+#include "messages/history/history.hpp"
+#include "storage/archive/archive.hpp"
+#include "storage/ledger/retired_keys.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::storage::ledger_records {
+
+/// Skipping a change takes about as long as reading so much.
+constexpr std::size_t bytes_of_step = 400;
+
+/// Reads the rows of one table as they were after one block.
+class past_reader {
+public:
+  past_reader(const transaction& t, std::string_view table, block_height height)
+      : t_(t), table_(table), height_(height) {
+    if (height < UINT64_MAX) archive_read::require_no_gap(t, height + 1);
+  }
+
+  /// A row that was deleted at that time has no `created`.
+  stored_row row(bytes_view key, stored_row now) {
+    if (now.last.height <= height_) return now;
+    auto next = next_change(key, now.last);
+    const bool existed = next.before || next.before_erased;
+    return {std::move(next.before), next.previous, existed ? next.created : change_place()};
+  }
+
+  /// The same, with the digest of a row that was erased.
+  checkpoint_row row_or_digest(bytes_view key, const stored_row& now) {
+    checkpoint_row then{to_bytes(key), now.last, now.created, now.row, {}};
+    if (now.last.height > height_) {
+      auto next = next_change(key, now.last);
+      then = {to_bytes(key), next.previous, next.created, std::move(next.before),
+              next.before_erased};
+    } else if (!now.row && t_.get(hidden, whole_key(key))) {
+      then.erased = change_of(key, now.last).after_erased;
+    }
+    if (!then.row && !then.erased) then.created = {};
+    return then;
+  }
+
+  change change_of(bytes_view key, change_place place) const {
+    const auto damaged = [&](std::string_view why) {
+      fail_damaged(execution_kind, height_key(place.height), why);
+    };
+    const auto all = readable_execution(
+        t_, place.height, block_record_at(t_, place.height, block_part::execution));
+    if (place.index >= all.count(part_kind::change)) damaged("it lacks a change");
+    auto found = all.change_at(place.index);
+    if (!std::ranges::equal(found.key, key))
+      damaged("the history of a row leads to another row");
+    if (!(found.previous < place)) damaged("a change that follows itself");
+    return found;
+  }
+
+  /// Whether a page of this size must end.
+  bool exceeds(std::size_t page_bytes, std::size_t max_bytes) const {
+    return page_bytes + steps_ * bytes_of_step > max_bytes || archive_read::is_full(t_);
+  }
+
+private:
+  /// The first change after the block that `versions` has. At most `version_interval` changes
+  /// lie between it and the block, and the same holds for `last` if there is none.
+  change_place start_of_search(bytes_view key, change_place last) {
+    const auto wanted = version_key(whole_key(key), height_ + 1);
+    const auto row = bytes_view(wanted).first(wanted.size() - sizeof height_);
+    cursor at(t_, versions);
+    if (!at.seek(wanted) || !starts_with(at.key(), row)) return last;
+    return {field_reader{at.key().subspan(row.size())}.integer<block_height>(),
+            static_cast<std::uint32_t>(field_reader{at.value()}.varint())};
+  }
+
+  /// The first change after the block. The one before it can be years older, and archived.
+  change next_change(bytes_view key, change_place last) {
+    for (auto place = start_of_search(key, last);;) {
+      ++steps_;
+      auto found = change_of(key, place);
+      if (found.previous.height <= height_) return found;
+      place = found.previous;
+    }
+  }
+
+  bytes whole_key(bytes_view key) {
+    if (!number_) number_ = find_table(t_, table_).value().number;
+    return row_key(*number_, key);
+  }
+
+  const transaction& t_;
+  const std::string_view table_;
+  const block_height height_;
+  std::optional<std::uint16_t> number_; ///< of the table
+  std::size_t steps_ = 0;               ///< later changes that were read
+};
+
+} // namespace tallymesh::storage::ledger_records
