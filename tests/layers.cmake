@@ -15,7 +15,7 @@ set(layers
   actors/gateway/rest actors/gateway/soap actors/gateway/xml actors/gateway/login actors/gateway/console
   actors/gateway actors/gateway/actors
   actors/consensus actors/mempool actors/contract_executor actors/ledger_writer actors/maintenance
-  actors/archive actors/disk_monitor actors/introspector
+  actors/archive actors/history actors/disk_monitor actors/introspector
   actors/node
   tools/cli tools/tallyd
   tools/client

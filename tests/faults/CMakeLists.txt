@@ -133,6 +133,8 @@ fault_scripts(
   two_of_seven_restored
   two_byzantine_of_seven
   unheard_node
+  wiped_node_is_lied_to
+  wiped_node_joins
   withheld_batches
 )
 real_fault_scripts(
@@ -153,4 +155,6 @@ real_fault_scripts(
   restored_with_old_votes
   torn_write
   twin_during_catch_up
+  wiped_node_is_lied_to
+  wiped_node_joins
 )

@@ -82,6 +82,8 @@ BOOST_AUTO_TEST_CASE(every_act_is_parsed) {
                            "at 1s flood n2 with operations rate 900/s for 1s",
                            "at 1s lose vote log n1",
                            "at 5s restore n1 from 2s",
+                           "at 5s wipe n1 for 1s",
+                           "at 5s checkpoint n2",
                            "at 5s restore {n1 n2} from 2s for 1s",
                            "at 5s restore n1 from 2s with votes for 1s",
                            "every 2s from 5s restore n1 from 4s",

@@ -29,6 +29,10 @@ std::string parent_of(const std::string& name) {
   return slash == name.npos ? "." : name.substr(0, slash);
 }
 
+bool is_below(const std::string& name, const std::string& directory) {
+  return name.starts_with(directory + '/');
+}
+
 error failed_to(const std::string& action, const fs::path& where) {
   return make_error(errc::storage,
                     where.string() + ": cannot be " + action + ": " + std::strerror(errno));
@@ -128,11 +132,39 @@ std::set<std::string> disk_replay::sync_names(const std::string& directory) {
   for (const auto& each : visible_) {
     if (within(each) && std::exchange(durable_[each.first], each.second) != each.second)
       changed.insert(store_of(each.first));
-    const auto holder = parent_of(each.first);
-    if (holder != "." && parent_of(holder) == directory && directories_.insert(holder).second)
-      changed.insert(store_of(each.first));
+    for (auto holder = parent_of(each.first); holder != "."; holder = parent_of(holder))
+      if (parent_of(holder) == directory && directories_.insert(holder).second)
+        changed.insert(store_of(each.first));
   }
+  std::erase_if(moved_, [&](const auto& move) { return parent_of(move.second) == directory; });
+  std::erase_if(removed_, [&](const std::string& name) {
+    if (parent_of(name) != directory) return false;
+    std::erase_if(durable_, [&](const auto& each) {
+      const auto now = visible_.find(each.first);
+      return is_below(each.first, name)
+             && (now == visible_.end() || now->second != each.second);
+    });
+    return true;
+  });
   return changed;
+}
+
+/// `write_to` can take it back.
+void disk_replay::move_directory(const std::string& from, const std::string& to) {
+  for (auto* listing : {&visible_, &durable_}) {
+    std::erase_if(*listing, [&](const auto& each) { return is_below(each.first, to); });
+    for (const auto& [name, entry] : names(*listing))
+      if (is_below(name, from)) {
+        listing->erase(name);
+        (*listing)[to + name.substr(from.size())] = entry;
+      }
+  }
+  for (const auto& name : std::set(directories_))
+    if (name == from || is_below(name, from)) {
+      directories_.erase(name);
+      directories_.insert(to + name.substr(from.size()));
+    }
+  moved_.emplace_back(from, to);
 }
 
 disk_replay::file& disk_replay::named(const std::string& name) {
@@ -180,10 +212,15 @@ disk_replay::difference disk_replay::step() {
       visible_.erase(at);
       visible_[record.content] = std::move(moved);
       changed.all = true;
+    } else if (std::ranges::any_of(
+                   visible_, [&](const auto& each) { return is_below(each.first, name); })) {
+      move_directory(name, record.content);
+      changed.all = true;
     }
     break;
   case recorded::remove:
     changed.all = visible_.erase(name) > 0;
+    if (!changed.all) removed_.insert(name);
     break;
   }
   if (name.ends_with(lock_file)) return {};
@@ -276,6 +313,12 @@ result<void> disk_replay::write_to(const fs::path& directory, keep retention,
   for (const auto& store : stores)
     for (const auto& [name, x] : found_names(store, retention, chance))
       if (auto done = write_file(directory / name, *x, retention, chance); !done) return done;
+  for (auto move = moved_.rbegin(); move != moved_.rend(); ++move) {
+    if (retention == keep::all || (retention == keep::some && chance.chance(500))) break;
+    std::error_code ignored;
+    fs::create_directories((directory / move->first).parent_path(), ignored);
+    fs::rename(directory / move->second, directory / move->first, ignored);
+  }
   return {};
 }
 

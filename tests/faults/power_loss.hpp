@@ -68,6 +68,7 @@ private:
   void add(file& to, std::int64_t offset, const std::string& content);
   bool sync(file& target);
   std::set<std::string> sync_names(const std::string& directory);
+  void move_directory(const std::string& from, const std::string& to);
   file& named(const std::string& name);
   bool is_reachable(const std::string& name) const;
   /// The files of a store by their names after a power loss.
@@ -84,6 +85,9 @@ private:
   std::size_t next_ = 0;
   names visible_, durable_;
   std::set<std::string> directories_; ///< whose names are on the disk
+  // Changes of directories, until their parents are synced.
+  std::set<std::string> removed_;
+  std::vector<std::pair<std::string, std::string>> moved_;
 };
 
 /// A copy of a store's directory that follows a replay. It writes only what has changed, so it

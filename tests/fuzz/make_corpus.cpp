@@ -1,5 +1,6 @@
 // Writes the first inputs for the fuzz targets of messages/: valid encodings, which the fuzzer
 // then mutates. Usage: make_corpus DIRECTORY; writes DIRECTORY/<target>/<number>.
+#include "messages/history/history.hpp"
 #include "messages/introspection/introspection.hpp"
 #include "messages/protocol/statement.hpp"
 #include "tests/unit/messages/messages_samples.hpp"
@@ -41,7 +42,7 @@ void write_all(const std::filesystem::path& directory) {
   corpus wire(directory, "fuzz_wire"), batches(directory, "fuzz_batch"),
       blocks(directory, "fuzz_block"), values(directory, "fuzz_values"),
       stored(directory, "fuzz_stored"), shell(directory, "fuzz_introspection"),
-      statements(directory, "fuzz_statement");
+      statements(directory, "fuzz_statement"), history(directory, "fuzz_history");
   auto with_set = random.some_batch();
   with_set.operations = {{{},
                           "c",
@@ -81,6 +82,17 @@ void write_all(const std::filesystem::path& directory) {
     statements.add(encode(statement{.epoch = 1,
                                     .pending = {random.some_sealed_block()},
                                     .certificates = {random.some_certificate()}}));
+    const auto batch = random.some_sealed_batch();
+    history.add(2, encode(proven_blocks{{{random.some_sealed_block(),
+                                          encode(random.some_execution()),
+                                          {{batch->body, batch->signed_by}}}},
+                                        random.some_certificate(),
+                                        {random.some_digest()}}));
+    history.add(1, encode(checkpoint_chunk{batch, {}}));
+    history.add(1, encode(checkpoint_chunk{
+                       checkpoint_header{.block = random.some_sealed_block()}, {}}));
+    history.add(1, encode(checkpoint_chunk{
+                       checkpoint_rows{"a.b", {{{1}, {1, 0}, {1, 0}, {}, digest()}}}, {}}));
     stored.add(5, encode(random.some_evidence()));
     stored.add(6, encode(random.some_erasure()));
   }

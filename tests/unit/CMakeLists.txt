@@ -24,7 +24,8 @@ tallymesh_test(unit_storage LABEL unit SANITIZE TIMEOUT_S 600 LINK tallymesh_sto
 
 # Compiled once, for the machines of a node and for mutants of them (tests/simulation/mutants).
 add_library(tallymesh_machine_tests OBJECT actors/consensus_rules.cpp actors/mempool_cuts.cpp
-  actors/mempool_lanes.cpp actors/mempool_own_lane.cpp actors/mempool_quotas.cpp actors/recovery_plan.cpp)
+  actors/mempool_lanes.cpp actors/mempool_own_lane.cpp actors/mempool_quotas.cpp actors/recovery_plan.cpp
+  actors/history_seeds.cpp)
 tallymesh_test_code(tallymesh_machine_tests)
 target_link_libraries(tallymesh_machine_tests PUBLIC tallymesh_messages PRIVATE tallymesh_test_main)
 tallymesh_test(unit_machines LABEL unit SANITIZE SOURCES $<TARGET_OBJECTS:tallymesh_machine_tests>
@@ -44,8 +45,8 @@ tallymesh_test(unit_settlement LABEL unit SANITIZE TIMEOUT_S 900 LINK tallymesh_
   SOURCES contracts/netting_test.cpp contracts/settlement_test.cpp contracts/settlement_history_test.cpp contracts/distribution_test.cpp
   contracts/zero_sum_test.cpp contracts/erasure_test.cpp contracts/certify_test.cpp)
 
-tallymesh_test(unit_verification LABEL unit SANITIZE LINK tallymesh_verification
-  SOURCES actors/verification_test.cpp)
+tallymesh_test(unit_verification LABEL unit SANITIZE TIMEOUT_S 600 LINK tallymesh_verification
+  SOURCES actors/verification_test.cpp actors/checkpoint_test.cpp)
 
 tallymesh_test(unit_configs LABEL unit SOURCES configs/config_genesis.cpp configs/config_node.cpp LINK tallymesh_configs)
 target_compile_definitions(unit_configs PRIVATE TALLYMESH_SOURCE_DIR="${CMAKE_SOURCE_DIR}")

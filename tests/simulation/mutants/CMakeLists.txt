@@ -16,6 +16,8 @@ endfunction()
 mutate(consensus consensus/machine.cpp)
 mutate(consensus_leaders consensus/leaders.cpp)
 mutate(consensus_reads consensus/reads.cpp)
+mutate(history_download history/download.cpp)
+mutate(history_verifiers history/verifiers.cpp)
 mutate(mempool mempool/machine.cpp)
 mutate(mempool_courier mempool/courier.cpp)
 mutate(mempool_fetcher mempool/fetcher.cpp)
@@ -27,6 +29,8 @@ add_library(tallymesh_mutant_machines STATIC
   ${CMAKE_CURRENT_BINARY_DIR}/consensus_mutated.cpp
   ${CMAKE_CURRENT_BINARY_DIR}/consensus_leaders_mutated.cpp
   ${CMAKE_CURRENT_BINARY_DIR}/consensus_reads_mutated.cpp
+  ${CMAKE_CURRENT_BINARY_DIR}/history_download_mutated.cpp
+  ${CMAKE_CURRENT_BINARY_DIR}/history_verifiers_mutated.cpp
   ${CMAKE_CURRENT_BINARY_DIR}/mempool_mutated.cpp
   ${CMAKE_CURRENT_BINARY_DIR}/mempool_courier_mutated.cpp
   ${CMAKE_CURRENT_BINARY_DIR}/mempool_fetcher_mutated.cpp

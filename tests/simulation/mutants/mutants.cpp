@@ -220,6 +220,19 @@ constexpr named_rule rules[] = {
     {rule::s35_round, "s35_round"},
     {rule::s35_silent, "s35_silent"},
     {rule::s35_unknown_backlog, "s35_unknown_backlog"},
+    {rule::s40_digest, "s40_digest"},
+    {rule::s40_equal_time, "s40_equal_time"},
+    {rule::s40_erased_at_witnesses, "s40_erased_at_witnesses"},
+    {rule::s40_full_parts, "s40_full_parts"},
+    {rule::s40_offered_by_witnesses, "s40_offered_by_witnesses"},
+    {rule::s40_signatures, "s40_signatures"},
+    {rule::s40_timeout, "s40_timeout"},
+    {rule::s41_batches, "s41_batches"},
+    {rule::s41_batches_signed, "s41_batches_signed"},
+    {rule::s41_block, "s41_block"},
+    {rule::s41_finalization, "s41_finalization"},
+    {rule::s41_leader, "s41_leader"},
+    {rule::s41_proof, "s41_proof"},
 };
 
 constexpr bool as_declared() {

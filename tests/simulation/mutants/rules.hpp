@@ -1,4 +1,4 @@
-// Names of the checks that rules S1 to S31 require. Mutation tests remove one of them and show
+// Names of the checks that rules S1 to S41 require. Mutation tests remove one of them and show
 // that a test fails. Only patched copies of the machines use this (README.md).
 #pragma once
 
@@ -208,9 +208,22 @@ enum class rule : std::uint8_t {
   s35_round,
   s35_silent,
   s35_unknown_backlog,
+  s40_digest,
+  s40_equal_time,
+  s40_erased_at_witnesses,
+  s40_full_parts,
+  s40_offered_by_witnesses,
+  s40_signatures,
+  s40_timeout,
+  s41_batches,
+  s41_batches_signed,
+  s41_block,
+  s41_finalization,
+  s41_leader,
+  s41_proof,
 };
 
-constexpr std::size_t rule_count = static_cast<std::size_t>(rule::s35_unknown_backlog) + 1;
+constexpr std::size_t rule_count = static_cast<std::size_t>(rule::s41_proof) + 1;
 
 /// Several checks, because some protect against the same mistake.
 class rule_set {

@@ -427,7 +427,7 @@ BOOST_AUTO_TEST_CASE(the_same_blocks_give_the_same_bytes_on_every_node) {
     BOOST_TEST(seen.contains(expected), to_string(expected));
   // A fixed digest, which detects compilers and libraries that sort or encode differently.
   BOOST_TEST(previous.hex()
-             == "bbad05a5353554656d8e57316daf3a76589f08dc2a1fd8b7fd0b339eff2e567a");
+             == "19feec5ae05a968433dd48715d3ddab5d60b4c55ee1720cb924f2f1d73bb3af1");
 }
 
 BOOST_AUTO_TEST_CASE(index_entries_follow_the_rows_through_a_block) {

@@ -101,8 +101,7 @@ struct chain {
     std::vector<node_usage> records;
     for (const auto& [node, record] : usage)
       records.push_back(*decode<node_usage>(encode(record)));
-    scheduler = {records, [&](const lane_tip& tip) { return batches.at(tip); },
-                 [](const lane_tip& tip, block_height) { return tip.seq; }};
+    scheduler = {records, [&](const lane_tip& tip) { return batches.at(tip); }};
   }
 
   machine executor;

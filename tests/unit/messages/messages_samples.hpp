@@ -292,6 +292,15 @@ public:
       return read_request{any()};
     case 18:
       return read_reply{any(), any()};
+    case 19:
+      return fetch_checkpoints{};
+    case 20:
+      return fetched_checkpoints{{{any(), some_digest(), any()}}};
+    case 21:
+      return fetch_history{{history_item::kind::blocks, any(), any()}, any()};
+    case 22:
+      return fetched_history{
+          {history_item::kind::chunk, any(), any()}, 200, 100, some_bytes(20)};
     case carry_kind:
       return carry_request{some_batch().operations};
     default:

@@ -242,10 +242,10 @@ BOOST_AUTO_TEST_CASE(rows_stored_after_the_erasure_order_stay) {
   BOOST_TEST(!filled.store->execution_of(3)->changes[0].after.has_value());
 }
 
-BOOST_AUTO_TEST_CASE(a_row_that_never_existed_cannot_be_erased) {
+BOOST_AUTO_TEST_CASE(a_row_that_never_existed_has_nothing_to_erase) {
   filled_ledger filled;
   for (const auto& row : {row_named("nobody"), row_named("k", "no.table")})
-    BOOST_TEST(is_error(filled.store->erase_histories({&row, 1}, SIZE_MAX), errc::not_found));
+    BOOST_TEST(!filled.store->erase_histories({&row, 1}, SIZE_MAX).value().changed);
 }
 
 BOOST_AUTO_TEST_CASE(a_rewritten_ledger_contains_no_erased_bytes) {

@@ -192,7 +192,7 @@ BOOST_AUTO_TEST_CASE(rows_of_every_shape_come_back_from_a_large_block_in_any_ord
       const auto n = i * 7919 % 10'000; // also keys between and behind the stored ones
       const auto found = view.row("a.t", raw(std::to_string(n)))->row;
       BOOST_REQUIRE(n < stores.size() ? found == raw(*stores[n].after) : !found);
-      BOOST_REQUIRE(*view.executed({"alice", 0}, operation_number(n + 1))
+      BOOST_REQUIRE((*view.height_of(operation_number(n + 1), {"alice", 0}) > 0)
                     == (n < stores.size()));
     }
   }));

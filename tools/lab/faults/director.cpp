@@ -34,7 +34,7 @@ std::shared_ptr<const sim::direction> director::direction() {
 void director::begin(sim::stage& stage) {
   stage_ = &stage;
   for (const auto& each : script_.statements)
-    if (each.does.kind == verb::restore)
+    if (each.does.kind == verb::restore || each.does.kind == verb::wipe)
       stage.at(each.does.time_span.count(), [this, &each] { copy_disks(each.does); });
   for (const auto& each : acts_)
     stage.at(each.when.count(), [this, &each] { carry_out(each); });
@@ -125,7 +125,10 @@ void director::apply(const act& action) {
     }
     return;
   case verb::restore:
+  case verb::wipe: // the copy is from time 0
     return restore(action, targets);
+  case verb::checkpoint: // the simulated nodes have none
+    return;
   case verb::kill_actor: // there are no actors, so the whole node restarts
     return kill(targets, duration(20'000));
   case verb::crash_at:

@@ -239,20 +239,22 @@ void parser::read_quality(words& words, line_quality& into, std::optional<durati
 act parser::read_act(words& words) {
   act action;
   constexpr verb verbs[] = {
-      verb::partition,  verb::one_way,  verb::cut,        verb::line,
-      verb::kill,       verb::start,    verb::stop,       verb::resume,
-      verb::disk,       verb::clock,    verb::flood,      verb::lose_vote_log,
-      verb::kill_actor, verb::crash_at, verb::power_loss, verb::live,
-      verb::converged,  verb::quiet,    verb::restore,    verb::add,
-      verb::remove,     verb::rekey,    verb::recover,    verb::pause_actor};
+      verb::partition,  verb::one_way,   verb::cut,        verb::line,
+      verb::kill,       verb::start,     verb::stop,       verb::resume,
+      verb::disk,       verb::clock,     verb::flood,      verb::lose_vote_log,
+      verb::kill_actor, verb::crash_at,  verb::power_loss, verb::live,
+      verb::converged,  verb::quiet,     verb::restore,    verb::add,
+      verb::remove,     verb::rekey,     verb::recover,    verb::pause_actor,
+      verb::wipe,       verb::checkpoint};
   constexpr std::size_t others = std::size(verbs);
-  const auto which = words.one_of(
-      "what happens",
-      {"partition",  "one",     "cut",         "link",   "kill",    "start",      "stop",
-       "continue",   "disk",    "clock",       "flood",  "lose",    "kill_actor", "crash",
-       "power",      "live",    "converged",   "quiet",  "restore", "add",        "remove",
-       "rekey",      "recover", "pause_actor", "twin",   "rogue",   "liar",       "withhold",
-       "equivocate", "fork",    "babble",      "replay", "hoard",   "mute"});
+  const auto which =
+      words.one_of("what happens",
+                   {"partition",  "one",        "cut",    "link",   "kill",      "start",
+                    "stop",       "continue",   "disk",   "clock",  "flood",     "lose",
+                    "kill_actor", "crash",      "power",  "live",   "converged", "quiet",
+                    "restore",    "add",        "remove", "rekey",  "recover",   "pause_actor",
+                    "wipe",       "checkpoint", "twin",   "rogue",  "liar",      "withhold",
+                    "equivocate", "fork",       "babble", "replay", "hoard",     "mute"});
   if (words.failed()) return action;
   if (which >= others) {
     action.kind = verb::byzantine;
@@ -324,6 +326,7 @@ void parser::read_act_about(words& words, act& action) {
     action.time_span = words.time("4s");
     return;
   case verb::byzantine:
+  case verb::wipe:
     read_faulty(words, action);
     break;
   case verb::add:
@@ -334,6 +337,7 @@ void parser::read_act_about(words& words, act& action) {
       words.fail_here("a decision is about one node: write n5");
     return;
   case verb::recover:
+  case verb::checkpoint:
     action.sets.push_back(words.set());
     return;
   default: // kill, start, stop, continue

@@ -15,18 +15,19 @@ std::string_view to_string(check x) {
 
 std::string_view to_string(verb x) {
   static constexpr std::string_view names[] = {
-      "partition",     "one way",  "cut",        "link",        "kill",  "start",
-      "stop",          "continue", "disk",       "clock",       "flood", "byzantine",
-      "lose vote log", "restore",  "kill_actor", "pause_actor", "crash", "power loss",
-      "add",           "remove",   "rekey",      "recover",     "heal",  "live",
-      "converged",     "quiet"};
+      "partition",     "one way",    "cut",       "link",       "kill",       "start",
+      "stop",          "continue",   "disk",      "clock",      "flood",      "byzantine",
+      "lose vote log", "restore",    "wipe",      "checkpoint", "kill_actor", "pause_actor",
+      "crash",         "power loss", "add",       "remove",     "rekey",      "recover",
+      "heal",          "live",       "converged", "quiet"};
   return names[static_cast<std::size_t>(x)];
 }
 
 bool changes_members(verb x) { return x == verb::add || x == verb::remove || x == verb::rekey; }
 
 bool makes_faulty(verb x) {
-  return x == verb::byzantine || x == verb::lose_vote_log || x == verb::restore;
+  return x == verb::byzantine || x == verb::lose_vote_log || x == verb::restore
+         || x == verb::wipe;
 }
 
 std::string_view to_string(flood_of x) {
@@ -293,6 +294,10 @@ static std::string in_words(const act& action) {
     return first + ": crashes, and its disk gets back its content from "
            + duration_text(action.time_span)
            + (action.with_votes ? ", with the old votes" : ", without the votes");
+  case verb::wipe:
+    return first + ": crashes and loses all its data";
+  case verb::checkpoint:
+    return first + ": orders a checkpoint";
   case verb::kill_actor:
     return first + ": its actor " + action.actor + " is killed";
   case verb::pause_actor:

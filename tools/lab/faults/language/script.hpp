@@ -65,6 +65,8 @@ enum class verb : std::uint8_t {
   byzantine,
   lose_vote_log,
   restore, ///< from an older copy of the disk
+  wipe,
+  checkpoint,
   kill_actor,
   pause_actor,
   crash_at,

@@ -3,6 +3,7 @@ add_library(tallymesh_faults_real STATIC
   accounts.cpp
   actor_killer.cpp
   clients.cpp
+  false_history.cpp
   ledgers.cpp
   lines.cpp
   real.cpp

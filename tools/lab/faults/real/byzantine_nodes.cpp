@@ -3,6 +3,7 @@
 #include "actors/peer_link/framing.hpp"
 #include "actors/peer_link/tls_session.hpp"
 #include "messages/base/clock.hpp"
+#include "tools/lab/faults/real/false_history.hpp"
 #include "tools/lab/faults/real/sockets.hpp"
 #include "tools/lab/simulator/adversary.hpp"
 
@@ -12,6 +13,7 @@
 #include <mutex>
 #include <poll.h>
 #include <queue>
+#include <set>
 #include <thread>
 
 namespace tallymesh::faults {
@@ -86,6 +88,8 @@ struct byzantine_nodes::state {
   std::list<connection> connections; ///< this and `timers`, `order`: used only by the thread
   std::priority_queue<timer> timers;
   std::uint64_t order = 0;
+  std::set<std::uint16_t> liars;
+  std::optional<history_falsifier> falsifier;
   std::vector<std::uint32_t> epochs; ///< of the last frame of each Byzantine node
 
   std::mutex guard; ///< protects new_habits
@@ -115,6 +119,7 @@ byzantine_nodes::byzantine_nodes(const signing_domain& domain, std::vector<membe
     : state_(std::make_unique<state>()) {
   auto& x = *state_;
   x.domain = domain;
+  x.falsifier.emplace(seed);
   x.mesh = std::move(mesh);
   x.epochs.assign(x.mesh.size(), domain.epoch);
   for (const auto& each : x.mesh)
@@ -232,8 +237,10 @@ void byzantine_nodes::state::run() {
 
 void byzantine_nodes::state::apply_new_habits() {
   const std::scoped_lock lock(guard);
-  for (const auto& [node, strategies] : std::exchange(new_habits, {}))
+  for (const auto& [node, strategies] : std::exchange(new_habits, {})) {
     enemy->take_up(node, strategies);
+    if (strategies == strategy_of(byzantine_habit::liar)) liars.insert(node);
+  }
 }
 
 void byzantine_nodes::state::accept_from(const listener& at) {
@@ -322,6 +329,11 @@ bool byzantine_nodes::state::take(connection& connection, end& at, link_frame fr
   if (frame.kind != frame_kind::data) return say(other, whole_frame(frame.kind, frame.body));
   auto opened = open_frame(frame.body);
   if (!opened) return say(other, data_frame(frame.body));
+  if (liars.contains(speaker) && history_falsifier::concerns(*opened)) {
+    ++misdeeds;
+    const auto forged = falsifier->falsify(std::move(*opened));
+    return !forged || say(other, data_frame(make_frame(*forged, epoch_of(frame.body))));
+  }
   const auto packet = simulation::make_packet(std::move(*opened));
   if (enemy->has(speaker)) {
     epochs[speaker] = epoch_of(frame.body);

@@ -101,6 +101,9 @@ private:
   std::filesystem::path copy_of(std::uint16_t node, duration when) const;
   void copy_disks(const act& x);
   void restore(const act& x, const node_numbers& targets);
+  void wipe(const act& action, const node_numbers& targets);
+  void order_checkpoint(std::uint16_t node);
+  std::string why_not_joined(std::uint16_t node);
   void break_lines(const act& x);
   void set_lines(const act& x);
   void kill(const node_numbers& targets, const std::optional<duration>& lasting);
@@ -168,6 +171,8 @@ private:
   std::string last_vote_;                         ///< the answer, for a report
   std::uint16_t admitted_ = script_.founders(), next_voter_ = 0;
   std::set<std::uint16_t> removed_;
+  bool has_checkpoint_ = false;
+  std::set<std::uint16_t> joining_; ///< wiped after a checkpoint
   bool healed_ = false;
   std::vector<place> settled_; ///< heights at the end of the last `settle`; all equal
   pace pace_;
@@ -396,6 +401,12 @@ void real_run::apply(const act& action) {
     return;
   case verb::restore:
     return restore(action, targets);
+  case verb::wipe:
+    return wipe(action, targets);
+  case verb::checkpoint:
+    for (const auto each : targets)
+      order_checkpoint(each);
+    return;
   case verb::kill_actor:
     for (const auto each : targets)
       kill_actor(each, action.actor);
@@ -513,6 +524,35 @@ void real_run::restore(const act& x, const node_numbers& targets) {
     for (const auto each : targets)
       start(each);
   });
+}
+
+void real_run::wipe(const act& action, const node_numbers& targets) {
+  kill(targets, action.lasting.value_or(duration(restarted_after)));
+  for (const auto each : targets) {
+    std::error_code code;
+    fs::remove_all(mesh_->directory_of(each) / "data", code);
+    if (code) report(std::nullopt, "cannot wipe a node: " + code.message());
+    if (has_checkpoint_) joining_.insert(each);
+  }
+}
+
+/// Later acts wait, because a node that is wiped too early would execute all blocks.
+void real_run::order_checkpoint(std::uint16_t node) {
+  const auto done = run_tally(mesh_->directory(), {"node", "checkpoint", "--now", "--timeout",
+                                                   "120", "--node", real_mesh::name_of(node)});
+  if (!done) return report(std::nullopt, done.error().context);
+  has_checkpoint_ = true;
+  tell("the checkpoint is certified");
+}
+
+std::string real_run::why_not_joined(std::uint16_t node) {
+  const auto name = real_mesh::name_of(node);
+  std::ostringstream log;
+  log << std::ifstream(tally::log_file(mesh_->directory_of(node))).rdbuf();
+  if (log.view().find("joined from the checkpoint") == std::string_view::npos)
+    return name + " has not joined from a checkpoint";
+  const auto history = read_ledgers({{node, mesh_->gateway(node)}});
+  return history ? "" : name + " lacks history: " + history.error().context;
 }
 
 void real_run::break_lines(const act& x) {
@@ -733,6 +773,8 @@ std::string real_run::why_not_settled() {
     if (over.row_details("mesh.epochs", {next}))
       return "epoch " + next + " is sealed, but has not begun";
   }
+  for (const auto each : joining_)
+    if (auto why = has_all_blocks(each) ? why_not_joined(each) : ""; !why.empty()) return why;
   if (heights() != all) return "there are still new blocks";
   settled_ = all;
   return {};
@@ -773,11 +815,9 @@ void real_run::settle() {
 
 /// Whether nodes may offer new vote keys (S21), which can happen after the clients are done.
 bool may_change_keys(const script& script) {
-  return !script.byzantine().empty()
-         || std::ranges::any_of(script.statements, [](const auto& x) {
-              return x.does.kind == verb::lose_vote_log || x.does.kind == verb::restore
-                     || changes_members(x.does.kind);
-            });
+  return std::ranges::any_of(script.statements, [](const auto& x) {
+    return makes_faulty(x.does.kind) || changes_members(x.does.kind);
+  });
 }
 
 /// Checks that no node adds a block during the time of `after idle`. If keys may change, blocks
