@@ -293,6 +293,29 @@ void add_reconciliation(priced_mesh& mesh, examples& all) {
   add(all, "reconciliation.close", {{"id", own}});
 }
 
+constexpr char diary_source[] = R"(local function daily() return {
+  key = {"id", "day"}, fields = { id = int64, day = date, size = int64 }, index = { {"size"} },
+  retire = { by = "day", after_days = 1 }, store = {"anyone"} } end
+  return { contract = "diary", version = 1, tables = { old = daily(), new = daily() } })";
+
+/// Checkpoints, and steps that retire all rows or skip them.
+void add_history(priced_mesh& mesh, examples& all) {
+  mesh.act(1, "mesh.checkpoint", {});
+  const auto vote = make_row({{"height", n(mesh.height())}, {"digest", bytes(32)}});
+  for (std::size_t i = 1; i < mesh.rules().mesh().quorum(); ++i)
+    mesh.apply(i, mesh.make("mesh.confirm_checkpoint", vote, "node"));
+  add(all, "mesh.checkpoint", {});
+  all.emplace("mesh.confirm_checkpoint", example{vote, "node"});
+  for (const std::string table : {"old", "new"}) {
+    const auto* day = table == "old" ? "1900-01-01" : "2900-01-01";
+    for (std::size_t id = 0; id < 300; ++id)
+      mesh.act(0, "diary.store",
+               {{"table", table},
+                {"row", make_row({{"id", n(id)}, {"day", day}, {"size", n(id)}})}});
+    add(all, "mesh.retire", {{"table", "diary." + table}, {"step", n(0)}}, "node");
+  }
+}
+
 constexpr char vault_source[] = R"(return { contract = "vault", version = 1, tables = { rows = {
   key = {"id"}, fields = { id = int64, pin = encrypted(int64, {"level1", "level3"}) } } } })";
 
@@ -339,10 +362,10 @@ std::vector<example> variants(const example& original, const action* declared) {
 }
 
 void search_built_in_actions(mesh_size size) {
-  priced_mesh mesh(size, {contract_with(""), vault_source});
+  priced_mesh mesh(size, {contract_with(""), diary_source, vault_source});
   examples all;
-  for (const auto prepare : {add_rows, add_settlement, add_reconciliation, add_lifecycle,
-                             add_membership, add_encryption})
+  for (const auto prepare : {add_rows, add_settlement, add_reconciliation, add_history,
+                             add_lifecycle, add_membership, add_encryption})
     prepare(mesh, all);
   for (const auto& entry : builtin_entries())
     for (const auto& action : entry.declared.actions)
