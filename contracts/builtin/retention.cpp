@@ -3,6 +3,7 @@
 #include "contracts/builtin/checkpoints.hpp"
 #include "contracts/builtin/distribution.hpp"
 #include "contracts/builtin/settlement.hpp"
+#include "contracts/execution/builtin_rows.hpp"
 #include "contracts/execution/floors.hpp"
 #include "contracts/model/table_change.hpp"
 #include "contracts/rows/dates.hpp"

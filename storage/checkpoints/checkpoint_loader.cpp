@@ -165,8 +165,8 @@ result<bool> checkpoint_loader::install(const std::filesystem::path& data,
       for (const auto& node : or_fail(loaded->usage()))
         for (const auto& each : node.backlog)
           needed.push_back(or_fail(deferred->get(each.tip)));
-      const auto batches = or_fail(batch_store::open(data / "batches", domain));
-      or_fail(batches->replace_through(or_fail(loaded->head()).full_cut, needed));
+      const auto own_batches = or_fail(batch_store::open(data / "batches", domain));
+      or_fail(own_batches->replace_through(or_fail(loaded->head()).full_cut, needed));
     }
     if (exists(joined / "ledger")) {
       remove_all(data / "ledger");

@@ -26,8 +26,7 @@ struct chunk_start {
 /// Errors of all functions: damaged, storage, and see is_archived.
 class checkpoint_store {
 public:
-  checkpoint_store(ledger& chain, const batch_store& batches)
-      : ledger_(chain), batches_(batches) {}
+  checkpoint_store(ledger& chain, const batch_store& lanes) : ledger_(chain), batches_(lanes) {}
 
   /// The checkpoints whose state the ledger has, ascending. `chunks` is 0 for those whose
   /// digest is not computed yet.
