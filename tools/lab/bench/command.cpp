@@ -1,5 +1,6 @@
 // `tally bench`: repeats the measurements for all systems in turn, and reports their medians.
 #include "tools/common/mesh.hpp"
+#include "tools/lab/bench/history/history.hpp"
 #include "tools/lab/bench/large/large.hpp"
 #include "tools/lab/bench/workloads.hpp"
 #include "tools/lab/chart.hpp"
@@ -18,9 +19,9 @@ namespace {
 struct options : settings {
   std::vector<std::string> workloads;
   std::string against, rates = "max", svg, cases;
-  bool skips_pgbench = false;
+  bool skips_pgbench = false, skips_history = false;
   std::string tasks = all_large_tasks, indexed_field = "province";
-  std::uint64_t runs = 1;
+  std::uint64_t runs = 1, years = 10;
 };
 
 struct system_result {
@@ -221,31 +222,59 @@ void check_large_options(const options& parameters) {
       fail("--tasks " + task + ": expected some of " + all_large_tasks);
 }
 
-/// Prints each line as soon as its task has ended; with JSON output, on stderr.
+/// Prints each line as soon as it is known; with JSON output, on stderr.
+class line_table {
+public:
+  /// The name of a figure, and its heading.
+  using label = std::pair<const char*, const char*>;
+
+  line_table(const invocation& args, const char* title, int title_width,
+             std::vector<label> labels)
+      : out_(args.json() ? std::cerr : std::cout), title_width_(title_width),
+        labels_(std::move(labels)) {
+    print_line(title, [](const label& each) { return each.second; });
+  }
+
+  void add(const std::string& name, const figures& measured) {
+    print_line(name, [&](const label& each) {
+      return measured.contains(each.first) ? rounded(measured.at(each.first)) : "-";
+    });
+  }
+
+private:
+  void print_line(const std::string& name,
+                  const std::function<std::string(const label&)>& text) {
+    constexpr int figure_width = 13;
+    out_ << std::left << std::setw(title_width_) << name << std::right;
+    for (const auto& each : labels_)
+      out_ << std::setw(figure_width) << text(each);
+    out_ << std::endl;
+  }
+
+  std::ostream& out_;
+  const int title_width_;
+  const std::vector<label> labels_;
+};
+
 exit_code run_large(const options& parameters, const invocation& args) {
-  constexpr std::pair<const char*, const char*> labels[] = {
-      {"seconds", "seconds"},    {"in_force_s", "in force, s"}, {"estimated_s", "estimate, s"},
-      {"writes", "writes"},      {"refused", "refused"},        {"p99_ms", "p99, ms"},
-      {"max_ms", "longest, ms"}, {"disk_mib", "MiB/node"}};
-  constexpr int task_width = 8, figure_width = 13;
   check_large_options(parameters);
   const large_settings large{parameters.programs, parameters.indexed_field, parameters.nodes,
                              parameters.table_rows > 0 ? parameters.table_rows : 1'000'000,
                              parameters.seconds};
-  auto& lines = args.json() ? std::cerr : std::cout;
-  lines << std::left << std::setw(task_width) << "task" << std::right;
-  for (const auto& [name, label] : labels)
-    lines << std::setw(figure_width) << label;
-  lines << std::endl;
+  line_table table(args, "task", 8,
+                   {{"seconds", "seconds"},
+                    {"in_force_s", "in force, s"},
+                    {"estimated_s", "estimate, s"},
+                    {"writes", "writes"},
+                    {"refused", "refused"},
+                    {"p99_ms", "p99, ms"},
+                    {"max_ms", "longest, ms"},
+                    {"disk_mib", "MiB/node"}});
   json::array results;
   bool has_refused = false;
   measure_large(large, split(parameters.tasks),
                 [&](const std::string& task, const figures& measured) {
-                  lines << std::left << std::setw(task_width) << task << std::right;
-                  for (const auto& [name, label] : labels)
-                    lines << std::setw(figure_width)
-                          << (measured.contains(name) ? rounded(measured.at(name)) : "-");
-                  lines << std::endl;
+                  table.add(task, measured);
                   has_refused |= measured.contains("refused") && measured.at("refused") > 0;
                   auto entry = as_json(measured);
                   entry["task"] = task;
@@ -254,6 +283,85 @@ exit_code run_large(const options& parameters, const invocation& args) {
                 });
   if (args.json()) print_json(results);
   return has_refused ? exit_code::differs : exit_code::ok;
+}
+
+/// Of `years` and `join`.
+void check_history_options(const options& parameters) {
+  if (parameters.workloads.size() > 1 || !parameters.against.empty()
+      || parameters.rates != "max" || parameters.runs > 1 || parameters.nodes < 4
+      || parameters.clients + parameters.request_rows + parameters.delay_ms > 0)
+    fail("years and join run alone, with at least four nodes, and without --against, --rate, "
+         "--runs, --clients, --request-rows and --delay-ms");
+}
+
+std::vector<chart> charts_of(const std::vector<figures>& years) {
+  std::vector<chart> charts{{"Disk of a node", "year", "MiB"},
+                            {"Time to join", "year", "seconds"},
+                            {"Time of an erasure", "year", "seconds"}};
+  const auto add_line = [&](chart& to, const std::string& figure, const std::string& name) {
+    chart::line line{name, to.lines.size()};
+    for (std::size_t i = 0; i < years.size(); ++i) {
+      if (!years[i].contains(figure)) continue;
+      line.points.emplace_back(i + 1, years[i].at(figure));
+      if (to.lines.empty()) line.notes.push_back(rounded(years[i].at(figure)));
+    }
+    to.lines.push_back(std::move(line));
+  };
+  add_line(charts[0], "live_mib", "live store");
+  add_line(charts[0], "archive_mib", "archive");
+  add_line(charts[1], "join_s", "until it serves clients");
+  add_line(charts[1], "history_s", "history, in the background");
+  add_line(charts[2], "erase_s", "a present row");
+  add_line(charts[2], "erase_retired_s", "a retired row");
+  for (auto& each : charts)
+    for (std::size_t year = 1; year <= years.size(); ++year)
+      each.x_ticks.push_back(year);
+  return charts;
+}
+
+exit_code run_years(options parameters, const invocation& args) {
+  check_history_options(parameters);
+  if (parameters.operations > 0) fail("years has --years and --rows, but not --operations");
+  if (parameters.table_rows == 0) parameters.table_rows = 200;
+  line_table table(args, "year", 4,
+                   {{"stored_rows", "rows so far"},
+                    {"live_mib", "live, MiB"},
+                    {"compact_mib", "compact, MiB"},
+                    {"archive_mib", "archive, MiB"},
+                    {"join_s", "join, s"},
+                    {"history_s", "history, s"},
+                    {"erase_s", "erase, s"},
+                    {"erase_retired_s", "retired, s"}});
+  std::vector<figures> years;
+  json::array results;
+  measure_years(parameters, parameters.years, [&](const auto& year, const figures& measured) {
+    table.add(year, years.emplace_back(measured));
+    auto entry = as_json(measured);
+    entry["year"] = years.size();
+    results.push_back(std::move(entry));
+  });
+  if (args.json()) print_json(results);
+  if (!parameters.svg.empty()) write_svg(parameters.svg, charts_of(years));
+  return exit_code::ok;
+}
+
+exit_code run_join(options parameters, const invocation& args) {
+  check_history_options(parameters);
+  if (parameters.table_rows == 0) parameters.table_rows = 1'000'000;
+  if (parameters.operations == 0) parameters.operations = 10 * parameters.table_rows;
+  if (parameters.operations < parameters.table_rows || !parameters.svg.empty())
+    fail("join needs at least as many --operations as --rows, and has no --svg");
+  line_table table(args, "step", 10, {{"seconds", "seconds"}, {"speedup", "speedup"}});
+  json::array results;
+  measure_join(parameters, !parameters.skips_history,
+               [&](const std::string& step, const figures& measured) {
+                 table.add(step, measured);
+                 auto entry = as_json(measured);
+                 entry["step"] = step;
+                 results.push_back(std::move(entry));
+               });
+  if (args.json()) print_json(results);
+  return exit_code::ok;
 }
 
 /// Prints each line as soon as its case has ended; with JSON output, on stderr.
@@ -289,6 +397,8 @@ exit_code run(options parameters, const invocation& args) {
   if (parameters.programs.empty()) parameters.programs = program_directory();
   catch_interrupts();
   if (std::ranges::count(parameters.workloads, "large") > 0) return run_large(parameters, args);
+  if (std::ranges::count(parameters.workloads, "years") > 0) return run_years(parameters, args);
+  if (std::ranges::count(parameters.workloads, "join") > 0) return run_join(parameters, args);
   check_options(parameters);
   if (rlimit files{}; ::getrlimit(RLIMIT_NOFILE, &files) == 0) {
     files.rlim_cur = files.rlim_max;
@@ -334,13 +444,14 @@ void tallymesh::tally::add_bench(command& program) {
        "tally bench single --rate max,25%,50%,75% --svg single.svg",
        "tally bench random --against lmdb", "tally bench network --cases steady,dead,far",
        "tally bench orders --nodes 32 --rate 1,100,max", "tally bench large --rows 10000000",
-       "tally bench large --tasks postgres,index --index phone -o json"});
+       "tally bench large --tasks postgres,index --index phone -o json",
+       "tally bench years --svg years.svg", "tally bench join --rows 100000"});
   added.optional_arguments(
       "WORKLOAD", parameters->workloads,
       "bulk, single, one (these three by default), separate, random-ids, random, reads, lua, "
       "orders, "
       "latest, signed, encrypted, observer, catch-up, catch-up-erased, leader-kill, sync, "
-      "large, network");
+      "large, network, years, join");
   added.option("--against", parameters->against,
                "List of postgres, etcd, lmdb, and directories of other builds");
   added.option("--programs", parameters->programs,
@@ -352,8 +463,8 @@ void tallymesh::tally::add_bench(command& program) {
                "Number of operations, instead of --seconds", 0, 100'000'000);
   added.option("--rate", parameters->rates,
                "List of max (closed loop), operations a second, or percentages of max");
-  added.option("--rows", parameters->table_rows, "Rows to store first; 0: by workload", 0,
-               100'000'000);
+  added.option("--rows", parameters->table_rows,
+               "Rows to store first; with years: of a day; 0: by workload", 0, 100'000'000);
   added.option("--clients", parameters->clients,
                "Requests in flight; 0: by workload and system", 0, 4096);
   added.option("--request-rows", parameters->request_rows,
@@ -362,10 +473,14 @@ void tallymesh::tally::add_bench(command& program) {
                "One-way delay between nodes; 0: 20 with network, otherwise none", 0, 300);
   added.flag("--no-pgbench", parameters->skips_pgbench,
              "With sync: leave out its longest part");
+  added.flag("--no-history", parameters->skips_history,
+             "With join: do not wait for the history");
   added.option("--cases", parameters->cases, "With network: list of cases (default: all)");
   added.option("--tasks", parameters->tasks, "With large: what to do under steady writes");
   added.option("--index", parameters->indexed_field,
                "With large: the field to index, province or phone");
-  added.option("--svg", parameters->svg, "Draw latency against throughput into this file");
+  added.option("--years", parameters->years, "With years: their number", 2, 100);
+  added.option("--svg", parameters->svg,
+               "Draw latency against throughput, or the years, into this file");
   added.on_run([parameters](const invocation& args) { return bench::run(*parameters, args); });
 }

@@ -28,6 +28,8 @@ struct traffic {
   bool reads_latest = false;
   bool uses_sets = false; ///< a mesh gets one operation for a request, not for each row
   bool has_random_ids = false;
+  /// If not 0, record i of a set changes the row i * cycle_step % cycle_rows.
+  std::uint64_t cycle_rows = 0, cycle_step = 1;
 };
 
 class database {
@@ -55,10 +57,14 @@ public:
   /// Signs in advance, because real clients have processors of their own.
   virtual void sign(record_range records) = 0;
   virtual fs::path directory() const = 0;
+  /// The response to GET /metrics.
+  virtual std::string metrics(std::size_t index) = 0;
   /// Waits until no node has entries of a new index in sorted runs.
   virtual void wait_for_indexes() = 0;
   /// Returns when no running node has its history.
   virtual void erase(std::uint64_t record_number) = 0;
+  /// Throws if a node has ended by itself.
+  virtual void check_processes() = 0;
   virtual bool last_node_leads() = 0;
   virtual void kill_last_node() = 0;
   virtual void restart_killed() = 0;
@@ -73,6 +79,15 @@ public:
 std::unique_ptr<mesh_database> start_mesh(const fs::path& programs, std::size_t nodes,
                                           request_kind kind,
                                           const std::optional<faults::line_quality>& line = {});
+
+struct mesh_setup {
+  std::string contract;      ///< empty: the usual one
+  std::string node_settings; ///< appended to each node.toml
+  environment_variables environment;
+};
+std::unique_ptr<mesh_database> start_mesh(const fs::path& programs, std::size_t nodes,
+                                          const mesh_setup& setup);
+
 std::unique_ptr<database> start_postgres(std::size_t nodes);
 std::unique_ptr<database> start_etcd(std::size_t nodes);
 std::unique_ptr<database> start_lmdb(std::size_t nodes);

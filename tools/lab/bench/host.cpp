@@ -101,6 +101,14 @@ void sync_disk() {
   ::close(directory);
 }
 
+double allocated_bytes(const fs::path& directory) {
+  double sum = 0;
+  for (const auto& file : fs::directory_iterator(directory))
+    if (struct stat found; ::lstat(file.path().c_str(), &found) == 0)
+      sum += 512.0 * found.st_blocks;
+  return sum;
+}
+
 std::uint16_t free_port() {
   // Below the ports that the kernel gives to outgoing connections.
   static unsigned next = ::getpid() * 64u;
@@ -181,11 +189,14 @@ pid_t workspace::fork(const std::function<void()>& body) {
   ::_exit(1);
 }
 
-pid_t workspace::start(std::vector<std::string> arguments) {
+pid_t workspace::start(std::vector<std::string> arguments,
+                       const environment_variables& variables) {
   return fork([&] {
     ::setenv("LD_PRELOAD", (directory_ / sync_counter).c_str(), 1);
     ::setenv("TALLYMESH_SYNC_COUNTER", (directory_ / "syncs").c_str(), 1);
     ::setenv("ASAN_OPTIONS", "verify_asan_link_order=0", 0);
+    for (const auto& [name, value] : variables)
+      ::setenv(name.c_str(), value.c_str(), 1);
     std::vector<char*> list;
     for (auto& each : arguments)
       list.push_back(each.data());

@@ -38,6 +38,8 @@ double number_after(const std::string& text, const std::string& label);
 std::vector<std::string> split(const std::string& list);
 /// Keeps the writes of a preparation out of the measurement.
 void sync_disk();
+/// Of the files in this directory, without its subdirectories.
+double allocated_bytes(const fs::path& directory);
 
 std::uint16_t free_port();
 int connect_to(std::uint16_t port);
@@ -55,6 +57,8 @@ struct usage {
   double steal_s = 0; ///< for which a hypervisor ran other machines, on average for each core
 };
 
+using environment_variables = std::map<std::string, std::string>;
+
 /// A temporary directory and the processes that work in it. All end with this object.
 class workspace {
 public:
@@ -65,7 +69,7 @@ public:
 
   fs::path operator/(const std::string& name) const { return directory_ / name; }
   pid_t fork(const std::function<void()>& body);
-  pid_t start(std::vector<std::string> arguments);
+  pid_t start(std::vector<std::string> arguments, const environment_variables& variables = {});
   /// Waits until the program has succeeded.
   void run(const std::vector<std::string>& arguments);
   /// Fails unless `program` runs, and names the Debian package that has it.

@@ -2,6 +2,7 @@
 
 #include "messages/base/clock.hpp"
 
+#include <algorithm>
 #include <charconv>
 #include <chrono>
 #include <span>
@@ -43,6 +44,11 @@ record::record(std::uint64_t number, std::uint64_t among) {
   std::to_chars(seconds, seconds + 4, 1 + below(1800));
   for (auto i = 4 + below(3); i-- > 0;)
     characters.copy(place + 3 * i, 3, 3 * below(characters.size() / 3));
+}
+
+void record::make_change_of(const record& row) {
+  std::ranges::copy(row.id, id);
+  std::ranges::copy(row.province, province);
 }
 
 void record::append_json(std::string& out) const {

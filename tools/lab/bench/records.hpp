@@ -19,6 +19,8 @@ struct record_range {
 /// All fields end with a null character.
 struct record {
   explicit record(std::uint64_t number, std::uint64_t among = 0);
+  /// Takes the key and the indexed field of another record.
+  void make_change_of(const record& row);
   void append_json(std::string& out) const;
   /// An array, in the order of `field_names`.
   void append_values(std::string& out) const;

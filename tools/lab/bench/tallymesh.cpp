@@ -88,8 +88,9 @@ std::string http_chunk(const std::string& content) {
 class local_mesh : public mesh_database {
 public:
   local_mesh(const fs::path& programs, std::size_t count, request_kind kind,
-             const std::optional<faults::line_quality>& line)
-      : programs_(programs), has_orders_(kind == request_kind::order) {
+             const std::optional<faults::line_quality>& line, mesh_setup setup = {})
+      : programs_(programs), setup_(std::move(setup)),
+        has_orders_(kind == request_kind::order) {
     configure(count, kind);
     if (line) add_lines(*line);
     restart_killed();
@@ -264,17 +265,28 @@ public:
 
   fs::path directory() const override { return space_ / "mesh"; }
 
+  std::string metrics(std::size_t index) override { return metrics_of(nodes_.at(index)); }
+
+  void check_processes() override {
+    for (const auto& each : nodes_)
+      if (each.pid != 0 && space_.has_succeeded(each.pid, each.name))
+        fail(each.name + " has stopped");
+  }
+
   bool last_node_leads() override {
     return value_of(nodes_[0].http.status()).leader == nodes_.back().name;
   }
 
-  void kill_last_node() override { space_.stop(std::exchange(nodes_.back().pid, 0)); }
+  void kill_last_node() override {
+    if (const auto pid = std::exchange(nodes_.back().pid, 0)) space_.stop(pid);
+  }
 
   void restart_killed() override {
     for (auto& each : nodes_)
       if (each.pid == 0)
         each.pid = space_.start(
-            {programs_ / "tallyd", "--config", space_ / "mesh" / each.name / "node.toml"});
+            {programs_ / "tallyd", "--config", space_ / "mesh" / each.name / "node.toml"},
+            setup_.environment);
   }
 
   faults::lines& network() override { return lines_; }
@@ -356,7 +368,9 @@ private:
     std::ofstream(space_ / "bench.lua")
         << "local is_signed = " << std::boolalpha << is_signed
         << "\nlocal is_encrypted = " << (kind == request_kind::encrypted_store) << "\n"
-        << (has_orders_ ? orders_source : contract_source);
+        << (!setup_.contract.empty() ? setup_.contract.c_str()
+            : has_orders_            ? orders_source
+                                     : contract_source);
     std::string names = "n0:level1";
     for (std::size_t i = 1; i < count; ++i)
       names += ",n" + std::to_string(i)
@@ -371,6 +385,7 @@ private:
     for (const auto& each :
          value_of(find_gateways({.mesh = space_ / "mesh", .consistency = "bounded"}))) {
       insert_after(each.directory / "node.toml", "[gateway]\n", "max_connections = 16384\n");
+      std::ofstream(each.directory / "node.toml", std::ios::app) << setup_.node_settings;
       nodes_.push_back({each.node, client::connection(each.target)});
     }
   }
@@ -428,8 +443,12 @@ private:
     append_operation_id(body_ += R"({"id":")", records.first);
     body_ += R"(","contract":"bench","action":"store","arguments":{"table":"calls","fields":)";
     body_.append(record::field_names) += R"(,"rows":)";
-    for (auto i = records.first; i < records.end(); ++i)
-      record(i, records.among).append_values(body_ += i == records.first ? '[' : ',');
+    for (auto i = records.first; i < records.end(); ++i) {
+      record row(i, records.among);
+      if (shape_.cycle_rows > 0)
+        row.make_change_of(record(i * shape_.cycle_step % shape_.cycle_rows));
+      row.append_values(body_ += i == records.first ? '[' : ',');
+    }
     body_ += "]}}";
   }
 
@@ -454,6 +473,7 @@ private:
   faults::lines lines_;
   workspace space_;
   fs::path programs_;
+  const mesh_setup setup_;
   const bool has_orders_;
   signing_key key_ = signing_key::generate();
   std::vector<node> nodes_;
@@ -471,6 +491,12 @@ std::unique_ptr<mesh_database> start_mesh(const fs::path& programs, std::size_t 
                                           request_kind kind,
                                           const std::optional<faults::line_quality>& line) {
   return std::make_unique<local_mesh>(fs::absolute(programs), nodes, kind, line);
+}
+
+std::unique_ptr<mesh_database> start_mesh(const fs::path& programs, std::size_t nodes,
+                                          const mesh_setup& setup) {
+  return std::make_unique<local_mesh>(fs::absolute(programs), nodes, request_kind::store,
+                                      std::nullopt, setup);
 }
 
 } // namespace tallymesh::tally::bench
