@@ -150,21 +150,21 @@ std::set<std::string> disk_replay::sync_names(const std::string& directory) {
 }
 
 /// `write_to` can take it back.
-void disk_replay::move_directory(const std::string& from, const std::string& to) {
+void disk_replay::move_directory(const std::string& source, const std::string& target) {
   for (auto* listing : {&visible_, &durable_}) {
-    std::erase_if(*listing, [&](const auto& each) { return is_below(each.first, to); });
+    std::erase_if(*listing, [&](const auto& each) { return is_below(each.first, target); });
     for (const auto& [name, entry] : names(*listing))
-      if (is_below(name, from)) {
+      if (is_below(name, source)) {
         listing->erase(name);
-        (*listing)[to + name.substr(from.size())] = entry;
+        (*listing)[target + name.substr(source.size())] = entry;
       }
   }
   for (const auto& name : std::set(directories_))
-    if (name == from || is_below(name, from)) {
+    if (name == source || is_below(name, source)) {
       directories_.erase(name);
-      directories_.insert(to + name.substr(from.size()));
+      directories_.insert(target + name.substr(source.size()));
     }
-  moved_.emplace_back(from, to);
+  moved_.emplace_back(source, target);
 }
 
 disk_replay::file& disk_replay::named(const std::string& name) {

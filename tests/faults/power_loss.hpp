@@ -68,7 +68,7 @@ private:
   void add(file& to, std::int64_t offset, const std::string& content);
   bool sync(file& target);
   std::set<std::string> sync_names(const std::string& directory);
-  void move_directory(const std::string& from, const std::string& to);
+  void move_directory(const std::string& source, const std::string& target);
   file& named(const std::string& name);
   bool is_reachable(const std::string& name) const;
   /// The files of a store by their names after a power loss.
