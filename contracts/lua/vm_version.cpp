@@ -17,15 +17,13 @@ namespace tallymesh::contracts {
 static constexpr auto oldest_table = static_cast<std::uint64_t>(gas_table::oldest),
                       newest_table = static_cast<std::uint64_t>(gas_table::newest);
 
-static std::string version_with(std::uint64_t table_number) {
-#if defined(__x86_64__)
-  static constexpr char machine[] = "x86_64";
-#elif defined(__aarch64__)
-  static constexpr char machine[] = "aarch64";
-#else
-#error "Results may differ between architectures. Add a name for this one."
+// The sizes of Lua's objects count towards gas and memory limits. They are equal on these two.
+#if !defined(__x86_64__) && !defined(__aarch64__)
+#error "Contracts could have other results on this processor."
 #endif
-  return LUA_RELEASE ", gas table " + std::to_string(table_number) + ", " + machine;
+
+static std::string version_with(std::uint64_t table_number) {
+  return LUA_RELEASE ", gas table " + std::to_string(table_number);
 }
 
 static std::string numbers_of(std::initializer_list<std::uint64_t> numbers) {

@@ -536,22 +536,20 @@ BOOST_AUTO_TEST_SUITE(contract_vm)
 BOOST_AUTO_TEST_CASE(the_linked_lua_has_the_version_that_the_vm_needs) {
   const auto fit = check_lua();
   BOOST_TEST(fit.has_value(), fit.error().context);
-  BOOST_TEST(vm_version().starts_with("Lua 5.4.4, gas table 22, "));
+  BOOST_TEST(vm_version() == "Lua 5.4.4, gas table 22");
 }
 
 BOOST_AUTO_TEST_CASE(the_digest_of_the_gas_table_is_fixed) {
   // Genesis files contain this digest. If it changes, increase the number of the gas table, and
   // then update the digest here and in configs/examples.
-#ifdef __x86_64__
   BOOST_TEST(vm_digest().hex()
              == "028d835afbd6e16aa5dcc20601bfe8a5d58208251aee34e247a0666e29f512ef");
-#endif
 }
 
 BOOST_AUTO_TEST_CASE(a_mesh_with_another_vm_is_refused_and_both_versions_are_named) {
   BOOST_TEST(check_vm(vm_version(), vm_digest()).has_value());
   for (const auto& [version, prices] :
-       {std::pair{std::string("Lua 5.4.4, gas table 0, x86_64"), vm_digest()},
+       {std::pair{std::string("Lua 5.4.4, gas table 0"), vm_digest()},
         {vm_version(), digest{}}}) {
     const auto refused = check_vm(version, prices);
     BOOST_TEST_REQUIRE(!refused.has_value());
