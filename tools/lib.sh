@@ -89,16 +89,18 @@ build_jobs() {
   printf '%d\n' "$((cores < slots ? cores : slots))"
 }
 
+# configure PRESET: configures build/PRESET, and prints nothing unless it fails.
+configure() {
+  local log=build/$1.configure.log
+  cd "$project_dir" && mkdir -p build || return
+  cmake --preset "$1" > "$log" 2>&1 || { cat "$log" >&2 && return 1; }
+}
+
 # build PRESET [TARGET...]: configures build/PRESET and builds the targets, or all.
 build() {
   local preset=$1
   shift
-  local log=build/$preset.configure.log
-  cd "$project_dir" && mkdir -p build || return
   say "building $preset${*:+: $*}"
-  if ! cmake --preset "$preset" > "$log" 2>&1; then
-    cat "$log" >&2
-    return 1
-  fi
+  configure "$preset" || return
   cmake --build --preset "$preset" --parallel "$(build_jobs)" ${1:+--target "$@"}
 }

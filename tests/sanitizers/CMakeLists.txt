@@ -2,8 +2,6 @@
 if(NOT TALLYMESH_SANITIZE)
   return()
 endif()
-add_custom_target(tests_threads)
-add_dependencies(tests_threads tally tallyd)
 
 # sanitized_test(NAME COMMAND...)
 function(sanitized_test name)
@@ -14,7 +12,6 @@ endfunction()
 # sanitized_program(TARGET ARGUMENT...)
 function(sanitized_program target)
   sanitized_test(${target} $<TARGET_FILE:${target}> ${ARGN})
-  add_dependencies(tests_threads ${target})
 endfunction()
 
 # sanitized_mesh(SCRIPT CONTRACT ARGUMENT...): a script of ../end_to_end.
