@@ -103,16 +103,12 @@ child_process::child_process(const std::vector<std::string>& command,
                      ? failure(EMFILE)
                      : spawn_process(command, environment, output.writing.get(),
                                      errors.writing.get(), leader_of::process_group);
-  if (started) {
-    pid_ = *started;
-    process_ = file_descriptor(::pidfd_open(pid_, 0));
-    if (!process_) started = failure(errno);
-  }
   if (!started) {
-    if (pid_ > 0) finish(child_end::way::not_started);
     end_ = {.output = {}, .errors = started.error().context};
     return;
   }
+  pid_ = *started;
+  process_ = file_descriptor(::pidfd_open(pid_, 0)); // none before Linux 5.3
   output_ = std::move(output.reading);
   errors_ = std::move(errors.reading);
 }
@@ -124,6 +120,11 @@ child_process::~child_process() {
 std::optional<child_end> child_process::wait(std::chrono::milliseconds timeout) {
   if (pid_ < 0) return end_;
   if (std::chrono::steady_clock::now() >= deadline_) return finish(child_end::way::too_slow);
+  siginfo_t end{};
+  const bool has_ended =
+      ::waitid(P_PID, pid_, &end, WEXITED | WNOHANG | WNOWAIT) != 0 || end.si_pid != 0;
+  // Without a pidfd, nothing interrupts poll when the program ends.
+  if (!process_) timeout = std::min(timeout, std::chrono::milliseconds(has_ended ? 0 : 10));
   // poll ignores negative descriptors.
   std::array<pollfd, 3> all{
       {{output_.get(), POLLIN, 0}, {errors_.get(), POLLIN, 0}, {process_.get(), POLLIN, 0}}};
@@ -134,7 +135,7 @@ std::optional<child_end> child_process::wait(std::chrono::milliseconds timeout) 
   if (end_.output.size() + end_.errors.size() > max_output_bytes_)
     return finish(child_end::way::too_much_output);
   // Its own children may still hold the pipes, so their end does not matter.
-  if (process.revents != 0 && output.revents == 0 && errors.revents == 0)
+  if ((has_ended || process.revents != 0) && output.revents == 0 && errors.revents == 0)
     return finish(child_end::way::exited);
   return std::nullopt;
 }
@@ -165,6 +166,9 @@ child_end child_process::finish(child_end::way ending) {
   ::kill(-pid, SIGKILL); // also what it has started
   int status = 0;
   while (::waitpid(pid, &status, 0) < 0 && errno == EINTR) {
+  }
+  // As process 1 of a container, this process inherits what the program has started.
+  while (::waitpid(-pid, nullptr, 0) > 0) {
   }
   end_.ending = ending;
   if (ending == child_end::way::exited) {

@@ -35,17 +35,34 @@ fs::path config_file(const fs::path& node_directory) {
   return fs::weakly_canonical(fs::absolute(node_directory, code), code) / "node.toml";
 }
 
-// Checks executable and config, because the pid may have been reused. After a rebuild the name
-// of the executable ends in " (deleted)".
+// Checks name and config, because the pid may have been reused. The executable says nothing: it
+// can be a loader (tools/package/release). A process that we cannot signal is not ours.
 bool is_tallyd_of(pid_t pid, const fs::path& node_directory) {
-  std::error_code code;
-  const auto name = fs::read_symlink(proc(pid, "exe"), code).filename().string();
-  if (code || (name != "tallyd" && name != "tallyd (deleted)")) return false;
+  std::string name;
+  std::getline(std::ifstream(proc(pid, "comm")), name);
+  if (name != "tallyd" || ::kill(pid, 0) != 0) return false;
   std::ifstream in(proc(pid, "cmdline"), std::ios::binary);
   const auto wanted = config_file(node_directory).string();
   for (std::string argument; std::getline(in, argument, '\0');)
     if (argument == wanted) return true;
   return false;
+}
+
+/// A pidfd. Before Linux 5.3, the directory in /proc, which also stays with this process.
+int open_process(pid_t pid) {
+  const int pidfd = ::pidfd_open(pid, 0);
+  return pidfd >= 0 ? pidfd : ::open(proc(pid, "").c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+}
+
+bool is_pidfd(int handle) { return ::faccessat(handle, ".", F_OK, 0) != 0 && errno == ENOTDIR; }
+
+/// For a directory in /proc. The files of a process stay open until its last thread has ended.
+bool has_ended(int directory) {
+  const file_descriptor file(::openat(directory, "status", O_RDONLY | O_CLOEXEC));
+  std::string status(16 * 1024, '\0');
+  if (!file || ::read(file.get(), status.data(), status.size()) <= 0) return true;
+  return status.find("\nState:\tZ") != status.npos
+         && status.find("\nThreads:\t1\n") != status.npos;
 }
 
 result<fs::path> tallyd_path() {
@@ -63,10 +80,10 @@ std::optional<node_process> node_process::find(const fs::path& node_directory) {
   pid_t pid = 0;
   std::from_chars(text->data(), text->data() + text->size(), pid);
   if (pid <= 1) return std::nullopt;
-  const int handle = ::pidfd_open(pid, 0);
+  const int handle = open_process(pid);
   if (handle < 0) return std::nullopt;
   node_process found(pid, handle);
-  // Check after opening the pidfd, so that both refer to the same process.
+  // Check after opening the handle, so that both refer to the same process.
   if (!is_tallyd_of(pid, node_directory)) return std::nullopt;
   return found;
 }
@@ -84,7 +101,7 @@ result<node_process> node_process::start(const fs::path& node_directory,
   TALLYMESH_TRY(const auto pid,
                 spawn_process({program, "--config", config}, inherited_environment(environment),
                               output.get(), output.get(), leader_of::session));
-  node_process started(pid, ::pidfd_open(pid, 0));
+  node_process started(pid, open_process(pid));
   const auto noted =
       configs::replace_file(pid_file(node_directory), std::to_string(pid) + "\n");
   if (!noted) { // `tally down` would not find it
@@ -95,10 +112,17 @@ result<node_process> node_process::start(const fs::path& node_directory,
 }
 
 bool node_process::send(int signal) const {
+  if (!is_pidfd(handle_.get())) return !has_ended(handle_.get()) && ::kill(pid_, signal) == 0;
   return ::pidfd_send_signal(handle_.get(), signal, nullptr, 0) == 0;
 }
 
 bool node_process::wait_for_end(std::chrono::milliseconds limit) const {
+  if (!is_pidfd(handle_.get())) {
+    const bool ended = poll_until(limit, std::chrono::milliseconds(10),
+                                  [&] { return has_ended(handle_.get()); });
+    if (ended) ::waitpid(pid_, nullptr, WNOHANG);
+    return ended;
+  }
   const auto end = std::chrono::steady_clock::now() + limit;
   for (;;) {
     const auto left = std::chrono::duration_cast<std::chrono::milliseconds>(

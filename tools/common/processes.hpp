@@ -14,7 +14,7 @@
 
 namespace tallymesh::tally {
 
-/// A running tallyd, identified by a pidfd, which stays valid if the pid is reused.
+/// A running tallyd, identified by a handle, which stays valid if the pid is reused.
 class node_process {
 public:
   /// Nothing if this node is not running.
@@ -33,7 +33,7 @@ public:
 private:
   node_process(pid_t pid, int handle) : pid_(pid), handle_(handle) {}
   pid_t pid_;
-  file_descriptor handle_; ///< a pidfd
+  file_descriptor handle_; ///< a pidfd, or the directory in /proc
 };
 
 struct process_usage {

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <deque>
 #include <numeric>
+#include <poll.h>
 #include <sys/epoll.h>
 #include <unistd.h>
 
@@ -25,8 +26,13 @@ generator::~generator() { ::close(epoll_); }
 void generator::receive(double limit_s, std::vector<std::size_t>& finished) {
   epoll_event ready[256];
   const timespec limit{0, static_cast<long>(std::clamp(limit_s, 0.0, 0.1) * 1e9)};
-  const int count = ::epoll_pwait2(epoll_, ready, std::size(ready), &limit, nullptr);
-  if (count < 0 && errno != EINTR) fail("epoll_pwait2 failed; it needs Linux 5.11");
+  int count = ::epoll_pwait2(epoll_, ready, std::size(ready), &limit, nullptr);
+  if (count < 0 && errno != EINTR) { // before Linux 5.11
+    pollfd any{epoll_, POLLIN, 0};
+    ::ppoll(&any, 1, &limit, nullptr);
+    count = ::epoll_wait(epoll_, ready, std::size(ready), 0);
+  }
+  if (count < 0 && errno != EINTR) fail("cannot wait for the sockets");
   check_interrupt();
   for (int i = 0; i < count; ++i)
     target_.receive(ready[i].data.u64, finished);
