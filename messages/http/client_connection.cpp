@@ -1,11 +1,15 @@
 #include "messages/http/client_connection.hpp"
 
+#include "messages/http/socket_source.hpp"
+
 #include <boost/asio/connect.hpp>
 #include <boost/asio/io_context.hpp>
+#include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/beast/core/flat_buffer.hpp>
 #include <boost/beast/http/parser.hpp>
 #include <boost/beast/http/string_body.hpp>
+#include <cerrno>
 #include <optional>
 
 namespace tallymesh::http {
@@ -16,6 +20,21 @@ using boost::system::error_code;
 
 /// For the header, and for chunk extensions and trailers, which Beast does not limit.
 constexpr std::size_t max_unparsed_bytes = 256 * 1024;
+
+static std::function<file_descriptor()> socket_source;
+
+void set_socket_source(std::function<file_descriptor()> source) {
+  socket_source = std::move(source);
+}
+
+static error_code assign_from_source(net::ip::tcp::socket& socket) {
+  auto connected = socket_source();
+  if (!connected) return {errno, boost::system::system_category()};
+  error_code failure;
+  socket.assign(net::ip::tcp::v4(), connected.get(), failure);
+  if (!failure) connected.release();
+  return failure;
+}
 
 struct client_connection::state : std::enable_shared_from_this<state> {
   state(net::io_context& io, std::shared_ptr<net::ssl::context> with, std::string name)
@@ -145,14 +164,18 @@ void client_connection::connect(const std::vector<net::ip::tcp::endpoint>& addre
                    : plain_transport(std::move(socket));
   my.buffer.clear();
   my.doing = "connect";
-  net::async_connect(
-      my.wire->socket(), addresses,
-      [&my, end = my.begin(timeout, std::move(done))](error_code failure, const auto&) {
-        if (!failure) my.wire->socket().set_option(net::ip::tcp::no_delay(true), failure);
-        if (failure) return end(failure);
-        my.doing = "establish TLS";
-        my.wire->handshake([end](error_code failed, std::size_t) { end(failed); });
-      });
+  auto connected = [&my, end = my.begin(timeout, std::move(done))](error_code failure,
+                                                                   const auto&...) {
+    if (!failure) my.wire->socket().set_option(net::ip::tcp::no_delay(true), failure);
+    if (failure) return end(failure);
+    my.doing = "establish TLS";
+    my.wire->handshake([end](error_code failed, std::size_t) { end(failed); });
+  };
+  if (socket_source)
+    net::post(my.deadline.get_executor(),
+              std::bind_front(std::move(connected), assign_from_source(my.wire->socket())));
+  else
+    net::async_connect(my.wire->socket(), addresses, std::move(connected));
 }
 
 void client_connection::exchange(const client_request& request, std::size_t max_body_bytes,

@@ -160,29 +160,54 @@ class Jobs(unittest.TestCase):
             each.close()
 
 
-def without_landlock():
-    seccomp = ctypes.CDLL("libseccomp.so.2")
-    seccomp.seccomp_init.restype = ctypes.c_void_p
-    allow, fail = 0x7FFF0000, 0x00050000
-    rules = ctypes.c_void_p(seccomp.seccomp_init(allow))
-    seccomp.seccomp_rule_add(rules, fail | errno.ENOSYS, seccomp.seccomp_syscall_resolve_name(b"landlock_create_ruleset"), 0)
-    assert seccomp.seccomp_load(rules) == 0
+def without(*more):
+    """Returns a function that takes these system calls from a process, and all that Linux 4.19 does not have."""
+    def install_filter():
+        seccomp = ctypes.CDLL("libseccomp.so.2")
+        seccomp.seccomp_init.restype = ctypes.c_void_p
+        allow, fail = 0x7FFF0000, 0x00050000
+        rules = ctypes.c_void_p(seccomp.seccomp_init(allow))
+        for number in (*range(424, 512), *(seccomp.seccomp_syscall_resolve_name(name.encode()) for name in more)):
+            assert seccomp.seccomp_rule_add(rules, fail | errno.ENOSYS, number, 0) == 0
+        assert seccomp.seccomp_load(rules) == 0
+    return install_filter
 
 
-class WithoutLandlock(unittest.TestCase):
-    def test_jobs_are_off_and_the_console_says_why(self):
-        old = new_mesh("old")
-        subprocess.run([old.programs / "tally", "up", old.directory], preexec_fn=without_landlock, check=True, stdout=subprocess.DEVNULL)
-        self.assertEqual(outcome(old.request("POST", "/v1/jobs/sql", old.bearer(), "{}")), "no_sandbox")
+class OldKernel(unittest.TestCase):
+    def start_node(self, name, kernel):
+        old = new_mesh(name)
+        subprocess.run([old.programs / "tally", "up", old.directory], preexec_fn=kernel, check=True, stdout=subprocess.DEVNULL)
+        return old
+
+    @unittest.skipIf(subprocess.run(["unshare", "--map-root-user", "--mount", "true"]).returncode, "no user namespaces")
+    def test_jobs_run_in_namespaces(self):
+        old = self.start_node("old", without())
+        old.store("items", {"id": "A", "count": "1"})
+        request = {"name": "items.csv", "encoding": "GB18030", "zone": "Asia/Shanghai", "table": "shop.items",
+                   "rules": [{"field": "id", "column": "编号"}, {"field": "count", "column": "数量"}]}
+        body = json.dumps(request).encode() + "\n编号,数量\nA,2\n".encode("gb18030")
+        self.assertEqual(outcome(old.request("POST", "/v1/jobs/compare", old.bearer(), body)), "result")
+
+        process = Path("/proc", (old.directory / "hq/tallyd.pid").read_text().strip())
+        subprocess.run([old.programs / "tally", "down", old.directory], preexec_fn=without(), check=True, stdout=subprocess.DEVNULL)
+        self.assertFalse((process / "cwd").exists())
+
+    def test_without_namespaces_jobs_are_off_and_all_say_why(self):
+        old = self.start_node("older", without("unshare"))
+        refusal = json.load(old.request("POST", "/v1/jobs/sql", old.bearer(), "{}"))
+        self.assertEqual(refusal["code"], "no_sandbox")
+        for text in (refusal["detail"], old.tally("shell", "--all", "-c", "why"), (old.directory / "hq/tallyd.log").read_text()):
+            self.assertRegex(text, "creating a user namespace failed.*user.max_user_namespaces")
         browser = Browser(scratch)
         self.addCleanup(browser.driver.quit)
         browser.open(old.link())
-        browser.find("main", "Landlock")
+        browser.find("main", "user namespaces")
 
     def test_a_job_does_not_run_unconfined(self):
-        done = subprocess.run([mesh.programs / "tally", "job", "sql", scratch, "--url", "http://127.0.0.1:1"],
-                              preexec_fn=without_landlock, capture_output=True)
-        self.assertEqual(outcome(io.BytesIO(done.stdout)), "no_sandbox")
+        for call in ("unshare", "mount", "pivot_root", "umount2", "capset"):
+            done = subprocess.run([mesh.programs / "tally", "job", "sql", scratch, "--url", "http://127.0.0.1:1"],
+                                  preexec_fn=without(call), capture_output=True)
+            self.assertEqual(outcome(io.BytesIO(done.stdout)), "no_sandbox", call)
 
 
 if __name__ == "__main__":

@@ -7,6 +7,7 @@ add_library(tallymesh_job STATIC
   compare/store.cpp
   compare/totals.cpp
   compare/wording.cpp
+  dialer.cpp
   diff.cpp
   job.cpp
   sandbox.cpp
@@ -15,6 +16,6 @@ add_library(tallymesh_job STATIC
 )
 tallymesh_target(tallymesh_job)
 target_link_libraries(tallymesh_job
-  PUBLIC tallymesh_tables PRIVATE tallymesh_sql PkgConfig::seccomp)
+  PUBLIC tallymesh_tables PRIVATE tallymesh_http tallymesh_sql PkgConfig::seccomp)
 
 tallymesh_subprogram(job SOURCES main.cpp LINK tallymesh_job)

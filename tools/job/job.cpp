@@ -45,12 +45,14 @@ void print_progress(std::string_view label, std::uint64_t done, std::uint64_t to
 
 result<json::value> run(const job_options& options) try {
   const auto kind = kinds.find(options.kind);
-  if (kind == kinds.end())
+  const bool is_check = options.kind == "check";
+  if (kind == kinds.end() && !is_check)
     return make_error(errc::not_found, "no job is called " + options.kind);
   TALLYMESH_TRY(const auto gateway, client::http_target::from_url(options.where.url));
   std::filesystem::current_path(options.directory);
   ::setenv("TMPDIR", ".", 1); // archives are unpacked there
-  TALLYMESH_CHECK(enter_sandbox({gateway.port, max_memory_bytes}));
+  TALLYMESH_CHECK(enter_sandbox({gateway.host, gateway.port, max_memory_bytes}));
+  if (is_check) return json::value(true);
 
   TALLYMESH_TRY(const auto text, configs::read_bounded("request", max_request_bytes));
   TALLYMESH_TRY(auto request, parse_json(text));
@@ -98,9 +100,12 @@ void tallymesh::tally::add_job(command& program) {
       "Run a job of the console in a sandbox; nodes use this.\nDIRECTORY has the files "
       "`request` and `file`. The job can read and write nothing outside of it.",
       {"tally job sql ./job --url http://127.0.0.1:8700 --token TOKEN"});
-  subcommand.argument("KIND", options->kind, "preview, compare, ask, store, sql or diff");
+  subcommand.argument(
+      "KIND", options->kind,
+      "preview, compare, ask, store, sql or diff; check only tries the sandbox");
   subcommand.argument("DIRECTORY", options->directory, "Directory of the job");
-  subcommand.required_option("--url", options->where.url, "URL of a gateway without TLS");
+  subcommand.required_option("--url", options->where.url,
+                             "URL of a gateway, with an IPv4 address and without TLS");
   subcommand.option("--token", options->where.token, "Access token", "TALLYMESH_TOKEN");
   subcommand.on_run([options](const invocation&) -> exit_code { job::run_and_exit(*options); });
 }

@@ -1,15 +1,21 @@
 #include "tools/job/sandbox.hpp"
 
 #include "messages/base/file_descriptor.hpp"
+#include "messages/http/socket_source.hpp"
+#include "tools/job/dialer.hpp"
 
+#include <arpa/inet.h>
 #include <csignal>
+#include <cstdlib>
 #include <cstring>
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <filesystem>
 #include <fstream>
 #include <gnu/libc-version.h>
+#include <linux/capability.h>
 #include <linux/landlock.h>
+#include <map>
 #include <memory>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -17,8 +23,11 @@
 #include <seccomp.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
+#include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/syscall.h>
 #include <vector>
 
@@ -33,9 +42,8 @@ constexpr rlim_t reserved_address_bytes = rlim_t{6} << 30;
 
 result<void> check(bool succeeded, const char* what) {
   if (succeeded) return {};
-  return error{errc::unsupported,
-               std::string("no sandbox for the job: ") + what + ": " + std::strerror(errno),
-               "no_sandbox"};
+  const std::string cause = std::strerror(errno);
+  return error{errc::unsupported, std::string(what) + " failed: " + cause, "no_sandbox"};
 }
 
 result<void> limit_resources(std::size_t memory_bytes) {
@@ -61,51 +69,114 @@ result<void> limit_resources(std::size_t memory_bytes) {
   return check(::prctl(PR_SET_PDEATHSIG, SIGKILL) == 0, "prctl");
 }
 
-/// Where iconv loads GB18030 and other encodings from.
-std::filesystem::path encodings_directory() {
-  Dl_info libc{};
-  if (::dladdr(::gnu_get_libc_version(), &libc) == 0) return {};
-  return std::filesystem::path(libc.dli_fname).parent_path() / "gconv";
+result<void> connect_through_dialer(const sandbox_limits& limits) {
+  sockaddr_in gateway{.sin_family = AF_INET, .sin_port = htons(limits.port)};
+  if (::inet_pton(AF_INET, limits.host.c_str(), &gateway.sin_addr) != 1)
+    return make_error(errc::bad_config,
+                      "the gateway is " + limits.host + ", expected an IPv4 address");
+  auto channel = start_dialer(gateway);
+  TALLYMESH_CHECK(check(!!channel, "starting the dialer"));
+  http::set_socket_source([raw = channel.release()] { return dial(raw); });
+  return {};
 }
 
-/// The headers of Debian 12 end with version 2 of Landlock. The other numbers are from
+/// Where the time zones are, and where iconv loads GB18030 and other encodings from. One that
+/// does not exist stays forbidden.
+std::vector<std::filesystem::path> readable_directories() {
+  std::vector<std::filesystem::path> all{"/usr/share/zoneinfo"};
+  if (Dl_info libc{}; ::dladdr(::gnu_get_libc_version(), &libc) != 0)
+    all.push_back(std::filesystem::path(libc.dli_fname).parent_path() / "gconv");
+  for (const auto* variable : {"TZDIR", "GCONV_PATH"})
+    if (const auto* directory = std::getenv(variable); directory && *directory == '/')
+      all.emplace_back(directory);
+  std::erase_if(all, [](const auto& path) {
+    std::error_code missing;
+    return !is_directory(path, missing);
+  });
+  return all;
+}
+
+/// The headers of Debian 12 end with version 2 of Landlock. The number for `truncate` is from
 /// https://docs.kernel.org/userspace-api/landlock.html.
-result<void> limit_files_and_ports(std::uint16_t port) {
-  constexpr std::uint64_t truncate = 1 << 14, bind_tcp = 1, connect_tcp = 2;
-  constexpr int port_rule = 2;
-  const auto version =
-      ::syscall(SYS_landlock_create_ruleset, nullptr, 0, LANDLOCK_CREATE_RULESET_VERSION);
-  TALLYMESH_CHECK(check(version >= 1, "Landlock"));
-  const std::uint64_t known_truncate = version >= 3 ? truncate : 0;
-  const struct {
-    std::uint64_t files, ports;
-  } handled{(LANDLOCK_ACCESS_FS_REFER - 1) | known_truncate,
-            version >= 4 ? bind_tcp | connect_tcp : 0};
+result<void> limit_files_by_landlock(long version) {
+  const std::uint64_t truncate = version >= 3 ? 1 << 14 : 0;
+  const std::uint64_t handled = (LANDLOCK_ACCESS_FS_REFER - 1) | truncate;
   const file_descriptor rules(
       static_cast<int>(::syscall(SYS_landlock_create_ruleset, &handled, sizeof handled, 0)));
   TALLYMESH_CHECK(check(!!rules, "Landlock"));
-
-  const std::pair<std::filesystem::path, std::uint64_t> directories[] = {
-      {".", LANDLOCK_ACCESS_FS_READ_FILE | LANDLOCK_ACCESS_FS_WRITE_FILE | known_truncate
-                | LANDLOCK_ACCESS_FS_MAKE_REG | LANDLOCK_ACCESS_FS_REMOVE_FILE},
-      {"/usr/share/zoneinfo", LANDLOCK_ACCESS_FS_READ_FILE},
-      {encodings_directory(), LANDLOCK_ACCESS_FS_READ_FILE}};
-  for (const auto& [path, rights] : directories) {
+  const auto allow = [&](const std::filesystem::path& path, std::uint64_t rights) {
     const file_descriptor directory(::open(path.c_str(), O_PATH | O_DIRECTORY));
-    if (!directory) continue; // it stays forbidden
     const landlock_path_beneath_attr rule{rights, directory.get()};
-    TALLYMESH_CHECK(check(
+    return check(
         ::syscall(SYS_landlock_add_rule, rules.get(), LANDLOCK_RULE_PATH_BENEATH, &rule, 0)
             == 0,
-        "Landlock"));
-  }
-  const std::uint64_t to_gateway[] = {connect_tcp, port};
-  if (handled.ports != 0) {
-    TALLYMESH_CHECK(
-        check(::syscall(SYS_landlock_add_rule, rules.get(), port_rule, to_gateway, 0) == 0,
-              "Landlock"));
-  }
+        "Landlock");
+  };
+  TALLYMESH_CHECK(allow(".", LANDLOCK_ACCESS_FS_READ_FILE | LANDLOCK_ACCESS_FS_WRITE_FILE
+                                 | truncate | LANDLOCK_ACCESS_FS_MAKE_REG
+                                 | LANDLOCK_ACCESS_FS_REMOVE_FILE));
+  for (const auto& path : readable_directories())
+    TALLYMESH_CHECK(allow(path, LANDLOCK_ACCESS_FS_READ_FILE));
   return check(::syscall(SYS_landlock_restrict_self, rules.get(), 0) == 0, "Landlock");
+}
+
+/// The process keeps its user and group, and may change its own view of the mounts.
+result<void> enter_namespaces() {
+  const auto same = [](auto id) {
+    return std::to_string(id) + " " + std::to_string(id) + " 1";
+  };
+  const std::pair<const char*, std::string> settings[] = {
+      {"/proc/self/setgroups", "deny"},
+      {"/proc/self/uid_map", same(::geteuid())},
+      {"/proc/self/gid_map", same(::getegid())}};
+  TALLYMESH_CHECK(
+      check(::unshare(CLONE_NEWUSER | CLONE_NEWNS) == 0, "creating a user namespace"));
+  for (const auto& [file, text] : settings)
+    TALLYMESH_CHECK(check(!!(std::ofstream(file) << text << std::flush), file));
+  return check(::mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) == 0, "mount");
+}
+
+/// Makes `source` appear at `target`.
+result<void> bind_directory(const std::filesystem::path& source,
+                            const std::filesystem::path& target, unsigned long flags) {
+  std::error_code ignored; // mount reports it
+  create_directories(target, ignored);
+  struct statvfs before {};
+  const auto what = "mounting " + target.string();
+  TALLYMESH_CHECK(check(::mount(source.c_str(), target.c_str(), nullptr, MS_BIND, nullptr) == 0
+                            && ::statvfs(target.c_str(), &before) == 0,
+                        what.c_str()));
+  // A user namespace cannot lift a restriction of the host.
+  flags |= MS_BIND | MS_REMOUNT | MS_NOSUID | MS_NODEV;
+  if ((before.f_flag & ST_NOEXEC) != 0) flags |= MS_NOEXEC;
+  if ((before.f_flag & ST_RDONLY) != 0) flags |= MS_RDONLY;
+  return check(::mount(nullptr, target.c_str(), nullptr, flags, nullptr) == 0, what.c_str());
+}
+
+/// For kernels without Landlock: a new root that has only the directories of the job.
+result<void> limit_files_by_mounts() {
+  // The C library may know a directory by its real path, or by a symbolic link.
+  std::map<std::filesystem::path, std::filesystem::path> sources;
+  for (const auto& path : readable_directories()) {
+    const auto real = canonical(path);
+    sources[path] = sources[real] = "/host" / real.relative_path();
+  }
+  TALLYMESH_CHECK(enter_namespaces());
+  // The new root needs a place for a moment, and /proc is known to exist.
+  TALLYMESH_CHECK(check(::mount("job", "/proc", "tmpfs", MS_NOSUID | MS_NODEV, "size=64k") == 0
+                            && ::mkdir("/proc/host", 0700) == 0,
+                        "mounting a tmpfs"));
+  TALLYMESH_CHECK(check(::syscall(SYS_pivot_root, "/proc", "/proc/host") == 0, "pivot_root"));
+  TALLYMESH_CHECK(bind_directory(".", "/job", MS_NOEXEC));
+  for (const auto& [target, source] : sources)
+    TALLYMESH_CHECK(bind_directory(source, target, MS_RDONLY));
+  constexpr auto read_only = MS_BIND | MS_REMOUNT | MS_RDONLY | MS_NOSUID | MS_NODEV;
+  TALLYMESH_CHECK(check(::chdir("/job") == 0 && ::umount2("/host", MNT_DETACH) == 0
+                            && ::mount(nullptr, "/", nullptr, read_only, nullptr) == 0,
+                        "leaving the root of the host"));
+  __user_cap_header_struct header{_LINUX_CAPABILITY_VERSION_3, 0};
+  const __user_cap_data_struct none[_LINUX_CAPABILITY_U32S_3]{};
+  return check(::syscall(SYS_capset, &header, none) == 0, "capset");
 }
 
 struct allowed_call {
@@ -113,7 +184,9 @@ struct allowed_call {
   std::vector<scmp_arg_cmp> conditions{};
 };
 
-/// What Landlock does not cover must not be here: signals, UNIX sockets, chmod, truncate.
+/// What Landlock or the namespaces do not cover must not be here: signals, new sockets,
+/// connect, mounts, chmod, truncate. libseccomp leaves out the names that a processor does not
+/// have.
 std::vector<allowed_call> allowed_calls() {
   // clang-format off
   std::vector<allowed_call> all{
@@ -127,7 +200,7 @@ std::vector<allowed_call> allowed_calls() {
       {"getpid"}, {"gettid"}, {"getuid"}, {"geteuid"}, {"exit"}, {"exit_group"},
       {"poll"}, {"ppoll"}, {"epoll_create1"}, {"epoll_ctl"}, {"epoll_wait"}, {"epoll_pwait"},
       {"eventfd2"}, {"timerfd_create"}, {"timerfd_settime"},
-      {"connect"}, {"getsockopt"}, {"getsockname"}, {"getpeername"}, {"recvfrom"}, {"recvmsg"},
+      {"getsockopt"}, {"getsockname"}, {"getpeername"}, {"recvfrom"}, {"recvmsg"},
       {"shutdown"}};
   // clang-format on
   const auto bits = [](unsigned argument, scmp_datum_t mask, scmp_datum_t value) {
@@ -142,13 +215,11 @@ std::vector<allowed_call> allowed_calls() {
     all.push_back({"openat", {flags}});
   for (const int command : {F_GETFD, F_SETFD, F_GETFL, F_SETFL})
     all.push_back({"fcntl", {is(1, command)}});
-  for (const int protocol : {IPPROTO_IP, IPPROTO_TCP})
-    all.push_back({"socket", {is(0, AF_INET), bits(1, 0xf, SOCK_STREAM), is(2, protocol)}});
   // RLIMIT_DATA counts neither shared memory nor stacks.
   all.push_back({"mmap", {bits(3, MAP_TYPE | MAP_GROWSDOWN, MAP_PRIVATE)}});
   all.push_back({"mmap", {bits(3, MAP_ANONYMOUS, 0)}});
   constexpr auto thread = CLONE_THREAD | CLONE_FILES;
-  // TCP Fast Open would connect without Landlock's check.
+  // TCP Fast Open would connect a socket to another address.
   all.insert(all.end(), {{"sendto", {bits(3, MSG_FASTOPEN, 0)}},
                          {"sendmsg", {bits(2, MSG_FASTOPEN, 0)}},
                          {"setsockopt", {is(1, IPPROTO_TCP), is(2, TCP_NODELAY)}},
@@ -178,8 +249,11 @@ result<void> limit_system_calls() {
 
 result<void> enter_sandbox(const sandbox_limits& limits) {
   TALLYMESH_CHECK(limit_resources(limits.memory_bytes));
+  TALLYMESH_CHECK(connect_through_dialer(limits));
   TALLYMESH_CHECK(check(::prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0, "prctl"));
-  TALLYMESH_CHECK(limit_files_and_ports(limits.port));
+  const auto landlock =
+      ::syscall(SYS_landlock_create_ruleset, nullptr, 0, LANDLOCK_CREATE_RULESET_VERSION);
+  TALLYMESH_CHECK(landlock >= 1 ? limit_files_by_landlock(landlock) : limit_files_by_mounts());
   return limit_system_calls();
 }
 

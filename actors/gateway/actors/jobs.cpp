@@ -3,6 +3,7 @@
 // connections from other clients.
 #include "actors/gateway/actors/io_actor.hpp"
 #include "actors/gateway/actors/messages.hpp"
+#include "actors/runtime/log.hpp"
 
 namespace tallymesh::gateway {
 
@@ -16,6 +17,7 @@ struct jobs_state {
   assembly_ptr parts;
   std::optional<job_runner> runner;
   std::optional<http_front> front; ///< listens from the first job on
+  std::string no_sandbox{};        ///< why jobs are off, and what to do
   bool is_ticking = false;
 
   void after_events() const {}
@@ -24,6 +26,7 @@ value_map describe(const jobs_state& state) {
   value_map out;
   put(out, "jobs", value(static_cast<std::int64_t>(state.runner->size())));
   put(out, "running", value(static_cast<std::int64_t>(state.runner->running())));
+  if (!state.no_sandbox.empty()) put(out, "no_sandbox", value(state.no_sandbox));
   return out;
 }
 using jobs_actor = io_actor<jobs_state>;
@@ -45,6 +48,11 @@ caf::behavior jobs_behavior(jobs_actor* self, assembly_ptr parts) {
   state.parts = parts;
   node::prepare(self);
   state.runner.emplace(parts->settings.jobs, [&state] { return url_of(*state.front); });
+  if (const auto possible = check_jobs_possible(parts->settings.jobs.program);
+      !possible && possible.error().name() == "no_sandbox") {
+    state.no_sandbox = possible.error().context;
+    spdlog::warn("jobs: {}", state.no_sandbox);
+  }
   auto hooks = front_hooks_of(*parts);
   hooks.screen = [&state](const request& head) {
     return state.parts->dispatcher.screen_job(

@@ -2,6 +2,7 @@
 
 #include "actors/runtime/log.hpp"
 #include "messages/base/bytes.hpp"
+#include "messages/text/json_fields.hpp"
 #include "messages/text/json_out.hpp"
 
 #include <algorithm>
@@ -50,18 +51,40 @@ void remove_or_log(const fs::path& directory) {
     spdlog::error("jobs: cannot remove {}: {}", directory.string(), failure.message());
 }
 
+/// Why a job cannot enter its sandbox; empty if it can. Without Landlock, this depends on many
+/// settings of the system, so a job tries it once.
+std::string sandbox_failure(const fs::path& program) {
+  if (::syscall(SYS_landlock_create_ruleset, nullptr, 0, LANDLOCK_CREATE_RULESET_VERSION) >= 1
+      && ::prctl(PR_GET_SECCOMP) >= 0)
+    return {};
+  static const auto failure = [&]() -> std::string {
+    const auto ended = child_process({program.string(), "job", "check", program.parent_path(),
+                                      "--url", "http://127.0.0.1"},
+                                     {}, {20s, max_error_bytes})
+                           .wait_for_end();
+    const auto line = text::parse_json(ended.output);
+    const auto* refusal = line ? text::member(*line, "error") : nullptr;
+    // After any other failure, each job finds out by itself. None runs without a sandbox.
+    if (refusal == nullptr || text::text_at(*refusal, "code") != "no_sandbox") return {};
+    return text::text_at(*refusal, "detail");
+  }();
+  return failure;
+}
+
 } // namespace
 
 result<void> check_jobs_possible(const fs::path& program) {
-  if (::syscall(SYS_landlock_create_ruleset, nullptr, 0, LANDLOCK_CREATE_RULESET_VERSION) < 1
-      || ::prctl(PR_GET_SECCOMP) < 0)
-    return error{errc::unavailable,
-                 "jobs are off, because nothing would keep them from the node's keys; they "
-                 "need Linux 5.13 or later, with Landlock and seccomp enabled",
-                 "no_sandbox"};
   if (::access(program.c_str(), X_OK) != 0)
     return error{errc::unavailable, "jobs are off; install `tally-job` beside `tallyd`",
                  "no_tally"};
+  if (const auto failure = sandbox_failure(program); !failure.empty())
+    return error{errc::unavailable,
+                 "jobs are off, because nothing would keep them from the node's keys ("
+                     + failure
+                     + "). They need seccomp, and Landlock or user namespaces: run `sysctl "
+                       "user.max_user_namespaces=1000`, or allow these in the container or "
+                       "service; then restart the node",
+                 "no_sandbox"};
   return {};
 }
 

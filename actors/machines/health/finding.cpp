@@ -168,6 +168,7 @@ constexpr wording wordings[] = {
      "differs from the others in table {table}, first in record {key} ({digests})",
      "its data was modified outside of Tallymesh; stop it, move its data directory away and "
      "start it again"},
+    {"no_sandbox", "its console cannot compare files or run queries: {reason}"},
     {"not_compared", "{reason}"},
 };
 

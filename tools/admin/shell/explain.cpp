@@ -93,6 +93,20 @@ std::vector<node_facts> gather(shell_session& session) {
   return out;
 }
 
+void note_missing_sandboxes(shell_session& session, const std::vector<node_facts>& facts,
+                            diagnosis& out) {
+  std::vector<node_index> nodes;
+  for (std::size_t i = 0; i < facts.size(); ++i)
+    if (facts[i].reachable) nodes.push_back(session.everyone[i]);
+  const auto states =
+      session.client.ask_all(nodes, topic::state, to_map(actor_arguments{"jobs"}), patience);
+  for (std::size_t i = 0; i < nodes.size(); ++i)
+    if (const auto reason = states[i] ? text_at(to_json(value(*states[i])), "no_sandbox") : "";
+        !reason.empty())
+      out.findings.push_back(make_finding(weight::note, session.name_of(nodes[i]), "no_sandbox",
+                                          {{"reason", reason}}));
+}
+
 // --- comparing tables
 
 struct comparison_of_tables {
@@ -378,6 +392,7 @@ bool explain_why(shell_session& session, const words& args) {
   for (const auto& each : compared.unfinished)
     found.findings.push_back(
         make_finding(weight::note, "", "not_compared", {{"reason", each}}));
+  note_missing_sandboxes(session, facts, found);
   session.has_found_problems |= !found.healthy;
   if (session.json)
     print_json(as_json(found));
