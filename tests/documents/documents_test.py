@@ -75,7 +75,7 @@ def run(commands, files, bin_directory):
         scratch = pathlib.Path(scratch)
         (scratch / "build/release").mkdir(parents=True)
         (scratch / "build/release/bin").symlink_to(bin_directory)
-        for folder in "configs", "contracts":
+        for folder in "configs", "contracts", "tools":
             (scratch / folder).symlink_to(SOURCE / folder)
         for name, content in files.items():
             (scratch / name).write_text(content, encoding="utf-8")
@@ -84,8 +84,8 @@ def run(commands, files, bin_directory):
             script += [f"cp {scratch}/{name} ." for name in files if name in command.text.split()]
             script += [f"{{ {command.text}\n}} &> {scratch}/{number}.out", f"echo $? > {scratch}/{number}.code", WAIT_FOR_NODES]
         try:
-            subprocess.run(["bash", "-c", "\n".join(script)], cwd=scratch, env={"PATH": "/usr/bin:/bin", "LC_ALL": "C.UTF-8"},
-                           stdin=subprocess.DEVNULL, timeout=DEADLINE_S)
+            subprocess.run(["bash", "-c", "\n".join(script)], cwd=scratch, stdin=subprocess.DEVNULL, timeout=DEADLINE_S,
+                           env={"PATH": "/usr/bin:/bin", "LC_ALL": "C.UTF-8", "PYTHONDONTWRITEBYTECODE": "1"})
         finally:
             for genesis in scratch.glob("**/mesh/genesis.toml"):
                 subprocess.run([bin_directory / "tally", "down", genesis.parent, "--force"], capture_output=True)

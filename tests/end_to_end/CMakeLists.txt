@@ -205,6 +205,20 @@ foreach(name audit responses sets)
   set_tests_properties(end_to_end_${name} PROPERTIES LABELS end_to_end TIMEOUT 240)
 endforeach()
 
+# The libraries in Java and Python: ../clients/libraries.
+set(libraries ${CMAKE_SOURCE_DIR}/tests/clients/libraries)
+set(java_classes ${CMAKE_CURRENT_BINARY_DIR}/java)
+set(jars /usr/share/java/bcprov.jar:/usr/share/java/gson.jar:/usr/share/java/httpclient.jar)
+file(GLOB java_sources ${CMAKE_SOURCE_DIR}/tools/client/java/src/main/java/tallymesh/*.java ${libraries}/*.java)
+add_test(NAME end_to_end_client_javac COMMAND javac --release 8 -Xlint:all,-options,-path -Werror -cp ${jars} -d ${java_classes} ${java_sources})
+set_tests_properties(end_to_end_client_javac PROPERTIES LABELS end_to_end FIXTURES_SETUP java_classes)
+add_test(NAME end_to_end_client_vectors COMMAND ${libraries}/libraries_test.py ${java_classes}:${jars})
+long_test_size(client_kills 2 24)
+add_test(NAME end_to_end_client_kills COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/client_kills
+  $<TARGET_FILE_DIR:tallyd> ${libraries}/shop.lua ${java_classes}:${jars} ${client_kills})
+set_tests_properties(end_to_end_client_vectors end_to_end_client_kills PROPERTIES LABELS end_to_end TIMEOUT ${long_timeout_s}
+  FIXTURES_REQUIRED java_classes)
+
 # What others generate from the OpenAPI document: ../clients, with tools from the npm registry.
 set(clients ${CMAKE_CURRENT_SOURCE_DIR}/../clients)
 set(modules ${CMAKE_CURRENT_BINARY_DIR}/clients)

@@ -4,6 +4,7 @@
 //   FAIL_OVER_KILLS=100 FAIL_OVER_COUNTS=20000 build/release/bin/end_to_end_fail_over
 #include "tests/end_to_end/made_mesh.hpp"
 
+#include "tools/client/request_signer.hpp"
 #include "tools/common/mesh.hpp"
 #include "tools/common/processes.hpp"
 
@@ -152,4 +153,66 @@ BOOST_AUTO_TEST_CASE(operations_count_once_while_a_client_changes_between_two_no
   BOOST_TEST_MESSAGE(counted << " operations, " << kills << " kills, " << changes
                              << " changes between the nodes");
   BOOST_TEST(changes > 0u);
+}
+
+// The client in C++ of the script client_kills, which describes it. It is here to save a
+// program.
+BOOST_AUTO_TEST_CASE(worker, *boost::unit_test::disabled()) {
+  const auto& suite = boost::unit_test::framework::master_test_suite();
+  const std::vector<std::string> arguments(suite.argv + 1, suite.argv + suite.argc);
+  std::vector<client::http_target> gateways;
+  for (const auto& each : std::span(arguments).subspan(2)) {
+    gateways.push_back(client::http_target::from_url(each.substr(0, each.find('='))).value());
+    gateways.back().token = each.substr(each.find('=') + 1);
+  }
+  gateways.front().signer =
+      std::make_shared<client::request_signer>(signing_key::load(arguments[0]).value());
+  const auto say = [](const char* what, std::int64_t number) {
+    std::printf("%s %s\n", what, std::to_string(number).c_str());
+    std::fflush(stdout);
+  };
+  std::atomic<std::int64_t> written{0};
+  std::atomic<std::uint64_t> height{0};
+  std::atomic<bool> done{false};
+  const std::jthread listing([&] {
+    client::connection mesh(gateways, {.retry_for = 120s});
+    while (!done) {
+      const auto at_least = written.load();
+      mesh.read_after(height);
+      std::int64_t listed = 0;
+      const auto check = [&](const client::row& row) {
+        TALLYMESH_INVARIANT(row.text("number") == std::to_string(++listed));
+        std::this_thread::sleep_for(2ms); // limits the load
+        return true;
+      };
+      // This library reports a list that has moved to another node, instead of continuing it.
+      const auto node = mesh.target().url();
+      const auto ended = mesh.each_row("shop.entries", {{"client", "cpp"}}, check, 2);
+      TALLYMESH_INVARIANT(ended ? listed >= at_least : mesh.target().url() != node);
+      if (ended) say("listed", listed);
+    }
+  });
+  const std::jthread following([&] {
+    const auto note = [&](const client::event& change) {
+      if (change.kind != "change") return true;
+      const auto& row = change.data.json.at("after");
+      if (row.at("client") != "cpp") return true;
+      say("event", text::number_at(row, "count"));
+      return !row.at("done").as_bool();
+    };
+    client::connection(gateways, {.retry_for = 120s})
+        .follow({.table = "shop.counts", .after = "0-0"}, note)
+        .value();
+  });
+  for (client::connection mesh(gateways, {.retry_for = 120s}); !done;) {
+    const bool is_last = std::filesystem::exists(arguments[1]);
+    const auto receipt =
+        mesh.submit({"shop", "count", {{"client", "cpp"}, {"done", is_last}}}).value();
+    height = receipt.height;
+    ++written;
+    done = is_last;
+    const auto row = mesh.find_row("shop.counts", {"cpp"}).value();
+    TALLYMESH_INVARIANT(receipt.ok && row && row->text("count") == std::to_string(written));
+    say("wrote", written);
+  }
 }

@@ -59,7 +59,9 @@ tallymesh_test(unit_sync LABEL unit SANITIZE LINK tallymesh_sync_machines
 tallymesh_test(unit_gateway_xml LABEL unit SANITIZE SOURCES gateway/gateway_xml.cpp LINK tallymesh_xml)
 target_compile_definitions(unit_gateway_xml PRIVATE TALLYMESH_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
 
-tallymesh_test(unit_client LABEL unit SANITIZE LINK tallymesh_client SOURCES client/connection_test.cpp client/loader_test.cpp)
+tallymesh_test(unit_client LABEL unit SANITIZE LINK tallymesh_client tallymesh_json
+  SOURCES client/connection_test.cpp client/loader_test.cpp client/vectors_test.cpp)
+target_compile_definitions(unit_client PRIVATE CLIENTS_DIRECTORY="${CMAKE_SOURCE_DIR}/tests/clients")
 
 tallymesh_test(unit_tally LABEL unit LINK tallymesh_tally tallymesh_source_options tallymesh_database PkgConfig::libzip PkgConfig::sqlite3 ZLIB::ZLIB
   SOURCES tally/cli_inbox.cpp tally/cli_certificate.cpp tally/cli_consistency.cpp tally/cli_rows.cpp tally/cli_files.cpp tally/cli_mapping.cpp tally/cli_xlsx.cpp tally/cli_query.cpp tally/cli_notations.cpp tally/cli_contract_draft.cpp tally/cli_client.cpp tally/cli_contract.cpp tally/reconcile_test.cpp contracts/contract_source_map_test.cpp)

@@ -7,3 +7,9 @@ install(FILES ${CMAKE_SOURCE_DIR}/tools/lab/bench/scaling.svg ${CMAKE_SOURCE_DIR
 install(CODE "set(source_directory [[${CMAKE_SOURCE_DIR}]])
   set(work_directory [[${CMAKE_CURRENT_BINARY_DIR}/documents]])
   include([[${CMAKE_CURRENT_LIST_DIR}/install_markdown.cmake]])")
+# The sources of the client libraries, which the tutorial uses.
+install(FILES ${CMAKE_SOURCE_DIR}/tools/client/java/pom.xml DESTINATION share/doc/tallymesh/tools/client/java)
+install(DIRECTORY ${CMAKE_SOURCE_DIR}/tools/client/java/src DESTINATION share/doc/tallymesh/tools/client/java)
+install(FILES ${CMAKE_SOURCE_DIR}/tools/client/python/pyproject.toml DESTINATION share/doc/tallymesh/tools/client/python)
+install(DIRECTORY ${CMAKE_SOURCE_DIR}/tools/client/python/tallymesh DESTINATION share/doc/tallymesh/tools/client/python
+  PATTERN __pycache__ EXCLUDE)

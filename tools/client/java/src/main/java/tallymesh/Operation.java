@@ -1,0 +1,113 @@
+package tallymesh;
+
+import java.security.SecureRandom;
+import java.util.*;
+import java.util.concurrent.atomic.AtomicInteger;
+import org.bouncycastle.util.encoders.Hex;
+
+/**
+ * A change. However often it is submitted within 35 days, it is executed once, because it keeps its id. Immutable.
+ * A table is named "contract.table".
+ */
+public final class Operation {
+  private static final SecureRandom RANDOM = new SecureRandom();
+
+  final String contract, action;
+  final Map<String, Object> arguments;
+  final AtomicInteger deliveries = new AtomicInteger(); // requests that a gateway may have taken
+  private final String id, chosenId;
+
+  private Operation(String contract, String action, Map<String, ?> arguments, String chosenId) {
+    this.contract = Objects.requireNonNull(contract);
+    this.action = Objects.requireNonNull(action);
+    this.arguments = Json.map(copy(arguments)); // each attempt must send the same
+    this.chosenId = chosenId;
+    byte[] random = new byte[10];
+    RANDOM.nextBytes(random);
+    this.id = chosenId != null ? chosenId : String.format("%012x", System.currentTimeMillis()) + Hex.toHexString(random);
+  }
+
+  private static Object copy(Object value) {
+    if (value instanceof Map) {
+      Map<String, Object> members = new LinkedHashMap<>();
+      Json.map(value).forEach((name, each) -> members.put(name, copy(each)));
+      return members;
+    }
+    if (!(value instanceof Collection)) return value instanceof byte[] ? ((byte[]) value).clone() : value;
+    List<Object> elements = new ArrayList<>();
+    for (Object each : (Collection<?>) value) elements.add(copy(each));
+    return elements;
+  }
+
+  private static Operation on(String table, String action, Object... namesAndValues) {
+    int dot = table.indexOf('.');
+    if (dot < 1) throw new InvalidValueException("unknown_table", "the table '" + table + "' is invalid, expected CONTRACT.TABLE");
+    Map<String, Object> arguments = new LinkedHashMap<>(Row.of(namesAndValues));
+    arguments.put("table", table.substring(dot + 1));
+    return new Operation(table.substring(0, dot), action, arguments, null);
+  }
+
+  /** Inserts a row, or changes the given fields. Null removes a value. */
+  public static Operation store(String table, Map<String, ?> row) { return on(table, "store", "row", row); }
+
+  public static Operation delete(String table, Object... key) { return on(table, "delete", "key", Arrays.asList(key)); }
+
+  public static Operation call(String contract, String action, Map<String, ?> arguments) { return new Operation(contract, action, arguments, null); }
+
+  /** Up to 1,000 rows with the same fields. */
+  public static Operation storeRows(String table, List<? extends Map<String, ?>> rows) {
+    Set<String> fields = rows.isEmpty() ? Collections.emptySet() : new TreeSet<>(rows.get(0).keySet());
+    List<Object> values = new ArrayList<>();
+    for (Map<String, ?> row : rows) {
+      if (!row.keySet().equals(fields)) throw new InvalidValueException("malformed_arguments", "all rows of a set must have the same fields");
+      values.add(new TreeMap<>(row).values());
+    }
+    return on(table, "store", "fields", fields, "rows", values);
+  }
+
+  /** Up to 1,000 keys. Each is one value, or a list. */
+  public static Operation deleteRows(String table, List<?> keys) { return on(table, "delete", "keys", keys); }
+
+  /** Up to 1,000 steps that take effect together or not at all. Their own ids are not used. */
+  public static Operation transaction(List<Operation> steps) {
+    List<Object> listed = new ArrayList<>();
+    for (Operation step : steps) listed.add(Arrays.asList(step.contract, step.action, step.arguments));
+    return new Operation("", "transaction", Row.of("steps", listed), null);
+  }
+
+  public static Operation transaction(Operation... steps) { return transaction(Arrays.asList(steps)); }
+
+  private Operation with(String name, Object value) {
+    if (!action.equals("store") && !action.equals("delete")) throw new InvalidValueException("malformed_arguments", name + " is only for a store or delete");
+    Map<String, Object> more = new LinkedHashMap<>(arguments);
+    more.put(name, Objects.requireNonNull(value));
+    return new Operation(contract, action, more, chosenId);
+  }
+
+  /** A new operation with the condition "absent", "present" or "new". */
+  public Operation expecting(String state) { return with("expect", state); }
+
+  /** A new operation that needs these old values. */
+  public Operation expecting(Map<String, ?> oldValues) { return with("expect", oldValues); }
+
+  /** A new set with a condition or null for each row. */
+  public Operation expecting(List<?> conditions) { return with("expect", conditions); }
+
+  /** A new store that also adds to these numbers. */
+  public Operation adding(Map<String, ?> numbers) { return with("add", numbers); }
+
+  /** A new set. If it is not atomic, refused rows do not stop the others. */
+  public Operation atomic(boolean isAtomic) { return with("atomic", isAtomic); }
+
+  /** To repeat an operation, for example after a restart. The id is a UUID, or 32 hexadecimal characters. */
+  public Operation withId(String given) { return new Operation(contract, action, arguments, checkedId(given)); }
+
+  static String checkedId(String given) {
+    if (given.matches("[0-9a-fA-F]{32}") || Type.UUID_TEXT.matcher(given).matches()) return given.replace("-", "").toLowerCase(Locale.ROOT);
+    throw new InvalidValueException("malformed", "an id must be a UUID, or 32 hexadecimal characters");
+  }
+
+  public String id() { return id; }
+
+  @Override public String toString() { return "Operation " + id + " " + contract + "." + action; }
+}

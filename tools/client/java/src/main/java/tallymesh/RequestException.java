@@ -1,0 +1,15 @@
+package tallymesh;
+
+/** The node has not accepted the request. Nothing was executed. */
+public final class RequestException extends TallymeshException {
+  private static final long serialVersionUID = 1;
+  private final int status;
+
+  RequestException(String code, String message, int status) {
+    super(code, message, null);
+    this.status = status;
+  }
+
+  /** Of HTTP. */
+  public int status() { return status; }
+}

@@ -1,0 +1,15 @@
+package tallymesh;
+
+/** What a call can throw. The subclass says whether an operation has taken effect. */
+public abstract class TallymeshException extends RuntimeException {
+  private static final long serialVersionUID = 1;
+  private final String code;
+
+  TallymeshException(String code, String message, Throwable cause) {
+    super(message, cause);
+    this.code = code;
+  }
+
+  /** For programs, such as "unknown_field". */
+  public String code() { return code; }
+}

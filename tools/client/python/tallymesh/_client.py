@@ -1,0 +1,385 @@
+"""Retries, fail-over, lists and events."""
+from __future__ import annotations
+
+import os
+import random
+import re
+import threading
+import time
+from dataclasses import dataclass
+from typing import Any, Callable, Iterator, Literal, Mapping, Sequence, TypeVar
+from urllib.parse import quote, urlencode
+from uuid import UUID
+
+from ._errors import (ConflictError, Error, InvalidValueError, OutcomeUnknownError, RefusedError, RequestError,
+                      UnavailableError, bad_response)
+from ._http import Endpoint, Exchange, Gateway, member, parse_json, talking_to
+from ._operation import Operation, Receipt, Request, Schema, Table, checked_id, load_key
+from ._values import canonical, native, text_of, type_of
+
+T = TypeVar("T")
+_VALID_FOR_MS = 3_600_000
+_MAX_SCHEMA_AGE_S = 60
+_MAX_SILENCE_S = 30  # a stream sends something every 15 s
+
+
+def _escaped(text: str) -> str:
+    return quote(text, safe="") if text.strip(".") else text.replace(".", "%2E")  # proxies resolve "." and ".."
+
+
+def _row(table: Table, fields: Any, form: Any) -> dict[str, Any]:
+    """A value that had another type in an earlier version of the contract stays a text."""
+    return {name: each if form and (form.get("mixed") or name in form["changed"] or name not in table.fields)
+            else native(type_of(table.fields, name, table.name), each, f"{table.name}.{name}") for name, each in fields.items()}
+
+
+class Client:
+    """Reads and writes as one account. Threads can share a client.
+
+    The first gateway must be that of the account's own node. Reads go to the next gateway if one fails. So do
+    operations, if `key_file` has the account's key. `timeout` limits each request, and `retry_for` says how long
+    to begin new rounds of the gateways, both in seconds. `ca_file` replaces the certificates of the system.
+    """
+
+    def __init__(self, *gateways: Gateway, key_file: str | os.PathLike[str] | None = None,
+                 ca_file: str | os.PathLike[str] | None = None, timeout: float = 10, retry_for: float = 30,
+                 consistency: Literal["local", "bounded", "latest"] = "bounded") -> None:
+        if not gateways or timeout <= 0:
+            raise InvalidValueError("bad_config", "a client needs a gateway, and a timeout above 0")
+        self._endpoints = [Endpoint(gateway, ca_file, timeout) for gateway in gateways]
+        self._current = self._endpoints[0]
+        self._key = None if key_file is None else load_key(key_file)
+        self._retry_for, self._consistency = retry_for, consistency
+        self._wait_ms = min(max(int(timeout * 800), 1), 300_000)  # so the node answers before the timeout
+        self._lock = threading.Lock()
+        self._min_height = 0
+        self._schema: Schema | None = None
+        self._session: Any = None
+
+    def __enter__(self) -> Client:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Closes the idle connections. Close each stream of events by itself."""
+        for endpoint in self._endpoints:
+            endpoint.close()
+
+    @property
+    def min_height(self) -> int:
+        """Reads wait until their node has this block: that of the newest receipt."""
+        return self._min_height
+
+    def read_after(self, height: int) -> None:
+        """Also read the writes up to this height, such as those of another client."""
+        with self._lock:
+            self._min_height = max(self._min_height, height)
+
+    def submit(self, operation: Operation) -> Receipt:
+        """Waits until the operation is final. Raises RefusedError if it was refused, and OutcomeUnknownError if
+        there is no receipt but may be one. After any other Error, it was not executed.
+
+        A set that is not atomic returns its receipt also if some rows were refused: check `refused_rows`.
+        """
+        deadline = time.monotonic() + self._retry_for
+        try:
+            try:
+                receipt = self._submit(operation, deadline)
+            except RequestError as failure:
+                if failure.code != "unsigned_operation" or self._key is None:
+                    raise
+                self._schema = self._session = None  # the signature covers the types, which may have changed
+                receipt = self._submit(operation, deadline)
+        except Error as failure:
+            if operation._deliveries:
+                raise OutcomeUnknownError(operation.id, failure) from failure
+            raise
+        self.read_after(receipt.height)
+        if receipt.ok or receipt.result == "rows_refused":
+            return receipt
+        raise (ConflictError if receipt.result == "conflict" else RefusedError)(receipt)
+
+    def _submit(self, operation: Operation, deadline: float) -> Receipt:
+        def prepare(endpoint: Endpoint) -> Request:
+            request = self._with_schema(endpoint, lambda schema: Request(operation, schema))
+            if self._key is not None and not request.has_secrets:
+                session = self._session or endpoint.request("/v1/session")
+                request.sign(self._key, session, time.time_ns() // 10**6 + _VALID_FOR_MS)
+                self._session = session
+            return request
+
+        def check_home(endpoint: Endpoint) -> None:
+            session = endpoint.request("/v1/session")
+            if session["node"] != session["home"]:
+                raise InvalidValueError("bad_config", f"only {session['home']} may encrypt these values; make it the first gateway")
+
+        def send(endpoint: Endpoint) -> Receipt:
+            operation._deliveries.append(None)
+            try:
+                answer = endpoint.request(f"/v1/operations?wait=finalized&timeout_ms={self._wait_ms}", body)
+            except (RequestError, UnavailableError) as failure:
+                if isinstance(failure, RequestError) or not failure.was_received:
+                    operation._deliveries.pop()
+                raise
+            receipt = Receipt._read(answer, operation.id)
+            if receipt is None:
+                raise UnavailableError("pending", "the operation is not final yet")
+            return receipt
+
+        request = self._retry(prepare, deadline=deadline)
+        body, home = request.to_json(), self._endpoints[0]
+        if request.has_secrets:
+            self._retry(check_home, home, deadline)
+        return self._retry(send, None if "signature" in request.body else home, deadline)
+
+    def receipt(self, operation_id: str | UUID) -> Receipt | None:
+        """None does not mean that the operation has failed: it may still be executed."""
+        wanted = checked_id(operation_id)
+        found = self._retry(lambda endpoint: self._find(endpoint, f"/v1/operations/{wanted}", lambda answer: Receipt._read(answer, wanted)))
+        self.read_after(found.height if found else 0)
+        return found
+
+    def get(self, table: str, key: Any) -> dict[str, Any] | None:
+        """The row with this key (one value, or a tuple), or None. Fields without a value are left out."""
+        def attempt(endpoint: Endpoint) -> dict[str, Any] | None:
+            given = key if isinstance(key, (list, tuple)) else [key]
+            texts = self._with_schema(endpoint, lambda schema: [
+                text_of(each) for each in schema.table(table).values(schema.table(table).key_fields, given, has_limits=False)])
+
+            def read(entry: Any) -> dict[str, Any]:
+                if [str(each).lower() if isinstance(each, bool) else each for each in entry["key"]] != texts:
+                    raise bad_response("it has another row")
+                return self._decoded(endpoint, table, lambda declared: _row(declared, entry["row"], entry.get("form")))
+
+            return self._find(endpoint, f"/v1/tables/{_escaped(table)}/rows/{','.join(map(_escaped, texts))}", read)
+
+        return self._retry(attempt)
+
+    def rows(self, table: str, where: Mapping[str, Any] | None = None, *, descending: bool = False,
+             page_rows: int = 1000) -> Iterator[dict[str, Any]]:
+        """`where` has the first fields of the key or of an index, the last perhaps as "day.gte", .gt, .lte or .lt.
+
+        A list by key has the rows of one block, also if it moves to another gateway. A list by an index stays at its gateway.
+        """
+        def conditions(schema: Schema) -> dict[str, str]:
+            fields, texts = schema.table(table).fields, {}
+            for condition, given in (where or {}).items():
+                name, _, relation = condition.partition(".")
+                declared = type_of(fields, name, table)
+                text = texts[f"{name}.{relation or 'eq'}"] = text_of(canonical(declared, given, f"{table}.{name}", has_limits=False))
+                if declared.is_optional and given is not None and not text and relation in ("", "eq"):
+                    raise InvalidValueError("unsupported", f"{table}.{name}: a node would read an empty value as no value")
+            return texts
+
+        def next_page(endpoint: Endpoint) -> tuple[Endpoint, Any, list[tuple[Any, dict[str, Any]]]]:
+            after = cursor if endpoint is source else None  # only its own node accepts a cursor
+            page = endpoint.request(self._read_path(f"/v1/tables/{_escaped(table)}/rows", {
+                **self._with_schema(endpoint, conditions), "limit": page_rows, "descending": "true" if descending else None,
+                "at": height, "after": after}))
+            page_height = member(page, "height", int) if "height" in page else None
+            if page["next"] is not None and member(page, "next", str) in ("", after) or height not in (None, page_height):
+                raise bad_response("it is not the next page")
+            return endpoint, page, self._decoded(endpoint, table, lambda declared: [
+                (member(entry, "key", list), _row(declared, entry["row"], page.get("form"))) for entry in member(page, "rows", list)])
+
+        source = cursor = height = last_key = None
+        is_repeating = False
+        while source is None or cursor is not None:
+            endpoint, page, entries = self._retry(next_page, source if height is None else None, first=source)
+            if endpoint is not source:
+                is_repeating = last_key is not None
+            source, cursor, height = endpoint, page["next"], page.get("height")
+            for key, row in entries:
+                if is_repeating:
+                    is_repeating = key != last_key
+                else:
+                    last_key = key
+                    yield row
+        if is_repeating:
+            raise UnavailableError("interrupted", f"the list of {table} cannot continue, because its last row was erased; begin again")
+
+    def events(self, *tables: str, after: str | None = None, kinds: Sequence[str] = ("change", "erase")) -> EventStream:
+        """The events of these tables, or of all. `after` is the id of the last event that you have processed;
+        "0-0" begins with the first block, and None with the next one."""
+        return EventStream(self, {"table": ",".join(tables) or None, "kinds": ",".join(kinds) or None}, after)
+
+    def _retry(self, attempt: Callable[[Endpoint], T], only: Endpoint | None = None, deadline: float | None = None,
+               first: Endpoint | None = None) -> T:
+        deadline = time.monotonic() + self._retry_for if deadline is None else deadline
+        pause_s = 0.05
+        while True:
+            start = self._endpoints.index(first or self._current)
+            failures: list[UnavailableError | RequestError] = []
+            for endpoint in [only] if only else self._endpoints[start:] + self._endpoints[:start]:
+                try:
+                    with talking_to(endpoint):
+                        result = attempt(endpoint)
+                    self._current = self._current if endpoint in (only, first) else endpoint
+                    return result
+                except (UnavailableError, RequestError) as failure:
+                    if isinstance(failure, RequestError) and failure.status != 401:  # each gateway has its own token
+                        raise
+                    failures.append(failure)
+            temporary = [each for each in failures if isinstance(each, UnavailableError)]
+            if not temporary:
+                raise failures[0]
+            wait_s = max(pause_s * random.uniform(0.5, 1), min(each.retry_after for each in temporary))
+            if time.monotonic() + wait_s > deadline:
+                raise UnavailableError(temporary[0].code, "; ".join(map(str, failures))) from temporary[0]
+            time.sleep(wait_s)
+            pause_s = min(2 * pause_s, 1)
+
+    def _read_path(self, path: str, query: Mapping[str, Any] | None = None) -> str:
+        query = {**(query or {}), "min_height": self._min_height or None, "timeout_ms": self._wait_ms}
+        if self._consistency != "bounded" and not (self._consistency == "latest" and query.get("at")):
+            query = {**query, "consistency": self._consistency}
+        return f"{path}?{urlencode({name: each for name, each in query.items() if each is not None}, quote_via=quote)}"
+
+    def _find(self, endpoint: Endpoint, path: str, read: Callable[[Any], T]) -> T | None:
+        try:
+            answer = endpoint.request(self._read_path(path))
+        except RequestError as failure:
+            if failure.code == "not_found":
+                return None
+            raise
+        return read(answer)
+
+    def _with_schema(self, endpoint: Endpoint, use: Callable[[Schema], T]) -> T:
+        schema = self._schema
+        if schema and time.monotonic() - schema.created < _MAX_SCHEMA_AGE_S:
+            try:
+                return use(schema)
+            except InvalidValueError:
+                pass  # the contract may have a new version
+        self._schema = None
+        schema = Schema(endpoint.request(self._read_path("/v1/tables")), endpoint.request(self._read_path("/v1/contracts")))
+        result = use(schema)
+        self._schema = schema
+        return result
+
+    def _decoded(self, endpoint: Endpoint, table: str, decode: Callable[[Table], T]) -> T:
+        try:
+            return self._with_schema(endpoint, lambda schema: decode(schema.table(table)))
+        except InvalidValueError as problem:
+            raise bad_response(problem) from None
+
+
+@dataclass(frozen=True)
+class Event:
+    """`data` is the event as the node has sent it. A change also has typed values, and an erasure a key."""
+
+    id: str
+    kind: str
+    data: dict[str, Any]
+    table: str | None = None
+    key: tuple[Any, ...] | None = None
+    before: dict[str, Any] | None = None
+    after: dict[str, Any] | None = None
+
+
+def _place(event_id: str) -> tuple[int, int]:
+    found = re.fullmatch(r"([0-9]{1,18})-([0-9]{1,10})(-[0-9a-f]{1,64})?", event_id)
+    if not found:
+        raise ValueError(f"{event_id[:64]!r} is no id of an event, such as 75-1")
+    return int(found[1]), int(found[2])
+
+
+class EventStream(Iterator[Event]):
+    """Each event once and in order, also after a broken connection. After an error, it can be read on.
+    One thread reads; any thread can close it, which ends the iteration."""
+
+    def __init__(self, client: Client, query: dict[str, Any], after: str | None) -> None:
+        self._client, self._query = client, query
+        self._last_id = after
+        self._place = (-1, 0) if after is None else _place(after)
+        self._closed = threading.Event()
+        client._retry(self._open)
+
+    @property
+    def last_id(self) -> str:
+        """Pass it as `after` to continue with the next event."""
+        return self._last_id or ""
+
+    def __enter__(self) -> EventStream:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        self._closed.set()
+        if exchange := self._exchange:
+            exchange.interrupt()
+            exchange.close()
+
+    def _open(self, endpoint: Endpoint) -> None:
+        if self._closed.is_set():
+            return
+        exchange = Exchange(endpoint)
+        try:
+            exchange.send(self._client._read_path("/v1/events", {**self._query, "after": self._last_id}))
+            self._frames = exchange.frames()
+            if self._last_id is None:  # the stream begins with its place
+                first_id, _, _ = next(self._frames)
+                self._place, self._last_id = _place(first_id), first_id
+        except BaseException:
+            exchange.close()
+            raise
+        self._exchange: Exchange | None = exchange
+
+    def __next__(self) -> Event:
+        client, deadline = self._client, None
+        while not self._closed.is_set():
+            exchange = self._exchange
+            if exchange is None:
+                client._retry(self._open, deadline=deadline)
+                continue
+            place, start = self._place, time.monotonic()
+            try:
+                with talking_to(exchange.endpoint):
+                    event = self._read(exchange)
+            except BaseException as failure:  # also KeyboardInterrupt, after which a frame may be lost
+                self._exchange = None
+                exchange.close()
+                if self._closed.is_set() and isinstance(failure, Error):
+                    break
+                if not isinstance(failure, UnavailableError) or (deadline and time.monotonic() > deadline):
+                    raise
+                deadline = deadline or time.monotonic() + client._retry_for
+                client._current = client._endpoints[(client._endpoints.index(exchange.endpoint) + 1) % len(client._endpoints)]
+                self._closed.wait(random.uniform(0.05, 0.25))
+                continue
+            if event:
+                return event
+            if self._place != place or time.monotonic() - start > _MAX_SILENCE_S / 3:  # progress, or a heartbeat
+                deadline = None
+        self.close()
+        raise StopIteration
+
+    def _read(self, exchange: Exchange) -> Event | None:
+        exchange.deadline = time.monotonic() + _MAX_SILENCE_S + exchange.endpoint.timeout_s
+        event_id, kind, raw = next(self._frames)
+        data: Any = parse_json(raw) if kind else None
+        if kind == "error":
+            code, detail = member(data, "code", str)[:64], member(data, "detail", str)[:2000]
+            if code == "forbidden":
+                raise RequestError(code, f"{exchange.endpoint.gateway.url}: {detail} ({code})", 403)
+            raise UnavailableError(code, f"{detail} ({code})")
+        if kind == "behind" or _place(event_id) <= self._place:
+            return None
+
+        def typed(table: Table) -> Event:
+            key = data.get("key") and tuple(_row(table, dict(zip(table.key_fields, data["key"])), None).values())
+            before, after = (data.get(side) and _row(table, data[side], data.get(side + "_form")) for side in ("before", "after"))
+            return Event(event_id, kind, data, table.name, key, before, after)
+
+        if kind == "contract":
+            self._client._schema = None
+        if kind in ("change", "erase"):
+            event: Event | None = self._client._decoded(exchange.endpoint, data["table"], typed)
+        else:
+            event = Event(event_id, kind, dict(data), data.get("table")) if kind else None
+        self._place, self._last_id = _place(event_id), event_id
+        return event
