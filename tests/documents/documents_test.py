@@ -9,10 +9,11 @@ In a block `sh`, each line is a command. In a block `console`, commands follow `
 `...` stands for any lines. A command must succeed, unless its comment is `# exit code N`. Any other block is a file, whose first
 line is a comment with its name.
 """
-import dataclasses, pathlib, re, subprocess, sys, tempfile
+import dataclasses, itertools, pathlib, re, subprocess, sys, tempfile
 
 SOURCE = pathlib.Path(__file__).resolve().parents[2]
 FENCED_BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```$", re.M | re.S)
+INDENTED_BLOCK = re.compile(r"(?<=\n\n)(?: {4}.*\n+)+")
 DEADLINE_S = 240
 # What differs from run to run.
 UNSTABLE = re.compile("|".join([
@@ -138,12 +139,25 @@ def check_links(_):
                 yield f"{document.relative_to(SOURCE)}: {target} does not exist"
 
 
+def code_lines(document):
+    """The lines of all fenced blocks, and then of all indented ones, without comments."""
+    for language, block in FENCED_BLOCK.findall(read(document)) + [("", block) for block in INDENTED_BLOCK.findall(prose(document))]:
+        comment = r"(^|\s)(#|//|--)\s.*" if language in ("lua", "sql") else r"(^|\s)(#|//)\s.*"
+        yield from filter(None, (re.sub(comment, "", line).strip() for line in block.splitlines()))
+
+
 def check_translation(_):
+    for translation in sorted(path.name for path in SOURCE.glob("*.zh-CN.md")):
+        original = translation.replace(".zh-CN", "")
+        for english, chinese in itertools.zip_longest(code_lines(original), code_lines(translation), fillvalue="(no more code)"):
+            if english != chinese:
+                yield f"{original} and {translation} have different code:\n{english}\n{chinese}"
+                break
+
     def outline(document):
         return {
-            "commands": [command.text.split("#")[0].strip() for command in parse(document)[0]],
             "code in the text": re.findall(r"`([^`\n]+)`", prose(document)),
-            "links": [target for target in link_targets(document) if not target.startswith("README")],
+            "links": [target.replace(".zh-CN", "") for target in link_targets(document) if not target.startswith("README")],
             "headings, list items and table rows": re.findall(r"^(#+|-|\|) ", prose(document), re.M),
         }
 
