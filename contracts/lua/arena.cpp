@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <cstring>
 #include <sys/mman.h>
+#include <unistd.h>
 
 namespace tallymesh::contracts {
 
@@ -119,7 +120,7 @@ void arena::restore() {
     source += each.size;
   }
   if (used_ > saved_used_ + warm_bytes) {
-    static constexpr std::size_t page = 4096;
+    static const auto page = static_cast<std::size_t>(sysconf(_SC_PAGESIZE));
     const auto cold = (saved_used_ + warm_bytes + page - 1) / page * page;
     if (cold < used_) madvise(start_ + cold, used_ - cold, MADV_DONTNEED);
   }
