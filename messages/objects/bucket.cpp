@@ -4,6 +4,7 @@
 #include "messages/text/xml.hpp"
 
 #include <atomic>
+#include <cstdlib>
 #include <curl/curl.h>
 #include <fstream>
 #include <mutex>
@@ -289,8 +290,11 @@ private:
     curl_easy_setopt(handle, CURLOPT_CONNECTTIMEOUT_MS, connect_timeout_ms);
     curl_easy_setopt(handle, CURLOPT_LOW_SPEED_LIMIT, min_bytes_per_s);
     curl_easy_setopt(handle, CURLOPT_LOW_SPEED_TIME, stall_timeout_s);
-    if (where_.ca_file.empty()) return;
-    curl_easy_setopt(handle, CURLOPT_CAINFO, where_.ca_file.c_str());
+    // Like OpenSSL. By itself, libcurl looks only where Debian has the authorities.
+    const char* const authorities =
+        where_.ca_file.empty() ? std::getenv("SSL_CERT_FILE") : where_.ca_file.c_str();
+    if (authorities == nullptr) return;
+    curl_easy_setopt(handle, CURLOPT_CAINFO, authorities);
     curl_easy_setopt(handle, CURLOPT_CAPATH, static_cast<const char*>(nullptr));
   }
 
