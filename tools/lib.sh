@@ -30,12 +30,14 @@ as_root() {
   fi
 }
 
-# missing_packages [--with-tests]: those in tools/packages that are not installed, one per line. Node.js and npm can
-# also come from elsewhere.
+# missing_packages [--with-tests|--for-release]: those in tools/packages that are not installed, one per line. The full
+# tests include a release. Node.js and npm can also come from elsewhere.
 missing_packages() {
-  local name end='/^# only for tests/q'
-  if [ "${1:-}" = --with-tests ]; then end=; fi
-  sed "$end" "$project_dir/tools/packages" | sed -e 's/#.*//' -e 's/[[:space:]]//g' -e '/^$/d' |
+  local name left_out='/^# only for tests/q'
+  if [ "${1:-}" = --with-tests ]; then left_out='/^# only for a release/q'; fi
+  if [ "${1:-}" = --with-tests ] && [ -n "${TALLYMESH_FULL_TESTS:-}" ]; then left_out=; fi
+  if [ "${1:-}" = --for-release ]; then left_out='/^# only for tests/,/^# only for a release/d'; fi
+  sed "$left_out" "$project_dir/tools/packages" | sed -e 's/#.*//' -e 's/[[:space:]]//g' -e '/^$/d' |
     while read -r name; do
       if [ "$name" = npm ] && command -v npm > /dev/null; then continue; fi
       [ "$(dpkg-query -W -f '${db:Status-Status}' "$name" 2> /dev/null)" = installed ] ||
@@ -43,7 +45,7 @@ missing_packages() {
     done
 }
 
-# install_packages [--with-tests]: installs missing packages; needs no network if there are none.
+# install_packages [--with-tests|--for-release]: installs missing packages; needs no network if there are none.
 install_packages() {
   local missing
   command -v dpkg-query > /dev/null ||

@@ -2,8 +2,20 @@
 add_custom_target(deb COMMAND ${CMAKE_CPACK_COMMAND} -G DEB WORKING_DIRECTORY ${CMAKE_BINARY_DIR} VERBATIM)
 add_dependencies(deb tally tallyd tally_lab)
 
+# What tools/release packs.
+add_executable(launcher EXCLUDE_FROM_ALL release/launcher.cpp)
+tallymesh_target(launcher)
+target_link_options(launcher PRIVATE -static-pie -s -Wl,--gc-sections)
+set_target_properties(launcher PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
+add_custom_target(release_programs)
+add_dependencies(release_programs tally tallyd tally_lab launcher)
+
+set(native_programs ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+if(CMAKE_CROSSCOMPILING)
+  set(native_programs ${CMAKE_SOURCE_DIR}/build/release/bin)
+endif()
 install(CODE "execute_process(COMMAND_ERROR_IS_FATAL ANY COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/write_documentation
-  ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${CMAKE_CURRENT_BINARY_DIR})")
+  ${native_programs} ${CMAKE_CURRENT_BINARY_DIR})")
 # The programs look for each other and for their libraries in their own directory.
 install(TARGETS tally tallyd tally_admin tally_job tally_lab tally_sync
   tallymesh_faults_preload tallymesh_sync_counter DESTINATION lib/tallymesh)
@@ -38,7 +50,7 @@ on one order of all changes by Byzantine fault tolerant consensus.
 This package has the node, the command-line client, and the fault scripts.")
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION database)
-set(CPACK_DEBIAN_PACKAGE_DEPENDS "adduser, tzdata")
+set(CPACK_DEBIAN_PACKAGE_DEPENDS "passwd, tzdata")
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA ${CMAKE_CURRENT_SOURCE_DIR}/postinst ${CMAKE_CURRENT_SOURCE_DIR}/prerm
   ${CMAKE_CURRENT_SOURCE_DIR}/postrm)

@@ -1,5 +1,5 @@
 # Installs all documents under the same relative paths as in the repository, so that their links work.
-foreach(folder configs/examples configs/monitoring contracts/library actors/gateway/console/pictures)
+foreach(folder configs/demo configs/examples configs/monitoring contracts/library actors/gateway/console/pictures)
   install(DIRECTORY ${CMAKE_SOURCE_DIR}/${folder}/ DESTINATION share/doc/tallymesh/${folder})
 endforeach()
 install(FILES ${CMAKE_SOURCE_DIR}/tools/lab/bench/scaling.svg ${CMAKE_SOURCE_DIR}/tools/lab/bench/years.svg
