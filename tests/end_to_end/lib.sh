@@ -107,6 +107,14 @@ free_address() {
   "$tally" init "$scratch/spare" --nodes solo -o json | jq -r '.nodes[0] | "\(.host):\(.link_port)"'
 }
 
+# prepare_founder NODE MESH_DIRECTORY [OPTION...]: on free ports of loopback.
+prepare_founder() {
+  rm -rf "$scratch/spare"
+  local ports
+  ports=$("$tally" init "$scratch/spare" --nodes solo -o json | jq -r '.nodes[0] | "\(.link_port) \(.gateway_port)"')
+  expect 0 "$tally" node prepare "$1" --founder --address "127.0.0.1:${ports% *}" --gateway-port "${ports#* }" --mesh "${@:2}"
+}
+
 # status_of NODE: a JSON array that begins with this node.
 status_of() { "$tally" status --url "$(url_of "$1")" --token "$(token_of "$1")" -o json 2> /dev/null || [ $? -eq 1 ]; }
 status_satisfies() { status_of "$1" | json_satisfies ".[0] | $2"; }

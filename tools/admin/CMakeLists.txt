@@ -28,6 +28,7 @@ tallymesh_subprogram(admin SOURCES
   backup/restore.cpp
   commands/backup.cpp
   commands/checkpoint.cpp
+  commands/found.cpp
   commands/init.cpp
   commands/recover.cpp
   commands/up_down.cpp

@@ -1,4 +1,4 @@
-// Creates the TLS certificate of a gateway, for `tally init`. Any thread.
+// Creates the TLS certificate of a gateway, for `tally node prepare`. Any thread.
 #pragma once
 
 #include "messages/base/result.hpp"

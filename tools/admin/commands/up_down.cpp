@@ -3,6 +3,7 @@
 #include "tools/common/mesh.hpp"
 #include "tools/common/processes.hpp"
 
+#include <algorithm>
 #include <csignal>
 #include <iostream>
 #include <sstream>
@@ -54,15 +55,36 @@ bool answers_ready(const gateway& at) {
   return client::connection(at.target, {.timeout = milliseconds(2000)}).is_ready();
 }
 
+/// What to say if a node is slow to start; empty if all nodes of genesis are in its mesh
+/// directory.
+std::string hint_at_other_hosts(const gateway& at) {
+  const auto mesh = at.directory.parent_path();
+  const auto genesis = configs::load_genesis(mesh / "genesis.toml");
+  std::error_code missing;
+  if (!genesis || std::ranges::all_of(genesis->nodes, [&](const auto& each) {
+        return exists(mesh / each.name / "node.toml", missing);
+      }))
+    return {};
+  return "A new node is ready only when enough nodes of the other hosts run, too. It keeps "
+         "running if this command ends; `tally shell --all -c why` names the missing ones";
+}
+
 result<void> wait_ready(starting& node, std::chrono::steady_clock::time_point end) {
   bool ended = false;
+  std::optional slow_at = std::chrono::steady_clock::now() + std::chrono::seconds(3);
   const auto left =
       std::chrono::duration_cast<milliseconds>(end - std::chrono::steady_clock::now());
   // Wait for the process to exit, and check in between whether it is ready.
   poll_until(left, milliseconds(0), [&] {
     node.ready = answers_ready(node.at);
     ended = !node.ready && node.process->wait_for_end(milliseconds(50));
-    return node.ready || ended;
+    if (node.ready || ended) return true;
+    if (slow_at && std::chrono::steady_clock::now() > *slow_at) {
+      slow_at.reset();
+      if (const auto hint = hint_at_other_hosts(node.at); !hint.empty())
+        std::cerr << "Waiting for " << node.at.node << ". " << hint << ".\n";
+    }
+    return false;
   });
   if (node.ready) return {};
   if (ended && node.was_running) { // it was already stopping

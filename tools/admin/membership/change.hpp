@@ -11,7 +11,8 @@ struct change_options {
   std::string name, address, invitation, fingerprint, voter_set, budget;
   std::string tier = "level3";
   bool observer = false, rekey = false, dry_run = false, no_start = false, force = false;
-  std::uint64_t timeout_s = 600;
+  bool founder = false;
+  std::uint64_t timeout_s = 600, gateway_port = 0;
 };
 
 struct plan {

@@ -1,5 +1,6 @@
 // `tally node`: adds, removes, rekeys and moves the nodes of a running mesh (OPERATIONS.md).
 #include "messages/base/file_descriptor.hpp"
+#include "tools/admin/founding.hpp"
 #include "tools/admin/groups.hpp"
 #include "tools/admin/membership/change.hpp"
 #include "tools/common/contract/contract_files.hpp"
@@ -326,6 +327,10 @@ private:
   result<invitation> given_invitation(bool is_rekey) {
     const auto& file = options_.invitation;
     TALLYMESH_TRY(auto invitation, read_invitation(file));
+    if (invitation.purpose == "founder")
+      return make_error(
+          errc::conflict,
+          file + " is for a new mesh; ask for one that is prepared without --founder");
     if (invitation.chain != now().answer.chain)
       return make_error(errc::conflict, file + " is for another mesh");
     if (invitation.node != name_ || is_rekey != (invitation.purpose == "rekey"))
@@ -462,6 +467,15 @@ command& declare_change(command& to, const options_ptr& options,
 }
 
 exit_code run_prepare(const change_options& options, const invocation& args) {
+  if (options.founder ? options.rekey || options.observer : options.gateway_port != 0)
+    return report(make_error(errc::bad_config,
+                             options.founder
+                                 ? "a founder is a new voter; add observers when the mesh runs"
+                                 : "--gateway-port needs --founder"));
+  if (options.founder)
+    return prepare_founder(options.where.mesh,
+                           {"", "founder", options.name, options.tier, options.address},
+                           static_cast<std::uint16_t>(options.gateway_port), args);
   const auto invitation =
       prepare(options.where.mesh, {"",
                                    options.rekey      ? "rekey"
@@ -493,6 +507,16 @@ exit_code run_join(const change_options& options, const std::string& file,
   const auto text = configs::read_bounded(file, std::size_t{1} << 30);
   if (!text) return report(text.error());
   const auto welcome = parse_json(*text);
+  if (welcome && member(*welcome, "founders")) {
+    const auto code = join_as_founder(options.where.mesh, *welcome, options.fingerprint, args);
+    return code ? *code
+                : report(make_error(code.error().code, file + ": " + code.error().context));
+  }
+  if (welcome && (options.fingerprint.empty() || options.voter_set.empty()))
+    return report(
+        make_error(errc::bad_config,
+                   "a running mesh needs --fingerprint, which the sender of " + file
+                       + " tells you, and --voter-set, which a second organisation does"));
   // Former voters could forge epochs, so the file must come from someone whom the operator
   // trusts.
   if (welcome && fingerprint_of(json::serialize(*welcome)) != options.fingerprint)
@@ -601,24 +625,39 @@ void add_node(command& program) {
 
   auto& preparing =
       node.add("prepare",
-               "On the host of a node: create its keys and an invitation file.\nThe mesh "
+               "On the host of a node: create its keys and an invitation file.\nTo join a "
+               "running mesh, the mesh "
                "directory needs copies of genesis.toml and `contracts`.",
-               {"tally node prepare east --address east.example:7400 --tier level2",
+               {"tally node prepare hq --founder --address hq.example:7400 --tier level1",
+                "tally node prepare east --address east.example:7400 --tier level2",
                 "tally node prepare coop --rekey"});
   preparing.argument("NAME", options->name, "Name of the node");
   preparing.flag("--rekey", options->rekey, "New keys for a node of the mesh");
+  preparing.flag("--founder", options->founder, "For a new mesh; see `tally node found`");
+  preparing.option(
+      "--gateway-port", options->gateway_port,
+      "With --founder: port for clients (0: that of --address plus 1300, such as 8700)", 0,
+      65'535);
   preparing.on_run([options](const invocation& args) { return run_prepare(*options, args); });
+
+  add_found(node);
 
   const auto file = std::make_shared<std::string>();
   auto& joining =
-      node.add("join", "On the host of a prepared node: read the answer of the voters.",
-               {"tally node join east.welcome --fingerprint 81c0-... --voter-set 5d07-..."});
-  joining.argument("FILE", *file, "Welcome file from `tally node add` or `tally node rekey`");
-  joining.required_option("--fingerprint", options->fingerprint,
-                          "Its fingerprint, as its sender tells it");
-  joining.required_option(
-      "--voter-set", options->voter_set,
-      "The line Voter set of `tally node list`, as a second organisation tells it");
+      node.add("join",
+               "On the host of a prepared node: read its welcome file, and finish its "
+               "directory.\nFor a new mesh, it "
+               "shows members, contracts and the fingerprint, and asks for your "
+               "consent.\nWithout consent, the exit code is 1.",
+               {"tally node join group.welcome",
+                "tally node join east.welcome --fingerprint 81c0-... --voter-set 5d07-..."});
+  joining.argument("FILE", *file, "Welcome file from `tally node found`, `add` or `rekey`");
+  joining.option(
+      "--fingerprint", options->fingerprint,
+      "Its fingerprint, as its sender tells it; for a new mesh, as all other founders do");
+  joining.option("--voter-set", options->voter_set,
+                 "For a running mesh: the line Voter set of `tally node list`, as a second "
+                 "organisation tells it");
   joining.on_run(
       [options, file](const invocation& args) { return run_join(*options, *file, args); });
 

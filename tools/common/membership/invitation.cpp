@@ -4,12 +4,14 @@
 
 namespace tallymesh::tally::membership {
 
-constexpr const char* next_key = "link.key.next";
-constexpr const char* next_config = "node.toml.next";
-
 static json::object fields_of(const invitation& x) {
-  return {{"chain", x.chain}, {"purpose", x.purpose}, {"node", x.node},
-          {"tier", x.tier},   {"address", x.address}, {"link_key", x.link_key.hex()}};
+  json::object fields{{"chain", x.chain},     {"purpose", x.purpose},
+                      {"node", x.node},       {"tier", x.tier},
+                      {"address", x.address}, {"link_key", x.link_key.hex()}};
+  if (x.purpose != "founder") return fields;
+  fields["vote_key"] = x.vote_key.hex();
+  fields["operator_key"] = x.operator_key.hex();
+  return fields;
 }
 
 static std::string signed_text(const invitation& x) {
@@ -23,12 +25,14 @@ result<void> invitation::check() const {
                                            + ", expected " + expected);
   };
   if (!is_name(node)) return wrong("name", node, "a-z, 0-9 and -, starting with a letter");
-  if (purpose != "voter" && purpose != "observer" && purpose != "rekey")
-    return wrong("purpose", purpose, "voter, observer or rekey");
+  if (purpose != "voter" && purpose != "observer" && purpose != "rekey" && purpose != "founder")
+    return wrong("purpose", purpose, "voter, observer, rekey or founder");
   if (!configs::tier_from_text(tier))
     return wrong("tier", tier, "level1, level2, level3 or service");
-  if (!configs::endpoint::from_text(address) && !(purpose == "rekey" && address.empty()))
-    return wrong("address", address, "HOST:PORT");
+  if (purpose == "rekey" && address.empty()) return {};
+  if (const auto at = configs::endpoint::from_text(address);
+      !at || at->host == "0.0.0.0" || at->host == "::")
+    return wrong("address", address, "HOST:PORT where the other nodes reach this one");
   return {};
 }
 
@@ -39,8 +43,7 @@ std::string fingerprint_of(std::string_view text) {
   return plain_sha256(as_bytes(text)).fingerprint();
 }
 
-result<invitation> read_invitation(const fs::path& file) {
-  TALLYMESH_TRY(const auto text, configs::read_bounded(file, 4096));
+result<invitation> parse_invitation(std::string_view text, const fs::path& file) {
   const auto parsed = parse_json(text);
   const auto field = [&](const char* name) { return parsed ? text_at(*parsed, name) : ""; };
   const auto key = public_key::from_hex(field("link_key"));
@@ -52,12 +55,24 @@ result<invitation> read_invitation(const fs::path& file) {
   std::ranges::copy(*raw, signature.raw.begin());
   invitation invitation{field("chain"), field("purpose"), field("node"),
                         field("tier"),  field("address"), *key};
+  if (const auto vote = public_key::from_hex(field("vote_key"))) invitation.vote_key = *vote;
+  if (const auto own = public_key::from_hex(field("operator_key")))
+    invitation.operator_key = *own;
   if (const auto valid = invitation.check(); !valid)
     return make_error(errc::malformed, file.string() + ": " + valid.error().context);
+  if (invitation.purpose == "founder"
+      && (invitation.vote_key == public_key{} || invitation.operator_key == public_key{}))
+    return make_error(errc::malformed,
+                      file.string() + " lacks a valid vote key or operator key");
   if (!verify(*key, as_bytes(signed_text(invitation)), signature))
     return make_error(errc::bad_signature,
                       file.string() + " was changed after it was signed; ask for it again");
   return invitation;
+}
+
+result<invitation> read_invitation(const fs::path& file) {
+  TALLYMESH_TRY(const auto text, configs::read_bounded(file, max_invitation_bytes));
+  return parse_invitation(text, file);
 }
 
 fs::path invitation_file(const fs::path& mesh, const std::string& node) {
@@ -100,26 +115,47 @@ static result<void> create_node(const fs::path& mesh, const invitation& invitati
                     0644);
 }
 
-result<invitation> prepare(const fs::path& mesh, invitation request) {
-  TALLYMESH_CHECK(request.check());
+/// Returns the id of the chain, if this node may ask to join it.
+static result<std::string> chain_to_join(const fs::path& mesh, const invitation& request) {
   const auto genesis = configs::load_genesis(mesh / "genesis.toml");
   if (!genesis)
     return make_error(
         genesis.error().code,
         genesis.error().context
             + "; copy genesis.toml and the directory `contracts` from any node into "
-            + mesh.string());
-  const auto directory = mesh / request.node;
-  const bool has_config = exists(directory / "node.toml");
-  if (request.purpose != "rekey" && (has_config || genesis->index_of(request.node)))
+            + mesh.string() + ", or add --founder if the mesh does not exist yet");
+  if (request.purpose != "rekey"
+      && (exists(mesh / request.node / "node.toml") || genesis->index_of(request.node)))
     return make_error(
         errc::conflict,
         "the name " + request.node
             + " is taken; choose another one, or use --rekey to replace the key of this node");
-  if (!has_config && !exists(directory / next_config))
+  return genesis->chain.hex();
+}
+
+result<invitation> prepare(const fs::path& mesh, invitation request) {
+  TALLYMESH_CHECK(request.check());
+  const bool is_founder = request.purpose == "founder";
+  if (!is_founder) {
+    TALLYMESH_TRY(request.chain, chain_to_join(mesh, request));
+  } else if (exists(mesh / "genesis.toml")) {
+    return make_error(errc::conflict,
+                      mesh.string()
+                          + " already contains a mesh; leave out --founder to join it, "
+                            "or choose another directory with --mesh");
+  } else if (!exists(mesh)) {
+    TALLYMESH_CHECK(make_directory(mesh, fs::perms(0755)));
+  }
+  const auto directory = mesh / request.node;
+  if (!exists(directory / "node.toml") && !exists(directory / next_config))
     TALLYMESH_CHECK(create_node(mesh, request));
+  if (is_founder) {
+    TALLYMESH_TRY(const auto vote_key, load_or_generate(directory / "vote.key"));
+    TALLYMESH_TRY(const auto operator_key, load_or_generate(mesh / "operator.key"));
+    request.vote_key = vote_key.public_part();
+    request.operator_key = operator_key.public_part();
+  }
   TALLYMESH_TRY(const auto key, load_or_generate(directory / next_key));
-  request.chain = genesis->chain.hex();
   request.link_key = key.public_part();
   auto fields = fields_of(request);
   fields["signature"] = to_hex(key.sign(as_bytes(signed_text(request))).raw);

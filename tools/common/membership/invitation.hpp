@@ -7,12 +7,15 @@
 
 namespace tallymesh::tally::membership {
 
+constexpr std::size_t max_invitation_bytes = 4096;
+
 struct invitation {
-  std::string chain;
-  std::string purpose; ///< "voter", "observer" or "rekey"
+  std::string chain;   ///< empty for "founder"
+  std::string purpose; ///< "voter", "observer", "rekey", or "founder" of a new mesh
   std::string node, tier;
   std::string address; ///< can be empty for "rekey"
   public_key link_key = {};
+  public_key vote_key = {}, operator_key = {}; ///< only for "founder"
 
   /// Errors: malformed.
   result<void> check() const;
@@ -22,14 +25,19 @@ struct invitation {
 
 std::string fingerprint_of(std::string_view text);
 
-/// Errors: those of read_bounded; malformed, bad_signature.
+/// `file` appears in errors: malformed, bad_signature.
+result<invitation> parse_invitation(std::string_view text, const fs::path& file);
+/// Errors: also those of read_bounded.
 result<invitation> read_invitation(const fs::path& file);
 fs::path invitation_file(const fs::path& mesh, const std::string& node);
 
-/// Creates the key, the invitation file, and if necessary the directory of the node. Nothing of
-/// this is used before `join`. A second call keeps the key.
+/// Creates the keys, the invitation file, and if necessary the directory of the node. Nothing
+/// of this is used before `join`. A second call keeps the keys.
 result<invitation> prepare(const fs::path& mesh, invitation request);
 bool is_prepared(const fs::path& node_directory);
+/// What `prepare` leaves in the directory of the node.
+constexpr const char* next_key = "link.key.next";
+constexpr const char* next_config = "node.toml.next";
 
 /// `epochs`: as from write_handovers.
 json::value welcome_for(const invitation& x, std::int64_t number, const std::string& epochs);

@@ -1,0 +1,455 @@
+// Founds a mesh whose secrets never leave their hosts (OPERATIONS.md, "Install"). The welcome
+// file has no genesis. Each founder writes its own from the invitations and contracts, so
+// nobody can hide an account, a limit or a path in it.
+#include "contracts/execution/builtins.hpp"
+#include "contracts/model/contract_set.hpp"
+#include "messages/base/clock.hpp"
+#include "messages/base/limits.hpp"
+#include "tools/admin/founding.hpp"
+#include "tools/admin/tls.hpp"
+
+#include <algorithm>
+#include <ctime>
+#include <iostream>
+#include <map>
+#include <set>
+#include <spdlog/fmt/fmt.h>
+#include <unistd.h>
+
+namespace tallymesh::tally {
+
+namespace fs = std::filesystem;
+
+namespace {
+
+constexpr std::size_t max_first_contracts = 256, max_node_operators = 64; // configs/README.md
+constexpr int gateway_port_offset = 1300;
+
+std::string now_text() {
+  const std::time_t now = wall_clock_ms() / 1000;
+  std::tm parts{};
+  char text[32];
+  ::gmtime_r(&now, &parts);
+  return {text, std::strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &parts)};
+}
+
+result<void> add_first_contract(mesh_plan& plan, const std::string& source,
+                                const std::string& origin) {
+  if (plan.contracts.size() == max_first_contracts)
+    return make_error(errc::too_large, "a mesh can begin with at most 256 contracts");
+  TALLYMESH_TRY(const auto parsed, contracts::parse(source, origin));
+  if (std::ranges::count(plan.contracts, parsed.name, &configs::genesis_contract::name) > 0)
+    return make_error(errc::conflict,
+                      origin + ": the contract " + parsed.name + " is given twice");
+  plan.contracts.push_back({parsed.name, "contracts/" + parsed.name + ".lua", source,
+                            hash(digest_kind::contract, as_bytes(source))});
+  return {};
+}
+
+/// What the founders agree on.
+struct founding {
+  mesh_plan plan;
+  std::vector<membership::invitation> founders{}; ///< in the order of plan.nodes
+
+  result<void> add_founder(std::string_view text, const std::string& origin) {
+    TALLYMESH_TRY(auto founder, membership::parse_invitation(text, origin));
+    if (founder.purpose != "founder")
+      return make_error(
+          errc::conflict,
+          origin + " is for a running mesh; ask for one that is prepared with --founder");
+    const auto address = *configs::endpoint::from_text(founder.address);
+    for (const auto& other : plan.nodes)
+      if (other.name == founder.node || other.address == address)
+        return make_error(errc::conflict,
+                          origin + " has the "
+                              + (other.name == founder.node ? "name" : "address")
+                              + " of the node " + other.name + "; each node needs its own");
+    plan.nodes.push_back({founder.node, *configs::tier_from_text(founder.tier), address,
+                          founder.link_key, founder.vote_key});
+    founders.push_back(std::move(founder));
+    return {};
+  }
+
+  /// The nodes of one mesh directory share their operator key. All other keys must differ.
+  result<void> check_keys() const {
+    std::map<public_key, std::string> owners;
+    for (const auto& each : founders)
+      owners.emplace(each.operator_key, each.node);
+    for (const auto& each : founders)
+      for (const auto& key : {each.link_key, each.vote_key})
+        if (const auto [other, is_new] = owners.emplace(key, each.node); !is_new)
+          return make_error(errc::conflict,
+                            "the invitations of " + other->second + " and " + each.node
+                                + " have the same key; one of them has copied it");
+    return {};
+  }
+
+  /// No node would start with a contract that names a missing node or table.
+  result<void> check_contracts() const {
+    contracts::mesh_facts mesh;
+    for (const auto& each : plan.nodes) {
+      mesh.nodes.push_back({.name = each.name});
+      mesh.put_account(*mesh.index_of(each.name), membership::first_account, {});
+    }
+    auto entries = contracts::builtin_entries();
+    for (const auto& each : plan.contracts) {
+      TALLYMESH_TRY(auto parsed, contracts::parse(each.source, each.file.string()));
+      entries.push_back({std::move(parsed), each.source});
+    }
+    TALLYMESH_CHECK(contracts::contract_set::make(std::move(mesh), std::move(entries)));
+    return {};
+  }
+
+  /// Checks all, and returns the id of the chain.
+  result<digest> chain() const {
+    TALLYMESH_CHECK(check_keys());
+    TALLYMESH_CHECK(check_contracts());
+    const auto read = [&](const fs::path& file) -> result<std::string> {
+      const auto found =
+          std::ranges::find(plan.contracts, file, &configs::genesis_contract::file);
+      if (found == plan.contracts.end()) return make_error(errc::not_found, file.string());
+      return found->source;
+    };
+    TALLYMESH_TRY(const auto genesis,
+                  configs::parse_genesis(genesis_text(plan), "genesis.toml", read));
+    return genesis.chain;
+  }
+
+  /// Also covers addresses and operator keys, which the id of the chain does not.
+  std::string fingerprint(const digest& id) const {
+    auto text = "tallymesh founding 1\n" + id.hex();
+    for (const auto& each : founders)
+      text += "\n" + plain_sha256(as_bytes(each.address + " " + each.operator_key.hex())).hex();
+    return membership::fingerprint_of(text);
+  }
+};
+
+result<void> check_founder_count(std::size_t count) {
+  if (count == 1 || (count >= 4 && count <= limits::max_nodes)) return {};
+  return make_error(
+      errc::bad_config,
+      fmt::format("there are {} invitations, but a mesh needs 4 to {} voters, or a single one. "
+                  "Two or three organisations prepare more than one node; see \"Choose the "
+                  "nodes\" in OPERATIONS.md",
+                  count, limits::max_nodes));
+}
+
+result<founding> read_founding(const json::value& welcome) {
+  const auto text_of = [](const json::value& x) {
+    return x.is_string() ? std::string(x.get_string().data(), x.get_string().size()) : "";
+  };
+  founding out{{text_at(welcome, "mesh"), text_at(welcome, "created")}};
+  if (!is_name(out.plan.name) || out.plan.created.size() > 64
+      || out.plan.created.find_first_not_of("0123456789-:TZ") != std::string::npos)
+    return make_error(errc::malformed, "expected a welcome file from `tally node found`");
+  TALLYMESH_CHECK(check_founder_count(list_at(welcome, "founders").size()));
+  for (const auto& each : list_at(welcome, "founders"))
+    TALLYMESH_CHECK(
+        out.add_founder(text_of(each), fmt::format("invitation {}", out.founders.size() + 1)));
+  for (const auto& each : list_at(welcome, "contracts"))
+    TALLYMESH_CHECK(add_first_contract(
+        out.plan, text_of(each), fmt::format("contract {}", out.plan.contracts.size() + 1)));
+  return out;
+}
+
+/// The founders that are prepared in this directory. Each must be in the mesh, and unchanged.
+result<std::vector<membership::invitation>> own_founders(const fs::path& mesh,
+                                                         const founding& agreed) {
+  std::vector<membership::invitation> own;
+  std::error_code missing;
+  for (const auto& entry : fs::directory_iterator(mesh, missing)) {
+    const std::string name = entry.path().filename();
+    if (!is_name(name) || !entry.is_directory(missing)
+        || !membership::is_prepared(entry.path()))
+      continue;
+    TALLYMESH_TRY(const auto sent,
+                  membership::read_invitation(membership::invitation_file(mesh, name)));
+    const auto found = std::ranges::find(agreed.founders, name, &membership::invitation::node);
+    if (found == agreed.founders.end())
+      return make_error(errc::conflict, "it lacks your node " + name
+                                            + "; send its invitation and ask for "
+                                              "a new file, or remove "
+                                            + entry.path().string());
+    if (found->fingerprint() != sent.fingerprint())
+      return make_error(errc::conflict,
+                        "it has other keys or settings for " + name + " than "
+                            + membership::invitation_file(mesh, name).string()
+                            + "; send that file again, because the other one is old or forged");
+    own.push_back(sent);
+  }
+  std::ranges::sort(own, {}, &membership::invitation::node);
+  if (!own.empty()) return own;
+  return make_error(errc::conflict,
+                    mesh.string()
+                        + " has joined already, or no node was prepared there; check --mesh");
+}
+
+/// True if the file exists with this content. Errors: conflict if it has another, those of
+/// reading.
+result<bool> is_written(const fs::path& file, const std::string& text) {
+  if (!exists(file)) return false;
+  TALLYMESH_TRY(const auto present, configs::read_bounded(file));
+  if (present == text) return true;
+  return make_error(errc::conflict, file.string() + " exists with other content; move it away");
+}
+
+result<void> write_shared_file(const fs::path& file, const std::string& text) {
+  TALLYMESH_TRY(const bool is_there, is_written(file, text));
+  if (is_there) return {};
+  TALLYMESH_CHECK(configs::replace_file(file, text));
+  fs::permissions(file, fs::perms(0644)); // for the user of the node
+  return {};
+}
+
+/// The operators of the other founders may read, so that `why` can ask all nodes.
+std::string other_operators(const founding& agreed, const public_key& own_key) {
+  std::string text;
+  std::set<public_key> known{own_key};
+  for (const auto& each : agreed.founders)
+    if (known.size() < max_node_operators && each.node != "operator"
+        && known.insert(each.operator_key).second)
+      text += "\n" + membership::operator_toml(each.node, each.operator_key, false);
+  return text;
+}
+
+/// Each step can be repeated after an interruption.
+result<void> finish_founder(const fs::path& mesh, const founding& agreed,
+                            const membership::invitation& own) {
+  const auto directory = mesh / own.node, file = directory / "node.toml";
+  const auto next = directory / membership::next_config;
+  if (exists(next)) {
+    TALLYMESH_TRY(auto text, configs::read_bounded(next));
+    text += other_operators(agreed, own.operator_key);
+    TALLYMESH_CHECK(configs::parse_node(text, file));
+    TALLYMESH_CHECK(configs::replace_file(file, text));
+    fs::remove(next);
+  }
+  fs::rename(directory / membership::next_key, directory / "link.key");
+  return {};
+}
+
+void print_founding(const fs::path& mesh, const founding& agreed,
+                    const std::vector<membership::invitation>& own) {
+  std::vector<std::vector<cell>> lines;
+  for (const auto& each : agreed.founders) {
+    const bool is_own = std::ranges::count(own, each.node, &membership::invitation::node) > 0;
+    lines.push_back(
+        {each.node, each.tier, each.address, is_own ? "yours, unchanged" : "of another host"});
+  }
+  std::cout << "The mesh " << agreed.plan.name << ":\n\n";
+  print_table(std::cout, {{"node"}, {"tier"}, {"address"}, {"keys"}}, lines);
+  const auto voters = agreed.founders.size(), faulty = (voters - 1) / 3;
+  std::cout << fmt::format("\nVoters:      {}, of which {} decide and {} may fail\n", voters,
+                           voters - faulty, faulty);
+  for (const auto& each : agreed.plan.contracts)
+    std::cout << "Contract:    " << (mesh / each.file).string()
+              << " (read it before you agree)\n";
+  if (agreed.plan.contracts.empty()) std::cout << "Contracts:   none yet\n";
+}
+
+bool founders_agree(const invocation& args) {
+  if (args.json() || ::isatty(STDIN_FILENO) != 1) return false;
+  std::cout
+      << "\nCall the other founders. Do all have this fingerprint, and is each node one of "
+         "theirs or yours? Type yes to join: "
+      << std::flush;
+  std::string answer;
+  return std::getline(std::cin, answer) && answer == "yes";
+}
+
+/// Replaces the settings that `prepare` has written. Returns the URL of the gateway.
+result<std::string> configure_founder(const fs::path& directory,
+                                      const membership::invitation& own,
+                                      std::uint16_t gateway_port) {
+  using membership::toml_quoted;
+  const auto address = *configs::endpoint::from_text(own.address);
+  auto config = membership::node_toml(own.node, gateway_port)
+                + membership::operator_toml("operator", own.operator_key, false);
+  auto url = "http://127.0.0.1:" + std::to_string(gateway_port);
+  if (!address.is_loopback()) {
+    TALLYMESH_TRY(const auto tls, make_tls_identity(address.host));
+    TALLYMESH_CHECK(configs::replace_file(directory / "gateway.key", tls.key));
+    TALLYMESH_CHECK(configs::replace_file(directory / "gateway.pem", tls.certificate));
+    // On all addresses, because behind NAT a host does not have the one that others use.
+    const auto listen = [&](std::uint16_t port) {
+      const bool is_ipv6 = address.host.find(':') != address.host.npos;
+      return toml_quoted(configs::endpoint{is_ipv6 ? "::" : "0.0.0.0", port}.to_text());
+    };
+    const std::array<std::string, 3> settings[] = {
+        {"gateway", "listen", listen(gateway_port)},
+        {"gateway", "hosts", "[" + toml_quoted(address.host) + "]"},
+        {"gateway", "tls_certificate", toml_quoted("gateway.pem")},
+        {"gateway", "tls_key", toml_quoted("gateway.key")},
+        {"link", "listen", listen(address.port)}};
+    for (const auto& [table, key, literal] : settings)
+      config = membership::with_setting(std::move(config), table, key, literal);
+    url = "https://" + configs::endpoint{address.host, gateway_port}.to_text();
+  }
+  TALLYMESH_CHECK(configs::replace_file(directory / membership::next_config, config));
+  return url;
+}
+
+struct found_options {
+  std::vector<std::string> invitations, contracts;
+  std::string name = "mesh";
+};
+
+result<void> write_welcome(const found_options& options, const invocation& args) {
+  TALLYMESH_CHECK(check_founder_count(options.invitations.size()));
+  TALLYMESH_TRY(auto plan, plan_mesh(options.name, options.contracts));
+  founding agreed{std::move(plan)};
+  json::array founders, sources;
+  for (const auto& file : options.invitations) {
+    TALLYMESH_TRY(const auto text,
+                  configs::read_bounded(file, membership::max_invitation_bytes));
+    TALLYMESH_CHECK(agreed.add_founder(text, file));
+    founders.emplace_back(text);
+  }
+  for (const auto& each : agreed.plan.contracts)
+    sources.emplace_back(each.source);
+  TALLYMESH_TRY(const auto chain, agreed.chain());
+  const auto file = options.name + ".welcome";
+  const json::value welcome{{"mesh", options.name},
+                            {"created", agreed.plan.created},
+                            {"chain", chain.hex()},
+                            {"founders", founders},
+                            {"contracts", sources}};
+  TALLYMESH_CHECK(configs::replace_file(file, json::serialize(welcome) + "\n"));
+  fs::permissions(file, fs::perms(0644));
+  if (args.json())
+    print_json({{"welcome", file},
+                {"chain", chain.hex()},
+                {"fingerprint", agreed.fingerprint(chain)}});
+  else
+    std::cout << fmt::format(
+        "Welcome:     {0} (contains no secrets)\nFingerprint: {1}\n\nNext:\n"
+        "  1. Send the file to all founders.\n"
+        "  2. Each runs on its host, and so do you: tally node join {0}\n",
+        file, agreed.fingerprint(chain));
+  return {};
+}
+
+} // namespace
+
+result<mesh_plan> plan_mesh(const std::string& name,
+                            const std::vector<std::string>& contract_files) {
+  if (!is_name(name))
+    return make_error(errc::bad_config,
+                      "--name is " + configs::in_quotes(name)
+                          + ", expected a-z, 0-9 and -, starting with a letter");
+  mesh_plan plan{name, now_text()};
+  for (const auto& file : contract_files) {
+    TALLYMESH_TRY(const auto source, configs::read_bounded(file));
+    TALLYMESH_CHECK(add_first_contract(plan, source, file));
+  }
+  return plan;
+}
+
+result<void> write_contracts(const fs::path& mesh, const mesh_plan& plan) {
+  if (!exists(mesh / "contracts"))
+    TALLYMESH_CHECK(membership::make_directory(mesh / "contracts", fs::perms(0755)));
+  for (const auto& each : plan.contracts)
+    TALLYMESH_CHECK(write_shared_file(mesh / each.file, each.source));
+  return {};
+}
+
+exit_code prepare_founder(const fs::path& mesh, const membership::invitation& request,
+                          std::uint16_t gateway_port, const invocation& args) {
+  if (const auto valid = request.check(); !valid) return report(valid.error());
+  const auto link_port = configs::endpoint::from_text(request.address)->port;
+  const int port = gateway_port != 0 ? gateway_port : link_port + gateway_port_offset;
+  if (port == link_port || port > 65'535)
+    return report(
+        make_error(errc::bad_config, "choose another port for clients with --gateway-port"));
+  const auto own = membership::prepare(mesh, request);
+  if (!own) return report(own.error());
+  const auto url = configure_founder(mesh / own->node, *own, static_cast<std::uint16_t>(port));
+  if (!url) return report(url.error());
+  const auto file = membership::invitation_file(mesh, own->node).string();
+  if (args.json())
+    print_json({{"node", own->node}, {"invitation", file}, {"gateway", *url}});
+  else
+    std::cout << fmt::format(
+        "Invitation: {0} (contains no secrets)\nLink:       {1} (open it for the other nodes)\n"
+        "Gateway:    {2}\n\nNext:\n"
+        "  1. Send the file to the founder who collects them.\n"
+        "  2. That one runs: tally node found *.invitation\n"
+        "  3. You get a file back. Run: tally node join FILE --mesh {3}\n",
+        file, own->address, *url, mesh.string());
+  return exit_code::ok;
+}
+
+result<exit_code> join_as_founder(const fs::path& mesh, const json::value& welcome,
+                                  const std::string& fingerprint, const invocation& args) {
+  TALLYMESH_TRY(const auto agreed, read_founding(welcome));
+  TALLYMESH_TRY(const auto own, own_founders(mesh, agreed));
+  TALLYMESH_TRY(const auto chain, agreed.chain());
+  if (chain.hex() != text_at(welcome, "chain"))
+    return make_error(errc::conflict, "it was changed, or made by another release; all "
+                                      "founders need the same `tally version`");
+  const auto computed = agreed.fingerprint(chain);
+  if (!fingerprint.empty() && fingerprint != computed)
+    return make_error(
+        errc::conflict,
+        "it has another fingerprint; check it for typing errors, or ask for the file again");
+  const auto genesis = genesis_text(agreed.plan);
+  TALLYMESH_CHECK(is_written(mesh / "genesis.toml", genesis));
+  TALLYMESH_CHECK(write_contracts(mesh, agreed.plan));
+  if (!args.json()) {
+    print_founding(mesh, agreed, own);
+    std::cout << "Fingerprint: " << computed << '\n';
+  }
+  const bool has_consent = !fingerprint.empty() || founders_agree(args);
+  std::string services;
+  if (has_consent) {
+    TALLYMESH_CHECK(write_shared_file(mesh / "genesis.toml", genesis));
+    for (const auto& each : own) {
+      TALLYMESH_CHECK(finish_founder(mesh, agreed, each));
+      services += " tallyd@" + each.node;
+    }
+  }
+  if (args.json()) {
+    json::array nodes, contract_files;
+    for (const auto& each : agreed.founders)
+      nodes.push_back({{"node", each.node}, {"tier", each.tier}, {"address", each.address}});
+    for (const auto& each : agreed.plan.contracts)
+      contract_files.emplace_back((mesh / each.file).string());
+    print_json({{"mesh", agreed.plan.name},
+                {"chain", chain.hex()},
+                {"fingerprint", computed},
+                {"nodes", nodes},
+                {"contracts", contract_files},
+                {"joined", has_consent}});
+  } else if (has_consent) {
+    std::cout << fmt::format("\nJoined. Start with `tally up {}`, or with the package: "
+                             "`systemctl enable --now{}`.\n",
+                             mesh.string(), services);
+  } else {
+    std::cout << "\nNot joined yet. If all founders have this fingerprint, repeat the command "
+                 "with --fingerprint.\n";
+  }
+  return has_consent ? exit_code::ok : exit_code::differs;
+}
+
+void add_found(command& node) {
+  const auto options = std::make_shared<found_options>();
+  auto& found = node.add(
+      "found",
+      "Found a mesh in which each organisation makes its own keys.\n"
+      "  1. Each founder, on its host:  tally node prepare NAME --founder --address HOST:7400\n"
+      "  2. One of them, anywhere:      tally node found *.invitation\n"
+      "  3. Each founder, on its host:  tally node join mesh.welcome\n"
+      "A mesh needs four voters or more, so two organisations prepare two nodes each.",
+      {"tally node found *.invitation",
+       "tally node found *.invitation --name group --contract orders.lua"});
+  found.arguments("FILE", options->invitations,
+                  "Invitations from `tally node prepare --founder`");
+  found.option("--name", options->name, "Name of the mesh; the result is NAME.welcome");
+  found.option("--contract", options->contracts, "Contract to install; can be repeated");
+  found.on_run([options](const invocation& args) {
+    const auto written = write_welcome(*options, args);
+    return written ? exit_code::ok : report(written.error());
+  });
+}
+
+} // namespace tallymesh::tally

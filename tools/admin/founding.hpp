@@ -1,0 +1,34 @@
+// The beginning of a mesh: on one machine by `tally init`, or by founders who each keep their
+// own keys. Their invitations go to one of them, and one welcome file comes back to all. Both
+// files can be hostile. Implemented in commands/init.cpp and commands/found.cpp. Main thread.
+#pragma once
+
+#include "tools/common/membership/invitation.hpp"
+
+namespace tallymesh::tally {
+
+/// All that can be chosen of a new genesis.
+struct mesh_plan {
+  std::string name, created;
+  std::vector<configs::genesis_node> nodes{};
+  std::vector<configs::genesis_contract> contracts{}; ///< files relative to the mesh directory
+};
+
+/// Without nodes yet. Errors: bad_config, conflict, those of reading and parsing a contract.
+result<mesh_plan> plan_mesh(const std::string& name,
+                            const std::vector<std::string>& contract_files);
+/// Never changes a file. Errors: conflict, storage.
+result<void> write_contracts(const std::filesystem::path& mesh, const mesh_plan& plan);
+std::string genesis_text(const mesh_plan& plan);
+
+/// `tally node prepare --founder`. `gateway_port` can be 0, for the default.
+exit_code prepare_founder(const std::filesystem::path& mesh,
+                          const membership::invitation& request, std::uint16_t gateway_port,
+                          const invocation& args);
+/// `tally node found`.
+void add_found(command& node);
+/// `tally node join`, for all founders in the mesh directory. Asks if `fingerprint` is empty.
+result<exit_code> join_as_founder(const std::filesystem::path& mesh, const json::value& welcome,
+                                  const std::string& fingerprint, const invocation& args);
+
+} // namespace tallymesh::tally
