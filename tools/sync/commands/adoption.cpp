@@ -538,6 +538,9 @@ outcome join_contract(join_options options, const invocation& args) {
                   + " is written, and an administrator can go on with `tally sync check "
                   + file.path + " --sql`");
       found.notes.push_back("created these tables: " + joined(created));
+      found.notes.push_back("they have no foreign keys, checks or computed defaults; if your "
+                            "application needs these, drop the tables and "
+                            + file.path + ", create the schema, and join again");
     }
   }
   print_findings(planned, found, args);

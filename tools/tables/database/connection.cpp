@@ -69,7 +69,14 @@ static std::string one_line(std::string_view message) {
 }
 
 error connection_failed(std::string_view message) {
-  return make_error(errc::unavailable, "cannot open the database: " + one_line(message));
+  // In the words of PostgreSQL and of MariaDB.
+  const bool lacks_password = message.find("no password supplied") != message.npos
+                              || message.find("using password: NO") != message.npos;
+  return make_error(errc::unavailable,
+                    "cannot open the database: " + one_line(message)
+                        + (lacks_password
+                               ? "; set TALLY_DB_PASSWORD, or name a file with the password"
+                               : ""));
 }
 
 error query_failed(std::string_view message) {
