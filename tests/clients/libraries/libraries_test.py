@@ -299,8 +299,9 @@ class Faults(WithProbe):
         self.assertEqual((other.parameter("at"), other.parameter("after")), (["5"] * 4, [None, "b", "c", "d"]))
 
     def test_a_list_stays_at_its_gateway_when_another_request_moves(self):
-        self.connect(self.gateway(page([1], "a", height=5), problem(429, "overloaded"), page([2], None, height=5)), self.gateway(reply(RECEIPT)))
+        self.connect(self.gateway(page([1], "a", height=5), problem(429, "overloaded"), page([2], None, height=5)), other := self.gateway(reply(RECEIPT)))
         self.assertEqual(self.ask("rows", table="shop.samples", meanwhile={"id": ID}), [{"id": 1}, {"id": 2}])
+        self.assertEqual(other.parameter("at"), [None, None])
 
     def test_a_list_that_cannot_continue_fails(self):
         for name, first, second in [("by an index", page([1, 2], "a"), page([1, 2, 3], None)), ("erased", page([1, 2], "a", height=5), page([1, 3], None, height=5)),
