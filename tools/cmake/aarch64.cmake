@@ -14,7 +14,8 @@ set(ENV{PKG_CONFIG_LIBDIR} ${CMAKE_SYSROOT}/usr/lib/aarch64-linux-gnu/pkgconfig:
 # As on x86: char has a sign, and a product is rounded before it is added.
 set(CMAKE_CXX_FLAGS_INIT "-fsigned-char -ffp-contract=off -Wno-psabi")
 set(CMAKE_C_FLAGS_INIT ${CMAKE_CXX_FLAGS_INIT})
-# Kylin and openEuler have pages of 64 KiB. A cross compiler finds mold only with -B.
+# Kylin and openEuler have pages of 64 KiB. A cross compiler finds mold with -B, but not with -fuse-ld.
+set(TALLYMESH_MOLD OFF)
 foreach(kind EXE SHARED MODULE)
   set(CMAKE_${kind}_LINKER_FLAGS_INIT "-Wl,-z,max-page-size=65536 -B/usr/libexec/mold")
 endforeach()
