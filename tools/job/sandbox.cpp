@@ -155,9 +155,11 @@ result<void> bind_directory(const std::filesystem::path& source,
 
 /// For kernels without Landlock: a new root that has only the directories of the job.
 result<void> limit_files_by_mounts() {
-  // The C library may know a directory by its real path, or by a symbolic link.
-  std::map<std::filesystem::path, std::filesystem::path> sources;
+  // An unpacked archive has no other name than its descriptor.
+  std::map<std::filesystem::path, std::filesystem::path> sources{
+      {"/proc/self/fd", "/host/proc/self/fd"}};
   for (const auto& path : readable_directories()) {
+    // The C library may know a directory by its real path, or by a symbolic link.
     const auto real = canonical(path);
     sources[path] = sources[real] = "/host" / real.relative_path();
   }

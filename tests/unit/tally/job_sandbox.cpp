@@ -122,6 +122,10 @@ BOOST_AUTO_TEST_CASE(a_job_can_do_its_work) {
   check_allowed("write", [] { return !!(std::ofstream("report") << "x" << std::flush); });
   check_allowed("read time zones",
                 [] { return !!std::ifstream("/usr/share/zoneinfo/Asia/Shanghai"); });
+  check_allowed("open a removed file again", [] {
+    const int file = ::open("unpacked", O_CREAT | O_RDWR, 0600);
+    return ::unlink("unpacked") == 0 && std::ifstream("/proc/self/fd/" + std::to_string(file));
+  });
   check_allowed("convert",
                 [] { return std::intptr_t(::iconv_open("UTF-8", "GB18030")) != -1; });
   check_allowed("start a thread", [] { return std::thread([] {}).join(), true; });
@@ -139,8 +143,8 @@ BOOST_AUTO_TEST_CASE(a_job_cannot_reach_the_files_of_the_node) {
   check_refused("symlink", [] { return ::symlink("../key", "key") == 0; });
   check_refused("create", [] { return ::open("../new", O_CREAT | O_WRONLY, 0600) >= 0; });
   check_refused("list", [&] { return ::open(data.c_str(), O_RDONLY) >= 0; });
-  for (const auto* root :
-       {"", "/..", "../../..", "/host", "/proc/self/root", "/usr/share/zoneinfo/../../.."})
+  for (const auto* root : {"", "/..", "../../..", "/host", "/proc/self/root",
+                           "/proc/self/fd/../root", "/usr/share/zoneinfo/../../.."})
     check_allowed("be kept from the key",
                   [&] { return !std::ifstream(root + (data / "key").string()); });
   check_refused("read /etc", [] { return !!std::ifstream("/etc/passwd"); });
