@@ -1,12 +1,15 @@
 // One process of the differential test: runs the random contracts with the seeds FIRST to LAST
 // and writes one line with the result of each. With NOISE, it runs other contracts before each
 // of them, in the same Lua states and in others.
+// For another processor, `print` writes the contracts and `read` runs those of its input: there
+// the generator makes others, because the compiler evaluates operands in another order.
 #include "tests/unit/contracts/memory_host.hpp"
 #include "tests/unit/contracts/random_contract.hpp"
 
 #include <clocale>
 #include <cstdio>
 #include <cstdlib>
+#include <iostream>
 
 using namespace tallymesh;
 using namespace tallymesh::contracts;
@@ -68,17 +71,28 @@ void make_noise(program& code, std::uint64_t seed) {
 } // namespace
 
 int main(int argc, char** argv) {
+  const std::string_view mode = argc > 1 ? argv[1] : "";
+  if (mode == "print" || mode == "read") {
+    --argc;
+    ++argv;
+  }
   if (argc < 3) {
-    std::fprintf(stderr, "usage: contract_differential_run FIRST LAST [NOISE]\n");
+    std::fprintf(stderr, "usage: contract_differential_run [print|read] FIRST LAST [NOISE]\n");
     return 64;
   }
   std::setlocale(LC_ALL, "");
-  std::printf("# locale: %.1f\n", 0.5); // shows the decimal point of the locale in the log
+  // Shows the decimal point of the locale in the log.
+  if (mode != "print") std::printf("# locale: %.1f\n", 0.5);
   const auto first = std::strtoull(argv[1], nullptr, 10),
              last = std::strtoull(argv[2], nullptr, 10);
   std::vector<std::unique_ptr<program>> kept; // so that later states have other addresses
   for (auto seed = first; seed <= last; ++seed) {
-    const auto source = random_contract(seed).source();
+    auto source = random_contract(seed).source();
+    if (mode == "print") {
+      std::cout << source << '\0';
+      continue;
+    }
+    if (mode == "read" && !std::getline(std::cin, source, '\0')) return 1;
     auto compiled = program::make(source, "random.lua");
     if (!compiled) {
       std::printf("%llu refused: %s\n", static_cast<unsigned long long>(seed),
