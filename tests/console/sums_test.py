@@ -89,7 +89,8 @@ def run_sql(query, table="orders"):
 def export():
     """Returns the sheets of the workbook. A text is a str, and a number a Decimal."""
     browser.find("button", "导出 XLSX").click()
-    file = wait_for(lambda: next(scratch.glob("*.xlsx"), None), lambda: browser.texts(".notice"))
+    # The name can appear before the content.
+    file = wait_for(lambda: next(filter(zipfile.is_zipfile, scratch.glob("*.xlsx")), None), lambda: browser.texts(".notice"))
 
     def value(cell):
         assert cell.find("{*}f") is None, "a formula"
