@@ -7,7 +7,7 @@
 #   docker compose exec hq tally status
 #   docker compose exec hq tally console          # a link that logs you in
 x-node: &node
-  image: tallymesh:@VERSION@
+  image: localhost/tallymesh:@VERSION@
   network_mode: host
   volumes: [mesh:/var/lib/tallymesh]
   tmpfs: [/tmp]
