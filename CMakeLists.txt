@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(tallymesh VERSION 0.1.0 LANGUAGES C CXX)
+project(tallymesh VERSION 0.9.0 LANGUAGES C CXX)
 
 set(TALLYMESH_SANITIZE "" CACHE STRING "Sanitizers to compile with, as -fsanitize takes them")
 option(TALLYMESH_FUZZ "Build the libFuzzer targets (needs clang)" OFF)

@@ -208,12 +208,17 @@ result<genesis> parse_genesis(std::string_view text, const std::filesystem::path
   TALLYMESH_TRY(const auto document, parse_toml(text, file.string()));
   reading state{file.string(), {}};
   section root(state, document, "", 1,
-               {"mesh", "epoch", "created", "limits", "vm", "node", "account", "contract",
-                "recovery", "survivors"});
+               {"mesh", "epoch", "created", "crypto_suite", "limits", "vm", "node", "account",
+                "contract", "recovery", "survivors"});
   genesis out;
   root.name("mesh", out.mesh);
   root.number("epoch", out.epoch, 1, INT32_MAX);
   root.text("created", out.created, presence::optional, 64);
+  root.text("crypto_suite", out.crypto_suite, presence::optional, 64);
+  if (out.crypto_suite != default_crypto_suite)
+    root.fail("crypto_suite", "is " + in_quotes(out.crypto_suite) + ", but release "
+                                  + this_release().name + " has only "
+                                  + in_quotes(default_crypto_suite));
   read_limits(root.table("limits", {"batch_bytes", "block_batches", "block_payload_bytes"}),
               out.limits);
   read_nodes(root, out);

@@ -68,10 +68,14 @@ struct genesis_contract {
   }
 };
 
+/// Ed25519, BLAKE2b, X25519 and ChaCha20-Poly1305; README.md has all uses. The only one so far.
+inline constexpr std::string_view default_crypto_suite = "ed25519-blake2b";
+
 struct genesis {
   std::string mesh;
   std::uint32_t epoch = 1;
   std::string created;
+  std::string crypto_suite{default_crypto_suite};
   genesis_limits limits;
   vm_id vm;
   std::vector<genesis_node> nodes;         ///< by node_index
@@ -84,7 +88,7 @@ struct genesis {
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(mesh, epoch, created, limits, vm, nodes, accounts, contracts);
+    a(mesh, epoch, created, crypto_suite, limits, vm, nodes, accounts, contracts);
   }
 
   std::optional<node_index> index_of(std::string_view node) const;

@@ -76,6 +76,7 @@ add_library(tallymesh_contracts STATIC
 )
 tallymesh_target(tallymesh_contracts)
 tallymesh_split_unity(tallymesh_contracts "^lua/")
+tallymesh_replaceable(execution/members.cpp)
 target_link_libraries(tallymesh_contracts PUBLIC tallymesh_messages PRIVATE lua::cxx PkgConfig::sodium)
 
 # What clients may read, and their operations and rows in JSON.

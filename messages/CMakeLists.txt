@@ -18,6 +18,7 @@ add_library(tallymesh_messages STATIC
   protocol/block.cpp
   protocol/epoch.cpp
   protocol/operation.cpp
+  protocol/release.cpp
   protocol/row_set.cpp
   protocol/signed_item.cpp
   protocol/statement.cpp
@@ -29,6 +30,8 @@ add_library(tallymesh_messages STATIC
   results/table_page.cpp
 )
 tallymesh_target(tallymesh_messages)
+tallymesh_replaceable(protocol/release.cpp)
+set_source_files_properties(protocol/release.cpp PROPERTIES COMPILE_DEFINITIONS TALLYMESH_RELEASE="${PROJECT_VERSION}")
 target_link_libraries(tallymesh_messages PUBLIC Boost::headers PRIVATE OpenSSL::Crypto PkgConfig::sodium cereal::cereal)
 
 # Text from outside: other encodings, XML, and the JSON of the REST interface.

@@ -1,7 +1,9 @@
 add_library(tallymesh_storage STATIC
+  format.cpp
   record.cpp
   ledger/compact_row.cpp
   ledger/compressed.cpp
+  lmdb/conversion.cpp
   lmdb/environment.cpp
   lmdb/rewrite.cpp
   lmdb/journal.cpp
@@ -27,6 +29,7 @@ add_library(tallymesh_storage STATIC
   lmdb/write_log.cpp
 )
 tallymesh_target(tallymesh_storage)
+tallymesh_replaceable(format.cpp)
 target_link_libraries(tallymesh_storage
   PUBLIC tallymesh_messages
   PRIVATE tallymesh_objects lmdb::lmdb PkgConfig::sodium PkgConfig::xxhash PkgConfig::lz4 cereal::cereal Threads::Threads)

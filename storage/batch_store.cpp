@@ -133,8 +133,10 @@ batch_store::~batch_store() = default;
 
 result<std::unique_ptr<batch_store>> batch_store::open(const std::filesystem::path& directory,
                                                        const signing_domain& domain,
-                                                       const ledger* chain) {
+                                                       const ledger* chain,
+                                                       mesh_version version) {
   environment::description about;
+  about.version = version;
   about.store = "batch_store";
   about.databases = {"batches", "journal", "forks"};
   about.chain = domain.chain;
@@ -402,12 +404,14 @@ result<std::size_t> batch_store::erase(std::span<const batch_place> places, cons
   return done;
 }
 
-result<std::unique_ptr<rewrite>> batch_store::begin_rewrite() {
-  TALLYMESH_TRY(auto begun, rewrite::begin(*env_));
+result<std::unique_ptr<rewrite>>
+batch_store::begin_rewrite(std::optional<mesh_version> version) {
+  TALLYMESH_TRY(auto begun, rewrite::begin(*env_, version));
   const std::lock_guard one_at_a_time(writing_);
   TALLYMESH_CHECK(records_->wipe());
   return begun;
 }
+std::uint32_t batch_store::format() const { return env_->format(); }
 bool batch_store::holds_erased() const { return env_->holds_erased(); }
 std::size_t batch_store::used_bytes() const { return env_->used_bytes(); }
 

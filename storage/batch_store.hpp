@@ -3,6 +3,7 @@
 #pragma once
 
 #include "messages/protocol/batch.hpp"
+#include "storage/format.hpp"
 #include "storage/lmdb/rewrite.hpp"
 
 #include <deque>
@@ -23,10 +24,12 @@ using batch_place = std::pair<node_index, std::uint64_t>;
 class batch_store {
 public:
   /// Old batches are in the archive of `chain`, which must outlive the store; their reads can
-  /// fail with is_archived. Errors: damaged, unsupported, conflict, storage.
+  /// fail with is_archived. A new store gets the format of `version`. Errors: damaged,
+  /// unsupported, conflict, storage.
   static result<std::unique_ptr<batch_store>> open(const std::filesystem::path& directory,
                                                    const signing_domain& domain,
-                                                   const ledger* chain = nullptr);
+                                                   const ledger* chain = nullptr,
+                                                   mesh_version version = any_version);
   ~batch_store();
 
   /// Atomic and synced. Batches that are stored already are skipped.
@@ -68,7 +71,8 @@ public:
         std::size_t max_bytes);
   /// Removes erased data from the journal, and begins to remove it from the file; see
   /// rewrite.hpp.
-  result<std::unique_ptr<rewrite>> begin_rewrite();
+  result<std::unique_ptr<rewrite>> begin_rewrite(std::optional<mesh_version> version = {});
+  std::uint32_t format() const;
   bool holds_erased() const; ///< a rewrite is due
   std::size_t used_bytes() const;
 

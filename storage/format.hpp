@@ -1,10 +1,43 @@
-// The version of the layout of all stores. A program opens only stores of its own format.
+// The formats of the stores, and how their records are converted (README.md, "Formats"). The
+// code of the stores knows only the newest format. Any thread.
 #pragma once
 
-#include <cstdint>
+#include "messages/base/bytes.hpp"
+#include "messages/protocol/release.hpp"
+
+#include <optional>
+#include <span>
+#include <string_view>
 
 namespace tallymesh::storage {
 
-constexpr std::uint32_t store_format = 22;
+struct stored_record {
+  std::string_view store, database;
+  bytes_view key, value;
+};
+
+/// Leads from one format to the next. It changes values, but no keys.
+struct format_change {
+  mesh_version since = 0;
+  /// They return the value in the next and in the previous format; none if it stays as it is.
+  std::optional<bytes> (*up)(const stored_record&), (*down)(const stored_record&);
+};
+
+struct store_formats {
+  static constexpr std::uint32_t first = 23; ///< of release 0.9.0
+  std::span<const format_change> changes;    ///< the oldest first
+
+  std::uint32_t newest() const { return first + static_cast<std::uint32_t>(changes.size()); }
+  std::uint32_t of(mesh_version version) const;
+  /// None if the value stays as it is.
+  std::optional<bytes> convert(stored_record record, std::uint32_t from,
+                               std::uint32_t to) const;
+};
+
+/// Those of all releases up to this one.
+store_formats released_formats();
+
+/// For stores that no earlier release has to read.
+constexpr mesh_version any_version = UINT16_MAX;
 
 } // namespace tallymesh::storage

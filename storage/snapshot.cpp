@@ -70,7 +70,7 @@ block_height pass_ledger(const fs::path& directory, const snapshot_reader& read,
   const data_file_lock no_rebuild(directory, LOCK_SH);
   store_dump dump(directory);
   pass_dump(dump, ledger_dump, read);
-  dump.walk("segments", [&](bytes_view key, bytes_view value) {
+  dump.walk("ledger", "segments", [&](bytes_view key, bytes_view value) {
     catalogue.push_back(to_segment(key, value));
   });
   const auto last_block = dump.last_key("blocks");

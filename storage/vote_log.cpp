@@ -152,8 +152,9 @@ vote_log::~vote_log() = default;
 
 result<std::unique_ptr<vote_log>> vote_log::open(const std::filesystem::path& directory,
                                                  const signing_domain& domain,
-                                                 bool expect_existing) {
+                                                 bool expect_existing, mesh_version version) {
   environment::description about;
+  about.version = version;
   about.store = "vote_log";
   about.databases = {"records", "journal", "owner"};
   about.chain = domain.chain;
@@ -162,6 +163,11 @@ result<std::unique_ptr<vote_log>> vote_log::open(const std::filesystem::path& di
   TALLYMESH_TRY(auto env, environment::open(directory, std::move(about)));
   return std::unique_ptr<vote_log>(new vote_log(std::move(env), directory, domain.epoch));
 }
+
+result<std::unique_ptr<rewrite>> vote_log::begin_rewrite(mesh_version version) {
+  return rewrite::begin(*env_, version);
+}
+std::uint32_t vote_log::format() const { return env_->format(); }
 
 result<std::uint64_t> vote_log::begin(node_index owner, std::uint64_t used) {
   std::uint64_t starts = 0;

@@ -5,6 +5,8 @@
 
 #include "messages/base/keys.hpp"
 #include "messages/protocol/vote_record.hpp"
+#include "storage/format.hpp"
+#include "storage/lmdb/rewrite.hpp"
 
 #include <atomic>
 #include <filesystem>
@@ -21,11 +23,12 @@ view_number view_of(const vote_record& x);
 class vote_log {
 public:
   /// `expect_existing`: the ledger has blocks, so this node may have voted before. Then a
-  /// missing log is the error not_found, because its keys must not vote again. Other errors:
-  /// damaged, unsupported, conflict, storage.
+  /// missing log is the error not_found, because its keys must not vote again. A new log gets
+  /// the format of `version`. Other errors: damaged, unsupported, conflict, storage.
   static result<std::unique_ptr<vote_log>> open(const std::filesystem::path& directory,
                                                 const signing_domain& domain,
-                                                bool expect_existing);
+                                                bool expect_existing,
+                                                mesh_version version = any_version);
   ~vote_log();
 
   /// S16.2: called once after each start, before the first vote. `used` is the number of starts
@@ -52,6 +55,10 @@ public:
   /// Forgets all views up to `through`. They leave the disk with a later append, so that
   /// pruning needs no sync of its own. After a restart, load() can return them again.
   void prune(view_number through);
+
+  /// Converts the file; see rewrite.hpp.
+  result<std::unique_ptr<rewrite>> begin_rewrite(mesh_version version);
+  std::uint32_t format() const;
 
 private:
   vote_log(std::unique_ptr<environment> env, const std::filesystem::path& directory,

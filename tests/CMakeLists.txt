@@ -28,7 +28,7 @@ function(turn_among name count)
   set(${name} ${turn} PARENT_SCOPE)
 endfunction()
 
-foreach(folder unit simulation faults fuzz model end_to_end console documents bench sanitizers release)
+foreach(folder unit simulation faults fuzz model end_to_end console upgrade compatibility documents bench sanitizers release)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()

@@ -63,9 +63,9 @@ bool joiner::gives_up(bool has_peer, std::int64_t now_ms) {
 
 void joiner::begin(const checkpoint_id& checkpoint) {
   loader_.reset();
-  loader_ = node::value_or_end(storage::checkpoint_loader::open(context_.config.data_directory,
-                                                                context_.genesis().domain(),
-                                                                checkpoint),
+  loader_ = node::value_or_end(storage::checkpoint_loader::open(
+                                   context_.config.data_directory, context_.genesis().domain(),
+                                   checkpoint, context_.epoch()->newest.vm.number()),
                                "joining");
   checkpoint_ = checkpoint;
   const auto& progress = loader_->progress();

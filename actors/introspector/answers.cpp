@@ -65,7 +65,7 @@ hello_report hello(const node::context& context, const configs::node_operator& i
   out.index = context.self();
   out.mesh = context.genesis().mesh;
   out.chain = context.genesis().chain.hex();
-  out.version = TALLYMESH_VERSION;
+  out.version = this_release().name;
   out.operator_name = identity.name;
   out.role = to_string(identity.role);
   const auto rules = context.in_force.look();
@@ -164,6 +164,7 @@ tree_report tree(const node::context& context) {
                          count(sync.conflicts), count(sync.rejected), count(sync.unverified)});
   out.encryption = keys_at_risk(context);
   out.erasure = context.erasures.get();
+  out.upgrade = context.upgrade();
   out.audit_problem = context.audit->problem();
   out.usage = usage(context);
   for (const auto& each : context.evidence->culprits())

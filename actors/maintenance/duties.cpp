@@ -3,6 +3,7 @@
 #include "actors/maintenance/certifying.hpp"
 #include "actors/maintenance/checkpointing.hpp"
 #include "actors/maintenance/confirm_deliveries.hpp"
+#include "actors/maintenance/converting.hpp"
 #include "actors/maintenance/erasing.hpp"
 #include "actors/maintenance/keeping_keys.hpp"
 #include "actors/maintenance/retiring.hpp"
@@ -14,10 +15,20 @@
 namespace tallymesh::maintenance {
 
 std::vector<duty> duties_of(node::context& context) {
-  return {
-      taking_part(context), confirm_deliveries(), erasing(context),        certifying(),
-      verify_proposals(),   publishing_keys(),    surveying_keys(context), advance_changes(),
-      voiding_tokens(),     anchoring(context),   checkpointing(context),  retiring()};
+  // A conversion must resume before `erasing` looks, whose rewrite would replace its copy.
+  return {taking_part(context),
+          confirm_deliveries(),
+          converting(context),
+          erasing(context),
+          certifying(),
+          verify_proposals(),
+          publishing_keys(),
+          surveying_keys(context),
+          advance_changes(),
+          voiding_tokens(),
+          anchoring(context),
+          checkpointing(context),
+          retiring()};
 }
 
 credentials signer_for(const node::context& context, const value_map& order) {

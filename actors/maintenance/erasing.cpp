@@ -568,7 +568,7 @@ public:
   block_height cleared_through() const { return cleared_through_; }
   /// When `work` must be called again; none if the files are clean.
   std::optional<std::int64_t> resume_at_ms() const {
-    if (awaits_archive_) return monotonic_ms() + archive_poll_ms;
+    if (awaits_archive_ || awaits_conversion_) return monotonic_ms() + archive_poll_ms;
     if (files_left_ == 0) return std::nullopt;
     return is_awaited_ || covered_ ? resume_at_ms_ : std::max(resume_at_ms_, idle_until_ms_);
   }
@@ -578,6 +578,8 @@ public:
 
   /// Works for one turn. Without `may_begin`, it only continues.
   result<void> work(const node::context& context, bool may_begin) {
+    awaits_conversion_ = context.conversion.get().is_converting; // it is a rewrite, too
+    if (awaits_conversion_) return {};
     if (!covered_) {
       // The archive comes first, because the ledger's file has the keys of replaced segments.
       TALLYMESH_TRY(const auto from_stores, context.ledger->erased_through());
@@ -671,7 +673,7 @@ private:
   storage::rewrite_progress progress_;
   int files_left_ = 0;
   std::string lack_of_space_;
-  bool is_awaited_ = true, awaits_archive_ = false;
+  bool is_awaited_ = true, awaits_archive_ = false, awaits_conversion_ = false;
   std::int64_t began_ms_ = 0, resume_at_ms_ = 0, idle_until_ms_ = 0; ///< monotonic
 };
 
@@ -680,7 +682,9 @@ private:
 class eraser {
 public:
   explicit eraser(node::guarded<introspection::erasure_report>& registry)
-      : registry_(registry) {}
+      : registry_(registry) {
+    registry_.set({}); // no rewrite of an earlier actor is left
+  }
 
   result<std::vector<owed>> look(const node::context& context, std::size_t limit) {
     const auto began_ms = monotonic_ms();

@@ -28,11 +28,11 @@ private:
   using role = contracts::node_role;
 
   bool carries(const vm_id& vm) {
-    if (contracts::gas_table_of(vm)) return true;
+    if (contracts::carries(vm)) return true;
     if (std::exchange(reported_, vm) != vm)
-      spdlog::warn("the mesh has selected the VM \"{}\", which this binary does not carry; "
-                   "install a newer tallyd, or this node stops when the next epoch begins",
-                   vm.version);
+      spdlog::warn("the mesh has selected \"{}\", which release {} does not support; install a "
+                   "newer release, or this node stops when the next epoch begins",
+                   vm.version, this_release().name);
     return false;
   }
 

@@ -30,6 +30,7 @@ add_library(tallymesh_node STATIC
   ../maintenance/advance_changes.cpp
   ../maintenance/voiding_tokens.cpp
   ../maintenance/confirm_deliveries.cpp
+  ../maintenance/converting.cpp
   ../maintenance/duties.cpp
   ../maintenance/erasing.cpp
   ../maintenance/keeping_keys.cpp

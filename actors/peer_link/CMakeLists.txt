@@ -13,6 +13,7 @@ add_library(tallymesh_peer_link STATIC
   twins.cpp
 )
 tallymesh_target(tallymesh_peer_link)
+tallymesh_replaceable(link_reports.cpp)
 target_precompile_headers(tallymesh_peer_link REUSE_FROM tallymesh_runtime)
 target_link_libraries(tallymesh_peer_link PUBLIC tallymesh_runtime
   PRIVATE OpenSSL::SSL OpenSSL::Crypto spdlog::spdlog)

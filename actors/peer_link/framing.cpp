@@ -14,26 +14,42 @@ std::array<std::uint8_t, frame_header_bytes> frame_header(frame_kind kind,
           static_cast<std::uint8_t>(kind)};
 }
 
-bytes hello_frame(const digest& chain, std::uint64_t process, const digest& plan) {
+bytes hello_frame(const hello& content) {
   const auto header = frame_header(frame_kind::hello, hello_body_bytes);
   bytes out(header.begin(), header.end());
-  out.push_back(static_cast<std::uint8_t>(protocol_version));
-  out.push_back(static_cast<std::uint8_t>(protocol_version >> 8));
-  out.insert(out.end(), chain.raw.begin(), chain.raw.end());
-  out.insert(out.end(), plan.raw.begin(), plan.raw.end());
-  out.resize(out.size() + sizeof process);
-  write_little_endian(out.data() + out.size() - sizeof process, process);
+  out.resize(header.size() + hello_body_bytes);
+  auto* body = out.data() + header.size();
+  write_little_endian(body, content.runs.oldest_protocol);
+  write_little_endian(body + 2, content.runs.newest);
+  std::ranges::copy(content.chain.raw, body + 4);
+  std::ranges::copy(content.plan.raw, body + 36);
+  write_little_endian(body + 68, content.process);
+  std::ranges::copy(content.runs.name.substr(0, release_name_bytes), body + 76);
   return out;
 }
 
-digest plan_in(bytes_view hello_body) {
-  digest plan;
-  std::copy_n(hello_body.begin() + 2 + plan.raw.size(), plan.raw.size(), plan.raw.begin());
-  return plan;
+hello hello_in(bytes_view hello_body) {
+  const auto* body = hello_body.data();
+  hello out;
+  out.runs.oldest_protocol = read_little_endian<mesh_version>(body);
+  out.runs.newest = read_little_endian<mesh_version>(body + 2);
+  std::copy_n(body + 4, out.chain.raw.size(), out.chain.raw.begin());
+  std::copy_n(body + 36, out.plan.raw.size(), out.plan.raw.begin());
+  out.process = read_little_endian<std::uint64_t>(body + 68);
+  const auto name = hello_body.subspan(76, release_name_bytes);
+  out.runs.name = refusal_text({name.begin(), std::ranges::find(name, 0)});
+  return out;
 }
 
-std::uint64_t process_in(bytes_view hello_body) {
-  return read_little_endian<std::uint64_t>(hello_body.last(sizeof(std::uint64_t)).data());
+result<mesh_version> common_protocol(const release& own, const release& other) {
+  if (const auto both = own.protocol_with(other)) return *both;
+  const bool is_older = own.newest < other.newest;
+  return make_error(errc::unsupported,
+                    "it runs release " + other.name + ", for which release " + own.name
+                        + " of this node is too " + (is_older ? "old" : "new")
+                        + "; unless that node is alone with it, "
+                        + (is_older ? "install the next release"
+                                    : "go back one release, until the mesh has upgraded"));
 }
 
 bytes pong_frame(std::int64_t clock_ms) {
@@ -93,20 +109,6 @@ std::string refusal_text(bytes_view body) {
   return text;
 }
 
-result<void> check_hello(bytes_view body, const digest& chain) {
-  const auto version = static_cast<std::uint16_t>(body[0] | body[1] << 8);
-  if (version != protocol_version)
-    return make_error(errc::unsupported, "it uses link protocol " + std::to_string(version)
-                                             + ", this node uses "
-                                             + std::to_string(protocol_version));
-  digest theirs;
-  std::copy_n(body.begin() + 2, theirs.raw.size(), theirs.raw.begin());
-  if (theirs != chain)
-    return make_error(errc::forbidden, "its chain is " + theirs.short_hex() + ", ours is "
-                                           + chain.short_hex() + "; compare the genesis files");
-  return {};
-}
-
 result<std::optional<link_frame>> frame_reader::next(bytes_view& in) {
   while (header_bytes_ < frame_header_bytes) {
     if (in.empty()) return std::nullopt;
@@ -129,7 +131,7 @@ result<void> frame_reader::read_header() {
                                | static_cast<std::uint32_t>(header_[3]) << 24;
   if (length == 0) return make_error(errc::malformed, "an empty frame");
   body_bytes_ = length - 1;
-  const auto limit = had_hello_ ? limit_bytes_ : std::max(hello_body_bytes, max_refusal_bytes);
+  const auto limit = had_hello_ ? limit_bytes_ : max_refusal_bytes;
   if (body_bytes_ > limit)
     return make_error(errc::too_large, "a frame of " + std::to_string(body_bytes_)
                                            + " bytes, more than " + std::to_string(limit));
@@ -146,7 +148,7 @@ result<void> frame_reader::read_header() {
   const bool is_allowed =
       refuses
       || (had_hello_ ? control || (frame_.kind == frame_kind::data && body_bytes_ > 0)
-                     : frame_.kind == frame_kind::hello && body_bytes_ == hello_body_bytes);
+                     : frame_.kind == frame_kind::hello && body_bytes_ >= hello_body_bytes);
   if (!is_allowed)
     return make_error(errc::malformed, "an invalid frame of kind " + std::to_string(header_[4])
                                            + " with " + std::to_string(body_bytes_) + " bytes");

@@ -17,28 +17,35 @@ enum class frame_kind : std::uint8_t {
   data = 0,  ///< body: a wire_message, at least one byte
   ping = 1,  ///< no body; answered with a pong
   pong = 2,  ///< body: i64 the sender's clock, milliseconds since 1970
-  hello = 3, ///< body: u16 protocol version | chain digest | last recovery block | u64 process
-             ///< id; the first frame
+  hello = 3, ///< body: see hello_frame; the first frame
   refusal =
       4,    ///< body: text, why the connection ends; allowed at any time, always the last frame
   twin = 5, ///< no body; another process uses the receiver's key, too
   links = 6, ///< body: for each link of the sender, u16 node | i32 round trip in microseconds
 };
 
-constexpr std::uint16_t protocol_version = 16;
 constexpr std::size_t frame_header_bytes = 5;
-constexpr std::size_t hello_body_bytes = 2 + 32 + 32 + 8;
+constexpr std::size_t release_name_bytes = 32;
+/// Later releases keep this part, and may add to it, up to `max_refusal_bytes` in all.
+constexpr std::size_t hello_body_bytes = 2 + 2 + 32 + 32 + 8 + release_name_bytes;
 constexpr std::size_t pong_body_bytes = 8;
 constexpr std::size_t link_entry_bytes = 2 + 4;
 constexpr std::size_t max_refusal_bytes = 200;
 
 std::array<std::uint8_t, frame_header_bytes> frame_header(frame_kind kind,
                                                           std::size_t body_bytes);
-/// `process`: random; tells apart two processes with the same key.
-/// `plan`: the block of the last accepted recovery; zero if there is none.
-bytes hello_frame(const digest& chain, std::uint64_t process = 0, const digest& plan = {});
-digest plan_in(bytes_view hello_body);
-std::uint64_t process_in(bytes_view hello_body);
+
+struct hello {
+  digest chain;
+  std::uint64_t process = 0; ///< random; tells apart two processes with the same key
+  digest plan = {};          ///< the block of the last accepted recovery; zero if there is none
+  release runs = this_release();
+};
+bytes hello_frame(const hello& content);
+/// Takes at least `hello_body_bytes`. The name of the release is printable ASCII.
+hello hello_in(bytes_view hello_body);
+/// The newest one that both speak. Errors: unsupported, with what to do.
+result<mesh_version> common_protocol(const release& own, const release& other);
 
 bytes pong_frame(std::int64_t clock_ms);
 /// Limits the value, so that calculations with it cannot overflow.
@@ -51,9 +58,6 @@ result<link_row> links_in(bytes_view links_body);
 bytes refusal_frame(std::string_view why);
 /// The text of a refusal as one line of printable ASCII, for the log.
 std::string refusal_text(bytes_view body);
-
-/// Errors: unsupported (another version), forbidden (another chain).
-result<void> check_hello(bytes_view body, const digest& chain);
 
 struct link_frame {
   frame_kind kind{};

@@ -475,11 +475,21 @@ std::string hub::check_fence(peer_session& peer, const digest& plan) {
 
 /// False if the connection has ended; then `x` is destroyed.
 bool hub::take_hello(connection& x, bytes_view body) {
-  if (auto good = check_hello(body, settings_.chain); !good)
-    return refuse(x, "hello", good.error().context), false;
-  x.process = process_in(body);
-  if (auto* peer = dynamic_cast<peer_session*>(x.with.get())) {
-    if (const auto why = check_fence(*peer, plan_in(body)); !why.empty())
+  const auto theirs = hello_in(body);
+  if (theirs.chain != settings_.chain)
+    return refuse(x, "hello",
+                  "its chain is " + theirs.chain.short_hex() + ", ours is "
+                      + settings_.chain.short_hex() + "; compare the genesis files"),
+           false;
+  auto* peer = dynamic_cast<peer_session*>(x.with.get());
+  if (peer != nullptr && settings_.registry)
+    settings_.registry->set_release(peer->identity.index, theirs.runs);
+  const auto protocol = common_protocol(this_release(), theirs.runs);
+  if (!protocol) return refuse(x, "hello", protocol.error().context), false;
+  x.protocol = *protocol;
+  x.process = theirs.process;
+  if (peer != nullptr) {
+    if (const auto why = check_fence(*peer, theirs.plan); !why.empty())
       return refuse(x, "recovery", why), false;
     look_for_twin(x, *peer);
   }
@@ -545,7 +555,7 @@ void hub::resume_reading(connection& x) {
 bool hub::send_hello(connection& x) {
   x.sent_hello = true;
   if (const auto why = reason_to_refuse(x); !why.empty()) return send_refusal(x, why), false;
-  write_plain(x, hello_frame(settings_.chain, process_, settings_.last_plan()));
+  write_plain(x, hello_frame({settings_.chain, process_, settings_.last_plan()}));
   return true;
 }
 

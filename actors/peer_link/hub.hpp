@@ -36,6 +36,7 @@ struct connection {
   bool sent_hello = false;
   bool is_probe = false;     ///< dialed by the higher index; never comes up, see twins.cpp
   std::uint64_t process = 0; ///< from the other side's hello
+  mesh_version protocol = 0; ///< the newest that both sides speak
   bool pong_due = false;
   bool ping_open = false;
   bool paused = false;          ///< does not read, because the receiver has too many frames

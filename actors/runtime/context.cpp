@@ -203,6 +203,26 @@ introspection::checkpoint_report context::checkpoints() const {
           static_cast<std::int64_t>(joining_height), percent};
 }
 
+int context::unconverted_stores(mesh_version version) const {
+  const auto due = storage::released_formats().of(version);
+  return (ledger->format() < due) + (batches->format() < due) + (votes->format() < due);
+}
+
+introspection::upgrade_report context::upgrade() const {
+  const auto& own = this_release();
+  auto out = conversion.get();
+  out.release = own.name;
+  out.files = unconverted_stores(version_in_force());
+  const auto facts = mesh();
+  if (const auto selected = facts->next_vm.value_or(facts->newest.vm).number();
+      selected > own.newest)
+    out.unsupported_version = selected;
+  for (const auto& [peer, runs] : links->releases())
+    if (!own.protocol_with(runs) && role_of(peer) != contracts::node_role::retired)
+      out.incompatible.push_back({name_of(peer), runs.name, runs.newest > own.newest});
+  return out;
+}
+
 node_status context::status() const {
   const auto current = epoch();
   const auto& nodes = current->nodes;
@@ -217,7 +237,11 @@ node_status context::status() const {
   if (local_member) status.tier = to_string(static_cast<configs::tier>(local_member->at));
   status.role = to_string(local_member ? local_member->role : contracts::node_role::invited);
   status.epoch = nodes.epoch;
-  status.version = TALLYMESH_VERSION;
+  status.version = this_release().name;
+  status.mesh_version = version_in_force();
+  status.unconverted_files = unconverted_stores(status.mesh_version);
+  const auto converting = conversion.get();
+  status.converted_percent = converting.converted_percent;
   status.chain = genesis().chain;
   using phase = node_status::phase;
   const auto& c = reported.consensus;
@@ -275,6 +299,12 @@ node_status context::status() const {
        static_cast<std::uint64_t>(erasing.copied_percent)},
       {"erasure_lacks_space", "1 if the disk has no room to rewrite a file.", true,
        erasing.lack_of_space.empty() ? 0u : 1u},
+      {"mesh_version", "The mesh version that is in force at this node.", true,
+       status.mesh_version},
+      {"conversion_files", "Files that must be converted to the format of that version.", true,
+       status.unconverted_files},
+      {"conversion_lacks_space", "1 if the disk has no room to convert a file.", true,
+       converting.lack_of_space.empty() ? 0u : 1u},
       {"audit_log_failing", "1 if the audit log cannot be written.", true,
        audit->problem().empty() ? 0u : 1u},
       {"actors_switched_off", "Optional actors that kept failing and are switched off.", true,
@@ -324,11 +354,12 @@ result<context_ptr> open_context(configs::node_config config) {
   TALLYMESH_TRY(const bool is_bootstrapping, must_bootstrap(config));
   TALLYMESH_TRY(const bool has_joined,
                 storage::checkpoint_loader::install(config.data_directory, domain));
-  auto ledger =
-      storage::ledger::open(config.data_directory / "ledger", domain, config.archive.place);
+  const auto first_version = mesh.vm.number(); // of new stores, which are converted if need be
+  auto ledger = storage::ledger::open(config.data_directory / "ledger", domain,
+                                      config.archive.place, first_version);
   if (!ledger) return ledger.error();
-  auto batches =
-      storage::batch_store::open(config.data_directory / "batches", domain, ledger->get());
+  auto batches = storage::batch_store::open(config.data_directory / "batches", domain,
+                                            ledger->get(), first_version);
   if (!batches) return batches.error();
   const auto head = (*ledger)->head();
   if (!head) return head.error();

@@ -144,6 +144,7 @@ struct context {
   guarded<std::vector<introspection::encrypted_field_report>>
       data_keys{};                                          ///< maintenance actor
   guarded<introspection::erasure_report> erasures{};        ///< maintenance actor
+  guarded<introspection::upgrade_report> conversion{};      ///< maintenance actor
   guarded<introspection::archive_report> archive{};         ///< archiver
   guarded<std::vector<checkpoint_id>> served_checkpoints{}; ///< maintenance actor; ascending
   std::atomic<block_height> differing_checkpoint = 0;       ///< maintenance actor (S39.5)
@@ -175,6 +176,10 @@ struct context {
   std::optional<contracts::node_role> role_of(node_index node) const;
   node_status status() const;
   introspection::checkpoint_report checkpoints() const;
+  introspection::upgrade_report upgrade() const;
+  mesh_version version_in_force() const { return epoch()->members.vm.number(); }
+  /// How many stores have an earlier format than this version.
+  int unconverted_stores(mesh_version version) const;
   /// S36.2: for how long the tables may have been out of date. None if they are not stale.
   std::optional<std::chrono::milliseconds> stale_for() const;
   /// Whether the stored tables say that this node has replaced the access token with this

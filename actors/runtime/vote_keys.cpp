@@ -98,7 +98,7 @@ result<opened_votes> open_votes(const configs::node_config& config, std::uint32_
   opened_votes out;
   const auto begin = [&](bool expect_existing) -> result<std::uint64_t> {
     TALLYMESH_TRY(out.log, storage::vote_log::open(directory, {config.mesh.chain, epoch},
-                                                   expect_existing));
+                                                   expect_existing, config.mesh.vm.number()));
     TALLYMESH_CHECK(out.log->load());
     return out.log->begin(config.self, used.value_or(0));
   };

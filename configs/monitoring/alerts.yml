@@ -78,6 +78,13 @@ groups:
         annotations:
           summary: "The tables of {{ $labels.instance }} differ from the certified checkpoint"
           description: Run `tally shell -c why`.
+      - alert: TallymeshConversionLacksSpace
+        expr: tallymesh_conversion_lacks_space > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has too little disk space to convert its stores"
+          description: "Free as much space as the ledger uses. The node then continues by itself."
       - alert: TallymeshErasureLacksSpace
         expr: tallymesh_erasure_lacks_space > 0
         for: 1m

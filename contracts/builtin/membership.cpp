@@ -207,6 +207,8 @@ result<void, refusal> set_budget(transaction& tx, mesh_facts mesh, const value_m
 result<void, refusal> upgrade_vm(transaction& tx, mesh_facts mesh, const value_map& arguments) {
   const vm_id wanted{text_in(arguments, "version"), raw_in<digest>(arguments, "prices")};
   if (wanted == mesh.next_vm.value_or(mesh.newest.vm)) return refused("same_vm");
+  if (wanted != mesh.newest.vm && wanted.number() != mesh.newest.vm.number() + 1)
+    return refused("not_next_version");
   mesh.next_vm = wanted;
   if (wanted == mesh.newest.vm) mesh.next_vm.reset();
   for (auto& each : mesh.nodes) // they were made for another VM

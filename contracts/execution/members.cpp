@@ -69,7 +69,7 @@ static voter_set voter_set_in(const value_map& row) {
   return std::move(*read);
 }
 
-result<gas_table, refusal> gas_table_of(transaction& tx) {
+result<mesh_version, refusal> version_in_force(transaction& tx) {
   const auto& newest = tx.rules().mesh().newest;
   auto vm = newest.vm;
   if (newest.epoch != tx.facts().epoch) { // sealed, but not in force yet
@@ -77,7 +77,7 @@ result<gas_table, refusal> gas_table_of(transaction& tx) {
     if (row) vm = voter_set_in(*row).vm;
   }
   // A contract's own tests have no voter set. A node stops before an epoch with an unknown VM.
-  return gas_table_of(vm).value_or(gas_table::newest);
+  return vm.version.empty() ? this_release().newest : vm.number();
 }
 
 // --- writing
@@ -118,9 +118,7 @@ static result<void, refusal> store_voter_set(transaction& tx, const voter_set& x
 
 result<void, refusal> set_mesh(transaction& tx, mesh_facts next) {
   const auto& now = tx.rules().mesh();
-  TALLYMESH_TRY(const auto vm, gas_table_of(tx));
-  if (vm >= gas_table::priced_nodes)
-    TALLYMESH_CHECK(tx.charge(prices.visited * next.nodes.size()));
+  TALLYMESH_CHECK(tx.charge(prices.visited * next.nodes.size()));
   // The executor then goes through all contracts to drop unused programs.
   TALLYMESH_CHECK(
       tx.charge(copying_gas(next) + prices.visited * tx.rules().contracts().size()));

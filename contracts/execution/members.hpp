@@ -45,8 +45,8 @@ inline std::uint64_t copying_gas(const mesh_facts& mesh) {
   return prices.visited * (mesh.nodes.size() + mesh.newest.voters.size());
 }
 
-/// Of the VM that executes this operation.
-result<gas_table, refusal> gas_table_of(transaction& tx);
+/// Of the epoch in which this operation is executed. A change of results depends on it.
+result<mesh_version, refusal> version_in_force(transaction& tx);
 
 /// Stores all that has changed, except accounts. In force from the next operation on.
 result<void, refusal> set_mesh(transaction& tx, mesh_facts next);

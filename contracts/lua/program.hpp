@@ -65,7 +65,7 @@ public:
 /// wrong_type, out_of_range, malformed_arguments (unsorted).
 result<value_map, refusal> convert_params(const action& action, const value_map& arguments);
 
-/// For example "Lua 5.4.4, gas table 1, x86_64". Genesis contains it together with vm_digest,
+/// For example "mesh version 1, Lua 5.4.4". Genesis contains it together with vm_digest,
 /// since contracts can have different results on another VM.
 std::string vm_version();
 /// Covers version, gas prices and limits.

@@ -1,5 +1,5 @@
 // Gas prices of running Lua code. gas.hpp has those of table operations. A change of a price,
-// or of anything else that changes results, needs a new `gas_table`. Constants; any thread.
+// or of anything else that changes results, needs a new mesh version. Constants; any thread.
 #pragma once
 
 #include <cstdint>

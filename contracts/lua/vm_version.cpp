@@ -14,16 +14,13 @@
 
 namespace tallymesh::contracts {
 
-static constexpr auto oldest_table = static_cast<std::uint64_t>(gas_table::oldest),
-                      newest_table = static_cast<std::uint64_t>(gas_table::newest);
-
 // The sizes of Lua's objects count towards gas and memory limits. They are equal on these two.
 #if !defined(__x86_64__) && !defined(__aarch64__)
 #error "Contracts could have other results on this processor."
 #endif
 
-static std::string version_with(std::uint64_t table_number) {
-  return LUA_RELEASE ", gas table " + std::to_string(table_number);
+static std::string version_with(mesh_version number) {
+  return std::string(vm_id::prefix) + std::to_string(number) + ", " LUA_RELEASE;
 }
 
 static std::string numbers_of(std::initializer_list<std::uint64_t> numbers) {
@@ -33,10 +30,10 @@ static std::string numbers_of(std::initializer_list<std::uint64_t> numbers) {
   return text;
 }
 
-static digest digest_with(std::uint64_t table_number, const vm_limits& limits) {
-  const auto version = version_with(table_number);
+static digest digest_with(mesh_version number, const vm_limits& limits) {
+  const auto version = version_with(number);
   const auto local_numbers =
-      numbers_of({table_number,
+      numbers_of({number,
                   vm_prices.instruction,
                   vm_prices.library,
                   vm_prices.byte,
@@ -80,39 +77,39 @@ static digest digest_with(std::uint64_t table_number, const vm_limits& limits) {
                as_bytes(bounds)});
 }
 
-std::string vm_version() { return version_with(newest_table); }
-digest vm_digest(const vm_limits& limits) { return digest_with(newest_table, limits); }
+std::string vm_version() { return version_with(this_release().newest); }
+digest vm_digest(const vm_limits& limits) { return digest_with(this_release().newest, limits); }
 
 const std::vector<vm_id>& carried_vms() {
   static const auto all = [] {
     std::vector<vm_id> versions;
-    for (auto number = oldest_table; number <= newest_table; ++number)
+    for (mesh_version number = 1; number <= this_release().newest; ++number)
       versions.push_back({version_with(number), digest_with(number, {})});
     return versions;
   }();
   return all;
 }
 
-std::optional<gas_table> gas_table_of(const vm_id& vm) {
-  const auto& all = carried_vms();
-  const auto at = std::ranges::find(all, vm);
-  if (at == all.end()) return std::nullopt;
-  return static_cast<gas_table>(oldest_table + (at - all.begin()));
-}
+bool carries(const vm_id& vm) { return std::ranges::count(carried_vms(), vm) > 0; }
 
 result<void> check_vm(std::string_view pinned_version, const digest& pinned) {
   const vm_id needed{std::string(pinned_version), pinned};
-  if (gas_table_of(needed)) return {};
+  if (carries(needed)) return {};
+  const auto& own = this_release();
+  if (needed.number() > own.newest)
+    return make_error(errc::unsupported,
+                      "release " + own.name + " is too old: it supports mesh versions up to "
+                          + std::to_string(own.newest) + ", and the mesh has version "
+                          + std::to_string(needed.number())
+                          + "; install a newer release, and the node continues with its data");
   const auto text_of = [](const vm_id& x) {
     return "\"" + x.version + "\" (" + x.prices.short_hex() + ")";
   };
-  std::string carried;
-  for (const auto& each : carried_vms())
-    carried += (carried.empty() ? "" : " and ") + text_of(each);
   return make_error(errc::unsupported,
-                    "vm: this mesh runs contracts with " + text_of(needed)
-                        + ", but this binary has " + carried
-                        + "; install a version of tallyd that carries this VM");
+                    "vm: this mesh runs contracts with " + text_of(needed) + ", but release "
+                        + own.name + " has " + text_of(carried_vms().back())
+                        + "; run the program that the other nodes run, or create a new mesh "
+                          "if this one is older than release 0.9.0");
 }
 
 // --- the linked Lua

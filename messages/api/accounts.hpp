@@ -19,10 +19,11 @@ struct session {
   std::string chain;                     ///< Digest of genesis
   std::optional<std::string> node_tier;  ///< Of this node, once it is a member
   std::vector<std::uint64_t> recoveries; ///< The last height that each recovery has kept
+  std::uint16_t mesh_version = 0;        ///< In force at this node
 };
 BOOST_DESCRIBE_STRUCT(session, (),
                       (account, name, home, home_index, tier, admin, roles, node, chain,
-                       node_tier, recoveries))
+                       node_tier, recoveries, mesh_version))
 
 struct login {
   std::string proof; ///< Operations of the session need it in the header Tallymesh-Proof

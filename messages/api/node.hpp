@@ -14,12 +14,8 @@ struct status {
     bool up = false;
     std::int64_t since_ms = 0; ///< The last change of up
   };
-  struct vm {
-    std::string version;
-    std::string prices; ///< Digest of its gas prices and limits
-  };
 
-  std::string node, tier, version, chain;
+  std::string node, tier, release, chain;
   std::string state; ///< running, catching_up, observing or halted
   std::uint64_t height = 0, view = 0, finalized_view = 0;
   std::string leader;
@@ -29,19 +25,20 @@ struct status {
   std::uint64_t epoch = 0, voters = 0, pending_operations = 0;
   nullable<std::int64_t> last_block_ms, last_block_age_ms;
   std::uint64_t executed_height = 0, attested_height = 0;
-  std::uint64_t certified_bytes = 0; ///< Grows while the node reads tables for certificates
-  std::uint64_t store_format = 0, link_protocol = 0;
-  std::vector<vm> vms;        ///< That this program carries, the oldest first
-  std::uint64_t evidence = 0; ///< Contradictions that nodes have signed
+  std::uint64_t certified_bytes = 0;   ///< Grows while the node reads tables for certificates
+  std::uint64_t mesh_version = 0;      ///< In force at this node
+  std::uint64_t unconverted_files = 0; ///< Stores that lack the format of that version
+  std::uint64_t converted_percent = 0; ///< Of the one that is being converted
+  std::uint64_t evidence = 0;          ///< Contradictions that nodes have signed
   std::int64_t uptime_ms = 0;
 };
 BOOST_DESCRIBE_STRUCT(status::peer, (), (node, up, since_ms))
-BOOST_DESCRIBE_STRUCT(status::vm, (), (version, prices))
 BOOST_DESCRIBE_STRUCT(status, (),
-                      (node, tier, version, chain, state, height, view, finalized_view, leader,
+                      (node, tier, release, chain, state, height, view, finalized_view, leader,
                        peers, peers_up, peers_total, role, epoch, voters, pending_operations,
                        last_block_ms, last_block_age_ms, executed_height, attested_height,
-                       certified_bytes, store_format, link_protocol, vms, evidence, uptime_ms))
+                       certified_bytes, mesh_version, unconverted_files, converted_percent,
+                       evidence, uptime_ms))
 
 struct rates {
   std::uint64_t gas_per_second = 0;   ///< Average of about a minute
@@ -69,6 +66,14 @@ BOOST_DESCRIBE_STRUCT(usage::of_node, (rates),
                       (node, bytes_per_day, budget_left_bytes, reserve_left_bytes, accounts))
 BOOST_DESCRIBE_STRUCT(usage, (), (nodes))
 
+/// The change to the next mesh version.
+struct upgrade {
+  std::int64_t version = 0;
+  bool decided = false;               ///< A quorum has voted for it
+  std::vector<std::string> waits_for; ///< Nodes whose release lacks it, or is unknown
+};
+BOOST_DESCRIBE_STRUCT(upgrade, (), (version, decided, waits_for))
+
 struct health {
   std::string node; ///< This node
   std::int64_t now_ms = 0;
@@ -95,15 +100,20 @@ struct mesh_health : health {
     std::optional<std::int64_t> differs_at;
     /// Chosen by its administrators, and not unique. Show it only beside `node`
     std::optional<std::string> display_name;
+    std::optional<std::string> release; ///< As the node last reported it
   };
 
   std::int64_t height = 0;
   std::int64_t last_block_ms = 0; ///< 0: there is none
   std::vector<peer> nodes;
+  std::int64_t mesh_version = 0;       ///< In force at this node
+  std::optional<api::upgrade> upgrade; ///< From the first node with a release for it on
 };
 BOOST_DESCRIBE_STRUCT(mesh_health::peer, (),
-                      (node, state, up, voter, since_ms, height, lag, differs_at, display_name))
-BOOST_DESCRIBE_STRUCT(mesh_health, (health), (height, last_block_ms, nodes))
+                      (node, state, up, voter, since_ms, height, lag, differs_at, display_name,
+                       release))
+BOOST_DESCRIBE_STRUCT(mesh_health, (health),
+                      (height, last_block_ms, nodes, mesh_version, upgrade))
 
 /// Unknown values are left out.
 struct mesh_member {
@@ -122,10 +132,11 @@ struct mesh_member {
   std::optional<std::int64_t> lag;    ///< As in /v1/mesh
   /// As in /v1/mesh
   std::optional<std::string> display_name;
+  std::optional<std::string> release; ///< As in /v1/mesh
 };
 BOOST_DESCRIBE_STRUCT(mesh_member, (),
                       (node, number, tier, role, address, link_key, last_epoch, state, up,
-                       voter, votes, epoch, height, lag, display_name))
+                       voter, votes, epoch, height, lag, display_name, release))
 
 struct member_list : health {
   std::string chain;
@@ -138,10 +149,12 @@ struct member_list : health {
   std::int64_t vote_lifetime_ms = 0;     ///< So long a vote on a node counts
   std::int64_t min_voters = 0;           ///< No removal may leave fewer
   std::int64_t quorum_after_removal = 0; ///< If one more voter leaves
+  std::int64_t mesh_version = 0;         ///< As in /v1/mesh
+  std::optional<api::upgrade> upgrade;   ///< As in /v1/mesh
 };
 BOOST_DESCRIBE_STRUCT(member_list, (health),
                       (chain, height, epoch, sealed, vm, next_vm, nodes, vote_lifetime_ms,
-                       min_voters, quorum_after_removal))
+                       min_voters, quorum_after_removal, mesh_version, upgrade))
 
 struct diagnosis : health {
   struct finding {

@@ -198,6 +198,26 @@ BOOST_DESCRIBE_STRUCT(erasure_report, (),
                       (rows, files, is_rewriting, awaits_backup, awaits_archive, copied_percent,
                        lack_of_space))
 
+/// What a change of the mesh version needs from a node.
+struct upgrade_report {
+  struct peer {
+    std::string node, release;
+    bool is_newer = false;
+  };
+
+  std::string release;
+  std::int64_t unsupported_version = 0; ///< that the mesh has selected; 0 if there is none
+  std::vector<peer> incompatible;       ///< they have no link protocol in common with this node
+  std::int64_t files = 0;               ///< that are still to be converted
+  bool is_converting = false;
+  std::int64_t converted_percent = 0; ///< of the present file
+  std::string lack_of_space;          ///< why it cannot be converted; empty if it can
+};
+BOOST_DESCRIBE_STRUCT(upgrade_report::peer, (), (node, release, is_newer))
+BOOST_DESCRIBE_STRUCT(upgrade_report, (),
+                      (release, unsupported_version, incompatible, files, is_converting,
+                       converted_percent, lack_of_space))
+
 struct account_usage_report {
   std::string account;
   std::int64_t gas_per_second = 0, bytes_per_second = 0, deferred = 0;
@@ -227,6 +247,7 @@ struct tree_report {
   std::vector<sync_report> syncs;
   std::vector<encrypted_field_report> encryption; ///< only what needs attention
   erasure_report erasure;
+  upgrade_report upgrade;
   std::string audit_problem; ///< why the audit log cannot be written; empty if it can
   std::vector<usage_report> usage;
   std::vector<std::string> contradicting; ///< names of nodes
@@ -236,8 +257,8 @@ struct tree_report {
 BOOST_DESCRIBE_STRUCT(tree_report, (),
                       (node, now_ms, started_ms, last_block_ms, height, operations_executed,
                        halted, clock, bootstrapping, observing, observing_why, awaited_recovery,
-                       expiring, stale_tokens, syncs, encryption, erasure, audit_problem, usage,
-                       contradicting, process, actors))
+                       expiring, stale_tokens, syncs, encryption, erasure, upgrade,
+                       audit_problem, usage, contradicting, process, actors))
 
 // --- links
 

@@ -3,12 +3,20 @@
 #include "messages/encoding/encoding_archive.hpp"
 
 #include <algorithm>
+#include <charconv>
 
 namespace tallymesh {
 
 // In wire.cpp, which encodes blocks.
 extern template bytes encode(const handover&);
 extern template result<handover> decode<handover>(bytes_view);
+
+mesh_version vm_id::number() const {
+  mesh_version read = 0;
+  if (version.starts_with(prefix))
+    std::from_chars(version.data() + prefix.size(), version.data() + version.size(), read);
+  return read;
+}
 
 digest voter_set::id() const { return hash(digest_kind::voter_set, encode(*this)); }
 

@@ -3,12 +3,13 @@
 #pragma once
 
 #include "messages/protocol/block.hpp"
+#include "messages/protocol/release.hpp"
 
 namespace tallymesh {
 
 /// A version of the VM that runs contracts. Another one can compute different results.
 struct vm_id {
-  std::string version; ///< "Lua 5.4.4, gas table 3, x86_64"
+  std::string version; ///< "mesh version 1, Lua 5.4.4"
   digest prices;       ///< of gas prices and limits
 
   template <class Archive>
@@ -16,6 +17,10 @@ struct vm_id {
     a(version, prices);
   }
   bool operator==(const vm_id&) const = default;
+
+  static constexpr std::string_view prefix = "mesh version ";
+  /// Also of VMs that this program lacks. 0 if `version` names none.
+  mesh_version number() const;
 };
 
 /// The voters of one epoch.

@@ -104,13 +104,15 @@ void checkpoint_loader::discard(const std::filesystem::path& data) {
 
 result<std::unique_ptr<checkpoint_loader>>
 checkpoint_loader::open(const std::filesystem::path& data, const signing_domain& domain,
-                        const checkpoint_id& checkpoint) {
+                        const checkpoint_id& checkpoint, mesh_version version) {
   if (begun(data, domain) != checkpoint) discard(data);
   std::unique_ptr<checkpoint_loader> loader(new checkpoint_loader());
   loader->directory_ = data / joining_name;
   TALLYMESH_CHECK(environment::guarded([&] { create_directories(loader->directory_); }));
-  TALLYMESH_TRY(loader->batches_, batch_store::open(loader->directory_ / "batches", domain));
-  TALLYMESH_TRY(loader->ledger_, ledger::open(loader->directory_ / "ledger", domain));
+  TALLYMESH_TRY(loader->batches_,
+                batch_store::open(loader->directory_ / "batches", domain, nullptr, version));
+  TALLYMESH_TRY(loader->ledger_,
+                ledger::open(loader->directory_ / "ledger", domain, {}, version));
   TALLYMESH_TRY(loader->progress_, loader->ledger_->env_->read([&](const read_transaction& t) {
     return find_checkpoint_record<join_progress>(t, progress_key())
         .value_or(join_progress{checkpoint, 0, checkpoint.state});

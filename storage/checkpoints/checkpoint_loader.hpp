@@ -27,7 +27,7 @@ public:
   /// Keeps what was loaded of the same checkpoint before, and removes any other.
   static result<std::unique_ptr<checkpoint_loader>>
   open(const std::filesystem::path& data_directory, const signing_domain& domain,
-       const checkpoint_id& checkpoint);
+       const checkpoint_id& checkpoint, mesh_version version = any_version);
   /// The checkpoint that was being loaded, if there is one and its files can be read.
   static std::optional<checkpoint_id> begun(const std::filesystem::path& data_directory,
                                             const signing_domain& domain);

@@ -7,6 +7,7 @@
 #include "messages/proofs/signed_head.hpp"
 #include "messages/protocol/epoch.hpp"
 #include "messages/results/receipt.hpp"
+#include "storage/format.hpp"
 #include "storage/lmdb/rewrite.hpp"
 
 #include <filesystem>
@@ -195,11 +196,12 @@ private:
 
 class ledger {
 public:
-  /// `archive_at`: see archive/README.md. Errors: damaged, unsupported, conflict (another
-  /// chain, or in use), storage, bad_config.
+  /// `archive_at`: see archive/README.md. A new store gets the format of `version`. Errors:
+  /// damaged, unsupported, conflict (another chain, or in use), storage, bad_config.
   static result<std::unique_ptr<ledger>> open(const std::filesystem::path& directory,
                                               const signing_domain& domain,
-                                              const objects::location& archive_at = {});
+                                              const objects::location& archive_at = {},
+                                              mesh_version version = any_version);
   ~ledger();
 
   /// Stores consecutive blocks in one transaction; with a handover it is always synced (S24).
@@ -342,8 +344,9 @@ public:
   /// Lowers `erased_through` to the blocks that `restore` has stored since the last call,
   /// because peers can have sent what was erased here. False if there are none.
   result<bool> repeat_erasures();
-  /// Removes erased data from the file; see rewrite.hpp.
-  result<std::unique_ptr<rewrite>> begin_rewrite();
+  /// Removes erased data from the file, or converts it; see rewrite.hpp.
+  result<std::unique_ptr<rewrite>> begin_rewrite(std::optional<mesh_version> version = {});
+  std::uint32_t format() const;
   bool holds_erased() const; ///< a rewrite is due
   /// Syncs the file, which a killed process may have left unsynced.
   result<void> sync();

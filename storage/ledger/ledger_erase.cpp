@@ -398,7 +398,10 @@ result<bool> ledger::hides_rows() const {
   return env_->read([&](const read_transaction& t) { return t.entries(hidden) > 0; });
 }
 
-result<std::unique_ptr<rewrite>> ledger::begin_rewrite() { return rewrite::begin(*env_); }
+result<std::unique_ptr<rewrite>> ledger::begin_rewrite(std::optional<mesh_version> version) {
+  return rewrite::begin(*env_, version);
+}
+std::uint32_t ledger::format() const { return env_->format(); }
 bool ledger::holds_erased() const { return env_->holds_erased(); }
 result<void> ledger::sync() { return env_->sync(); }
 std::size_t ledger::used_bytes() const { return env_->used_bytes(); }

@@ -336,8 +336,10 @@ ledger::~ledger() = default;
 
 result<std::unique_ptr<ledger>> ledger::open(const std::filesystem::path& directory,
                                              const signing_domain& domain,
-                                             const objects::location& archive_at) {
+                                             const objects::location& archive_at,
+                                             mesh_version version) {
   environment::description about;
+  about.version = version;
   about.store = "ledger";
   about.databases = {
       "blocks",  "operations", "rows",      "indexes", "tables",     "hidden",   "erasing",

@@ -159,7 +159,16 @@ void changed_keys::add(database in, bytes_view key, std::size_t value_bytes) {
 }
 
 transaction::transaction(const environment& environment)
-    : env_(environment), file_(environment.current_file()) {}
+    : env_(environment), file_(environment.current_file()),
+      is_outdated_(file_->format != environment.formats().newest()) {}
+
+bytes_view transaction::convert(database in, bytes_view key, bytes_view value,
+                                bool is_read) const {
+  const auto newest = env_.formats().newest();
+  auto changed = env_.convert(in, key, value, is_read ? file_->format : newest,
+                              is_read ? newest : file_->format);
+  return changed ? converted_.emplace_front(std::move(*changed)) : value;
+}
 
 transaction::~transaction() {
   if (raw_) mdb_txn_abort(raw_);
@@ -173,7 +182,7 @@ std::optional<bytes_view> transaction::get(database in, bytes_view key) const {
   if (code != 0) env_.fail_lmdb(code, "reading");
   if (value.mv_size > surely_small_bytes && !is_mapped(value.mv_data, value.mv_size))
     env_.fail_lmdb(MDB_CORRUPTED, "reading");
-  return bytes_view{static_cast<const std::uint8_t*>(value.mv_data), value.mv_size};
+  return from_file(in, key, {static_cast<const std::uint8_t*>(value.mv_data), value.mv_size});
 }
 
 MDB_stat transaction::statistics(database in) const {
@@ -218,7 +227,7 @@ static void check_write(const environment& env, int code) {
 }
 
 void write_transaction::put(database in, bytes_view key, bytes_view value) {
-  auto name = to_lmdb(key), raw_value = to_lmdb(value);
+  auto name = to_lmdb(key), raw_value = to_lmdb(for_file(in, key, value));
   if (changed_) changed_->add(in, key, value.size());
   check_write(env_, mdb_put(raw_, file_->databases[in], &name, &raw_value, 0));
 }
@@ -241,7 +250,8 @@ void write_transaction::commit() {
 // --- cursor
 
 cursor::cursor(const transaction& transaction, database in)
-    : env_(transaction.env_), in_(in), changed_(transaction.changed_) {
+    : transaction_(transaction), env_(transaction.env_), in_(in),
+      changed_(transaction.changed_) {
   if (const int code =
           mdb_cursor_open(transaction.raw_, transaction.file_->databases[in], &raw_))
     env_.fail_lmdb(code, "reading");
@@ -275,7 +285,7 @@ bool cursor::last() { return move(MDB_LAST); }
 bool cursor::seek_before(bytes_view key) { return seek(key) ? previous() : last(); }
 
 void cursor::write(bytes_view key, bytes_view value, unsigned flags) {
-  auto name = to_lmdb(key), raw_value = to_lmdb(value);
+  auto name = to_lmdb(key), raw_value = to_lmdb(transaction_.for_file(in_, key, value));
   if (changed_) changed_->add(in_, key, value.size());
   check_write(env_, mdb_cursor_put(raw_, &name, &raw_value, flags));
 }
@@ -284,7 +294,7 @@ void cursor::put(bytes_view key, bytes_view value) { write(key, value, 0); }
 void cursor::append(bytes_view key, bytes_view value) { write(key, value, MDB_APPEND); }
 
 bool cursor::insert(bytes_view key, bytes_view value) {
-  auto name = to_lmdb(key), raw_value = to_lmdb(value);
+  auto name = to_lmdb(key), raw_value = to_lmdb(transaction_.for_file(in_, key, value));
   if (changed_) changed_->add(in_, key, value.size());
   const int code = mdb_cursor_put(raw_, &name, &raw_value, MDB_NOOVERWRITE);
   if (code == MDB_KEYEXIST) return false;
@@ -303,6 +313,7 @@ void cursor::erase() {
 environment::environment(std::filesystem::path directory, description about)
     : directory_(std::move(directory)), about_(std::move(about)) {
   file_->map_bytes = first_map_bytes;
+  file_->format = about_.formats.of(about_.version);
 }
 
 environment::~environment() {
@@ -356,7 +367,31 @@ bytes store_mark(std::string_view store, std::uint32_t format, const digest& cha
   return seal_mark(content);
 }
 
-void environment::check_mark(bytes_view value) const {
+std::uint32_t format_in(bytes_view mark) {
+  field_reader in{mark};
+  in.take(mark_checksum_bytes);
+  return in.integer<std::uint32_t>();
+}
+
+void environment::check_format(std::uint32_t format) const {
+  const auto has_format = where() + " has format " + std::to_string(format);
+  if (format > formats().newest())
+    fail(errc::unsupported, has_format + ", which a later release than " + this_release().name
+                                + " has written; install that release again");
+  if (format < store_formats::first)
+    fail(errc::unsupported, has_format
+                                + ", which is older than the first release; run the "
+                                  "program that wrote it, and export the tables");
+}
+
+std::optional<bytes> environment::convert(database in, bytes_view key, bytes_view value,
+                                          std::uint32_t from, std::uint32_t to) const {
+  if (from == to || in == about_.databases.size()) return std::nullopt;
+  if (from < store_formats::first || from > formats().newest()) check_format(from);
+  return formats().convert({about_.store, about_.databases[in], key, value}, from, to);
+}
+
+void environment::check_mark(bytes_view value) {
   field_reader in{value};
   in.take(mark_checksum_bytes);
   if (!starts_with(value, seal_mark(in.rest)))
@@ -369,11 +404,8 @@ void environment::check_mark(bytes_view value) const {
   if (as_text(in.rest) != about_.store)
     fail(errc::conflict, directory_.string() + " holds a " + std::string(as_text(in.rest))
                              + ", not a " + about_.store);
-  if (written != format)
-    fail(errc::unsupported, where() + " has format " + std::to_string(written)
-                                + ", this program reads " + std::to_string(format)
-                                + "; run the version that wrote it, or move the data directory "
-                                  "away and let the node catch up from its peers");
+  check_format(written);
+  file_->format = written;
   if (chain != about_.chain)
     fail(errc::conflict, where() + " belongs to the chain " + chain.short_hex() + ", not to "
                              + about_.chain.short_hex()
@@ -448,6 +480,8 @@ bool environment::look() {
   if (found == MDB_NOTFOUND) fail(errc::damaged, where() + ": its mark is gone");
   check(found);
   check_mark({static_cast<const std::uint8_t*>(value.mv_data), value.mv_size});
+  name = to_lmdb(as_bytes(converting_key));
+  saves_backlog_ = mdb_get(look.txn, meta, &name, &value) == 0;
   return true;
 }
 
@@ -503,7 +537,7 @@ void environment::open_databases(bool fresh) {
     open_one(mark_database);
     if (fresh)
       t.put(file_->databases.size() - 1, as_bytes(mark_key),
-            store_mark(about_.store, format, about_.chain));
+            store_mark(about_.store, file_->format, about_.chain));
   });
 }
 
@@ -551,11 +585,13 @@ result<std::unique_ptr<environment>> environment::open(const std::filesystem::pa
         fail(errc::storage, "cannot create " + env->where() + ": " + text_for(errno));
     }
     env->lock_directory();
-    if (std::filesystem::exists(directory / rebuilt_name)) { // of an interrupted rewrite
-      sync_directory(directory); // it may have renamed its file already
-      std::filesystem::remove_all(directory / rebuilt_name);
-    }
     const bool fresh = !env->look();
+    const auto copy = directory / rebuilt_name;
+    const bool resumes = env->saves_backlog_ && std::filesystem::exists(copy / "data.mdb");
+    if (!resumes && std::filesystem::exists(copy)) { // of an interrupted rewrite
+      sync_directory(directory);                     // it may have renamed its file already
+      std::filesystem::remove_all(copy);
+    }
     if (fresh && !env->about_.may_create) refuse();
     if (fresh) {
       env->make_fresh();
@@ -563,6 +599,7 @@ result<std::unique_ptr<environment>> environment::open(const std::filesystem::pa
     }
     env->open_for_writing(directory);
     env->open_databases(false);
+    if (!resumes) env->end_saving();
     return env;
   });
 }
@@ -587,9 +624,11 @@ void environment::write_locked(const std::function<void(write_transaction&)>& bo
       changed_keys changed;
       const write_log::scope logging(log_, directory_);
       write_transaction t(*this);
-      if (copy_ || log_.is_followed()) t.changed_ = &changed;
+      if (copy_ || saves_backlog_ || log_.is_followed()) t.changed_ = &changed;
       body(t);
-      log_.append(mdb_txn_id(t.raw_), about_.databases, changed);
+      changed.last_id = mdb_txn_id(t.raw_);
+      if (saves_backlog_) save_backlog(t, changed);
+      log_.append(changed.last_id, about_.databases, changed);
       commit(t);
       if (copy_) copy_->note(std::move(changed));
       return;

@@ -8,8 +8,10 @@
 #include "storage/lmdb/write_log.hpp"
 #include "storage/record.hpp"
 
+#include <atomic>
 #include <condition_variable>
 #include <filesystem>
+#include <forward_list>
 #include <functional>
 #include <lmdb.h>
 #include <mutex>
@@ -46,6 +48,7 @@ struct data_file {
   MDB_env* env = nullptr;
   std::vector<MDB_dbi> databases; ///< `meta` is the last one
   std::size_t map_bytes = 0;
+  std::uint32_t format = 0;
   reader_gate gate;
 };
 
@@ -54,8 +57,10 @@ struct changed_keys {
   void add(database in, bytes_view key, std::size_t value_bytes);
   std::vector<std::pair<database, bytes>> keys;
   std::size_t cost_bytes = 0; ///< estimates what copying them writes
+  std::uint64_t last_id = 0;  ///< of their transactions
 };
 
+/// Values are in the newest format, whatever that of the file is.
 class transaction {
 public:
   transaction(const transaction&) = delete;
@@ -72,11 +77,21 @@ protected:
   explicit transaction(const environment& environment);
   ~transaction();
   MDB_stat statistics(database in) const;
+  /// The results are valid until the transaction ends.
+  bytes_view from_file(database in, bytes_view key, bytes_view value) const {
+    return is_outdated_ ? convert(in, key, value, true) : value;
+  }
+  bytes_view for_file(database in, bytes_view key, bytes_view value) const {
+    return is_outdated_ ? convert(in, key, value, false) : value;
+  }
+  bytes_view convert(database in, bytes_view key, bytes_view value, bool is_read) const;
 
   friend class cursor;
   friend class environment;
   const environment& env_;
   const std::shared_ptr<data_file> file_;
+  const bool is_outdated_; ///< the file does not have the newest format
+  mutable std::forward_list<bytes> converted_;
   MDB_txn* raw_ = nullptr;
   changed_keys* changed_ = nullptr; ///< set for writes during a rewrite
 };
@@ -113,7 +128,7 @@ public:
   bool seek_before(bytes_view key); ///< to the last key below
   bool ended() const { return !at_; }
   bytes_view key() const { return key_; }
-  bytes_view value() const { return value_; }
+  bytes_view value() const { return transaction_.from_file(in_, key_, value_); }
 
   /// Faster than transaction::put for keys in ascending order.
   void put(bytes_view key, bytes_view value);
@@ -127,6 +142,7 @@ private:
   bool move(MDB_cursor_op operation);
   void write(bytes_view key, bytes_view value, unsigned flags);
 
+  const transaction& transaction_;
   const environment& env_;
   const database in_;
   changed_keys* const changed_;
@@ -161,13 +177,14 @@ public:
     digest chain;
     bool may_create = true;
     std::string if_missing; ///< advice for the operator, if the store must not be created
+    mesh_version version = any_version; ///< a new store gets its format
+    store_formats formats = released_formats();
   };
-  static constexpr std::uint32_t format = store_format;
   static constexpr unsigned max_databases = 32 + 1; ///< with `meta`
   static constexpr std::size_t first_map_bytes = std::size_t{64} << 20;
 
-  /// Does not change a store that is damaged or that has another format, kind or chain. Errors:
-  /// not_found, damaged, unsupported, conflict, storage.
+  /// Does not change a store that is damaged or that has an unknown format, or another kind or
+  /// chain. Errors: not_found, damaged, unsupported, conflict, storage.
   static result<std::unique_ptr<environment>> open(const std::filesystem::path& directory,
                                                    description about);
   ~environment();
@@ -207,6 +224,12 @@ public:
   result<void> sync();
   std::size_t used_bytes() const;
 
+  std::uint32_t format() const { return current_file()->format; }
+  const store_formats& formats() const { return about_.formats; }
+  /// None if the value stays as it is. Fails with unsupported.
+  std::optional<bytes> convert(database in, bytes_view key, bytes_view value,
+                               std::uint32_t from, std::uint32_t to) const;
+
   std::size_t map_bytes() const { return current_file()->map_bytes; }
   const std::string& store() const { return about_.store; }
   std::string where() const { return about_.store + " at " + directory_.string(); }
@@ -225,13 +248,19 @@ private:
   std::shared_ptr<file_copy> current_copy() const;
   void lock_directory();
   bool look();
-  void check_mark(bytes_view value) const;
+  void check_mark(bytes_view value);
+  void check_format(std::uint32_t format) const;
   void make_fresh();
   void open_for_writing(const std::filesystem::path& directory, unsigned more_flags = 0);
   void open_databases(bool fresh);
   void cover_map();
   void write_locked(const std::function<void(write_transaction&)>& body);
   void commit(write_transaction& t);
+  // The backlog of a conversion, see conversion.cpp.
+  void begin_saving();
+  void save_backlog(write_transaction& t, const changed_keys& changed);
+  std::optional<changed_keys> saved_backlog() const;
+  void end_saving();
   void grow_closed();
   [[noreturn]] void give_up(error why);
 
@@ -243,7 +272,9 @@ private:
   /// The next two change only while this and `writing_` are locked.
   mutable std::mutex replacing_;
   std::shared_ptr<data_file> file_ = std::make_shared<data_file>();
-  std::shared_ptr<file_copy> copy_; ///< during a rewrite
+  std::shared_ptr<file_copy> copy_;          ///< during a rewrite
+  bool saves_backlog_ = false;               ///< guarded by `writing_`
+  std::atomic<std::uint64_t> copied_id_ = 0; ///< the copy has all transactions up to this one
   /// Of a commit. It is unknown what is on disk then, so all further writes fail with this
   /// error.
   std::optional<error> failed_;
@@ -255,9 +286,13 @@ inline constexpr const char* rebuilt_name = "rebuilt";
 /// The first record of every store. Its layout never changes, so that every version can read
 /// it.
 bytes store_mark(std::string_view store, std::uint32_t format, const digest& chain);
+/// Without checking it.
+std::uint32_t format_in(bytes_view mark);
 inline constexpr const char* mark_database = "meta";
 inline constexpr std::string_view mark_key = "store";
 /// In the same database: a rewrite is due.
 inline constexpr std::string_view erased_key = "erased";
+/// In the same database: a conversion has begun, so each write saves its keys.
+inline constexpr std::string_view converting_key = "converting";
 
 } // namespace tallymesh::storage

@@ -14,7 +14,7 @@ public:
   explicit file_copy(environment& store)
       : store_(store), directory_(store.directory_ / rebuilt_name) {}
 
-  void begin();
+  void begin(std::optional<mesh_version> version);
   rewrite_progress advance(std::size_t max_bytes);
   void abandon();
 
@@ -27,6 +27,9 @@ public:
 private:
   void check_room(std::size_t needed_bytes) const;
   void follow_writes(bool follows);
+  bool resume(std::uint32_t format);
+  void save_position(write_transaction& to, database in, bytes_view last_key) const;
+  void discard();
   void copy(std::size_t max_bytes);
   void copy_changed(const transaction& from, write_transaction& to,
                     const changed_keys& changed) const;
@@ -37,6 +40,7 @@ private:
 
   environment& store_;
   const std::filesystem::path directory_;
+  bool converts_ = false;
 
   std::mutex backlog_mutex_;
   changed_keys backlog_;
@@ -47,6 +51,8 @@ private:
   /// The position: all databases before this one are copied, and this one up to `last_key_`.
   database database_ = 0;
   bytes last_key_;
+  /// The backlog from before a restart. Writers leave it to the owner.
+  std::vector<std::pair<database, bytes>> saved_keys_;
   std::optional<error> failed_;
   std::shared_ptr<data_file> old_file_;
   std::size_t old_bytes_ = 0; ///< still to free

@@ -30,25 +30,37 @@ void journaled::load() const {
   if (newest_) return;
   record_map found;
   if (const auto generation = read_generation(read_transaction(env_)); generation > 0)
-    for (const auto& entry : file_.read(generation))
-      for (field_reader in{entry}; !in.rest.empty();) {
+    for (const auto& entry : file_.read(generation)) {
+      field_reader in{entry};
+      const auto format = in.integer<std::uint16_t>();
+      while (!in.rest.empty()) {
         const auto key = in.take(in.varint()), value = in.take(in.varint());
         if (!in.ok)
           fail(errc::damaged, env_.where() + ": an entry of the journal is too short");
-        found.emplace(to_bytes(key), value);
+        const auto newer = env_.convert(records, key, value, format, env_.formats().newest());
+        found.emplace(to_bytes(key), newer ? bytes_view(*newer) : value);
       }
+    }
   newest_ = std::move(found);
 }
 
 result<void> journaled::add(const record_map& fresh, const change_function& also) {
-  bytes entry;
-  for (const auto& [key, value] : fresh)
-    for (const auto part : {bytes_view(key), bytes_view(value)}) {
-      put_varint(entry, part.size());
-      put_bytes(entry,
-                part.first(std::min(part.size(), journal::page_bytes))); // more never fits
+  const auto append = [&] {
+    const auto format = env_.format();
+    bytes entry;
+    put_integer(entry, static_cast<std::uint16_t>(format));
+    for (const auto& [key, value] : fresh) {
+      const auto older = env_.convert(records, key, value, env_.formats().newest(), format);
+      for (const auto part :
+           {bytes_view(key), older ? bytes_view(*older) : bytes_view(value)}) {
+        put_varint(entry, part.size());
+        put_bytes(entry,
+                  part.first(std::min(part.size(), journal::page_bytes))); // more never fits
+      }
     }
-  TALLYMESH_TRY(const bool fits, environment::guarded([&] { return file_.append(entry); }));
+    return file_.append(entry);
+  };
+  TALLYMESH_TRY(const bool fits, environment::guarded(append));
   if (!fits)
     return commit([&](write_transaction& t) {
       for (const auto& [key, value] : fresh)

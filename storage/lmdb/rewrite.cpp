@@ -42,8 +42,12 @@ void file_copy::follow_writes(bool follows) {
   store_.copy_ = follows ? shared_from_this() : nullptr;
 }
 
-void file_copy::begin() {
+void file_copy::begin(std::optional<mesh_version> version) {
   TALLYMESH_INVARIANT(store_.current_copy() == nullptr);
+  const auto format = std::max(store_.format(), store_.formats().of(version.value_or(0)));
+  converts_ = format != store_.format();
+  if (converts_ && resume(format)) return;
+  discard();
   std::size_t needed_bytes = 0;
   {
     const read_transaction t(store_);
@@ -52,14 +56,27 @@ void file_copy::begin() {
   }
   check_room(needed_bytes);
   target_.reset(new environment(directory_, store_.about_));
+  target_->file_->format = format;
   const auto created = environment::guarded([&] {
     std::filesystem::create_directory(directory_, store_.directory_);
-    target_->open_for_writing(directory_, MDB_NOSYNC);
+    // A copy that is to survive a power loss needs the order of LMDB's own syncs.
+    target_->open_for_writing(directory_, converts_ ? 0 : MDB_NOSYNC);
     target_->open_databases(true);
+    if (converts_) sync_directory(directory_), sync_directory(store_.directory_);
   });
-  if (!created) throw failure{explain(created.error())};
+  if (!created) {
+    failed_ = explain(created.error());
+    throw failure{*failed_};
+  }
   const std::lock_guard one_at_a_time(store_.writing_);
+  if (converts_) store_.begin_saving();
   follow_writes(true);
+}
+
+void file_copy::discard() {
+  std::filesystem::remove_all(directory_);
+  const std::lock_guard one_at_a_time(store_.writing_);
+  store_.end_saving();
 }
 
 void file_copy::abandon() {
@@ -70,8 +87,8 @@ void file_copy::abandon() {
     follow_writes(false);
   }
   target_.reset();
-  std::error_code ignored; // the next start removes it, too
-  std::filesystem::remove_all(directory_, ignored);
+  if (converts_ && !failed_) return;
+  std::ignore = environment::guarded([&] { discard(); }); // the next start does it, too
 }
 
 // --- copying
@@ -80,6 +97,7 @@ void file_copy::note(changed_keys changed) {
   const std::lock_guard lock(backlog_mutex_);
   std::ranges::move(changed.keys, std::back_inserter(backlog_.keys));
   backlog_.cost_bytes += changed.cost_bytes;
+  if (!changed.keys.empty()) backlog_.last_id = changed.last_id;
 }
 
 void file_copy::limit_backlog() {
@@ -111,6 +129,9 @@ void file_copy::copy(std::size_t max_bytes) {
     const std::lock_guard lock(backlog_mutex_); // before the snapshot, which must contain it
     std::swap(changed, backlog_);
   }
+  for (const auto end = changed.cost_bytes + max_bytes;
+       changed.cost_bytes < end && !saved_keys_.empty(); saved_keys_.pop_back())
+    changed.add(saved_keys_.back().first, saved_keys_.back().second, 0);
   const auto databases = store_.about_.databases.size();
   if (failed_ || (changed.keys.empty() && database_ == databases)) return;
   std::ranges::sort(changed.keys);
@@ -136,9 +157,14 @@ void file_copy::copy(std::size_t max_bytes) {
     }
   };
   auto done = environment::guarded([&] { check_room(changed.cost_bytes + max_bytes); });
-  if (done) done = target_->write(fill);
-  if (done) done = target_->sync();
+  if (done)
+    done = target_->write([&](write_transaction& to) {
+      fill(to);
+      if (converts_) save_position(to, in, last_key);
+    });
+  if (done && !converts_) done = target_->sync();
   if (!done) failed_ = explain(done.error());
+  if (done && saved_keys_.empty() && changed.last_id > 0) store_.copied_id_ = changed.last_id;
   database_ = in;
   last_key_ = std::move(last_key);
 }
@@ -180,6 +206,8 @@ bool file_copy::replace_file() {
   if (!renamed) store_.give_up(renamed.error());
   old_bytes_ = store_.used_bytes();
   follow_writes(false);
+  store_.saves_backlog_ = false;
+  store_.copied_id_ = 0; // the new file has its own ids
   const std::lock_guard lock(store_.replacing_);
   old_file_ = std::exchange(store_.file_, target_->file_);
   target_.reset();
@@ -207,7 +235,8 @@ rewrite_progress file_copy::advance(std::size_t max_bytes) {
   if (!target_) return {stage::done, 100};
   copy(max_bytes);
   if (failed_) throw failure{*failed_};
-  if (database_ < store_.about_.databases.size()) return {stage::copying, copied_percent()};
+  if (database_ < store_.about_.databases.size() || !saved_keys_.empty())
+    return {stage::copying, copied_percent()};
   if (!replace_file()) return {stage::awaits_backup, 100};
   std::filesystem::remove_all(directory_);
   return {stage::freeing, 100};
@@ -215,10 +244,11 @@ rewrite_progress file_copy::advance(std::size_t max_bytes) {
 
 // --- rewrite
 
-result<std::unique_ptr<rewrite>> rewrite::begin(environment& store) {
+result<std::unique_ptr<rewrite>> rewrite::begin(environment& store,
+                                                std::optional<mesh_version> version) {
   return environment::guarded([&] {
     std::unique_ptr<rewrite> begun(new rewrite(std::make_shared<file_copy>(store)));
-    begun->copy_->begin();
+    begun->copy_->begin(version);
     return begun;
   });
 }

@@ -1,12 +1,14 @@
 // Replaces the file of a store by a copy without its free pages, while the store is read and
 // written. LMDB does not overwrite deleted data, so this is the only way to remove it
-// (README.md, "Rewriting"). Owned by the maintenance actor; one thread. The store must outlive
-// it.
+// (README.md, "Rewriting"). It also converts a store to another format. Owned by the
+// maintenance actor; one thread. The store must outlive it.
 #pragma once
 
 #include "messages/base/result.hpp"
+#include "messages/protocol/release.hpp"
 
 #include <memory>
+#include <optional>
 
 namespace tallymesh::storage {
 
@@ -26,9 +28,12 @@ struct rewrite_progress {
 
 class rewrite {
 public:
-  /// At most one for a store. Errors: too_large (the disk has no room for the copy), storage.
-  static result<std::unique_ptr<rewrite>> begin(environment& store);
-  /// Removes an incomplete copy.
+  /// At most one for a store. If `version` has a later format than the store, this is a
+  /// conversion, and continues an interrupted one. Errors: too_large (the disk has no room for
+  /// the copy), storage.
+  static result<std::unique_ptr<rewrite>> begin(environment& store,
+                                                std::optional<mesh_version> version = {});
+  /// Removes an incomplete copy, unless a conversion can continue with it.
   ~rewrite();
 
   /// Copies or frees one part; `max_bytes` is what it copies besides new writes. After an

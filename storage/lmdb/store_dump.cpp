@@ -95,12 +95,23 @@ store_dump::store_dump(const std::filesystem::path& directory)
 }
 
 void store_dump::walk(
-    const std::string& name,
+    std::string_view store, const std::string& name,
     const std::function<void(bytes_view key, bytes_view value)>& visit) const {
   const auto tx = begin();
+  const auto mark_name = to_bytes(as_bytes(mark_key));
+  MDB_val key = lmdb_key(mark_name), value{};
+  is_found(mdb_get(tx.get(), sources_.back().handle, &key, &value));
+  const auto formats = released_formats();
+  const auto format = format_in(bytes_in(value));
+  if (format < store_formats::first || format > formats.newest())
+    give_up("it has format " + std::to_string(format)
+            + "; use the tally of the node's release");
   const auto at = open_cursor(tx.get(), sources_[number_of(name)].handle);
-  for (MDB_val key{}, value{}; is_found(mdb_cursor_get(at.get(), &key, &value, MDB_NEXT));)
-    visit(bytes_in(key), bytes_in(value));
+  while (is_found(mdb_cursor_get(at.get(), &key, &value, MDB_NEXT))) {
+    const auto newer = formats.convert({store, name, bytes_in(key), bytes_in(value)}, format,
+                                       formats.newest());
+    visit(bytes_in(key), newer ? bytes_view(*newer) : bytes_in(value));
+  }
 }
 
 void store_dump::give_up(const std::string& why) const {

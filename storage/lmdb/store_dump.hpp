@@ -19,8 +19,8 @@ public:
   bool is_done() const { return is_done_; }
   /// The highest key of a database, once the dump is done. Empty if there is none.
   bytes last_key(const std::string& name) const;
-  /// The present records of a database, in one transaction.
-  void walk(const std::string& name,
+  /// The present records of a database, in one transaction and in the newest format.
+  void walk(std::string_view store, const std::string& name,
             const std::function<void(bytes_view key, bytes_view value)>& visit) const;
 
 private:

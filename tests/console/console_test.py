@@ -158,7 +158,7 @@ class Requests(unittest.TestCase):
                 ("change_account", {"name": "clerk", "bytes_per_day": 1}), ("change_account", {"name": "admin", "active": False}),
                 ("change_account", {"name": "admin", "grant": ["audit"]}), ("propose_freeze", {"contract": "shop"}),
                 ("set_budget", budget | {"bytes_per_day": 1 << 20}), ("remove_node", {"name": "coop"}),
-                ("move_node", move), ("rekey_node", rekey), ("upgrade_vm", {"version": "x", "prices": key})):
+                ("move_node", move), ("rekey_node", rekey), ("upgrade_vm", {"version": "mesh version 2, x", "prices": key})):
             self.assertIn("a session cannot", send(admin, action, **arguments).get("detail", ""), (action, arguments))
         self.assertEqual([send(admin, "change_account", **x)["status"] for x in ({}, {"name": []})], [422, 422])
         self.assertEqual(send(self.log_in("clerk"), "set_budget", **budget)["result"], "forbidden")

@@ -203,7 +203,7 @@ BOOST_AUTO_TEST_CASE(an_oversized_frame_closes_only_the_link_of_its_sender) {
   withstand([this](std::uint16_t port) {
     tls_client x{member, port};
     BOOST_REQUIRE(x.session.established());
-    x.say(hello_frame(mesh.chain));
+    x.say(hello_frame({mesh.chain}));
     x.say(bytes{0xff, 0xff, 0xff, 0xff, 0, 1, 2, 3});
     BOOST_REQUIRE(x.line.closed_by_other_side());
   });
@@ -214,7 +214,7 @@ BOOST_AUTO_TEST_CASE(an_empty_frame_closes_only_the_link_of_its_sender) {
   withstand([this](std::uint16_t port) {
     tls_client x{member, port};
     BOOST_REQUIRE(x.session.established());
-    x.say(hello_frame(mesh.chain));
+    x.say(hello_frame({mesh.chain}));
     x.say(bytes{0, 0, 0, 0});
     BOOST_REQUIRE(x.line.closed_by_other_side());
   });
@@ -225,7 +225,7 @@ BOOST_AUTO_TEST_CASE(a_truncated_frame_uses_only_its_buffer) {
   withstand([this](std::uint16_t port) {
     tls_client x{member, port};
     BOOST_REQUIRE(x.session.established());
-    x.say(hello_frame(mesh.chain));
+    x.say(hello_frame({mesh.chain}));
     x.say(bytes{1, 0, 0x80, 0, 0, 1, 2, 3}); // announces 8 MiB
   });
 }
@@ -234,7 +234,7 @@ BOOST_AUTO_TEST_CASE(a_node_of_another_chain_is_refused) {
   withstand([this](std::uint16_t port) {
     tls_client x{member, port};
     BOOST_REQUIRE(x.session.established());
-    x.say(hello_frame(digest{{6}}));
+    x.say(hello_frame({digest{{6}}}));
     BOOST_REQUIRE(x.line.closed_by_other_side());
   });
 }
@@ -254,10 +254,10 @@ BOOST_AUTO_TEST_CASE(an_older_tls_is_refused) {
 
 BOOST_AUTO_TEST_CASE(a_new_connection_of_a_node_replaces_the_old_one) {
   tls_client first{member, b.port};
-  first.say(hello_frame(mesh.chain));
+  first.say(hello_frame({mesh.chain}));
   BOOST_REQUIRE(b.wait_up(0));
   tls_client second{member, b.port};
-  second.say(hello_frame(mesh.chain));
+  second.say(hello_frame({mesh.chain}));
   BOOST_TEST(first.line.closed_by_other_side());
   BOOST_TEST(
       b.seen->wait([](auto& x) { return x.ups == 3 && x.downs == 1 && x.up.contains(0); }));
@@ -266,7 +266,7 @@ BOOST_AUTO_TEST_CASE(a_new_connection_of_a_node_replaces_the_old_one) {
 /// The answers to pings must not fill the memory if the sender never reads them.
 BOOST_AUTO_TEST_CASE(pings_without_reading_answers_use_no_memory) {
   tls_client client{member, b.port};
-  client.say(hello_frame(mesh.chain));
+  client.say(hello_frame({mesh.chain}));
   BOOST_REQUIRE(b.wait_up(0));
   bytes pings;
   for (int i = 0; i < 3000; ++i)

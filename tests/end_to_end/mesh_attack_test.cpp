@@ -109,7 +109,7 @@ public:
   void wait_until_operator_is_let_in() {
     BOOST_TEST(tally::poll_until(30s, 200ms, [&] {
       tls_client x{*watcher, port};
-      x.say(hello_frame(chain));
+      x.say(hello_frame({chain}));
       const auto wire = x.line.read();
       constexpr auto hello = static_cast<std::uint8_t>(frame_kind::hello);
       return !wire.empty() && x.session.receive(wire, x.heard)
@@ -249,7 +249,7 @@ BOOST_AUTO_TEST_CASE(a_loaded_mesh_withstands_a_thousand_attacks_of_each_kind) {
   mesh.withstand("refused: a frame of", [&] {
     tls_client x{*mesh.member, port};
     if (!x.session.established()) return false;
-    x.say(hello_frame(mesh.chain));
+    x.say(hello_frame({mesh.chain}));
     x.say(bytes{0xff, 0xff, 0xff, 0xff, 0, 1, 2, 3});
     return x.line.closed_by_other_side();
   });
@@ -259,7 +259,7 @@ BOOST_AUTO_TEST_CASE(a_loaded_mesh_withstands_a_thousand_attacks_of_each_kind) {
   constexpr int lines = 30;
   const auto say_as_operator = [&](bytes_view payload) {
     tls_client x{*mesh.watcher, port};
-    x.say(hello_frame(mesh.chain));
+    x.say(hello_frame({mesh.chain}));
     x.say(payload);
     return x.line.closed_by_other_side();
   };

@@ -1,4 +1,5 @@
-// Splitting what a peer sends after its hello into frames, and decoding its report of links.
+// Decoding the hello of a peer, splitting what it sends then into frames, and decoding its
+// report of links.
 #include "actors/peer_link/framing.hpp"
 #include "tests/fuzz/fuzz_input.hpp"
 
@@ -6,6 +7,8 @@ using namespace tallymesh;
 using namespace tallymesh::peer_link;
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+  if (size >= hello_body_bytes)
+    std::ignore = common_protocol(this_release(), hello_in({data, size}).runs);
   frame_reader reader;
   const auto hello = hello_frame({});
   bytes_view input = hello;

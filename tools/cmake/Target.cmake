@@ -5,7 +5,8 @@ find_program(TALLYMESH_MOLD mold)
 function(tallymesh_target name)
   target_include_directories(${name} PUBLIC ${CMAKE_SOURCE_DIR})
   target_compile_options(${name} PRIVATE -Wall -Wextra -Wpedantic -Wshadow
-    -Wnon-virtual-dtor -Woverloaded-virtual -Wno-missing-field-initializers -fno-plt -pipe)
+    -Wnon-virtual-dtor -Woverloaded-virtual -Wno-missing-field-initializers -fno-plt -pipe
+    -fsigned-char) # as on x86, so that all processors compute the same
   if(TALLYMESH_MOLD)
     target_link_options(${name} PRIVATE -fuse-ld=mold)
   endif()
@@ -38,6 +39,11 @@ function(tallymesh_split_unity name regex)
   set_source_files_properties(${sources} PROPERTIES UNITY_GROUP first)
   list(FILTER sources INCLUDE REGEX "${regex}")
   set_source_files_properties(${sources} PROPERTIES UNITY_GROUP second)
+endfunction()
+
+# Compiles sources on their own, so that tests/upgrade can link programs with another version of them.
+function(tallymesh_replaceable)
+  set_source_files_properties(${ARGN} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 endfunction()
 
 # A program that asks for memory as a node does: with jemalloc, which costs a node a tenth less processor

@@ -18,4 +18,3 @@ tallymesh_target(tallymesh_common)
 target_link_libraries(tallymesh_common
   PUBLIC tallymesh_client tallymesh_command_line tallymesh_json tallymesh_text Boost::json
   PRIVATE fmt::fmt Threads::Threads)
-target_compile_definitions(tallymesh_common PRIVATE TALLYMESH_VERSION="${PROJECT_VERSION}")

@@ -1,5 +1,7 @@
 #include "tools/common/program.hpp"
 
+#include "messages/protocol/release.hpp"
+
 #include "messages/base/child_process.hpp"
 #include "messages/base/keys.hpp"
 
@@ -19,7 +21,7 @@ int run_program(int argc, char** argv, const std::function<void(command&)>& add_
   initialise_crypto();
   try {
     command program("tally", "Create, run and query a Tallymesh mesh.",
-                    "tally " TALLYMESH_VERSION);
+                    "tally " + this_release().name);
     add_commands(program);
     return program.run(argc, argv);
   } catch (const std::exception& failure) {

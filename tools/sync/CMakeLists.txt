@@ -14,6 +14,7 @@ add_library(tallymesh_sync STATIC
   chain.cpp
   columns.cpp
   created_tables.cpp
+  formats.cpp
   inbox/applier_driver.cpp
   inbox/comparison.cpp
   inbox/keyless.cpp
@@ -32,6 +33,7 @@ add_library(tallymesh_sync STATIC
   settings.cpp
 )
 tallymesh_target(tallymesh_sync)
+tallymesh_replaceable(formats.cpp)
 target_link_libraries(tallymesh_sync PUBLIC tallymesh_tables tallymesh_sync_dialects)
 
 # The target of files.

@@ -6,8 +6,6 @@
 
 namespace tallymesh::tally::sync {
 
-/// Of tally_outbox and the other tables tally_*.
-inline const std::string service_format = "3";
 inline const std::vector<std::string> service_tables{
     "tally_outbox", "tally_inbox", "tally_undo", "tally_history", "tally_state"};
 

@@ -6,6 +6,7 @@
 #include "tools/client/declaration.hpp"
 #include "tools/sync/created_tables.hpp"
 #include "tools/sync/dialects/cascades.hpp"
+#include "tools/sync/formats.hpp"
 
 #include <algorithm>
 #include <sstream>
@@ -94,6 +95,7 @@ public:
     TALLYMESH_TRY(out_.foreign_keys, sql_.foreign_keys(local_.session()));
     out_.acts_as_replica = rights_.may_act_as_replica;
     TALLYMESH_CHECK(plan_service_tables());
+    plan_format_changes();
     for (const auto& table : file_.tables) {
       TALLYMESH_TRY(const auto* declared, chain_.table(table.chain));
       if (declared == nullptr || !declared->is_dropped || !table.sends())
@@ -146,7 +148,7 @@ private:
     if (is_atomic) all.push_back(sql_.words.begin);
     append(all, tables);
     for (const auto& [name, content] :
-         {std::pair(state_key::format, service_format),
+         {std::pair(state_key::format, std::to_string(first_service_format)),
           {state_key::erased_through, std::to_string(out_.height)},
           {state_key::recoveries, std::to_string(chain_.self.recoveries.size())},
           {state_key::instance, client::new_operation_id().substr(26)},
@@ -157,6 +159,21 @@ private:
                            .sql = all,
                            .creates_tables = true});
     return {};
+  }
+
+  void plan_format_changes() {
+    const bool is_atomic = !sql_.words.commits_definitions;
+    auto format = first_service_format;
+    for (const auto& change : service_format_changes()) {
+      if (++format <= state_.number(state_key::format)) continue;
+      if (change.since > chain_.self.mesh_version) return;
+      auto all = is_atomic ? statements{sql_.words.begin} : statements();
+      append(all, change.make(sql_));
+      all.push_back(local_.state_statement(state_key::format, std::to_string(format)));
+      if (is_atomic) all.push_back("commit");
+      out_.set_up.push_back(
+          {"convert the tables tally_* to format " + std::to_string(format), all});
+    }
   }
 
   result<void> plan_table(const table_settings& table) {
@@ -1037,11 +1054,20 @@ std::vector<const binding*> parents_first(std::vector<const binding*> tables) {
   return tables;
 }
 
+static result<void> check_not_later(const sync_state& state) {
+  if (state.number(state_key::format) <= first_service_format + service_format_changes().size())
+    return {};
+  return make_error(errc::bad_config, "a later release than " + this_release().name
+                                          + " has converted the tables tally_* of this "
+                                            "database; install that release again");
+}
+
 result<plan> make_plan(const settings& file, local_database& local, chain_view& chain) {
   TALLYMESH_CHECK(chain.refresh());
   TALLYMESH_TRY(auto state, local.state());
   const auto start_again = "start again with `tally sync remove " + file.path + " --mirrors`";
-  if (state.is_set_up() && state.text(state_key::format) != service_format)
+  TALLYMESH_CHECK(check_not_later(state));
+  if (state.is_set_up() && state.number(state_key::format) < first_service_format)
     return make_error(
         errc::bad_config,
         "an earlier version has set this database up; let it send its outbox, and "
@@ -1074,7 +1100,7 @@ result<std::vector<set_up_step>> plan_removal(local_database& local, bool with_m
   TALLYMESH_TRY(const auto state, local.state());
   std::vector<set_up_step> steps;
   if (!state.is_set_up()) return steps; // tables with our names can be the application's
-  const bool is_earlier_format = state.text(state_key::format) != service_format;
+  TALLYMESH_CHECK(check_not_later(state));
   for (const auto& [name, chain] : state.below(state_key::captured)) {
     TALLYMESH_TRY(const auto table, local.describe(name));
     steps.push_back({"remove the triggers of " + name, sql.replace_triggers(table, {})});
@@ -1087,7 +1113,7 @@ result<std::vector<set_up_step>> plan_removal(local_database& local, bool with_m
     else
       steps.push_back({"leave " + name + ", which may belong to the application", {}});
   }
-  if (is_earlier_format)
+  if (state.number(state_key::format) < first_service_format)
     steps.push_back({"drop tally_held", {"drop table if exists " + sql.table("tally_held")}});
   steps.push_back({{}, sql.words.clean_up});
   for (const auto& name : service_tables)

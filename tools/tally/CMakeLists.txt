@@ -49,6 +49,5 @@ add_executable(tally
 )
 tallymesh_target(tally)
 tallymesh_split_unity(tally "commands/(data|settle)")
-target_compile_definitions(tally PRIVATE TALLYMESH_VERSION="${PROJECT_VERSION}")
 target_link_libraries(tally PRIVATE tallymesh_tally tallymesh_audit_files tallymesh_editor tallymesh_source_options tallymesh_sql tallymesh_xml)
 add_dependencies(tally tally_admin tally_job tally_sync)

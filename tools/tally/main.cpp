@@ -1,4 +1,5 @@
 // tally, the command-line client.
+#include "messages/protocol/release.hpp"
 #include "tools/common/mesh.hpp"
 #include "tools/common/program.hpp"
 #include "tools/tally/groups.hpp"
@@ -12,9 +13,11 @@ static void add_version(command& program) {
       program.add("version", "Print the version.", {"tally version", "tally version -o json"});
   version.on_run([](const invocation& args) {
     if (args.json())
-      print_json(json::value{{"program", "tally"}, {"version", TALLYMESH_VERSION}});
+      print_json(json::value{{"program", "tally"},
+                             {"version", this_release().name},
+                             {"newest_mesh_version", this_release().newest}});
     else
-      std::cout << "tally " << TALLYMESH_VERSION << '\n';
+      std::cout << "tally " << this_release().name << '\n';
     return exit_code::ok;
   });
 }

@@ -247,7 +247,7 @@ int run(configs::node_config config, const arguments& options) {
     return context.error().code == errc::bad_config ? exit_config : exit_software;
   }
   spdlog::info("starting node {} of mesh {}: version {}, chain {}, height {}", name,
-               (*context)->genesis().mesh, TALLYMESH_VERSION,
+               (*context)->genesis().mesh, this_release().name,
                (*context)->genesis().chain.short_hex(), (*context)->registry.look().height);
   system_config caf_config;
   caf::actor_system system(caf_config);
@@ -294,7 +294,7 @@ int main(int argc, char** argv) {
   using namespace tallymesh;
   arguments options{argv};
   cli::command program("tallyd", "Run one node of a Tallymesh mesh.",
-                       "tallyd " TALLYMESH_VERSION);
+                       "tallyd " + this_release().name);
   program.required_option("--config", options.config, "Config file of the node");
   program.flag("--check-config", options.check_only,
                "Only check config, genesis, keys, contracts and tokens");

@@ -24,6 +24,7 @@ struct partner {
   std::int64_t silent_ms = 0, epoch = 0;
   bool is_expected = false; ///< this node, or one that should be connected to it
   bool lacks_key = false;   ///< S27.3
+  release runs;             ///< empty if unknown
 };
 
 class examination {
@@ -50,7 +51,10 @@ public:
                              .height = seen.height,
                              .lag = seen.lag,
                              .differs_at = seen.differs_at,
-                             .display_name = display_name_of(node_, seen.link.node)});
+                             .display_name = display_name_of(node_, seen.link.node),
+                             .release = if_set(seen.runs.name)});
+    out.mesh_version = status_.mesh_version;
+    out.upgrade = upgrade();
     return out;
   }
 
@@ -67,6 +71,8 @@ public:
                           out.nodes, [](const auto& member) { return member.role == "voter"; })
                       - 1;
     out.quorum_after_removal = left - (left - 1) / 3;
+    out.mesh_version = status_.mesh_version;
+    out.upgrade = upgrade();
     return out;
   }
 
@@ -107,7 +113,21 @@ private:
             .epoch = if_set(seen.epoch),
             .height = seen.height,
             .lag = seen.lag,
-            .display_name = display_name_of(node_, node.name)};
+            .display_name = display_name_of(node_, node.name),
+            .release = if_set(seen.runs.name)};
+  }
+
+  std::optional<api::upgrade> upgrade() const {
+    const auto selected = mesh_->next_vm.value_or(mesh_->newest.vm).number();
+    api::upgrade out{std::max<std::int64_t>(selected, status_.mesh_version + 1),
+                     selected > status_.mesh_version};
+    bool has_begun = out.decided;
+    for (const auto& seen : partners_)
+      if (seen.is_expected && seen.runs.newest >= out.version)
+        has_begun = true;
+      else if (seen.is_expected)
+        out.waits_for.push_back(seen.link.node);
+    return has_begun ? std::optional(out) : std::nullopt;
   }
 
   void read_links() {
@@ -122,6 +142,9 @@ private:
       x.is_expected = i == node_.lane || member.votes()
                       || (member.is_present() && peer != status_.peers.end());
     }
+    for (const auto& [number, runs] : node_.links->releases())
+      if (number < partners_.size()) partners_[number].runs = runs;
+    partners_[node_.lane].runs = this_release();
   }
 
   void read_consensus() {

@@ -21,6 +21,7 @@ result<api::session> get_session(const call& handled) {
     session.node_tier = to_string(rules->mesh().nodes[node.lane].at);
   for (const auto& recovery : node.recoveries)
     session.recoveries.push_back(recovery.base_height());
+  session.mesh_version = node.status().mesh_version;
   return session;
 }
 

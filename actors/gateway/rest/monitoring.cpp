@@ -1,9 +1,6 @@
 // Probes, the status of the node, and who uses the mesh.
 #include "actors/gateway/rest/forms.hpp"
-#include "actors/peer_link/framing.hpp"
-#include "contracts/lua/vm_version.hpp"
 #include "messages/base/clock.hpp"
-#include "storage/format.hpp"
 
 #include <algorithm>
 
@@ -29,7 +26,7 @@ result<api::status> get_status(const call& handled) {
   const auto rules = node.rules();
   api::status out{.node = status.node,
                   .tier = status.tier,
-                  .version = status.version,
+                  .release = status.version,
                   .chain = status.chain.hex(),
                   .state = std::string(to_string(status.state)),
                   .height = status.height,
@@ -45,8 +42,9 @@ result<api::status> get_status(const call& handled) {
                   .executed_height = status.executed_height,
                   .attested_height = status.attested_height,
                   .certified_bytes = status.certified_bytes,
-                  .store_format = storage::store_format,
-                  .link_protocol = peer_link::protocol_version,
+                  .mesh_version = status.mesh_version,
+                  .unconverted_files = status.unconverted_files,
+                  .converted_percent = status.converted_percent,
                   .evidence = status.evidence,
                   .uptime_ms = status.uptime_ms};
   for (const auto& peer : status.peers) {
@@ -55,8 +53,6 @@ result<api::status> get_status(const call& handled) {
   }
   if (out.last_block_ms)
     out.last_block_age_ms = std::max<std::int64_t>(0, wall_clock_ms() - *out.last_block_ms);
-  for (const auto& vm : contracts::carried_vms())
-    out.vms.push_back({vm.version, vm.prices.hex()});
   return out;
 }
 

@@ -123,6 +123,7 @@ private:
     look_at_syncs(facts);
     look_at_keys(facts);
     look_at_erasure(facts);
+    look_at_upgrade(facts);
     if (const auto& problem = facts.tree.audit_problem; !problem.empty())
       add(weight::harms, facts.name, "audit_log_failing", {{"reason", problem}});
   }
@@ -163,6 +164,21 @@ private:
           {{"percent", now.copied_percent}, {"files", now.files}});
     else if (now.files > 0 && now.rows == 0)
       add(weight::note, x.name, "erasure_waits", {});
+  }
+
+  void look_at_upgrade(const node_facts& x) {
+    const auto& now = x.tree.upgrade;
+    if (now.unsupported_version > 0)
+      add(weight::harms, x.name, "release_lacks_version",
+          {{"release", now.release}, {"version", now.unsupported_version}});
+    for (const auto& peer : now.incompatible) // any peer can claim this
+      add(weight::note, x.name, peer.is_newer ? "release_too_old" : "release_too_new",
+          {{"release", now.release}, {"peer", peer.node}, {"other", peer.release}});
+    if (!now.lack_of_space.empty())
+      add(weight::harms, x.name, "conversion_lacks_space", {{"reason", now.lack_of_space}});
+    else if (now.files > 0)
+      add(weight::note, x.name, "converting",
+          {{"percent", now.converted_percent}, {"files", now.files}});
   }
 
   /// Only notes: any account can send such reports.

@@ -1,7 +1,9 @@
-// The links that this node and its peers have measured. Peer links write it, and the gateway
-// reads it. It is only shown: no decision of a node depends on it. Any thread.
+// The links that this node and its peers have measured, and the releases that the peers run.
+// Peer links write it, and the gateway reads it. It is only shown: no decision of a node
+// depends on it. Any thread.
 #pragma once
 
+#include "messages/protocol/release.hpp"
 #include "messages/protocol/signed_item.hpp"
 
 #include <chrono>
@@ -44,9 +46,20 @@ public:
     return found->second.first;
   }
 
+  void set_release(node_index peer, release runs) {
+    const std::lock_guard guard(lock_);
+    releases_[peer] = std::move(runs);
+  }
+  /// As their last hellos have named them, also if these were refused.
+  std::map<node_index, release> releases() const {
+    const std::lock_guard guard(lock_);
+    return releases_;
+  }
+
 private:
   mutable std::mutex lock_;
   std::map<node_index, std::pair<link_row, time_point>> rows_;
+  std::map<node_index, release> releases_;
 };
 
 } // namespace tallymesh::peer_link

@@ -34,6 +34,8 @@ struct node_status {
   std::string node, tier, version;
   digest chain;
   std::uint32_t epoch = 0;
+  std::uint16_t mesh_version = 0; ///< of this epoch
+  std::uint64_t unconverted_files = 0, converted_percent = 0;
   std::string role; ///< see contracts::node_role
   phase state = phase::running;
   bool ready = false;      ///< for /readyz: accepts operations, and its tables are up to date

@@ -77,7 +77,7 @@ const digest chain{{9, 8, 7}};
 
 frame_reader greeted_reader() {
   frame_reader out;
-  const auto hello = hello_frame(chain);
+  const auto hello = hello_frame({chain});
   bytes_view in = hello;
   BOOST_REQUIRE(out.next(in).value());
   return out;
@@ -292,13 +292,25 @@ BOOST_AUTO_TEST_CASE(other_frames_before_the_hello_are_refused) {
   }
 }
 
-BOOST_AUTO_TEST_CASE(a_hello_of_another_chain_or_version_has_its_own_error) {
-  const auto hello = hello_frame(chain);
-  bytes body(hello.begin() + frame_header_bytes, hello.end());
-  BOOST_TEST(check_hello(body, chain).has_value());
-  BOOST_TEST((check_hello(body, digest{}).error().code == errc::forbidden));
-  ++body[0];
-  BOOST_TEST((check_hello(body, chain).error().code == errc::unsupported));
+BOOST_AUTO_TEST_CASE(the_longer_hello_of_a_later_release_is_understood) {
+  auto frame = hello_frame({chain, 7, {}, {"1.0.0\n", 1, 2}});
+  frame.resize(frame.size() + 20, 0xff);
+  frame[0] += 20;
+  bytes_view in = frame;
+  const auto read = hello_in(frame_reader().next(in).value()->body);
+  BOOST_TEST((read.chain == chain && read.process == 7u));
+  BOOST_TEST(read.runs.name == "1.0.0?");
+  BOOST_TEST(*common_protocol({"0.9.0", 1, 1}, read.runs) == 1);
+  BOOST_TEST(*common_protocol({"1.1.0", 2, 3}, read.runs) == 2);
+}
+
+BOOST_AUTO_TEST_CASE(releases_without_a_common_protocol_each_say_what_to_do) {
+  const release first{"0.9.0", 1, 1}, third{"1.1.0", 2, 3};
+  const auto says = [](const release& own, const release& other, std::string_view text) {
+    return common_protocol(own, other).error().context.find(text) != std::string::npos;
+  };
+  BOOST_TEST((says(first, third, "too old") && says(first, third, "install the next release")));
+  BOOST_TEST((says(third, first, "too new") && says(third, first, "go back one release")));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

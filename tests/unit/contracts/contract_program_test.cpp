@@ -536,14 +536,14 @@ BOOST_AUTO_TEST_SUITE(contract_vm)
 BOOST_AUTO_TEST_CASE(the_linked_lua_has_the_version_that_the_vm_needs) {
   const auto fit = check_lua();
   BOOST_TEST(fit.has_value(), fit.error().context);
-  BOOST_TEST(vm_version() == "Lua 5.4.4, gas table 22");
+  BOOST_TEST(vm_version() == "mesh version 1, Lua 5.4.4");
 }
 
 BOOST_AUTO_TEST_CASE(the_digest_of_the_gas_table_is_fixed) {
-  // Genesis files contain this digest. If it changes, increase the number of the gas table, and
+  // Genesis files contain this digest. If it changes, add a mesh version, and
   // then update the digest here and in configs/examples.
   BOOST_TEST(vm_digest().hex()
-             == "028d835afbd6e16aa5dcc20601bfe8a5d58208251aee34e247a0666e29f512ef");
+             == "b6b01eecda306643449ebd716f92148283e3679ba7b265885b6596dac0383592");
 }
 
 BOOST_AUTO_TEST_CASE(a_mesh_with_another_vm_is_refused_and_both_versions_are_named) {
@@ -557,6 +557,13 @@ BOOST_AUTO_TEST_CASE(a_mesh_with_another_vm_is_refused_and_both_versions_are_nam
     BOOST_TEST(refused.error().context.find('"' + version + '"') != std::string::npos);
     BOOST_TEST(refused.error().context.find('"' + vm_version() + '"') != std::string::npos);
   }
+}
+
+BOOST_AUTO_TEST_CASE(a_release_that_is_too_old_for_the_mesh_says_what_to_do) {
+  const auto refused = check_vm("mesh version 99, Lua 5.4.4", vm_digest());
+  BOOST_TEST_REQUIRE(!refused.has_value());
+  BOOST_TEST(refused.error().context.find("too old") != std::string::npos);
+  BOOST_TEST(refused.error().context.find("install a newer release") != std::string::npos);
 }
 
 BOOST_AUTO_TEST_CASE(changing_a_limit_changes_the_digest_of_the_vm) {

@@ -305,25 +305,20 @@ BOOST_AUTO_TEST_CASE(a_removal_that_is_taken_back_causes_no_epoch) {
 }
 
 BOOST_AUTO_TEST_CASE(a_new_vm_needs_new_offers_and_executes_from_its_epoch_on) {
-  const auto gas = [&] {
-    act(a, "change_account", {{"name", "clerk"}});
-    return last.gas;
-  };
-  gas(); // writes the row
-  const auto before = gas();
   ready({a});
   const auto for_old_vm = offer(b);
-  upgrade({"unknown", {}});
+  BOOST_TEST(upgrade({"mesh version 3, skips one", {}}) == "not_next_version");
+  upgrade({"mesh version 2, unknown", {}});
   BOOST_TEST(!mesh().nodes[a].offered);
   BOOST_TEST(run(b, for_old_vm) == "vm");
   upgrade(carried_vms().front());
   BOOST_TEST(!mesh().needs_epoch());
-  upgrade(carried_vms().back());
+  upgrade({"mesh version 2, later", {}});
   ready({a, b, c});
   transaction sealed(*rules, newer, stored, {.epoch = 1});
-  BOOST_TEST((*gas_table_of(sealed) == gas_table::oldest));
-  ++now.epoch;
-  BOOST_TEST(gas() == before + 4 * prices.visited);
+  BOOST_TEST(*version_in_force(sealed) == 1);
+  transaction begun(*rules, newer, stored, {.epoch = 2});
+  BOOST_TEST(*version_in_force(begun) == 2);
 }
 
 BOOST_AUTO_TEST_CASE(s20_two_of_four_voters_change_neither_members_nor_contracts) {

@@ -71,7 +71,7 @@ BOOST_AUTO_TEST_CASE(a_store_is_created_in_a_directory_that_only_its_owner_can_r
 }
 
 BOOST_AUTO_TEST_CASE(an_older_or_newer_format_is_refused_and_no_file_changes) {
-  for (const auto other : {environment::format - 1, environment::format + 1}) {
+  for (const auto other : {store_formats::first - 1, released_formats().newest() + 1}) {
     const temporary_directory home;
     require_ok(environment::open(home / "store", plain_store()));
     replace_mark(home / "store", store_mark("plain", other, test_domain().chain));
@@ -83,7 +83,7 @@ BOOST_AUTO_TEST_CASE(an_older_or_newer_format_is_refused_and_no_file_changes) {
 BOOST_AUTO_TEST_CASE(a_store_of_another_chain_is_refused_and_no_file_changes) {
   const temporary_directory home;
   require_ok(environment::open(home / "store", plain_store()));
-  replace_mark(home / "store", store_mark("plain", environment::format, digest_of("another")));
+  replace_mark(home / "store", store_mark("plain", store_formats::first, digest_of("another")));
   BOOST_TEST(refused_untouched(home / "store", errc::conflict, "belongs to the chain"));
 }
 
@@ -98,7 +98,7 @@ BOOST_AUTO_TEST_CASE(another_kind_of_store_is_refused_and_no_file_changes) {
 BOOST_AUTO_TEST_CASE(a_damaged_mark_is_refused_and_no_file_changes) {
   const temporary_directory home;
   require_ok(environment::open(home / "store", plain_store()));
-  const auto mark = store_mark("plain", environment::format, test_domain().chain);
+  const auto mark = store_mark("plain", store_formats::first, test_domain().chain);
   BOOST_REQUIRE(flip_byte_of(home / "store" / "data.mdb", as_text(mark), 17) > 0);
   BOOST_TEST(refused_untouched(home / "store", errc::damaged, "format and chain is damaged"));
 }

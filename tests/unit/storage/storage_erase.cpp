@@ -80,11 +80,16 @@ struct modelled_store {
   std::unique_ptr<environment> env;
   content expected;
   std::mt19937 random{1};
+  environment::description about{"plain", {"a", "b"}, test_domain().chain};
 
-  modelled_store() { reopen(); }
+  explicit modelled_store(store_formats formats = released_formats()) {
+    about.formats = formats;
+    about.version = 1;
+    reopen();
+  }
   void reopen() {
     env.reset();
-    auto opened = environment::open(home / "store", {"plain", {"a", "b"}, test_domain().chain});
+    auto opened = environment::open(home / "store", about);
     require_ok(opened);
     env = std::move(*opened);
   }
@@ -367,6 +372,83 @@ BOOST_AUTO_TEST_CASE(a_kill_at_any_moment_of_a_rewrite_loses_no_write_and_no_era
     BOOST_TEST(store.is_as_expected());
     BOOST_TEST((store.env->holds_erased() || !holds(store.home / "store", "secret")));
   }
+}
+
+// --- conversions
+
+/// In the first format, each value has one more byte.
+constexpr format_change shorter_values[] = {
+    {2,
+     [](const stored_record& record) {
+       BOOST_TEST_REQUIRE((!record.value.empty() && record.value.back() == 0xAB));
+       return std::optional(to_bytes(record.value.first(record.value.size() - 1)));
+     },
+     [](const stored_record& record) {
+       auto value = to_bytes(record.value);
+       value.push_back(0xAB);
+       return std::optional(value);
+     }}};
+
+BOOST_AUTO_TEST_CASE(an_earlier_release_reads_what_a_later_one_writes_before_the_conversion) {
+  modelled_store store({shorter_values});
+  store.change(300);
+  finish(*required(rewrite::begin(*store.env))); // an erasure keeps the format
+  BOOST_TEST(store.is_as_expected());
+  store.about.formats = {};
+  store.reopen();
+  for (auto& [key, value] : store.expected)
+    value.push_back(0xAB);
+  BOOST_TEST(store.is_as_expected());
+}
+
+BOOST_AUTO_TEST_CASE(a_conversion_continues_after_restarts_and_misses_no_write) {
+  modelled_store store({shorter_values});
+  store.change(1000);
+  int restarts = 0;
+  for (; store.env->format() == store_formats::first; ++restarts) {
+    BOOST_TEST_REQUIRE(restarts < 100, "it begins again each time");
+    store.change(3); // before the conversion has resumed
+    {
+      const auto running = required(rewrite::begin(*store.env, 2));
+      for (int step = 0; step < 3; ++step) {
+        advance(*running, 4000);
+        store.change(restarts % 2);
+      }
+      if (restarts == 40) finish(*running);
+    }
+    store.reopen();
+    BOOST_TEST_REQUIRE(store.is_as_expected());
+  }
+  BOOST_TEST(restarts > 3);
+  BOOST_TEST(!fs::exists(store.home / "store" / rebuilt_name));
+  store.about.formats = {};
+  store.env.reset();
+  BOOST_TEST(
+      (environment::open(store.home / "store", store.about).error().code == errc::unsupported));
+}
+
+BOOST_AUTO_TEST_CASE(a_resumed_conversion_keeps_its_progress_and_knows_what_was_erased) {
+  modelled_store store({shorter_values});
+  store.change(1000);
+  const auto before = advance(*required(rewrite::begin(*store.env, 2)), 30'000).copied_percent;
+  store.reopen();
+  require_ok(store.env->write([](auto& tx) { tx.note_erased(); }));
+  const auto running = required(rewrite::begin(*store.env, 2));
+  BOOST_TEST(advance(*running, 1).copied_percent >= before);
+  BOOST_TEST(before > 20);
+  finish(*running);
+  BOOST_TEST(store.env->holds_erased());
+}
+
+BOOST_AUTO_TEST_CASE(a_conversion_whose_copy_is_damaged_begins_again) {
+  modelled_store store({shorter_values});
+  store.change(1000);
+  advance(*required(rewrite::begin(*store.env, 2)), 30'000);
+  fs::resize_file(store.home / "store" / rebuilt_name / "data.mdb", 9000);
+  store.reopen();
+  finish(*required(rewrite::begin(*store.env, 2)));
+  BOOST_TEST(store.env->format() == store_formats::first + 1);
+  BOOST_TEST(store.is_as_expected());
 }
 
 BOOST_AUTO_TEST_CASE(an_erasure_during_a_rewrite_needs_another_one) {

@@ -188,6 +188,7 @@ std::string genesis_text(const mesh_plan& plan) {
       "# Shared settings of the mesh, identical on all nodes. Do not change them in a running "
       "mesh.\n# configs/README.md describes every key.\nmesh = "
       + toml_quoted(plan.name) + "\nepoch = 1\ncreated = " + toml_quoted(plan.created)
+      + "\ncrypto_suite = " + toml_quoted(configs::default_crypto_suite)
       + "\n\n[vm]\nversion = " + toml_quoted(contracts::vm_version())
       + "\ndigest = " + toml_quoted(contracts::vm_digest().hex()) + "\n";
   for (const auto& node : plan.nodes)

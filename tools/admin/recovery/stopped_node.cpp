@@ -23,12 +23,13 @@ result<stopped_node> stopped_node::open(configs::node_config config) {
   TALLYMESH_CHECK(node::must_bootstrap(config)); // before a missing ledger is created
   const auto data = config.data_directory;
   const auto domain = config.mesh.domain();
+  const auto version = config.mesh.vm.number();
   stopped_node out(std::move(config), std::move(link_key));
   storage::allow_archive_reads();
-  TALLYMESH_TRY(out.ledger_,
-                storage::ledger::open(data / "ledger", domain, out.config_.archive.place));
-  TALLYMESH_TRY(out.batches_,
-                storage::batch_store::open(data / "batches", domain, out.ledger_.get()));
+  TALLYMESH_TRY(out.ledger_, storage::ledger::open(data / "ledger", domain,
+                                                   out.config_.archive.place, version));
+  TALLYMESH_TRY(out.batches_, storage::batch_store::open(data / "batches", domain,
+                                                         out.ledger_.get(), version));
   TALLYMESH_TRY(out.head_, out.ledger_->head());
   TALLYMESH_TRY(out.handovers_, out.ledger_->handovers());
   return out;

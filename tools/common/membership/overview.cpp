@@ -63,6 +63,22 @@ std::vector<std::string> overview::twins() const {
   return out;
 }
 
+std::string overview::upgrade_text() const {
+  if (!answer.upgrade) return {};
+  const auto& [version, is_decided, waits_for] = *answer.upgrade;
+  const auto in_force = fmt::format("Mesh version {} is in force. ", answer.mesh_version);
+  if (!waits_for.empty())
+    return in_force
+           + fmt::format("Version {}{} waits for a newer release on {}.", version,
+                         is_decided ? " is decided, and" : "", joined(waits_for));
+  if (is_decided)
+    return in_force + fmt::format("Version {} begins with the next epoch.", version);
+  return in_force
+         + fmt::format(
+             "All nodes support version {0}; vote with `tally node upgrade --to {0}`.",
+             version);
+}
+
 result<overview> read_overview(client::connection& client) {
   TALLYMESH_TRY(const auto status, client.status());
   result<api::member_list> answer;

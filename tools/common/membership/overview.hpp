@@ -29,6 +29,8 @@ struct overview {
   std::vector<std::string> members_besides(const std::vector<std::string>& asked) const;
   /// The nodes that run twice.
   std::vector<std::string> twins() const;
+  /// What the change to the next mesh version waits for. Empty if none has begun.
+  std::string upgrade_text() const;
 };
 
 /// At least as new as the node's tables are at the call.

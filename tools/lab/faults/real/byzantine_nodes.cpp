@@ -314,7 +314,7 @@ bool byzantine_nodes::state::pump_in(connection& connection, end& at) {
 
 void byzantine_nodes::state::greet(end& x, const digest& chain) {
   x.greeted = true;
-  static_cast<void>(x.tls->send(hello_frame(chain)).has_value());
+  static_cast<void>(x.tls->send(hello_frame({chain})).has_value());
   for (const auto& each : x.held)
     static_cast<void>(x.tls->send(each).has_value());
   x.held.clear();

@@ -45,7 +45,7 @@ std::vector<cell> status_line(const std::string& node, const result<api::status>
       std::to_string(status->pending_operations),
       status->height > 0 && age_ms ? duration_text(milliseconds(*age_ms)) : "-",
       tables ? grouped(records_in(*tables)) : "-",
-      status->version};
+      status->release};
 }
 
 /// The members that have no directory here, as the most advanced node that has answered sees
@@ -54,6 +54,8 @@ struct other_members {
   std::string seen_by;
   std::vector<api::mesh_member> nodes;
   std::vector<std::string> twins; ///< of all members
+  std::string upgrade;            ///< see overview::upgrade_text
+  std::optional<api::upgrade> next;
 };
 
 result<other_members> find_other_members(const std::vector<gateway>& gateways,
@@ -63,7 +65,7 @@ result<other_members> find_other_members(const std::vector<gateway>& gateways,
       statuses, {}, [](const auto& x) { return x ? x->height + 1 : 0; });
   if (!*best) return other_members{};
   TALLYMESH_TRY(const auto now, membership::read_overview(clients[best - statuses.begin()]));
-  other_members out{(*best)->node, {}, now.twins()};
+  other_members out{(*best)->node, {}, now.twins(), now.upgrade_text(), now.answer.upgrade};
   std::vector<std::string> asked{out.seen_by};
   for (const auto& each : gateways)
     asked.push_back(each.node);
@@ -80,6 +82,8 @@ exit_code run_status(status_options options, const invocation& args) {
   const auto statuses = ask_all(clients, &client::connection::status);
   const auto tables = ask_all(clients, &client::connection::tables);
   const auto others = find_other_members(*gateways, clients, statuses);
+  const auto awaited =
+      others && others->next ? others->next->waits_for : std::vector<std::string>();
   bool all_work = true;
   json::array list;
   std::vector<std::vector<cell>> lines;
@@ -101,8 +105,13 @@ exit_code run_status(status_options options, const invocation& args) {
     list.push_back(
         {{"node", each.node}, {"seen_by", others->seen_by}, {"seen_as", state.text}});
     state.text += ", says " + others->seen_by;
-    lines.push_back({each.node, each.tier, state, each.height ? grouped(*each.height) : "-"});
+    if (each.release) list.back().get_object()["release"] = *each.release;
+    lines.push_back({each.node, each.tier, state, each.height ? grouped(*each.height) : "-", "",
+                     "", "", "", "", each.release.value_or("-")});
   }
+  for (auto& each : list)
+    if (std::ranges::count(awaited, text_at(each, "node")) > 0)
+      each.get_object()["holds_up_upgrade"] = true;
   if (args.json())
     print_json(list);
   else {
@@ -116,8 +125,15 @@ exit_code run_status(status_options options, const invocation& args) {
                  {"pending", true},
                  {"last block", true},
                  {"records", true},
-                 {"version"}},
+                 {"release"}},
                 lines);
+    if (others && !others->upgrade.empty())
+      std::cout << '\n' << printable(others->upgrade) << '\n';
+    for (const auto& each : statuses)
+      if (each && each->unconverted_files > 0)
+        std::cout << printable(each->node)
+                  << " converts its stores: " << each->converted_percent << " % of a file, "
+                  << each->unconverted_files << " left.\n";
     for (std::size_t i = 0; i < statuses.size(); ++i)
       if (!statuses[i])
         std::cerr << "  " << (*gateways)[i].node << ": "

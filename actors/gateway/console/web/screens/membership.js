@@ -1,4 +1,4 @@
-// Open votes on nodes, budgets and the VM (contracts/membership.md).
+// Open votes on nodes, budgets and the mesh version (contracts/membership.md).
 import { get, rowPath, rowsOf } from '../api.js';
 import { list, number, size, t, time } from '../format.js';
 import { live, useLoad } from '../live.js';
@@ -67,7 +67,7 @@ function failedPreconditionTo({ action, subject, mesh }) {
 /** For the votes that a session cannot cast. The contract has checked names and addresses. */
 function commandFor({ action, subject, given }) {
   if (action === 'rekey_node') return `node rekey ${subject} --invitation ${subject}.invitation --fingerprint FINGERPRINT`;
-  if (action === 'upgrade_vm') return `node upgrade --vm ${given?.version.match(/gas table (\d+)/)?.[1] ?? 'NUMBER'}`;
+  if (action === 'upgrade_vm') return `node upgrade --to ${given?.version.match(/^mesh version (\d+)/)?.[1] ?? 'NUMBER'}`;
   return action === 'move_node' && subject === live.session.home ? `node move ${subject} '${given?.address ?? 'ADDRESS'}'` : null;
 }
 
@@ -95,6 +95,7 @@ function Change({ of: x }) {
       <p>${t(`membership.${x.action}.about`, x)}</p>
       ${!x.given && html`<${Warning}>${t('membership.unknown')}<//>`}
       ${x.given?.force && html`<${Warning}>${t('membership.force', x)}<//>`}
+      ${x.action === 'upgrade_vm' && x.mesh.upgrade?.waits_for.length > 0 && html`<${Warning}>${t('upgrade.waits', { ...x.mesh.upgrade, nodes: list(x.mesh.upgrade.waits_for) })}<//>`}
       ${x.keys === null && html`<${Warning}>${t('membership.keys_unknown', x)}<//>`}
       ${soleFields.map(({ field }) => html`<${Warning}>${withCode(t('membership.sole_keys', { ...x, field }))}<//>`)}
       ${facts.length > 0 && html`<${Facts} of=${facts} />`}

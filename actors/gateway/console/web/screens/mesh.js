@@ -1,8 +1,8 @@
 // All nodes as this node sees them, and one of them with advice.
-import { duration, number, t, time } from '../format.js';
+import { duration, list, number, t, time } from '../format.js';
 import { live, now, useLive } from '../live.js';
 import { SetDisplayName } from '../parts/admin.js';
-import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Page, Unknown } from '../parts/basics.js';
+import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Page, Unknown, withCode } from '../parts/basics.js';
 import { findingsOf, keyFindings, sickFirst, toneOf, Verdict } from '../parts/health.js';
 import { Links, Load } from '../parts/network.js';
 import { DisplayName } from '../parts/party.js';
@@ -27,7 +27,18 @@ const factsOf = (node, mesh) => [
   [t(node.up && !live.stale ? 'height' : 'height.last'), node.height === undefined ? html`<${Unknown} />` : number(node.height)],
   [t('lag'), lagOf(node)],
   [t('differs'), node.differs_at ? t('differs.at', node) : node.up && !live.stale ? t('differs.none') : html`<${Unknown} />`],
+  [t('release'), node.release ?? html`<${Unknown} />`],
 ];
+
+const Upgrade = ({ of: { mesh_version, upgrade } }) => html`
+  <${Card} title=${t('upgrade', { ...upgrade, mesh_version })}>
+    <div class="change">
+      ${upgrade.decided && html`<p>${t('upgrade.decided')}</p>`}
+      ${upgrade.waits_for.length > 0
+        ? html`<p>${t('upgrade.waits', { ...upgrade, nodes: list(upgrade.waits_for) })}</p>`
+        : !upgrade.decided && html`<p>${withCode(t('upgrade.ready', upgrade))}</p>`}
+    </div>
+  <//>`;
 
 function briefly(node, mesh) {
   if (node.differs_at) return t('differs.at', node);
@@ -51,6 +62,7 @@ export function Mesh() {
               ${dense ? html`<small>${briefly(node, mesh)}</small>` : html`<${Facts} of=${factsOf(node, mesh)} />`}
             </a>`)}
         </div>`}
+      ${mesh?.upgrade && html`<${Upgrade} of=${mesh} />`}
       ${keys.length > 0 && html`
         <${Card} title=${t('keys')}>${keys.map((x) => html`<div class="change"><b>${x.what}</b><p>${x.advice}</p></div>`)}<//>`}
       <${Links} />

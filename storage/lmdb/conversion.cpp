@@ -1,0 +1,133 @@
+// The part of a rewrite that lets a conversion continue after a restart: the store keeps its
+// backlog, and the copy its position (README.md, "Formats").
+#include "storage/lmdb/file_copy.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::storage {
+
+namespace {
+
+/// In `meta` of the store, followed by the id of a transaction.
+constexpr std::string_view backlog_prefix = "converting ";
+/// In `meta` of the copy.
+constexpr std::string_view position_key = "position";
+constexpr record_kind progress_kind{"conversion", "progress", hex_name};
+/// With more, the conversion begins again. They pile up only while nothing converts.
+constexpr std::size_t max_saved_keys = 1'000'000;
+
+bytes backlog_key(std::uint64_t transaction_id) {
+  auto key = to_bytes(as_bytes(backlog_prefix));
+  put_integer(key, transaction_id);
+  return key;
+}
+
+/// Removes the records from `first` to `last`.
+void erase_range(write_transaction& tx, database meta, bytes_view first, bytes_view last) {
+  cursor at(tx, meta);
+  while (at.seek(first) && order_of(at.key(), last) <= 0)
+    at.erase();
+}
+
+} // namespace
+
+// --- the backlog
+
+/// `writing_` must be locked.
+void environment::begin_saving() {
+  write_locked([&](write_transaction& tx) {
+    tx.put(about_.databases.size(), as_bytes(converting_key), {});
+  });
+  saves_backlog_ = true;
+}
+
+void environment::save_backlog(write_transaction& t, const changed_keys& changed) {
+  if (changed.keys.empty()) return;
+  t.changed_ = nullptr; // neither the copy nor a backup needs these records
+  const database meta = about_.databases.size();
+  erase_range(t, meta, backlog_key(0), backlog_key(copied_id_));
+  bytes content;
+  for (const auto& [in, key] : changed.keys) {
+    put_varint(content, in);
+    put_varint(content, key.size());
+    put_bytes(content, key);
+  }
+  const auto key = backlog_key(changed.last_id);
+  t.put(meta, key, seal_record(progress_kind, key, content));
+}
+
+/// None if it is too long.
+std::optional<changed_keys> environment::saved_backlog() const {
+  const read_transaction tx(*this);
+  cursor at(tx, about_.databases.size());
+  changed_keys all;
+  for (bool more = at.seek(backlog_key(0));
+       more && starts_with(at.key(), as_bytes(backlog_prefix)); more = at.next()) {
+    for (field_reader in{open_record(progress_kind, at.key(), at.value())};
+         in.ok && !in.rest.empty();) {
+      const database number = in.varint();
+      if (number > about_.databases.size()) fail_damaged(progress_kind, at.key(), "database");
+      all.add(number, in.take(in.varint()), 0);
+    }
+    if (all.keys.size() > max_saved_keys) return std::nullopt;
+  }
+  return all;
+}
+
+/// `writing_` must be locked.
+void environment::end_saving() {
+  if (!std::exchange(saves_backlog_, false)) return;
+  const auto erased = guarded([&] {
+    write_locked([&](write_transaction& tx) {
+      erase_range(tx, about_.databases.size(), as_bytes(converting_key),
+                  backlog_key(UINT64_MAX));
+    });
+  });
+  saves_backlog_ = !erased; // a backlog on disk must have no gap
+  if (!erased) throw failure{erased.error()};
+}
+
+// --- the position
+
+void file_copy::save_position(write_transaction& to, database in, bytes_view last_key) const {
+  bytes content;
+  put_varint(content, in);
+  put_bytes(content, last_key);
+  const auto key = as_bytes(position_key);
+  to.put(store_.about_.databases.size(), key, seal_record(progress_kind, key, content));
+}
+
+/// False if there is no usable copy.
+bool file_copy::resume(std::uint32_t format) {
+  const auto databases = store_.about_.databases.size();
+  const auto open_copy = [&] {
+    target_.reset(new environment(directory_, store_.about_));
+    if (!target_->look() || target_->format() != format) return false;
+    target_->open_for_writing(directory_);
+    target_->open_databases(false);
+    const read_transaction tx(*target_);
+    const auto position = tx.get(databases, as_bytes(position_key));
+    if (!position) return false;
+    field_reader in{open_record(progress_kind, as_bytes(position_key), *position)};
+    database_ = std::min<database>(in.varint(), databases);
+    last_key_ = to_bytes(in.rest);
+    return true;
+  };
+  // Neither file may rest on what a power loss could still take from the other.
+  const auto resumed = environment::guarded([&] {
+    if (!open_copy() || !store_.sync() || !target_->sync()) return false;
+    const std::lock_guard one_at_a_time(store_.writing_);
+    auto saved = store_.saves_backlog_ ? store_.saved_backlog() : std::nullopt;
+    if (!saved) return false;
+    saved_keys_ = std::move(saved->keys);
+    follow_writes(true);
+    return true;
+  });
+  if (resumed && *resumed) return true;
+  target_.reset();
+  database_ = 0;
+  last_key_.clear();
+  return false;
+}
+
+} // namespace tallymesh::storage

@@ -1,0 +1,41 @@
+# Upgrades from this build to a later release, which a patch makes; see README.md.
+if(TALLYMESH_SANITIZE OR NOT TALLYMESH_MOLD)
+  return()
+endif()
+find_program(TALLYMESH_PATCH patch REQUIRED)
+
+set(patch ${CMAKE_CURRENT_SOURCE_DIR}/next_release.patch)
+set(next ${CMAKE_CURRENT_BINARY_DIR}/next)
+set(sources messages/protocol/release.cpp contracts/execution/members.cpp storage/format.cpp
+  actors/peer_link/link_reports.cpp tools/sync/formats.cpp)
+list(TRANSFORM sources PREPEND ${CMAKE_SOURCE_DIR}/ OUTPUT_VARIABLE originals)
+list(TRANSFORM sources PREPEND ${CMAKE_CURRENT_BINARY_DIR}/ OUTPUT_VARIABLE patched)
+add_custom_command(OUTPUT ${patched}
+  COMMAND cp --parents ${sources} ${CMAKE_CURRENT_BINARY_DIR}
+  COMMAND ${TALLYMESH_PATCH} --batch --silent --fuzz=0 --no-backup-if-mismatch -p1 -d ${CMAKE_CURRENT_BINARY_DIR} -i ${patch}
+  WORKING_DIRECTORY ${CMAKE_SOURCE_DIR} DEPENDS ${originals} ${patch} COMMENT "Applying next_release.patch" VERBATIM)
+
+# mold takes each object that a program needs from the first library that has it.
+add_library(tallymesh_next STATIC ${patched})
+tallymesh_target(tallymesh_next)
+set_target_properties(tallymesh_next PROPERTIES UNITY_BUILD OFF)
+target_compile_options(tallymesh_next PRIVATE -O0 -U_FORTIFY_SOURCE)
+target_compile_definitions(tallymesh_next PRIVATE TALLYMESH_RELEASE="${PROJECT_VERSION}+next"
+  $<TARGET_PROPERTY:tallymesh_peer_link,COMPILE_DEFINITIONS>)
+target_include_directories(tallymesh_next PRIVATE $<TARGET_PROPERTY:tallymesh_sync,INCLUDE_DIRECTORIES>)
+
+add_custom_target(tests_upgrade)
+foreach(program tally tally_admin tally_job tally_sync tallyd)
+  string(REPLACE _ - file ${program})
+  get_target_property(libraries ${program} LINK_LIBRARIES)
+  add_executable(next_${program} $<TARGET_OBJECTS:${program}>)
+  tallymesh_target(next_${program})
+  set_target_properties(next_${program} PROPERTIES OUTPUT_NAME ${file} RUNTIME_OUTPUT_DIRECTORY ${next} LINKER_LANGUAGE CXX)
+  target_link_libraries(next_${program} PRIVATE tallymesh_next ${libraries})
+  add_dependencies(tests_upgrade ${program} next_${program})
+endforeach()
+
+long_test_size(limit "" --max-wait-ms=3000) # a loaded machine only reports the time
+add_test(NAME upgrade_rolling COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/rolling_test.py $<TARGET_FILE_DIR:tallyd> ${limit})
+add_test(NAME upgrade_new_vm COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/new_vm $<TARGET_FILE_DIR:tallyd> ${next})
+set_tests_properties(upgrade_rolling upgrade_new_vm PROPERTIES LABELS upgrade TIMEOUT 600 ENVIRONMENT NEXT_RELEASE=${next})
