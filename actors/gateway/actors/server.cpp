@@ -7,21 +7,22 @@ namespace tallymesh::gateway {
 
 namespace {
 
-using daily_atom = caf::atom_constant<caf::atom("daily")>;
 /// The supervisor notices a handler of Asio that hangs only if a message waits.
 using probe_atom = caf::atom_constant<caf::atom("probe")>;
-using save_atom = caf::atom_constant<caf::atom("save")>;
 using close_atom = caf::atom_constant<caf::atom("close")>;
 
 /// For writing the last responses.
 constexpr std::chrono::milliseconds last_writes{500};
-constexpr std::chrono::seconds save_interval{3600};
+/// Longer intervals count probes, because a timer keeps the thread of an actor that has ended.
+constexpr std::chrono::seconds probe_interval{30};
+constexpr auto probes_an_hour = std::chrono::hours(1) / probe_interval;
 
 struct server_state {
   static inline const char* name = "gateway";
   assembly_ptr parts;
   std::optional<http_front> front;
   std::function<void()> when_drained; ///< set while it waits for the last connections
+  std::int64_t probes = 0;
 
   void after_events() {
     for (auto& each : parts->pools)
@@ -60,7 +61,18 @@ void start_listening(server_actor* self) {
   if (started) started = front.start();
   if (!started) return self->quit(exit_reason_of(started.error()));
   spdlog::info("gateway: listening on {}:{}", settings.front.host, front.bound_port());
-  self->send(self, daily_atom::value);
+  settings.while_listening(front);
+}
+
+void probe(server_actor* self) {
+  auto& state = self->state;
+  const auto& settings = state.parts->settings;
+  self->delayed_send(self, probe_interval, probe_atom::value);
+  if (++state.probes % probes_an_hour != 0) return;
+  if (settings.save_state)
+    state.parts->api.run(workload::page, {}, callback<void>(), settings.save_state);
+  state.after_events(); // wakes the worker
+  if (state.probes % (24 * probes_an_hour) == 0) settings.while_listening(*state.front);
 }
 
 caf::behavior server_behavior(server_actor* self, assembly_ptr parts) {
@@ -71,26 +83,13 @@ caf::behavior server_behavior(server_actor* self, assembly_ptr parts) {
   parts->api.is_stopping = false;
   state.front.emplace(self->io(), parts->settings.front, front_hooks_of(*parts));
   self->send(self, probe_atom::value);
-  self->delayed_send(self, save_interval, save_atom::value);
   self->set_exit_handler([self](const caf::exit_msg&) { begin_drain(self); });
   return {
       // Only now are the other actors there.
       [self](node::wired_atom, const node::wiring_ptr&) {
         if (self->state.front->bound_port() == 0) start_listening(self);
       },
-      [self](save_atom) {
-        if (const auto& save = self->state.parts->settings.save_state)
-          self->state.parts->api.run(workload::page, {}, callback<void>(), save);
-        self->state.after_events(); // wakes the worker
-        self->delayed_send(self, save_interval, save_atom::value);
-      },
-      [self](probe_atom) {
-        self->delayed_send(self, std::chrono::seconds(30), probe_atom::value);
-      },
-      [self](daily_atom) {
-        self->state.parts->settings.while_listening(*self->state.front);
-        self->delayed_send(self, std::chrono::seconds(std::chrono::days(1)), daily_atom::value);
-      },
+      [self](probe_atom) { probe(self); },
       [self](node::reload_atom) {
         if (const auto read = self->state.front->reload_certificates(); !read)
           spdlog::error("gateway: cannot reload the certificates: {}", read.error().context);
