@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <list>
 #include <lz4.h>
+#include <mutex>
 
 namespace tallymesh::storage {
 
@@ -30,23 +31,28 @@ bytes_view compress_piece(bytes_view plain, bytes& room) {
   return size == 0 ? plain : bytes_view(room).first(size);
 }
 
-/// Null if `stored` is invalid. With `keep`, the thread remembers the piece, because reads of
+/// Null if `stored` is invalid. With `keep`, the process remembers the piece, because reads of
 /// histories take many small parts from the same ones.
 std::shared_ptr<const bytes> expand_piece(bytes_view stored, std::size_t size, bool keep) {
-  constexpr std::size_t max_kept = 32;
-  thread_local std::list<std::pair<bytes, std::shared_ptr<const bytes>>> kept;
+  constexpr std::size_t max_kept = 64;
+  static std::mutex keeping;
+  static std::list<std::pair<bytes, std::shared_ptr<const bytes>>> kept;
+  std::unique_lock lock(keeping);
   const auto at = std::ranges::find_if(
       kept, [&](const auto& x) { return as_text(x.first) == as_text(stored); });
   if (at != kept.end()) {
     kept.splice(kept.begin(), kept, at);
     return at->second;
   }
+  lock.unlock();
   const auto plain = std::make_shared<bytes>(size);
   if (LZ4_decompress_safe(as_text(stored).data(), reinterpret_cast<char*>(plain->data()),
                           static_cast<int>(stored.size()), static_cast<int>(size))
       != std::ssize(*plain))
     return {};
-  if (keep) kept.emplace_front(to_bytes(stored), plain);
+  if (!keep) return plain;
+  lock.lock();
+  kept.emplace_front(to_bytes(stored), plain);
   if (kept.size() > max_kept) kept.pop_back();
   return plain;
 }
