@@ -1,9 +1,8 @@
 #include "tools/common/program.hpp"
 
-#include "messages/protocol/release.hpp"
-
 #include "messages/base/child_process.hpp"
 #include "messages/base/keys.hpp"
+#include "messages/protocol/release.hpp"
 
 #include <cerrno>
 #include <csignal>

@@ -442,10 +442,12 @@ private:
     report_state(failed_preconditions.empty() ? process_state::running : process_state::failing,
                  problem);
     TALLYMESH_CHECK(take_decisions());
+    const auto see_status = "; see `tally sync status " + file_.path + "`";
     const auto news = !problem.empty() ? problem
-                      : last_status_.needs_person()
-                          ? "a decision is needed; see `tally sync status " + file_.path + "`"
-                          : "running";
+                      : last_status_.is_stuck() || !last_status_.schema_changes.empty()
+                          ? "a decision is needed" + see_status
+                      : !last_status_.unverified.empty() ? "tables are unverified" + see_status
+                                                         : "running";
     if (std::exchange(last_news_, news) != news) log_line(news);
     return sending::end_round{true, delay_};
   }
