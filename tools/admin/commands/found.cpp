@@ -46,6 +46,16 @@ result<void> add_first_contract(mesh_plan& plan, const std::string& source,
   return {};
 }
 
+/// In lists of rights, a node with the name of a tier would get the rights of that tier.
+result<void> check_name(const membership::invitation& founder) {
+  const auto& name = founder.node;
+  const bool is_other_tier = configs::tier_from_text(name) && name != founder.tier;
+  if (!is_other_tier && name != "anyone" && name != "admins" && name != "author") return {};
+  return make_error(errc::conflict,
+                    "a node of the tier " + founder.tier + " cannot be named " + name
+                        + ", because rights use that word; choose another name");
+}
+
 /// What the founders agree on.
 struct founding {
   mesh_plan plan;
@@ -57,6 +67,7 @@ struct founding {
       return make_error(
           errc::conflict,
           origin + " is for a running mesh; ask for one that is prepared with --founder");
+    TALLYMESH_CHECK(check_name(founder));
     const auto address = *configs::endpoint::from_text(founder.address);
     for (const auto& other : plan.nodes)
       if (other.name == founder.node || other.address == address)
@@ -356,6 +367,7 @@ result<void> write_contracts(const fs::path& mesh, const mesh_plan& plan) {
 exit_code prepare_founder(const fs::path& mesh, const membership::invitation& request,
                           std::uint16_t gateway_port, const invocation& args) {
   if (const auto valid = request.check(); !valid) return report(valid.error());
+  if (const auto valid = check_name(request); !valid) return report(valid.error());
   const auto link_port = configs::endpoint::from_text(request.address)->port;
   const int port = gateway_port != 0 ? gateway_port : link_port + gateway_port_offset;
   if (port == link_port || port > 65'535)
