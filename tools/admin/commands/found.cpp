@@ -373,6 +373,13 @@ exit_code prepare_founder(const fs::path& mesh, const membership::invitation& re
   if (port == link_port || port > 65'535)
     return report(
         make_error(errc::bad_config, "choose another port for clients with --gateway-port"));
+  // Otherwise its keys and settings would be replaced. `prepare` refuses a genesis itself.
+  if (const auto directory = mesh / request.node;
+      exists(directory / "node.toml") && !exists(mesh / "genesis.toml"))
+    return report(
+        make_error(errc::conflict,
+                   directory.string()
+                       + " has a node of another mesh; choose another name, or move it away"));
   const auto own = membership::prepare(mesh, request);
   if (!own) return report(own.error());
   const auto url = configure_founder(mesh / own->node, *own, static_cast<std::uint16_t>(port));
