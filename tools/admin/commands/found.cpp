@@ -175,6 +175,10 @@ result<std::vector<membership::invitation>> own_founders(const fs::path& mesh,
       continue;
     TALLYMESH_TRY(const auto sent,
                   membership::read_invitation(membership::invitation_file(mesh, name)));
+    if (sent.purpose != "founder")
+      return make_error(errc::conflict, "it founds a new mesh, but " + name
+                                            + " is prepared for a running one; use " + name
+                                            + ".welcome from its voters");
     const auto found = std::ranges::find(agreed.founders, name, &membership::invitation::node);
     if (found == agreed.founders.end())
       return make_error(errc::conflict, "it lacks your node " + name
