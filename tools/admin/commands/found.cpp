@@ -126,12 +126,17 @@ struct founding {
     return genesis.chain;
   }
 
-  /// Also covers addresses and operator keys, which the id of the chain does not.
+  /// Also covers addresses and operator keys, which the id of the chain does not. It has 192
+  /// bits, because the sender can search for two files with the same fingerprint.
   std::string fingerprint(const digest& id) const {
     auto text = "tallymesh founding 1\n" + id.hex();
     for (const auto& each : founders)
       text += "\n" + plain_sha256(as_bytes(each.address + " " + each.operator_key.hex())).hex();
-    return membership::fingerprint_of(text);
+    const auto sum = plain_sha256(as_bytes(text));
+    auto groups = sum.fingerprint();
+    for (std::size_t at = 32; at < 48; at += 4)
+      groups += "-" + sum.hex().substr(at, 4);
+    return groups;
   }
 };
 
