@@ -195,7 +195,7 @@ std::vector<allowed_call> allowed_calls() {
       {"read"}, {"readv"}, {"pread64"}, {"write"}, {"writev"}, {"pwrite64"}, {"lseek"}, {"close"},
       {"stat"}, {"lstat"}, {"fstat"}, {"newfstatat"}, {"statx"}, {"access"}, {"faccessat"},
       {"getcwd"}, {"ftruncate"}, {"unlink"}, {"unlinkat"}, {"rename"}, {"renameat"},
-      {"brk"}, {"mprotect"}, {"mremap"}, {"munmap"}, {"madvise"},
+      {"brk"}, {"mprotect"}, {"mremap"}, {"munmap"},
       {"futex"}, {"set_robust_list"}, {"rseq"}, {"sched_yield"}, {"sched_getaffinity"},
       {"rt_sigaction"}, {"rt_sigprocmask"}, {"rt_sigreturn"}, {"sigaltstack"}, {"restart_syscall"},
       {"clock_gettime"}, {"gettimeofday"}, {"clock_nanosleep"}, {"nanosleep"}, {"getrandom"},
@@ -212,14 +212,17 @@ std::vector<allowed_call> allowed_calls() {
     return bits(argument, UINT32_MAX, static_cast<scmp_datum_t>(value));
   };
   // Before version 3, Landlock lets O_TRUNC empty a file that is not opened for writing.
-  for (const auto flags :
-       {bits(2, O_TRUNC, 0), bits(2, O_ACCMODE, O_WRONLY), bits(2, O_ACCMODE, O_RDWR)})
+  // It lets any file or device be opened in mode 3, which neither reads nor writes.
+  for (const auto flags : {bits(2, O_TRUNC | O_ACCMODE, O_RDONLY), bits(2, O_ACCMODE, O_WRONLY),
+                           bits(2, O_ACCMODE, O_RDWR)})
     all.push_back({"openat", {flags}});
   for (const int command : {F_GETFD, F_SETFD, F_GETFL, F_SETFL})
     all.push_back({"fcntl", {is(1, command)}});
   // RLIMIT_DATA counts neither shared memory nor stacks.
   all.push_back({"mmap", {bits(3, MAP_TYPE | MAP_GROWSDOWN, MAP_PRIVATE)}});
   all.push_back({"mmap", {bits(3, MAP_ANONYMOUS, 0)}});
+  // As root, MADV_HWPOISON (100) would take memory of the host out of service.
+  all.push_back({"madvise", {bits(2, ~std::uint32_t{63}, 0)}});
   constexpr auto thread = CLONE_THREAD | CLONE_FILES;
   // TCP Fast Open would connect a socket to another address.
   all.insert(all.end(), {{"sendto", {bits(3, MSG_FASTOPEN, 0)}},

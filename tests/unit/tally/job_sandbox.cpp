@@ -128,12 +128,14 @@ BOOST_AUTO_TEST_CASE(a_job_can_do_its_work) {
   });
   check_allowed("convert",
                 [] { return std::intptr_t(::iconv_open("UTF-8", "GB18030")) != -1; });
+  check_allowed("return memory", [] { return ::madvise(nullptr, 0, MADV_DONTNEED) == 0; });
   check_allowed("start a thread", [] { return std::thread([] {}).join(), true; });
 }
 
 BOOST_AUTO_TEST_CASE(a_job_cannot_reach_the_files_of_the_node) {
   check_refused("read", [] { return ::open("../key", O_RDONLY) >= 0; });
   check_refused("write", [] { return ::open("../key", O_WRONLY) >= 0; });
+  check_refused("open", [] { return ::open("../key", O_ACCMODE) >= 0; });
   check_refused("empty", [] { return ::open("../key", O_ACCMODE | O_TRUNC) >= 0; });
   check_refused("truncate", [] { return ::truncate("../key", 0) == 0; });
   check_refused("chmod", [] { return ::chmod("../key", 0644) == 0; });
@@ -176,6 +178,8 @@ BOOST_AUTO_TEST_CASE(a_job_cannot_reach_other_processes) {
   check_refused("read memory",
                 [&] { return is_known(::process_vm_readv(node, nullptr, 0, nullptr, 0, 0)); });
   check_refused("mount", [&] { return is_known(::mount("", "missing", "proc", 0, nullptr)); });
+  check_refused("poison memory",
+                [&] { return is_known(::madvise(nullptr, 0, MADV_HWPOISON)); });
   check_refused("change its root", [&] { return is_known(::chroot(".")); });
   check_refused("leave its namespaces", [&] { return is_known(::setns(-1, 0)); });
 }
