@@ -52,8 +52,9 @@ final class Endpoint implements AutoCloseable {
     pool.setMaxTotal(Integer.MAX_VALUE); // the threads of the caller limit it
     pool.setDefaultMaxPerRoute(Integer.MAX_VALUE);
     pool.setValidateAfterInactivity(10);
+    // Without a socket timeout of 0, TLS sockets keep that of connecting, which can be shorter than the pauses of a stream.
     http = HttpClients.custom().setConnectionManager(pool).setKeepAliveStrategy((response, context) -> MAX_IDLE_MS)
-        .setDefaultRequestConfig(RequestConfig.custom().setConnectTimeout(timeoutMs).setNormalizeUri(false).setAuthenticationEnabled(false).build())
+        .setDefaultRequestConfig(RequestConfig.custom().setConnectTimeout(timeoutMs).setSocketTimeout(0).setNormalizeUri(false).setAuthenticationEnabled(false).build())
         .disableAutomaticRetries().disableRedirectHandling().disableContentCompression().disableCookieManagement().disableConnectionState().build();
   }
 
