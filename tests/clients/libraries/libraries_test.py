@@ -249,6 +249,19 @@ class Faults(WithProbe):
         self.assertEqual(self.ask("submit", operation=STORE)["result"], "done")
         self.assertEqual([body for _, _, body in guest.requests], [home.requests[-1][2]])
 
+    def test_an_operation_is_never_signed_again_as_another_account(self):
+        def take_and_fail(handler):
+            handler.server.published.clear()
+            raw(b"")(handler)
+        other = self.gateway(problem(422, "unsigned_operation"))
+        other.published["session"] = {**VECTORS["session"], "home_index": 3}
+        self.connect(self.gateway(take_and_fail), other, signs=True)
+        self.assertFails(self.ask("submit", operation=STORE), "OutcomeUnknown")
+        sent = json.loads(other.requests[-1][2])
+        expected = self.ask("sign", operation=STORE, key_file=self.key_file, valid_until=sent["valid_until"],
+                            **{name: VECTORS[name] for name in ("tables", "contracts", "session")})
+        self.assertEqual(sent["signature"], expected["body"]["signature"])
+
     def test_a_retry_waits_as_long_as_the_node_asks(self):
         self.connect(node := self.gateway(raw(b""), problem(429, "overloaded", {"Retry-After": 600})), retry_for_ms=20000)
         self.assertFails(self.ask("submit", operation=STORE), "OutcomeUnknown")

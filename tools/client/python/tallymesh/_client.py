@@ -54,7 +54,7 @@ class Client:
         self._lock = threading.Lock()
         self._min_height = 0
         self._schema: Schema | None = None
-        self._session: Any = None
+        self._session: Any = None  # set once: as another account, the same id would be executed again
 
     def __enter__(self) -> Client:
         return self
@@ -90,7 +90,7 @@ class Client:
             except RequestError as failure:
                 if failure.code != "unsigned_operation" or self._key is None:
                     raise
-                self._schema = self._session = None  # the signature covers the types, which may have changed
+                self._schema = None  # the signature covers the types, which may have changed
                 receipt = self._submit(operation, deadline)
         except Error as failure:
             if operation._deliveries:
@@ -105,9 +105,12 @@ class Client:
         def prepare(endpoint: Endpoint) -> Request:
             request = self._with_schema(endpoint, lambda schema: Request(operation, schema))
             if self._key is not None and not request.has_secrets:
-                session = self._session or endpoint.request("/v1/session")
-                request.sign(self._key, session, time.time_ns() // 10**6 + _VALID_FOR_MS)
-                self._session = session
+                if self._session is None:
+                    session = endpoint.request("/v1/session")
+                    request.digest(session, 0)  # fails if the session is malformed
+                    with self._lock:
+                        self._session = self._session or session
+                request.sign(self._key, self._session, time.time_ns() // 10**6 + _VALID_FOR_MS)
             return request
 
         def check_home(endpoint: Endpoint) -> None:

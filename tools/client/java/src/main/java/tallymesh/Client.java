@@ -12,6 +12,7 @@ import java.time.Duration;
 import java.util.*;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Function;
 import java.util.stream.Collectors;
 import javax.net.ssl.*;
@@ -103,8 +104,8 @@ public final class Client implements AutoCloseable {
   private final Consistency consistency;
   private final long retryForMs, waitMs;
   private final AtomicLong minHeight = new AtomicLong();
+  private final AtomicReference<Object> session = new AtomicReference<>(); // set once: as another account, the same id would be executed again
   private volatile Endpoint current;
-  private volatile Object session;
   private volatile boolean isClosed;
   volatile Schema schema;
 
@@ -146,7 +147,7 @@ public final class Client implements AutoCloseable {
         receipt = submit(operation, deadline);
       } catch (RequestException failure) {
         if (!failure.code().equals("unsigned_operation") || key == null) throw failure;
-        session = schema = null; // the signature covers the types, which may have changed
+        schema = null; // the signature covers the types, which may have changed
         receipt = submit(operation, deadline);
       }
     } catch (TallymeshException failure) {
@@ -174,10 +175,12 @@ public final class Client implements AutoCloseable {
   private Request prepare(Endpoint endpoint, Operation operation) {
     Request request = withSchema(endpoint, types -> new Request(operation, types));
     if (key == null || request.hasSecrets) return request;
-    Object known = session;
-    if (known == null) known = endpoint.request("/v1/session", null);
-    request.sign(key, known, System.currentTimeMillis() + VALID_FOR_MS);
-    session = known;
+    if (session.get() == null) {
+      Object answer = endpoint.request("/v1/session", null);
+      request.digest(answer, 0); // fails if the session is malformed
+      session.compareAndSet(null, answer);
+    }
+    request.sign(key, session.get(), System.currentTimeMillis() + VALID_FOR_MS);
     return request;
   }
 
