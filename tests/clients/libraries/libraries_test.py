@@ -199,7 +199,7 @@ class Faults(WithProbe):
     def test_an_unclear_answer_to_an_operation_is_an_unknown_outcome_with_its_id(self):
         whole = json.dumps(RECEIPT).encode()
         for name, answer in {
-                "no answer": raw(b""), "503": problem(503, "unavailable"), "500": problem(500, "internal"), "pending": reply({"id": ID, "status": "pending"}, 202),
+                "no answer": raw(b""), "429": problem(429, "overloaded"), "503": problem(503, "unavailable"), "500": problem(500, "internal"), "pending": reply({"id": ID, "status": "pending"}, 202),
                 "a proxy": reply(b"<html>", 403), "a redirect": reply(b"", 307, {"Location": "/"}), "no content": raw(b"HTTP/1.1 204 X\r\n\r\n"),
                 "truncated": raw(OK + b"Content-Length: 999\r\n\r\n" + whole), "no last chunk": raw(CHUNKED + b"%x\r\n%s\r\n" % (len(whole), whole)),
                 "a negative chunk": raw(CHUNKED + b"-5\r\n" + whole), "no HTTP": raw(b"SSH-2.0\r\n"), "null": reply(None), "no UTF-8": reply(whole.replace(b'""', b'"\xff"')),
@@ -226,7 +226,7 @@ class Faults(WithProbe):
         self.assertFails(self.ask("events", table="shop.samples", after="0-0")["end"], "Request")
 
     def test_an_operation_that_no_gateway_has_taken_has_failed(self):
-        for answer, error in (problem(429, "overloaded"), "Unavailable"), (problem(503, "catching_up"), "Unavailable"), (problem(403, "forbidden"), "Request"):
+        for answer, error in (problem(503, "catching_up"), "Unavailable"), (problem(403, "forbidden"), "Request"):
             self.connect(self.gateway(answer))
             self.assertFails(self.ask("submit", operation=STORE), error)
         with socket.socket() as closed:
@@ -237,7 +237,7 @@ class Faults(WithProbe):
     def test_a_refusal_after_an_unclear_answer_is_no_failure(self):
         self.connect(self.gateway(problem(503, "unavailable")), self.gateway(problem(403, "forbidden"), problem(429, "overloaded"), reply(RECEIPT)), signs=True)
         self.assertFails(self.ask("submit", operation=STORE), "OutcomeUnknown")
-        self.connect(self.gateway(problem(429, "overloaded"), reply(RECEIPT)))
+        self.connect(self.gateway(problem(503, "catching_up"), reply(RECEIPT)))
         self.assertFails(self.ask("submit"), "OutcomeUnknown")
         self.assertEqual(self.ask("submit")["result"], "done")
 
@@ -268,7 +268,7 @@ class Faults(WithProbe):
         self.assertEqual(len(node.requests), 2)
 
     def test_values_of_encrypted_fields_go_only_to_the_own_node(self):
-        home, guest = self.gateway(problem(429, "overloaded")), self.gateway(reply(RECEIPT))
+        home, guest = self.gateway(problem(503, "catching_up")), self.gateway(reply(RECEIPT))
         guest.published["session"] = {**VECTORS["session"], "node": "coop"}
         for gateways, error in ((home, guest), "Unavailable"), ((guest, home), "InvalidValue"):
             self.connect(*gateways, signs=True)

@@ -155,7 +155,7 @@ class Exchange:
         if 400 <= status < 500 and status not in (408, 429):
             return RequestError(code, f"{self.endpoint.gateway.url}: {message} ({code})", status)
         failure = UnavailableError(code, f"{message} ({code})")
-        failure.was_received = status != 429 and code != "catching_up"
+        failure.was_received = code != "catching_up"  # after 429, a batch that was forwarded can still be executed
         if re.fullmatch("[0-9]{1,6}", seconds := self._response.getheader("Retry-After", "")):
             failure.retry_after = int(seconds)
         return failure

@@ -163,7 +163,7 @@ final class Endpoint implements AutoCloseable {
         message += "; check the key file. A set that is not atomic can also have an invalid row, which an atomic one would name";
       if (status >= 400 && status < 500 && status != 408 && status != 429) throw new RequestException(code, url + ": " + message, status);
       UnavailableException failure = unavailable(code, message, null);
-      failure.wasReceived = status != 429 && !code.equals("catching_up");
+      failure.wasReceived = !code.equals("catching_up"); // after 429, a batch that was forwarded can still be executed
       Header seconds = response.getFirstHeader("Retry-After");
       if (seconds != null && seconds.getValue().matches("[0-9]{1,6}")) failure.retryAfterMs = 1000 * Long.parseLong(seconds.getValue());
       throw failure;
