@@ -281,6 +281,12 @@ class Faults(WithProbe):
         self.assertIsNone(self.ask("get", table="shop.samples", key=[1]))
         self.assertEqual(other.parameter("min_height"), ["7"])
 
+    def test_a_client_leaves_a_node_that_no_longer_admits_it(self):
+        self.connect(self.gateway(raw(b""), raw(b""), reply(RECEIPT)), self.gateway(reply(RECEIPT), problem(403, "forbidden")), retry_for_ms=20000)
+        self.assertEqual(self.ask("receipt", id=ID), "done")
+        self.assertFails(self.ask("receipt", id=ID), "Request", "forbidden")
+        self.assertEqual(self.ask("receipt", id=ID), "done")
+
     def test_a_wrong_row_is_not_returned(self):
         for answer in [reply({"key": ["2"], "row": {"id": "2"}}), reply(b"Not Found", 404), reply({"key": ["1"], "row": None}),
                        *(reply({"key": ["1"], "row": {field: value}}) for field, value in

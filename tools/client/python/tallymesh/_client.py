@@ -215,6 +215,7 @@ class Client:
         while True:
             start = self._endpoints.index(first or self._current)
             failures: list[UnavailableError | RequestError] = []
+            refusal = None
             for endpoint in [only] if only else self._endpoints[start:] + self._endpoints[:start]:
                 try:
                     with talking_to(endpoint):
@@ -222,12 +223,16 @@ class Client:
                     self._current = self._current if endpoint in (only, first) else endpoint
                     return result
                 except (UnavailableError, RequestError) as failure:
-                    if isinstance(failure, RequestError) and failure.status != 401:  # each gateway has its own token
-                        raise
+                    # Each gateway has its own token, and another node can stop admitting the account.
+                    is_barred = failure.code == "forbidden" and endpoint is not self._endpoints[0]
+                    if isinstance(failure, RequestError) and failure.status != 401:
+                        if not is_barred:
+                            raise
+                        refusal = failure
                     failures.append(failure)
             temporary = [each for each in failures if isinstance(each, UnavailableError)]
-            if not temporary:
-                raise failures[0]
+            if refusal or not temporary:
+                raise refusal or failures[0]
             wait_s = max(pause_s * random.uniform(0.5, 1), min(each.retry_after for each in temporary))
             if time.monotonic() + wait_s > deadline:
                 raise UnavailableError(temporary[0].code, "; ".join(map(str, failures))) from temporary[0]

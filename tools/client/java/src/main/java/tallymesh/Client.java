@@ -238,6 +238,7 @@ public final class Client implements AutoCloseable {
     for (long pauseMs = 50;; pauseMs = Math.min(2 * pauseMs, 1000)) {
       List<TallymeshException> failures = new ArrayList<>();
       List<UnavailableException> temporary = new ArrayList<>();
+      RequestException refusal = null;
       for (int i = 0, start = endpoints.indexOf(first == null ? current : first); i < (isOnly ? 1 : endpoints.size()); i++) {
         if (isClosed) throw new UnavailableException("closed", "the client is closed", null);
         Endpoint endpoint = endpoints.get((start + i) % endpoints.size());
@@ -249,10 +250,15 @@ public final class Client implements AutoCloseable {
           failures.add(failure);
           temporary.add(failure);
         } catch (RequestException failure) {
-          if (failure.status() != 401) throw failure; // each gateway has its own token
+          // Each gateway has its own token, and another node can stop admitting the account.
+          if (failure.status() != 401) {
+            if (!failure.code().equals("forbidden") || endpoint == endpoints.get(0)) throw failure;
+            refusal = failure;
+          }
           failures.add(failure);
         }
       }
+      if (refusal != null) throw refusal;
       if (temporary.isEmpty()) throw failures.get(0);
       long sleepMs = Math.max(ThreadLocalRandom.current().nextLong(pauseMs / 2, pauseMs), temporary.stream().mapToLong(each -> each.retryAfterMs).min().getAsLong());
       if (nowMs() + sleepMs > deadline)
