@@ -342,6 +342,11 @@ class Faults(WithProbe):
         self.connect(self.gateway(stream(change("4-1", 1, after={"id": "1", "count": "007"}, after_form={"changed": ["count"]}))))
         self.assertEqual(self.ask("events", table="shop.samples", after="0-0", count=1)["events"][0]["after"], {"id": 1, "count": "007"})
 
+    def test_an_erasure_in_a_table_without_types_does_not_stop_a_stream(self):
+        erasures = (change(f"4-{i}", i, table=table, after=None).replace("change", "erase") for i, table in [(1, "shop.hidden"), (2, "shop.samples")])
+        self.connect(self.gateway(stream("".join(erasures))))
+        self.assertEqual([event["key"] for event in self.ask("events", table="shop.samples", after="0-0", count=2)["events"]], [None, [2]])
+
     def test_a_stream_that_always_breaks_fails(self):
         self.connect(self.gateway(stream("id: 4-0\n\n")))
         self.assertFails(self.ask("events", table="shop.samples")["end"], "Unavailable")

@@ -267,6 +267,14 @@ class Client:
         self._schema = schema
         return result
 
+    def _sees(self, endpoint: Endpoint, table: str) -> bool:
+        """An account gets the events of its own erasures, also if it has no other right to the table."""
+        try:
+            self._with_schema(endpoint, lambda schema: schema.table(table))
+        except InvalidValueError:
+            return False
+        return True
+
     def _decoded(self, endpoint: Endpoint, table: str, decode: Callable[[Table], T]) -> T:
         try:
             return self._with_schema(endpoint, lambda schema: decode(schema.table(table)))
@@ -385,7 +393,7 @@ class EventStream(Iterator[Event]):
 
         if kind == "contract":
             self._client._schema = None
-        if kind in ("change", "erase"):
+        if kind == "change" or kind == "erase" and self._client._sees(exchange.endpoint, data["table"]):
             event: Event | None = self._client._decoded(exchange.endpoint, data["table"], typed)
         else:
             event = Event(event_id, kind, dict(data), data.get("table")) if kind else None

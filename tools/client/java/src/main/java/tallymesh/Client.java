@@ -309,6 +309,16 @@ public final class Client implements AutoCloseable {
     return result;
   }
 
+  /** An account gets the events of its own erasures, also if it has no other right to the table. */
+  boolean sees(Endpoint endpoint, String table) {
+    try {
+      withSchema(endpoint, types -> types.table(table));
+      return true;
+    } catch (InvalidValueException unknown) {
+      return false;
+    }
+  }
+
   <T> T decoded(Endpoint endpoint, String table, Function<Schema.Table, T> decode) {
     try {
       return withSchema(endpoint, types -> decode.apply(types.table(table)));

@@ -132,7 +132,7 @@ public final class EventStream implements Iterable<Event>, Iterator<Event>, Auto
     }
     if (frame.kind.equals("behind") || place(frame.id).compareTo(place(lastId)) <= 0) return null;
     if (frame.kind.equals("contract")) client.schema = null;
-    if (frame.kind.equals("change") || frame.kind.equals("erase"))
+    if (frame.kind.equals("change") || frame.kind.equals("erase") && client.sees(endpoint, Json.text(data, "table")))
       return client.decoded(endpoint, Json.text(data, "table"), table -> new Event(frame.id, frame.kind, data, table));
     if (data != null) return new Event(frame.id, frame.kind, data, null);
     lastId = frame.id;
