@@ -21,6 +21,10 @@
 #include <systemd/sd-daemon.h>
 #include <unistd.h>
 
+/// Options of jemalloc. Without its thread, memory that an idle thread has freed is never
+/// returned.
+extern "C" const char* const malloc_conf = "background_thread:true,max_background_threads:1";
+
 namespace tallymesh {
 
 namespace {
