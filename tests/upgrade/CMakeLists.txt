@@ -37,5 +37,7 @@ endforeach()
 
 long_test_size(limit "" --max-wait-ms=3000) # a loaded machine only reports the time
 add_test(NAME upgrade_rolling COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/rolling_test.py $<TARGET_FILE_DIR:tallyd> ${limit})
-add_test(NAME upgrade_new_vm COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/new_vm $<TARGET_FILE_DIR:tallyd> ${next})
-set_tests_properties(upgrade_rolling upgrade_new_vm PROPERTIES LABELS upgrade TIMEOUT 600 ENVIRONMENT NEXT_RELEASE=${next})
+foreach(script new_vm sync_tables)
+  add_test(NAME upgrade_${script} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${script} $<TARGET_FILE_DIR:tallyd> ${next})
+endforeach()
+set_tests_properties(upgrade_rolling upgrade_new_vm upgrade_sync_tables PROPERTIES LABELS upgrade TIMEOUT 600 ENVIRONMENT NEXT_RELEASE=${next})
