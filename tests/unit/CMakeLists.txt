@@ -28,7 +28,7 @@ add_library(tallymesh_machine_tests OBJECT actors/consensus_rules.cpp actors/mem
   actors/history_seeds.cpp)
 tallymesh_test_code(tallymesh_machine_tests)
 target_link_libraries(tallymesh_machine_tests PUBLIC tallymesh_messages PRIVATE tallymesh_test_main)
-tallymesh_test(unit_machines LABEL unit SANITIZE SOURCES $<TARGET_OBJECTS:tallymesh_machine_tests>
+tallymesh_test(unit_machines LABEL unit SANITIZE TIMEOUT_S ${long_timeout_s} SOURCES $<TARGET_OBJECTS:tallymesh_machine_tests>
   LINK tallymesh_machines)
 tallymesh_test(unit_maintenance LABEL unit SANITIZE LINK tallymesh_machines SOURCES actors/maintenance_machine.cpp)
 tallymesh_test(unit_peer_link_tls LABEL unit SOURCES actors/peer_link_tls_test.cpp

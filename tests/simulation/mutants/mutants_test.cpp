@@ -32,6 +32,7 @@ bool test_passes(const std::string& test, rule without) {
   if (child == 0) {
     const rlimit seconds{10, 10};
     setrlimit(RLIMIT_CPU, &seconds);
+    unsetenv("TALLYMESH_FULL_TESTS"); // all seeds take longer, and unit_machines runs them
     setenv("LEFT_OUT", std::string(to_string(without)).c_str(), 1);
     if (!std::freopen("/dev/null", "w", stdout) || !std::freopen("/dev/null", "w", stderr))
       _exit(3);
