@@ -22,6 +22,7 @@ constexpr std::int64_t attestation_pause_ms = 50;     // S10.5
 constexpr std::size_t early_attestations = 16;        // per peer
 constexpr std::size_t agreeing_attestations = 64;     // per voter
 constexpr std::uint64_t tolerated_bad_signatures = 8; // S3.2: per link
+constexpr view_number views_above_gap = 256;          // S17.7
 constexpr block_height near_gap = 8; // S17.1: further behind, it requests ranges at once
 constexpr std::uint64_t max_backoff_steps = 8; // S12.2: 1.5^8 = 25.6, limited to 25 below
 // Evidence kept for each faulty node, so that one node cannot crowd out the evidence against
@@ -49,6 +50,23 @@ auto& certificate_of(Record& at, item_kind kind) {
 bool follows(const block& x, const sealed_block& before) {
   if (x.is_flush()) return x.closes->first == before.id;
   return x.parent == before.id && x.height == before.content.height + 1;
+}
+
+/// S17.7: keeps the blocks of the vote log, and their finalizations, which the ledger needs.
+template <class Views, class Blocks>
+void forget_between(Views& views, Blocks& blocks, view_number after, view_number before) {
+  const auto is_kept = [&](const auto& view) {
+    const auto& proof = view.second.finalization;
+    return proof && blocks.contains(proof->block) && blocks.at(proof->block).persisted;
+  };
+  const auto first = views.upper_bound(after), end = views.lower_bound(before);
+  if (first == end || is_kept(*std::prev(end))) return; // most events change nothing
+  for (auto at = first; at != end;)
+    at = is_kept(*at) ? std::next(at) : views.erase(at);
+  std::erase_if(blocks, [&](const auto& each) {
+    const auto view = each.second.block->content.view;
+    return !each.second.persisted && view > after && view < before;
+  });
 }
 
 } // namespace
@@ -623,14 +641,13 @@ bool machine::add_certificate(const certificate& certificate, bool verified) {
       certificate.kind == item_kind::finalize ? certificate.view >= frontier_ : !was_cleared;
   if (clears) emit(persist{{certificate}});
   if (certificate.kind == item_kind::finalize && certificate.view > finalized_view_) {
-    finalized_view_ = certificate.view;
+    const auto earlier = std::exchange(finalized_view_, certificate.view);
     finalized_block_ = certificate.block;
     last_finalization_ = certificate;
     slow_views_ = 0; // S12.2
     // Single votes below the finalized view are useless, and would fill the memory during a
     // long catch-up.
-    for (auto each = views_.begin(); each != views_.end() && each->first < certificate.view;
-         ++each)
+    for (auto each = views_.lower_bound(earlier); each->first < certificate.view; ++each)
       for (auto* votes : {&each->second.notarize, &each->second.nullify, &each->second.finalize,
                           &each->second.late})
         votes->clear();
@@ -1046,6 +1063,10 @@ void machine::extend_final_chain(const digest& final_block) {
       // Further behind, ranges bring the blocks (S17). Fetching them one by one from the top
       // would keep all of them in memory.
       if (path.size() < near_gap) want_block(id, settings_.nodes.leader(finalized_view_));
+      // S17.7
+      const auto after = find_block(final_tip())->block->content.view;
+      if (finalized_view_ > after + views_above_gap)
+        forget_between(views_, blocks_, after, finalized_view_ - views_above_gap);
       return;
     }
     if (block->block->content.height <= final_height()) {

@@ -1290,6 +1290,25 @@ BOOST_AUTO_TEST_CASE(s17_a_peer_that_answers_is_preferred_to_one_that_did_not) {
   BOOST_TEST((asked_for_a_range(node) == good));
 }
 
+BOOST_AUTO_TEST_CASE(s17_7_new_blocks_do_not_pile_up_while_a_node_catches_up) {
+  subject node(not_first_leader);
+  const auto chain = chain_on(node.genesis, 1000);
+  const auto finalized = [&](view_number view) {
+    return certified(item_kind::finalize, view, chain[view]->id);
+  };
+  node.hear(node.other(), finalized(50));
+  for (view_number view = 51; view <= 1000; ++view) {
+    if (view % 100 != 0 || view > 900) node.hear(node.other(), proposal{chain[view], {}});
+    node.hear(node.other(), finalized(view));
+  }
+  BOOST_TEST(node.it->look().blocks_held < 260u);
+  BOOST_TEST(node.it->look().views_held < 260u);
+
+  // The peers have executed less than is final, and the node still reaches the newest block.
+  node.hear(node.other(), fetched_range{{&chain[1], &chain[901]}, finalized(900)});
+  BOOST_TEST(node.it->look().finalized_height == 1000u);
+}
+
 BOOST_AUTO_TEST_CASE(s17_blocks_that_do_not_link_to_the_certified_one_are_not_held) {
   subject node(not_first_leader);
   const auto one = block_after(node.genesis, 1, {tip_of(0, 1)});
