@@ -213,7 +213,7 @@ file(GLOB java_sources ${CMAKE_SOURCE_DIR}/tools/client/java/src/main/java/tally
 add_test(NAME end_to_end_client_javac COMMAND javac --release 8 -Xlint:all,-options,-path -Werror -cp ${jars} -d ${java_classes} ${java_sources})
 set_tests_properties(end_to_end_client_javac PROPERTIES LABELS end_to_end FIXTURES_SETUP java_classes)
 add_test(NAME end_to_end_client_vectors COMMAND ${libraries}/libraries_test.py ${java_classes}:${jars})
-long_test_size(client_kills 2 24)
+long_test_size(client_kills 2 12) # the lists grow, so each kill takes a fifth longer than the one before
 add_test(NAME end_to_end_client_kills COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/client_kills
   $<TARGET_FILE_DIR:tallyd> ${libraries}/shop.lua ${java_classes}:${jars} ${client_kills})
 set_tests_properties(end_to_end_client_vectors end_to_end_client_kills PROPERTIES LABELS end_to_end TIMEOUT ${long_timeout_s}
