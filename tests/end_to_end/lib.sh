@@ -85,9 +85,9 @@ make_mesh() {
   "$tally" init "$mesh" --nodes hq:level1,coop:level2,platform:level3,service:service \
     --contract "$contract" > /dev/null
 }
-# up [NODE], down [NODE]: all nodes by default.
+# up [NODE], down [NODE]: all nodes by default. With start_s, `up` waits that long.
 # shellcheck disable=SC2120
-up() { "$tally" up ${1:+--node "$1"} --timeout "$deadline_s" > "$scratch/up" || fail "up: $(cat "$scratch/up")"; }
+up() { "$tally" up ${1:+--node "$1"} --timeout "${start_s:-$deadline_s}" > "$scratch/up" || fail "up: $(cat "$scratch/up")"; }
 # shellcheck disable=SC2120
 down() { "$tally" down ${1:+--node "$1"} --timeout 10 > /dev/null || fail "down $*"; }
 
