@@ -11,7 +11,6 @@ namespace {
 constexpr std::size_t max_pushed_certificates = 32;   // S14.2
 constexpr std::size_t max_pushed_votes = 64;          // S14.2, S16.3: a few KiB
 constexpr std::size_t max_inline_nullifications = 64; // S6.3
-constexpr std::size_t max_range_blocks = 1024;        // S17.2: honest nodes send fewer
 constexpr std::int64_t range_serving_ms = 50; // S17: serves each peer one range per interval
 // S17: pause between two range requests to one peer. Longer than range_serving_ms, because a
 // peer does not answer requests that come too early.
@@ -52,6 +51,15 @@ bool follows(const block& x, const sealed_block& before) {
   return x.parent == before.id && x.height == before.content.height + 1;
 }
 
+/// S17.8: then it may be that no range has the blocks above `height`.
+template <class Peers>
+bool quorum_is_not_ahead(const settings& own, const Peers& peers, block_height height) {
+  return own.nodes.has_quorum([&](node_index i) {
+    const auto& reported = peers[i].reported_height;
+    return i == own.keys.self || (peers[i].up && reported && *reported <= height);
+  });
+}
+
 /// S17.7: keeps the blocks of the vote log, and their finalizations, which the ledger needs.
 template <class Views, class Blocks>
 void forget_between(Views& views, Blocks& blocks, view_number after, view_number before) {
@@ -60,7 +68,8 @@ void forget_between(Views& views, Blocks& blocks, view_number after, view_number
     return proof && blocks.contains(proof->block) && blocks.at(proof->block).persisted;
   };
   const auto first = views.upper_bound(after), end = views.lower_bound(before);
-  if (first == end || is_kept(*std::prev(end))) return; // most events change nothing
+  // Most events change nothing. This also spares the blocks that S17.8 has fetched since.
+  if (first == end || is_kept(*std::prev(end))) return;
   for (auto at = first; at != end;)
     at = is_kept(*at) ? std::next(at) : views.erase(at);
   std::erase_if(blocks, [&](const auto& each) {
@@ -432,7 +441,7 @@ void machine::read(node_index sender, const fetch_range& x) {
 }
 
 void machine::read(node_index sender, const fetched_range& message) {
-  if (message.blocks.empty() || message.blocks.size() > max_range_blocks) return;
+  if (message.blocks.empty()) return;
   const auto& last = *message.blocks.back();
   if (last.content.epoch != settings_.nodes.epoch) return; // S26.1
   if (message.finalization.kind != item_kind::finalize || message.finalization.block != last.id
@@ -1062,7 +1071,8 @@ void machine::extend_final_chain(const digest& final_block) {
     if (!block) {
       // Further behind, ranges bring the blocks (S17). Fetching them one by one from the top
       // would keep all of them in memory.
-      if (path.size() < near_gap) want_block(id, settings_.nodes.leader(finalized_view_));
+      if (path.size() < near_gap || quorum_is_not_ahead(settings_, peers_, final_height()))
+        want_block(id, settings_.nodes.leader(finalized_view_));
       // S17.7
       const auto after = find_block(final_tip())->block->content.view;
       if (finalized_view_ > after + views_above_gap)
@@ -1114,7 +1124,8 @@ bool machine::resolve_cut(held_block& block) {
     unresolved.push_back(at);
     auto* parent = find_block(at->block->content.parent);
     if (!parent) {
-      if (unresolved.size() < near_gap)
+      if (unresolved.size() < near_gap
+          || quorum_is_not_ahead(settings_, peers_, final_height()))
         want_block(at->block->content.parent, at->block->leader);
       return false;
     }

@@ -1309,6 +1309,50 @@ BOOST_AUTO_TEST_CASE(s17_7_new_blocks_do_not_pile_up_while_a_node_catches_up) {
   BOOST_TEST(node.it->look().finalized_height == 1000u);
 }
 
+BOOST_AUTO_TEST_CASE(s17_8_blocks_that_no_peer_has_executed_are_fetched_at_any_depth) {
+  // All nodes lost power with a backlog. This one had not voted for two of the old blocks.
+  for (const auto kind : {item_kind::finalize, item_kind::notarize}) {
+    subject node(not_first_leader);
+    const auto chain = chain_on(node.genesis, 400);
+    for (view_number view = 1; view <= 400; ++view) {
+      if (view != 2 && view != 5) node.disk.emplace_back(kept_block{chain[view]});
+      node.disk.emplace_back(view < 400 ? certified(item_kind::nullify, view)
+                                        : certified(kind, view, chain[view]->id));
+    }
+    node.boot();
+    std::set<view_number> fetched;
+    for (int round = 0; round < 8; ++round)
+      for (const auto& sent : node.after_ms(delta_ms).effects<send>())
+        for (const auto& block : chain)
+          if (const auto* asked = std::get_if<fetch_block>(&sent.message);
+              asked != nullptr && asked->block == block->id) {
+            fetched.insert(block->content.view);
+            node.hear(sent.to, fetched_block{block});
+          }
+    BOOST_TEST((fetched == std::set<view_number>{2, 5}));
+    BOOST_TEST(node.it->look().finalized_height == (kind == item_kind::finalize ? 400u : 0u));
+  }
+}
+
+BOOST_AUTO_TEST_CASE(s17_8_a_single_peer_cannot_feed_a_node_its_gap_from_the_top) {
+  subject node(not_first_leader);
+  const auto chain = chain_on(node.genesis, 100);
+  const auto faulty = node.other();
+  node.tell(peer_down{node.other(1)}).tell(peer_down{node.other(2)});
+  node.hear(faulty, certified(item_kind::finalize, 100, chain[100]->id));
+  for (view_number view = 100; view > 1; --view)
+    node.hear(faulty, fetched_block{chain[view]});
+  BOOST_TEST(node.it->look().blocks_held < 12u);
+}
+
+BOOST_AUTO_TEST_CASE(s17_a_long_range_is_accepted_when_no_finalization_lies_within_it) {
+  subject node(not_first_leader);
+  const auto chain = chain_on(node.genesis, 3000);
+  node.hear(node.other(), fetched_range{{chain.begin() + 1, chain.end()},
+                                        certified(item_kind::finalize, 3000, chain[3000]->id)});
+  BOOST_TEST(node.it->look().finalized_height == 3000u);
+}
+
 BOOST_AUTO_TEST_CASE(s17_blocks_that_do_not_link_to_the_certified_one_are_not_held) {
   subject node(not_first_leader);
   const auto one = block_after(node.genesis, 1, {tip_of(0, 1)});
