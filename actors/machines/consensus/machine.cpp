@@ -51,7 +51,7 @@ bool follows(const block& x, const sealed_block& before) {
   return x.parent == before.id && x.height == before.content.height + 1;
 }
 
-/// S17.8: then it may be that no range has the blocks above `height`.
+/// S17.8: true if a quorum has executed no block above `height`, so that ranges may lack them.
 template <class Peers>
 bool quorum_is_not_ahead(const settings& own, const Peers& peers, block_height height) {
   return own.nodes.has_quorum([&](node_index i) {
