@@ -363,9 +363,9 @@ result<context_ptr> open_context(configs::node_config config) {
   if (!batches) return batches.error();
   const auto head = (*ledger)->head();
   if (!head) return head.error();
+  if (has_joined) spdlog::info("joined from the checkpoint at height {}", head->height);
   // An interrupted attempt can have left rows there, which no erasure would reach.
   if (head->height > 0) storage::checkpoint_loader::discard(config.data_directory);
-  if (has_joined) spdlog::info("joined from the checkpoint at height {}", head->height);
   TALLYMESH_TRY(const auto ended, (*ledger)->handovers());
   // S24: the last process may have ended between the commit of a closing block and its sync.
   if (!ended.empty()) TALLYMESH_CHECK((*ledger)->sync());

@@ -100,6 +100,7 @@ std::optional<checkpoint_id> checkpoint_loader::begun(const std::filesystem::pat
 void checkpoint_loader::discard(const std::filesystem::path& data) {
   std::error_code ignored; // opening reports it
   remove_all(data / joining_name, ignored);
+  remove_all(data / joined_name, ignored);
 }
 
 result<std::unique_ptr<checkpoint_loader>>
@@ -173,11 +174,9 @@ result<bool> checkpoint_loader::install(const std::filesystem::path& data,
     if (exists(joined / "ledger")) {
       remove_all(data / "ledger");
       rename(joined / "ledger", data / "ledger");
-      sync_directory(data);
-      sync_directory(joined);
     }
-    remove_all(joined);
     sync_directory(data);
+    sync_directory(joined);
     return true;
   });
 }

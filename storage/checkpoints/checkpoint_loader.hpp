@@ -31,6 +31,7 @@ public:
   /// The checkpoint that was being loaded, if there is one and its files can be read.
   static std::optional<checkpoint_id> begun(const std::filesystem::path& data_directory,
                                             const signing_domain& domain);
+  /// Removes what is left of loading and installing.
   static void discard(const std::filesystem::path& data_directory);
 
   const join_progress& progress() const { return progress_; }
@@ -44,7 +45,7 @@ public:
   result<void> finish();
 
   /// Call it before the stores of a node are opened. Can be interrupted and repeated. True if
-  /// there was a finished ledger.
+  /// there was a finished ledger, and so again until `discard`.
   static result<bool> install(const std::filesystem::path& data_directory,
                               const signing_domain& domain);
 

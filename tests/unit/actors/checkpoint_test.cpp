@@ -287,6 +287,10 @@ struct mesh {
                                      {.table = name, .key = each.key, .after = each.row})));
     require_ok(loader->finish());
     BOOST_TEST_REQUIRE(checkpoint_loader::install(data, test_domain()).value());
+    // A node that is killed now must still learn that it has joined.
+    BOOST_TEST(checkpoint_loader::install(data, test_domain()).value());
+    checkpoint_loader::discard(data);
+    BOOST_TEST(!checkpoint_loader::install(data, test_domain()).value());
     newcomer.open();
   }
   void restore(const replica& to, block_height first, block_height last) const {
