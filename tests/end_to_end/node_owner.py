@@ -57,8 +57,9 @@ def _decrypted(segment, entry):
     for number in range(count):
         entry.read(struct.unpack("<I", entry.read(4))[0])
         offset, size = struct.unpack("<QQ", entry.read(16))
-        records = io.BytesIO(open_box(segment[offset:offset + size], None, struct.pack(">QI", number, 0), key))
-        while records.tell() < size - 16:
+        chunk = open_box(segment[offset:offset + size], None, struct.pack(">QI", number, 0), key)
+        records = io.BytesIO(chunk)
+        while records.tell() < len(chunk):  # in an overwritten entry, `size` can reach beyond the file
             group, value = records.read(_varint(records))[0], records.read(_varint(records))
             if group > 0:
                 yield _expand(value[CHECKSUM_BYTES + (4 + 4 + 8 if group == 1 else 32 + 32 + 4 + 64):])
