@@ -2,6 +2,7 @@
 
 #include "contracts/rows/dates.hpp"
 #include "messages/base/ascii.hpp"
+#include "tools/cli/output.hpp"
 #include "tools/sql/values/calendar.hpp"
 
 #include <boost/container/small_vector.hpp>
