@@ -45,7 +45,7 @@ public:
   result<void> finish();
 
   /// Call it before the stores of a node are opened. Can be interrupted and repeated. True if
-  /// there was a finished ledger, and so again until `discard`.
+  /// there was a finished ledger. Later calls also return true, until `discard`.
   static result<bool> install(const std::filesystem::path& data_directory,
                               const signing_domain& domain);
 
